@@ -49,8 +49,12 @@ pub(crate) enum Bench {
         #[arg(long)]
         write: bool,
     },
-    /// What a key in SoftHSM adds to a vote, and how a hanging key store affects other keys. Needs SoftHSM 2
+    /// What a key in SoftHSM adds to a vote, how a hanging key store affects other keys, and what a split key adds.
+    /// Needs SoftHSM 2
     Keys(failover::key_stores::Options),
+    /// Votes, failovers and idle processes beside other signers for CometBFT. Needs root or user namespaces, and
+    /// /dev/net/tun
+    Rivals(failover::rivals::Options),
     /// Time from a vote request to its signature, compared with CometBFT's own priv_val_server. Needs Go
     Sign {
         #[arg(long, value_name = "N", default_value_t = failover::sign::TURNS)]
@@ -67,6 +71,7 @@ pub(crate) fn run(what: &Bench) -> Outcome<()> {
         Bench::Figures { options } => figures::run(&as_str(options)),
         Bench::Gate { write } => gate::run(*write),
         Bench::Keys(options) => failover::key_stores::run(options),
+        Bench::Rivals(options) => failover::rivals::run(options),
         Bench::Sign { turns } => failover::sign::run(*turns),
     }
 }

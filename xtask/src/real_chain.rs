@@ -4,6 +4,7 @@
 //! the taps. A signature on the chain that is missing in all taps is also a failure.
 
 mod faults;
+mod horcrux;
 mod ledger;
 mod report;
 mod world;
@@ -15,7 +16,7 @@ use interlock_testkit::cometbft;
 use interlock_testkit::program::{self, Profile};
 
 use crate::{Outcome, go, workspace_root};
-use faults::{FAULTS, Fault, SHORT};
+use faults::{FAULTS, Fault, SHORT, SPLIT};
 use world::World;
 
 /// How it is run.
@@ -33,6 +34,12 @@ pub(crate) struct Options {
     /// Version of the nodes, with an Ed25519 key. Default: nodes of 0.38 with vote extensions, and a secp256k1 key
     #[arg(long, value_name = "VERSION")]
     cometbft: Option<String>,
+    /// Split the key over three machines. Each machine is killed once, and a validator node asks for one vote twice
+    #[arg(long, requires = "cometbft")]
+    split: bool,
+    /// Instead of faults: the key moves from a cluster of Horcrux to Interlock, and back
+    #[arg(long, requires = "cometbft", conflicts_with_all = ["split", "minutes"])]
+    from_horcrux: bool,
     #[arg(skip)]
     is_short: bool,
 }
@@ -41,6 +48,14 @@ impl Options {
     /// A run with two faults and nodes of this version.
     pub(crate) fn short(version: &str) -> Self {
         Self { cometbft: Some(version.to_owned()), is_short: true, ..Self::default() }
+    }
+
+    pub(crate) fn split(version: &str) -> Self {
+        Self { cometbft: Some(version.to_owned()), split: true, ..Self::default() }
+    }
+
+    pub(crate) fn horcrux() -> Self {
+        Self { cometbft: Some(cometbft::VERSION.to_owned()), from_horcrux: true, ..Self::default() }
     }
 }
 
@@ -63,9 +78,16 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
             node
         }
     };
-    let directory = target.join("real-chain").join(format!("{}-{version}", std::process::id()));
-    let faults = faults_of(options);
-    match story(&progress, &interlock, &node, &directory, faults) {
+    let kind = if options.from_horcrux {
+        "-horcrux"
+    } else if options.split {
+        "-split"
+    } else {
+        ""
+    };
+    let directory = target.join("real-chain").join(format!("{}-{version}{kind}", std::process::id()));
+    let story = if options.from_horcrux { horcrux::story } else { story };
+    match story(&progress, &interlock, &node, &directory, options) {
         Ok(()) => Ok(std::fs::remove_dir_all(&directory)?),
         Err(error) => Err(format!("{error}\nlogs and state are kept in {}", directory.display()).into()),
     }
@@ -76,15 +98,15 @@ fn story(
     interlock: &Path,
     node: &Path,
     directory: &Path,
-    faults: Box<dyn Iterator<Item = Fault>>,
+    options: &Options,
 ) -> Outcome<()> {
-    progress.say("three guard nodes, two signers, four validators on five nodes");
+    progress.say("three guard nodes and their signers, four validators on five nodes");
     // 0.40 and later 0.4x versions.
     let noise = progress.version.starts_with("v0.4");
-    let mut world = World::start(interlock, node, directory, noise)?;
+    let mut world = World::start(interlock, node, directory, noise, options.split)?;
     let mut recoveries = Vec::new();
     let mut struck_faults = 0;
-    for fault in faults {
+    for fault in faults_of(options) {
         struck_faults += 1;
         let healthy = world.wait_until_healthy()?;
         progress.say(&format!("{healthy}; next: {}", fault.cause()));
@@ -106,7 +128,14 @@ fn story(
 /// The faults in order.
 fn faults_of(options: &Options) -> Box<dyn Iterator<Item = Fault>> {
     let Some(minutes) = options.minutes else {
-        return if options.is_short { Box::new(SHORT.into_iter()) } else { Box::new(FAULTS.into_iter()) };
+        let faults: &[Fault] = if options.split {
+            &SPLIT
+        } else if options.is_short {
+            &SHORT
+        } else {
+            &FAULTS
+        };
+        return Box::new(faults.iter().copied());
     };
     let seed = options.faults_seed;
     eprintln!("faults are drawn with seed {seed} for {minutes} minutes");

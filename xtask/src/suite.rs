@@ -111,7 +111,7 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
         if options.full {
             steps.push(step("upgrade", || upgrade::run(&upgrade::Options::default())));
         }
-        steps.extend(chains(options));
+        steps.extend(chains(options, today));
         let mut cuts = |name, layers: &[_]| steps.push(partly(name, || power_cut::bounded(layers)));
         cuts("power cuts", &[PowerCutLayer::Simulated, PowerCutLayer::Kills]);
         cuts("power cuts: ext4", &[PowerCutLayer::Ext4]);
@@ -200,7 +200,7 @@ fn partly(name: &'static str, task: impl FnOnce() -> Outcome<Option<String>>) ->
 }
 
 /// Steps that need Go.
-fn chains(options: &Options) -> Vec<Step> {
+fn chains(options: &Options, today: u64) -> Vec<Step> {
     let name = "chain: 0.38";
     if let Err(error) = cometbft::go_is_there()
         && !options.require_chains
@@ -211,6 +211,14 @@ fn chains(options: &Options) -> Vec<Step> {
     let versions = if options.full { &VERSIONS[..] } else { &VERSIONS[..1] };
     let mut runs = vec![(name, real_chain::Options::default())];
     runs.extend(versions.iter().map(|(name, version)| (*name, real_chain::Options::short(version))));
+    let split = [
+        ("chain: split 0.38", real_chain::Options::split(cometbft::VERSION)),
+        ("chain: split 1.0", real_chain::Options::split(VERSIONS[0].1)),
+        ("chain: Horcrux", real_chain::Options::horcrux()),
+    ];
+    // One of them each day.
+    let days = split.len() as u64;
+    runs.extend((0..).zip(split).filter(|(day, _)| options.full || *day == today % days).map(|(_, run)| run));
     let mut steps = Vec::new();
     for pair in runs.chunks(2) {
         std::thread::scope(|scope| {

@@ -5,68 +5,41 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use interlock_testkit::cluster::{KEY_NAME, NODE_IDS};
-use interlock_testkit::ports::free_port;
 use interlock_testkit::program::interlock;
 
-use crate::world::{THREE_SIGNERS, World, append};
+use crate::world::{THREE_SIGNERS, World};
 
-/// Replaces the key files of all signers by shares, with the commands of an operator.
-fn split(directory: &Path) {
-    let shares = directory.join("shares");
-    let mut command = Command::new(interlock());
-    command.args(["key-file", "split", "--threshold", "2", "--key-file"]);
-    command.arg(directory.join("priv_validator_key.json")).arg("--out").arg(&shares);
-    for signer in THREE_SIGNERS {
-        command.args(["--signer", signer]);
-    }
-    let made = command.output().unwrap();
-    assert!(made.status.success(), "{made:?}");
-    std::fs::remove_file(directory.join("priv_validator_key.json")).unwrap();
+/// Runs `interlock key-file COMMAND` on all signers at the same time. Returns what each printed.
+fn on_all(directory: &Path, command: &str) -> [String; 3] {
+    let start = |signer: &str| {
+        let mut program = Command::new(interlock());
+        program.args(["key-file", command, "--key", KEY_NAME, "--config"]);
+        program.arg(directory.join(signer).join("signer.toml"));
+        program.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    };
+    THREE_SIGNERS.map(start).map(|running| {
+        let ended = running.wait_with_output().unwrap();
+        assert!(ended.status.success(), "{ended:?}");
+        String::from_utf8(ended.stdout).unwrap()
+    })
+}
 
-    let ports = [(); 3].map(|()| free_port().unwrap());
-    for signer in THREE_SIGNERS {
-        let home = directory.join(signer);
-        std::fs::remove_file(home.join("priv_validator_key.json")).unwrap();
-        std::fs::rename(shares.join(signer).join("share.json"), home.join("share.json")).unwrap();
-        let config = home.join("signer.toml");
-        let whole = std::fs::read_to_string(&config).unwrap();
-        let line = whole.lines().find(|line| line.starts_with("key_file")).unwrap();
-        let store = "[key.store]\nkind = \"share\"\nfile = \"share.json\"\nthreshold = 2";
-        std::fs::write(&config, whole.replace(line, store)).unwrap();
-        for (name, port) in THREE_SIGNERS.iter().zip(ports) {
-            append(
-                &config,
-                &if *name == signer {
-                    format!("\n[listen]\ncosigners = \"127.0.0.1:{port}\"\n")
-                } else {
-                    format!("\n[[cosigner]]\nname = \"{name}\"\naddress = \"127.0.0.1:{port}\"\n")
-                },
-            );
-        }
+fn check_shares(directory: &Path) {
+    for (signer, printed) in THREE_SIGNERS.into_iter().zip(on_all(directory, "check-shares")) {
+        let others = THREE_SIGNERS.into_iter().filter(|other| *other != signer);
+        assert_eq!(printed, others.map(|other| format!("{signer} + {other}: valid\n")).collect::<String>());
     }
 }
 
-/// Each signer tries its share with both others, before any signer is enrolled.
-fn check_shares(directory: &Path) {
-    let check = |signer: &str| {
-        let mut command = Command::new(interlock());
-        command.args(["key-file", "check-shares", "--key", KEY_NAME, "--config"]);
-        command.arg(directory.join(signer).join("signer.toml")).stdout(Stdio::piped()).spawn().unwrap()
-    };
-    let checks = THREE_SIGNERS.map(|signer| (signer, check(signer)));
-    for (signer, check) in checks {
-        let checked = check.wait_with_output().unwrap();
-        let printed = String::from_utf8(checked.stdout).unwrap();
-        let others = THREE_SIGNERS.into_iter().filter(|other| *other != signer);
-        let expected: String = others.map(|other| format!("{signer} + {other}: valid\n")).collect();
-        assert_eq!((printed, checked.status.success()), (expected, true));
-    }
+fn split_world() -> World {
+    let mut world = World::created_with(interlock(), THREE_SIGNERS.len(), &THREE_SIGNERS);
+    world.cluster.split_key(2, &[]).unwrap();
+    world
 }
 
 #[test]
 fn a_split_key_signs_through_the_loss_of_each_machine() {
-    let mut world = World::created_with(interlock(), THREE_SIGNERS.len(), &THREE_SIGNERS);
-    split(world.directory());
+    let mut world = split_world();
     check_shares(world.directory());
     world.cluster.start_all().unwrap();
     world.begin();
@@ -81,4 +54,46 @@ fn a_split_key_signs_through_the_loss_of_each_machine() {
         world.wait_until_healthy(signer);
     }
     world.finish();
+}
+
+#[test]
+fn a_signer_that_lost_its_share_gets_a_new_one_and_the_old_one_is_useless() {
+    let mut world = split_world();
+    world.cluster.start_all().unwrap();
+    world.begin();
+    world.sign_on(3);
+    let [alpha, _, gamma] =
+        THREE_SIGNERS.map(|signer| world.directory().join(format!("shares/{signer}/share.json")));
+    let stolen = world.directory().join("stolen.json");
+    THREE_SIGNERS.iter().for_each(|signer| world.cluster.kill_signer(signer).unwrap());
+    std::fs::rename(gamma, &stolen).unwrap();
+
+    let [first, second, third] = on_all(world.directory(), "reshare");
+    assert!(first.starts_with("public key") && first == second && first == third, "{first} {second} {third}");
+    let joins = |share: &Path| {
+        let mut join = Command::new(interlock());
+        join.args(["key-file", "join", "--share"]).arg(share).arg("--share").arg(&stolen);
+        join.arg("--out").arg(world.directory().join("whole.key")).output().unwrap().status.success()
+    };
+    assert!(!joins(&alpha), "the stolen share fits to a new one");
+    assert!(
+        joins(&alpha.with_added_extension("old")),
+        "the old share is kept until the operator destroys it"
+    );
+
+    // The new machine and one old one.
+    THREE_SIGNERS[1..].iter().for_each(|signer| world.cluster.start_signer(signer).unwrap());
+    world.sign_on(3);
+    world.finish();
+}
+
+#[test]
+fn signers_create_a_key_together() {
+    let world = split_world();
+    for signer in THREE_SIGNERS {
+        std::fs::remove_file(world.directory().join(format!("shares/{signer}/share.json"))).unwrap();
+    }
+    let [first, second, third] = on_all(world.directory(), "create-shares");
+    assert!(first.starts_with("public key") && first == second && first == third, "{first} {second} {third}");
+    check_shares(world.directory());
 }

@@ -183,7 +183,7 @@ impl World<'_> {
         self.mends.push((at, Mend::StartSigner(index)));
     }
 
-    /// A guard node and another one, or a signer, or a signer and who asks it.
+    /// A guard node and another one, or a signer, or a signer and who asks it, or two signers of a split key.
     fn pair(&mut self) -> (String, String) {
         let guard = guard_name(1 + self.random.below(self.plan.guards));
         match self.random.below(5) {
@@ -194,6 +194,10 @@ impl World<'_> {
             0 => {
                 let (key, signer) = (self.pick(self.plan.keys), self.pick(self.plan.signers));
                 (chain_host(key), signer_name(signer))
+            }
+            1 if self.plan.threshold.is_some() => {
+                let (one, step) = (self.pick(self.plan.signers), 1 + self.pick(self.plan.signers - 1));
+                (signer_name(one), signer_name((one + step) % self.plan.signers))
             }
             1 | 2 => (guard, signer_name(self.pick(self.signers.len()))),
             _ => {

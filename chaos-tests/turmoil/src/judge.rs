@@ -47,6 +47,10 @@ pub(crate) fn judge(world: &World<'_>, healing: &Healing, outcome: &mut Outcome)
             outcome.violations.push(format!("{most}: {PER_SECOND_MAX} are allowed"));
         }
     }
+    let parts = trace::most_parts_of_nonces();
+    if parts != usize::from(world.plan.threshold.is_some()) {
+        outcome.violations.push(format!("one pair of nonces made {parts} parts of signatures"));
+    }
     outcome.violations.extend(world.duties.borrow().missing());
     if outcome.refusals < REFUSALS_MIN {
         outcome.violations.push(format!("{} refusals, {REFUSALS_MIN} are needed", outcome.refusals));

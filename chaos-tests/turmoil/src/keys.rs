@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use blst::min_pk::SecretKey;
+use interlock_signer::split_key_file;
 use interlock_toychain::SigningKey;
 use sha2::{Digest as _, Sha256};
 use std::os::unix::fs::PermissionsExt as _;
@@ -27,11 +28,29 @@ impl Key {
             "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": BASE64.encode(secret.to_keypair_bytes())},
         });
         let file = directory.join(format!("{name}.json"));
-        std::fs::write(&file, text.to_string())?;
-        std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o600))?;
+        write_private(&file, &text.to_string())?;
         let chain_id = format!("chain-of-{name}");
         Ok(Key { name, chain_id, secret, file })
     }
+
+    /// Writes one share for each signer, beside the key file.
+    pub(crate) fn split(&self, threshold: u16, signers: usize) -> std::io::Result<()> {
+        let shares = split_key_file(&self.file, threshold, signers).map_err(std::io::Error::other)?;
+        shares
+            .texts
+            .iter()
+            .enumerate()
+            .try_for_each(|(signer, text)| write_private(&self.share(signer), text))
+    }
+
+    pub(crate) fn share(&self, signer: usize) -> PathBuf {
+        self.file.with_extension(format!("{signer}.json"))
+    }
+}
+
+fn write_private(file: &Path, text: &str) -> std::io::Result<()> {
+    std::fs::write(file, text)?;
+    std::fs::set_permissions(file, std::fs::Permissions::from_mode(0o600))
 }
 
 /// One key of an Ethereum validator.

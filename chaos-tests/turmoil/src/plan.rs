@@ -22,6 +22,8 @@ pub(crate) struct Plan {
     pub(crate) keys: usize,
     /// Keys of Ethereum validators, in every second seed, which two further signers use at the same time.
     pub(crate) validators: usize,
+    /// How many signers sign together, if the first key is split, as in every second seed from 5 on.
+    pub(crate) threshold: Option<u16>,
     /// Message latency of the network, ms.
     pub(crate) latency_ms: (u64, u64),
     /// How long a disk takes, us.
@@ -52,6 +54,12 @@ impl Plan {
             signers: 2 + usize::from(random.one_in(3)),
             keys,
             validators: if seed.is_multiple_of(2) { 2 + (seed as usize / 2) % 3 } else { 0 },
+            threshold: match seed % 8 {
+                // Planted bugs rely on the first seeds.
+                _ if seed.is_multiple_of(2) || seed < 5 => None,
+                7 => Some(3),
+                _ => Some(2),
+            },
             latency_ms: (1, slowest_ms),
             disk_us: [200, 1_000, 3_000][random.below(3) as usize],
             broken_ms,
@@ -65,6 +73,10 @@ impl Plan {
             // As many hosts as without validators, or it would take longer.
             (plan.keys, plan.signers) = (1, 2);
             plan.windows.truncate(plan.keys);
+        }
+        if let Some(threshold) = plan.threshold {
+            plan.signers = usize::from(threshold) + 1;
+            plan.windows[0] = 0;
         }
         // Its nodes are the founding ones.
         plan.joiner &= !plan.loses_all;
@@ -122,6 +134,9 @@ pub(crate) fn client_host(client: usize) -> String {
 pub(crate) fn is_client(host: &str) -> bool {
     host.starts_with(CLIENT)
 }
+
+/// Where a signer answers the other signers of a split key.
+pub(crate) const COSIGNER_PORT: u16 = 7405;
 
 /// Where the node of a signer listens on the host of a chain.
 pub(crate) fn chain_port(signer: usize) -> u16 {

@@ -5,6 +5,7 @@
 use crate::dials::{Dials, Most};
 use sha2::{Digest as _, Sha256};
 use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
@@ -15,6 +16,8 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 /// What a node says when it goes on from the snapshot of another one.
 const INSTALLED: &str = "a snapshot of another node is installed";
+/// Signers log here each part of a signature that they make with a share, and its nonces.
+const PARTS: &str = "interlock::parts";
 /// Longest value of a field in a line, characters.
 const VALUE_CHARS_MAX: usize = 160;
 
@@ -29,6 +32,8 @@ struct Trace {
     failed: bool,
     dials: Dials,
     installed: u64,
+    /// The parts that each pair of nonces made.
+    parts: BTreeMap<String, BTreeSet<String>>,
 }
 
 thread_local! {
@@ -85,6 +90,11 @@ pub(crate) fn installed_snapshots() -> u64 {
     TRACE.with_borrow(|trace| trace.installed)
 }
 
+/// The most parts that one pair of nonces made so far. More than one can reveal a share.
+pub(crate) fn most_parts_of_nonces() -> usize {
+    TRACE.with_borrow(|trace| trace.parts.values().map(BTreeSet::len).max().unwrap_or(0))
+}
+
 impl Trace {
     fn line(&mut self, host: &str, text: fmt::Arguments<'_>) {
         let line = format!("{} {host} {text}\n", self.now_ms);
@@ -123,7 +133,8 @@ impl Subscriber for Collector {
         if is_of_network(metadata) {
             return metadata.is_event() || metadata.name() == "node";
         }
-        metadata.is_event() && metadata.target().starts_with("interlock") && *metadata.level() <= Level::INFO
+        let is_wanted = *metadata.level() <= Level::INFO || metadata.target() == PARTS;
+        metadata.is_event() && metadata.target().starts_with("interlock") && is_wanted
     }
 
     fn new_span(&self, attributes: &Attributes<'_>) -> Id {
@@ -147,6 +158,14 @@ impl Subscriber for Collector {
     fn event(&self, event: &Event<'_>) {
         let mut fields = Fields { of_network: is_of_network(event.metadata()), ..Fields::default() };
         event.record(&mut fields);
+        // Not in the trace: shares differ from run to run.
+        if event.metadata().target() == PARTS {
+            let (nonces, part) = fields.rest.split_once(" part=").expect("a part is logged with its nonces");
+            TRACE.with_borrow_mut(|trace| {
+                trace.parts.entry(nonces.to_owned()).or_default().insert(part.to_owned())
+            });
+            return;
+        }
         // What arrives was sent; the step of the simulation is in every line.
         let is_echo = fields.of_network && !matches!(fields.message.as_str(), "Send" | "Drop" | "Hold");
         if is_echo {

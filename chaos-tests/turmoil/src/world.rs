@@ -120,6 +120,11 @@ impl World<'_> {
         let authority = Authority::new(&directory.join("pki"))?;
         let key = |index| Key::create(seed, index, key_name(index), directory);
         let keys: Vec<Key> = (0..plan.keys).map(key).collect::<Result<_, _>>()?;
+        if let Some(threshold) = plan.threshold {
+            keys[0].split(threshold, plan.signers)?;
+            // The worst that a clone or a rolled-back machine can do.
+            interlock_host::simulation::repeat_random_bytes();
+        }
         let folder = directory.join(signer::VALIDATORS);
         std::fs::create_dir(&folder)?;
         let validator = |name| Validator::create(seed, name, &folder);

@@ -59,3 +59,10 @@ fn a_node_that_was_left_behind_comes_back_by_a_snapshot() {
     assert!(outcome.violations.is_empty(), "{outcome:?}");
     assert!(outcome.snapshots > 0, "nobody fell behind the log: {outcome:?}");
 }
+
+/// In every second seed from 5 on a key is split, and the random bytes of its signers repeat.
+#[test]
+fn a_split_key_is_safe_and_live() {
+    let outcome = &summary_of(5..6).outcomes[0];
+    assert!(outcome.violations.is_empty(), "{outcome:?}");
+}

@@ -1,8 +1,9 @@
 //! `interlock key-file`: key files of signers. It needs no guard cluster.
 //!
-//! It never changes, overwrites or deletes an existing key file.
+//! It never overwrites or deletes a key file.
 
 mod shares;
+mod with_cosigners;
 
 use crate::error::CliError;
 use crate::new_files::{NewFile, create_all};
@@ -11,10 +12,11 @@ use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::{Args, Subcommand};
-use interlock_signer::{EncryptedKey, encrypt_key_file, open_encrypted_key_file};
+use interlock_signer::{EncryptedKey, Wanted, encrypt_key_file, open_encrypted_key_file};
 use serde::Serialize;
-use shares::{CheckArgs, JoinArgs, SplitArgs};
+use shares::{JoinArgs, SplitArgs};
 use std::path::{Path, PathBuf};
+use with_cosigners::SplitKeyArgs;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyFileCommand {
@@ -24,8 +26,12 @@ pub(crate) enum KeyFileCommand {
     Split(SplitArgs),
     /// Join shares to the whole key, on an offline machine
     Join(JoinArgs),
-    /// Make a trial signature with each other signer of a split key
-    CheckShares(CheckArgs),
+    /// Make a trial signature with each set of signers of a split key
+    CheckShares(SplitKeyArgs),
+    /// Replace all shares of a split key, for the signers and the threshold in signer.toml
+    Reshare(SplitKeyArgs),
+    /// Make a new split key that is never in one place
+    CreateShares(SplitKeyArgs),
 }
 
 #[derive(Debug, Args)]
@@ -57,7 +63,9 @@ pub(crate) async fn run(command: &KeyFileCommand) -> Result<(), CliError> {
         KeyFileCommand::Encrypt(args) => encrypt(args),
         KeyFileCommand::Split(args) => shares::split(args),
         KeyFileCommand::Join(args) => shares::join(args),
-        KeyFileCommand::CheckShares(args) => shares::check(args).await,
+        KeyFileCommand::CheckShares(args) => with_cosigners::check(args).await,
+        KeyFileCommand::Reshare(args) => with_cosigners::make(args, Wanted::SameKey).await,
+        KeyFileCommand::CreateShares(args) => with_cosigners::make(args, Wanted::NewKey).await,
     }
 }
 

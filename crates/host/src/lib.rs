@@ -11,6 +11,7 @@ pub mod credentials;
 mod hangup;
 mod mailbox;
 mod net;
+mod random;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod worker;
@@ -19,6 +20,7 @@ pub use blocking::blocking;
 pub use hangup::Hangup;
 pub use mailbox::{Mailbox, Sender, Silence, mailbox};
 pub use net::{Listener, Stream, closes_unconfirmed, listen};
+pub use random::random_bytes;
 pub use worker::{Worker, disk_takes_time, processors, rest, yield_to_others};
 
 /// Whether this program can simulate a host. Release binaries cannot.

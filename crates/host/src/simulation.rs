@@ -8,6 +8,7 @@ use std::time::Duration;
 
 thread_local! {
     static DISK_TIME: Cell<Duration> = const { Cell::new(Duration::from_millis(1)) };
+    static REPEATS_RANDOM_BYTES: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Whether the caller runs on a simulated host.
@@ -19,6 +20,15 @@ pub fn is_inside() -> bool {
 /// Sets how long a worker needs for its waiting jobs, on all simulated hosts.
 pub fn set_disk_time(time: Duration) {
     DISK_TIME.set(time);
+}
+
+/// From now on, [`crate::random_bytes`] always gives the same bytes, on all simulated hosts.
+pub fn repeat_random_bytes() {
+    REPEATS_RANDOM_BYTES.set(true);
+}
+
+pub(crate) fn repeats_random_bytes() -> bool {
+    REPEATS_RANDOM_BYTES.get()
 }
 
 pub(crate) async fn work_takes_time() {

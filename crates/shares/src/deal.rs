@@ -35,12 +35,30 @@ pub enum DealError {
         "this key has no form that a key file can store, because it never existed as one key: keep its shares"
     )]
     NoForm,
+    #[error("the signer with new share {id} dealt a wrong piece")]
+    Dealer { id: u16 },
     #[error("the key cannot be split")]
     Refused,
 }
 
+/// The library refuses only values that this crate checks before, or that random numbers never give.
+impl From<frost_ed25519::Error> for DealError {
+    fn from(_: frost_ed25519::Error) -> Self {
+        Self::Refused
+    }
+}
+
+/// Each way to choose `size` of at most [`SIGNERS_MAX`] members. They keep their order.
+pub fn sets_of<T>(members: &[T], size: usize) -> impl Iterator<Item = Vec<&T>> {
+    let sets = (0_u32..1 << members.len()).filter(move |set| set.count_ones() as usize == size);
+    sets.map(|set| (0..members.len()).filter(|at| set & (1 << at) != 0).map(|at| &members[at]).collect())
+}
+
 /// Checks the number of signers, and that two sets of signers always overlap.
-fn check_threshold(threshold: u16, signers: usize) -> Result<u16, DealError> {
+///
+/// # Errors
+/// If they do not.
+pub fn check_threshold(threshold: u16, signers: usize) -> Result<u16, DealError> {
     let count = u16::try_from(signers).ok().filter(|count| (2..=SIGNERS_MAX).contains(count));
     let count = count.ok_or(DealError::Signers { signers })?;
     if 2 * u32::from(threshold) > u32::from(count) && threshold <= count {
@@ -61,10 +79,9 @@ pub fn split(
     random: &mut (impl RngCore + CryptoRng),
 ) -> Result<Vec<Share>, DealError> {
     let count = check_threshold(threshold, signers)?;
-    let key = SigningKey::deserialize(scalar).map_err(|_| DealError::Refused)?;
-    let public_key = VerifyingKey::from(&key).serialize().map_err(|_| DealError::Refused)?;
-    let dealt = keys::split(&key, count, threshold, IdentifierList::Default, random);
-    let (dealt, _) = dealt.map_err(|_| DealError::Refused)?;
+    let key = SigningKey::deserialize(scalar)?;
+    let public_key = VerifyingKey::from(&key).serialize()?;
+    let (dealt, _) = keys::split(&key, count, threshold, IdentifierList::Default, random)?;
     // The map is in the order of the ids.
     let share = |(id, share): (u16, &keys::SecretShare)| {
         let secret = Zeroizing::new(share.signing_share().serialize());
@@ -81,12 +98,7 @@ pub fn split(
 /// See [`DealError`].
 pub fn check_sets(shares: &[Share], threshold: u16) -> Result<(), DealError> {
     check_threshold(threshold, shares.len())?;
-    let sets = (0_u32..1 << shares.len()).filter(|set| set.count_ones() == u32::from(threshold));
-    for set in sets {
-        let members = shares.iter().enumerate().filter(|(at, _)| set & (1 << at) != 0);
-        secret_of(&members.map(|(_, share)| share).collect::<Vec<_>>())?;
-    }
-    Ok(())
+    sets_of(shares, threshold.into()).try_for_each(|set| secret_of(&set).map(drop))
 }
 
 fn secret_of(shares: &[&Share]) -> Result<SigningKey, DealError> {

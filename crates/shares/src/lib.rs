@@ -17,12 +17,14 @@ mod deal;
 mod file;
 mod share;
 mod sign;
+mod together;
 mod whole;
 
-pub use deal::{DealError, check_sets, join, split};
+pub use deal::{DealError, check_sets, check_threshold, join, sets_of, split};
 pub use file::FileError;
 pub use share::{Share, ShareError};
 pub use sign::{Commitment, Nonces, Part, SignError, join_parts};
+pub use together::{Collector, Dealer, NewSplit, Piece, Public};
 pub use whole::WholeKey;
 
 /// Most signers of one split key.

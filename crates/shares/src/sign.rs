@@ -2,8 +2,7 @@
 //!
 //! Nonces are a hash of random bytes, the share, the message and the commitments received so far. If a cloned machine
 //! repeats its random bytes, the last signer gives the same answer to the same request, and uses other nonces for any
-//! other one. So its share stays secret. A first signer whose clone repeats its random bytes is safe only from honest
-//! cosigners.
+//! other one. So its share stays secret. The other signers of a set need bytes that their clones do not repeat.
 
 use crate::share::Share;
 use frost_ed25519::keys::PublicKeyPackage;

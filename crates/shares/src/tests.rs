@@ -12,16 +12,16 @@ fn random() -> [u8; 32] {
     bytes
 }
 
-fn key() -> SigningKey {
+pub(crate) fn key() -> SigningKey {
     SigningKey::from_bytes(&random())
 }
 
-fn shares_of(key: &SigningKey, threshold: u16, signers: usize) -> Vec<Share> {
+pub(crate) fn shares_of(key: &SigningKey, threshold: u16, signers: usize) -> Vec<Share> {
     split(&key.to_scalar().to_bytes(), threshold, signers, &mut OsRng).unwrap()
 }
 
 /// All signers of a set sign: the first asks, the last answers, and the others add their part on the way back.
-fn sign(set: &[&Share], message: &[u8]) -> Result<[u8; 64], SignError> {
+pub(crate) fn sign(set: &[&Share], message: &[u8]) -> Result<[u8; 64], SignError> {
     let (last, others) = set.split_last().unwrap();
     let (mut begun, mut commitments) = (Vec::new(), Vec::new());
     for share in others {
@@ -38,24 +38,19 @@ fn sign(set: &[&Share], message: &[u8]) -> Result<[u8; 64], SignError> {
     join_parts(set[0].public_key(), message, &parts)
 }
 
-fn is_valid(key: &VerifyingKey, message: &[u8], signature: &[u8; 64]) -> bool {
+pub(crate) fn is_valid(key: &VerifyingKey, message: &[u8], signature: &[u8; 64]) -> bool {
     key.verify_strict(message, &Signature::from_bytes(signature)).is_ok()
 }
 
 #[test]
 fn every_set_signs_as_the_whole_key() {
-    for (threshold, signers) in [(2, 2), (2, 3), (3, 4), (3, 5), (4, 5), (4, 7)] {
+    for (threshold, signers, sets) in [(2, 2, 1), (2, 3, 3), (3, 4, 4), (3, 5, 10), (4, 5, 5), (4, 7, 35)] {
         let key = key();
         let shares = shares_of(&key, threshold, signers);
-        let sets = (0_u32..1 << signers).filter(|set| set.count_ones() == u32::from(threshold));
-        for set in sets {
-            let members: Vec<&Share> =
-                (0..signers).filter(|at| set & (1 << at) != 0).map(|at| &shares[at]).collect();
-            let signature = sign(&members, b"message").unwrap();
-            assert!(
-                is_valid(&key.verifying_key(), b"message", &signature),
-                "{threshold} of {signers}: {set:b}"
-            );
+        assert_eq!(sets_of(&shares, threshold.into()).count(), sets);
+        for set in sets_of(&shares, threshold.into()) {
+            let signature = sign(&set, b"message").unwrap();
+            assert!(is_valid(&key.verifying_key(), b"message", &signature), "{set:?} of {signers}");
         }
     }
 }

@@ -42,11 +42,13 @@ pub use ethereum::{
 pub use health::WatermarkLost;
 pub use http_server::HttpsError;
 pub use key::{
-    EncryptedKey, Hidden, KeyError, KeyFileError, KeystoreFolder, NewKeyFiles, SharesError, StoreError,
-    TrialError, check_share_files, encrypt_key_file, join_share_files, open_encrypted_key_file,
-    split_key_file,
+    DealingError, EncryptedKey, Hidden, KeyError, KeyFileError, KeystoreFolder, NewKeyFiles, NewShare,
+    SharesError, StoreError, TrialError, Wanted, check_share_files, encrypt_key_file, join_share_files,
+    open_encrypted_key_file, split_key_file,
 };
-pub use run::{CheckSharesError, CheckedPair, Signer, StartError, StateDirError, check_shares, check_start};
+pub use run::{
+    CheckedSet, Signer, SplitKeyError, StartError, StateDirError, check_shares, check_start, make_shares,
+};
 pub use sign::SignatureLogError;
 pub use validator::{
     PublicKeyError, Validator, ValidatorError, claim_of, comet_address, is_by, parse_public_key,

@@ -5,6 +5,7 @@
 
 mod files;
 mod members;
+mod split;
 mod view;
 mod web3signer;
 

@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod cometbft;
 pub mod ethereum;
 pub mod history;
+pub mod horcrux;
 pub mod http;
 pub mod json;
 pub mod link;

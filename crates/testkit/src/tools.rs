@@ -12,6 +12,9 @@ pub const REQUIRE: &str = "INTERLOCK_REQUIRE_CHAINS";
 /// The version of grpcurl in the documentation.
 pub const GRPCURL_VERSION: &str = "v1.9.3";
 
+/// The last release of Horcrux.
+pub const HORCRUX_VERSION: &str = "v3.3.2";
+
 /// Why a tool is not available.
 #[derive(Debug, thiserror::Error)]
 pub enum ToolError {
@@ -46,13 +49,24 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 /// # Errors
 /// If there is no Go toolchain, no registry, or no free disk space.
 pub fn grpcurl(tools: &Path) -> Result<PathBuf, ToolError> {
-    let program = tools.join(format!("grpcurl-{GRPCURL_VERSION}")).join("grpcurl");
+    go_install(tools, "github.com/fullstorydev/grpcurl/cmd", "grpcurl", GRPCURL_VERSION)
+}
+
+/// The same for Horcrux.
+///
+/// # Errors
+/// Like [`grpcurl`].
+pub fn horcrux(tools: &Path) -> Result<PathBuf, ToolError> {
+    go_install(tools, "github.com/strangelove-ventures/horcrux/v3/cmd", "horcrux", HORCRUX_VERSION)
+}
+
+fn go_install(tools: &Path, parent: &str, name: &str, version: &str) -> Result<PathBuf, ToolError> {
+    let program = tools.join(format!("{name}-{version}")).join(name);
     once(&program, |unfinished| {
-        must_run("grpcurl", "go", Command::new("go").arg("version"))?;
-        let package = format!("github.com/fullstorydev/grpcurl/cmd/grpcurl@{GRPCURL_VERSION}");
+        must_run(name, "go", Command::new("go").arg("version"))?;
         let mut go = Command::new("go");
-        go.args(["install", &package]).env("GOBIN", unfinished).env("GOFLAGS", "-mod=mod");
-        install("grpcurl", &mut go)
+        go.args(["install", &format!("{parent}/{name}@{version}")]).env("GOBIN", unfinished);
+        install(name, go.env("GOFLAGS", "-mod=mod"))
     })?;
     Ok(program)
 }

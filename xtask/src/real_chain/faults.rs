@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use interlock_testkit::cluster::{Cluster, KEY_NAME};
+use interlock_testkit::cometbft::PLAIN_NODES;
 use interlock_testkit::history::Entry;
 use interlock_testkit::wait::{Seen, wait_until};
 
@@ -13,6 +14,9 @@ use crate::Outcome;
 /// After this time, a failover counts as failed. It is far above every budget. The measured time is reported
 /// separately.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Without a signature for this time, the chain stands still.
+const STANDSTILL_NS: u64 = 2_000_000_000;
 
 /// A fault in the running system.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +28,11 @@ pub(super) enum Fault {
     LeaderAndHolderKilled,
     HolderPaused,
     PlannedFailover,
+    /// The guard node with this ID, and the signer with the same number.
+    MachineKilled(u64),
+    /// The chain stands still, and the validator node of the holder restarts. A split key then gives it a second, different
+    /// signature for the same vote.
+    VoteAskedTwice,
 }
 
 /// The faults of a normal run, in order.
@@ -37,6 +46,10 @@ pub(super) const FAULTS: [Fault; 5] = [
 
 /// The faults of a short run.
 pub(super) const SHORT: [Fault; 2] = [Fault::HolderKilled, Fault::PlannedFailover];
+
+/// The faults of a run with a split key.
+pub(super) const SPLIT: [Fault; 4] =
+    [Fault::MachineKilled(1), Fault::MachineKilled(2), Fault::MachineKilled(3), Fault::VoteAskedTwice];
 
 /// The faults for random selection.
 const DRAWN: [Fault; 7] = [
@@ -72,12 +85,9 @@ impl Fault {
             Self::LeaderAndHolderKilled => "guard leader and signer killed",
             Self::HolderPaused => "signer paused",
             Self::PlannedFailover => "planned failover",
+            Self::MachineKilled(_) => "machine killed",
+            Self::VoteAskedTwice => "vote asked twice",
         }
-    }
-
-    /// The lease does not move if only a guard node dies.
-    fn moves_the_lease(self) -> bool {
-        self != Self::LeaderKilled
     }
 }
 
@@ -128,16 +138,52 @@ pub(super) fn strike(fault: Fault, world: &mut World, healthy: &Healthy) -> Outc
             let arguments = ["failover", KEY_NAME, "--to", &healthy.candidate, "--reason", "real-chain"];
             world.cluster.operate(&arguments)?;
         }
+        Fault::MachineKilled(id) => {
+            world.cluster.kill_node(id)?;
+            world.cluster.kill_signer(&signer_on(world, id))?;
+        }
+        Fault::VoteAskedTwice => ask_twice(world, holder)?,
     }
     Ok(Struck { fault, holder: holder.clone(), epoch: *epoch, leader: *leader, height, time_unix_ns })
 }
 
+fn signer_on(world: &World, machine: u64) -> String {
+    let mut signers = (1..).zip(world.cluster.signer_names());
+    signers.find(|(id, _)| *id == machine).expect("each machine has a signer").1.clone()
+}
+
+/// Without two of the other validators, the chain stays in one round. A node that starts there repeats its votes.
+fn ask_twice(world: &mut World, holder: &str) -> Outcome<()> {
+    PLAIN_NODES[1..].iter().try_for_each(|name| world.network.kill(name))?;
+    wait_for_signature(world, |_, entries| {
+        entries.last().filter(|newest| newest.time_unix_ns + STANDSTILL_NS < now_unix_ns()).cloned()
+    })?;
+    world.network.kill(node_of(holder))?;
+    world.network.start(node_of(holder))?;
+    let since = now_unix_ns();
+    wait_for_signature(world, |_, entries| {
+        let is_second = |new: &&Entry| {
+            entries.iter().any(|old| old.sign_bytes == new.sign_bytes && old.signature != new.signature)
+        };
+        entries.iter().filter(|entry| entry.time_unix_ns > since).find(is_second).cloned()
+    })?;
+    Ok(PLAIN_NODES[1..].iter().try_for_each(|name| world.network.start(name))?)
+}
+
 /// Waits for the signature that ends the fault, and until the chain contains our vote again.
 pub(super) fn await_recovery(world: &mut World, struck: Struck) -> Outcome<Recovery> {
-    let signature = if struck.fault.moves_the_lease() {
-        next_of_another(world, &struck)
-    } else {
-        next_under_new_leader(world, &struck)
+    let signature = match struck.fault {
+        Fault::MachineKilled(id) if signer_on(world, id) == struck.holder => next_of_another(world, &struck),
+        Fault::MachineKilled(id) if id == struck.leader => next_under_new_leader(world, &struck),
+        Fault::MachineKilled(_) | Fault::VoteAskedTwice => {
+            let since = now_unix_ns();
+            wait_for_signature(world, |_, entries| {
+                entries.iter().find(|entry| entry.time_unix_ns > since).cloned()
+            })
+        }
+        // The lease does not move.
+        Fault::LeaderKilled => next_under_new_leader(world, &struck),
+        _ => next_of_another(world, &struck),
     };
     let signature =
         signature.map_err(|error| format!("no failover after {}: {error}", struck.fault.cause()))?;
@@ -249,7 +295,11 @@ pub(super) fn mend(world: &mut World, recovery: &Recovery) -> Outcome<()> {
             world.cluster.start_signer(holder_before)?;
         }
         Fault::HolderPaused => world.cluster.signer_process(holder_before)?.resume()?,
-        Fault::PlannedFailover => {}
+        Fault::MachineKilled(id) => {
+            world.cluster.start_node(*id)?;
+            world.cluster.start_signer(&signer_on(world, *id))?;
+        }
+        Fault::PlannedFailover | Fault::VoteAskedTwice => {}
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use interlock_testkit::cometbft::GUARDED_NODES;
+use interlock_testkit::cometbft::{GUARDED_NODES, Network};
 use interlock_testkit::history::{Conflict, Entry, conflicts, read_tap};
 use interlock_testkit::signbytes::Kind;
 
@@ -49,7 +49,7 @@ pub(super) fn read(world: &World) -> Outcome<Ledger> {
     }
     Ok(Ledger {
         signed,
-        evidence: evidence(world)?,
+        evidence: evidence(&world.network)?,
         conflicts: conflicts(&entries),
         untapped,
         idle_nodes: idle_nodes(world)?,
@@ -61,9 +61,9 @@ fn tapped_precommits(entries: &[Entry]) -> BTreeSet<&[u8]> {
     precommits.map(|entry| entry.signature.as_slice()).collect()
 }
 
-fn evidence(world: &World) -> Outcome<Vec<String>> {
+pub(super) fn evidence(network: &Network) -> Outcome<Vec<String>> {
     let mut found = Vec::new();
-    for home in world.network.layout().homes() {
+    for home in network.layout().homes() {
         for height in 1..=home.rpc.status()?.height {
             let items = home.rpc.evidence(height)?;
             found.extend(items.iter().map(|item| format!("{} height {height}: {item}", home.name)));

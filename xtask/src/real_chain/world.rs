@@ -27,6 +27,9 @@ const QUIET_HEIGHTS: u64 = 8;
 /// The signers, highest priority first, each with its validator node.
 const SIGNERS: [(&str, &str); 2] = [("alpha", GUARDED_NODES[0]), ("beta", GUARDED_NODES[1])];
 
+/// The third signer of a split key. It has no validator node, so it never signs for itself.
+const HELPER: &str = "gamma";
+
 pub(super) struct World {
     pub(super) network: Network,
     pub(super) cluster: Cluster,
@@ -85,8 +88,15 @@ pub(super) fn node_of(signer: &str) -> &'static str {
 impl World {
     /// Creates all files under `directory` and starts everything. The guard cluster and its signers start first,
     /// because a validator node waits only three seconds for its signer. Our validator's nodes start before the others,
-    /// so that no height is missed. With `noise`, the first signer connects to its node over `noise://`.
-    pub(super) fn start(interlock: &Path, node: &Path, directory: &Path, noise: bool) -> Outcome<Self> {
+    /// so that no height is missed. With `noise`, the first signer connects to its node over `noise://`. With
+    /// `is_split`, any two of three signers sign.
+    pub(super) fn start(
+        interlock: &Path,
+        node: &Path,
+        directory: &Path,
+        noise: bool,
+        is_split: bool,
+    ) -> Outcome<Self> {
         let run = directory.file_name().unwrap_or_default().display();
         let socket = Socket(std::env::temp_dir().join(format!("interlock-{run}.sock")));
         let port = free_port()?;
@@ -114,6 +124,9 @@ impl World {
             key_file: layout.identity.key_file.clone(),
         };
         let mut cluster = Cluster::create(interlock, &directory.join("guard"), key, &signers)?;
+        if is_split {
+            cluster.split_key(2, &[HELPER])?;
+        }
         cluster.start_all()?;
         if noise {
             let examined = cluster.examine_signer(SIGNERS[0].0)?;
@@ -201,6 +214,9 @@ impl World {
         let Some(candidate) = healthy.find(|name| **name != holder) else {
             return Ok(Err(format!("{holder} holds the lease and no other signer is healthy: {view:?}")));
         };
+        if view.signers.len() < self.cluster.signer_names().len() {
+            return Ok(Err(format!("a signer is not connected: {view:?}")));
+        }
         if !self.is_on_chain(height.saturating_sub(1))? {
             return Ok(Err(format!("our vote is not in the commit of height {}", height.saturating_sub(1))));
         }

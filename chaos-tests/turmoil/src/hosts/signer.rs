@@ -4,7 +4,7 @@ use crate::hosts::guard::client_address;
 use crate::hosts::{Clock, Health, client};
 use crate::keys::Key;
 use crate::pki::{Authority, PkiError};
-use crate::plan::{Plan, chain_host, chain_port, signer_name};
+use crate::plan::{COSIGNER_PORT, Plan, chain_host, chain_port, signer_name};
 use interlock_disk::SimDisk;
 use interlock_proto::{Identity, IdentityError, Role};
 use interlock_signer::{EthereumSigner, Signer, SignerConfig, enroll_ethereum_on, enroll_on, repin_on};
@@ -54,7 +54,7 @@ pub(crate) fn create(
         let name = signer_name(index);
         let mut text = process_text(plan, authority, &name)?;
         text += &if index < plan.signers {
-            keys_text(keys, index)
+            cosigners_text(plan, index) + &keys_text(plan, keys, index)
         } else {
             let folder = directory.join(VALIDATORS);
             format!(
@@ -85,14 +85,28 @@ fn process_text(plan: &Plan, authority: &Authority, name: &str) -> Result<String
     Ok(text)
 }
 
-fn keys_text(keys: &[Key], signer: usize) -> String {
+fn cosigners_text(plan: &Plan, signer: usize) -> String {
+    let one = |other| match signer_name(other) {
+        _ if other == signer => format!("[listen]\ncosigners = '0.0.0.0:{COSIGNER_PORT}'\n"),
+        name => format!("[[cosigner]]\nname = '{name}'\naddress = '{name}:{COSIGNER_PORT}'\n"),
+    };
+    plan.threshold.map_or_else(String::new, |_| (0..plan.signers).map(one).collect())
+}
+
+fn keys_text(plan: &Plan, keys: &[Key], signer: usize) -> String {
     let one = |(number, key): (usize, &Key)| {
+        let place = match plan.threshold.filter(|_| number == 0) {
+            Some(threshold) => {
+                let file = key.share(signer);
+                format!("[key.store]\nkind = 'share'\nfile = '{}'\nthreshold = {threshold}", file.display())
+            }
+            None => format!("key_file = '{}'", key.file.display()),
+        };
         format!(
-            "[[key]]\nname = '{}'\nchain_id = '{}'\nkey_file = '{}'\n[[key.node]]\nname = 'node-of-{}'\n\
+            "[[key]]\nname = '{}'\nchain_id = '{}'\n{place}\n[[key.node]]\nname = 'node-of-{}'\n\
              address = 'tcp://{}:{}'\n",
             key.name,
             key.chain_id,
-            key.file.display(),
             signer_name(signer),
             chain_host(number),
             chain_port(signer)

@@ -53,6 +53,10 @@ impl Children {
         Ok(())
     }
 
+    pub(super) fn is_running(&self, name: &str) -> bool {
+        self.running.contains_key(name)
+    }
+
     /// Kills a process with SIGKILL.
     pub(super) async fn kill(&mut self, name: &str) -> Result<(), DemoError> {
         let missing = || std::io::Error::from(std::io::ErrorKind::NotFound);

@@ -9,7 +9,9 @@ use std::path::{Path, PathBuf};
 
 pub(super) const NODE_COUNT: u64 = 3;
 /// The signers, by descending priority.
-pub(super) const SIGNERS: [&str; 2] = ["alpha", "beta"];
+pub(super) const SIGNERS: [&str; 3] = ["alpha", "beta", "gamma"];
+/// A whole key needs only a holder and a standby.
+pub(super) const PAIR: &[&str] = SIGNERS.split_at(2).0;
 /// The demo ends long before its certificates expire.
 const VALID_DAYS: u32 = 1;
 

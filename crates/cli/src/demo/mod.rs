@@ -31,6 +31,9 @@ pub(crate) struct DemoArgs {
     /// With Ethereum validators: two active signers with the same keys
     #[arg(long)]
     pub(crate) ethereum: bool,
+    /// With a split key: three machines, of which any two sign
+    #[arg(long, conflicts_with = "ethereum")]
+    pub(crate) split: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub(crate) output: OutputFormat,
@@ -103,7 +106,7 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), CliError> {
         let summary = within_limits(Box::pin(ethereum::run_all())).await?;
         return output::show(args.output, &summary, ethereum::draw);
     }
-    output::show(args.output, &within_limits(Box::pin(story::run_all())).await?, draw)
+    output::show(args.output, &within_limits(Box::pin(story::run_all(args.split))).await?, draw)
 }
 
 async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> Result<T, DemoError> {

@@ -14,8 +14,8 @@ use interlock_node::{
 };
 use interlock_proto::MembersRefusal;
 use interlock_signer::{
-    EnrollError, EthereumError, KeyError, KeyFileError, NotGuarded, SharesError, StateDirError, StoreError,
-    WatermarkError,
+    DealingError, EnrollError, EthereumError, KeyError, KeyFileError, NotGuarded, SharesError, StateDirError,
+    StoreError, WatermarkError,
 };
 use std::io::{self, ErrorKind};
 
@@ -255,7 +255,17 @@ pub(crate) fn shares_code(error: &SharesError) -> &'static Code {
     match error {
         SharesError::Key(error) => key_code(error),
         SharesError::Kind => &codes::INPUT_FILE_WRONG,
-        SharesError::Shares(_) | SharesError::Threshold(_) => &codes::SHARES_DO_NOT_FIT,
+        SharesError::Shares(_) => &codes::SHARES_DO_NOT_FIT,
+    }
+}
+
+pub(crate) fn dealing_code(error: &DealingError) -> &'static Code {
+    match error {
+        DealingError::File(error) => key_file_code(error),
+        DealingError::Missing { .. } => &codes::COSIGNERS_MISSING,
+        DealingError::Shares(_) | DealingError::NoOldShare => &codes::SHARES_DO_NOT_FIT,
+        DealingError::Unconfirmed { .. } => &codes::NEW_SHARES_UNCONFIRMED,
+        _ => &codes::NO_NEW_SHARES,
     }
 }
 

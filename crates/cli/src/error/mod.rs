@@ -9,8 +9,8 @@ use crate::config::ConfigError;
 use crate::demo::DemoError;
 use crate::pki::PkiError;
 use classify::{
-    agent_code, backup_code, enroll_code, ethereum_code, format_code, key_code, node_code, operator_code,
-    restore_code, shares_code, signer_code, stop_code,
+    agent_code, backup_code, dealing_code, enroll_code, ethereum_code, format_code, key_code, node_code,
+    operator_code, restore_code, shares_code, signer_code, stop_code,
 };
 use codes::{Code, Exit};
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
@@ -20,7 +20,7 @@ use interlock_client::{KeyState, OperatorError};
 use interlock_node::{BackupError, FormatError, RestoreError, StopError};
 use interlock_proto::ConversionError;
 use interlock_signer::{
-    CheckSharesError, EnrollError, EthereumError, KeyError, SharesError, ValidatorError, WatermarkLost,
+    EnrollError, EthereumError, KeyError, SharesError, SplitKeyError, ValidatorError, WatermarkLost,
 };
 use std::path::{Path, PathBuf};
 
@@ -46,10 +46,10 @@ pub(crate) enum CliError {
     #[error(transparent)]
     Shares(SharesError),
     #[error(transparent)]
-    CheckShares(CheckSharesError),
-    #[error("{missing} signer(s) did not answer, as listed above")]
+    SplitKey(SplitKeyError),
+    #[error("in {missing} set(s), a signer did not answer, as listed above")]
     CosignersMissing { missing: usize },
-    #[error("{wrong} pair(s) of shares gave no valid signature, as listed above")]
+    #[error("{wrong} set(s) of shares failed the check, as listed above")]
     SharesWrong { wrong: usize },
     #[error("--public-key: {0}")]
     PublicKey(String),
@@ -261,8 +261,9 @@ impl CliError {
             Self::Validator { .. } => &codes::VALIDATOR_UNUSABLE,
             Self::KeyFile(error) => key_code(error),
             Self::Shares(error) => shares_code(error),
-            Self::CheckShares(CheckSharesError::Start(error)) => signer_code(error),
-            Self::CheckShares(_) => &codes::BAD_ARGUMENT,
+            Self::SplitKey(SplitKeyError::Start(error)) => signer_code(error),
+            Self::SplitKey(SplitKeyError::Dealing(error)) => dealing_code(error),
+            Self::SplitKey(SplitKeyError::NoKey(_) | SplitKeyError::Whole(_)) => &codes::BAD_ARGUMENT,
             Self::CosignersMissing { .. } => &codes::COSIGNERS_MISSING,
             Self::SharesWrong { .. } => &codes::SHARES_DO_NOT_FIT,
             Self::PublicKey(_) => &codes::BAD_ARGUMENT,

@@ -1,8 +1,5 @@
-//! `interlock key-file split`, `join` and `check-shares`. The first two have the whole key in memory, so they belong on
-//! an offline machine.
+//! `interlock key-file split` and `join`. Both have the whole key in memory, so they belong on an offline machine.
 
-use crate::config::ConfigFile;
-use crate::config::location::ConfigKind;
 use crate::error::CliError;
 use crate::new_files::{NewFile, create_all};
 use crate::output::{self, OutputFormat};
@@ -10,17 +7,13 @@ use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::Args;
-use interlock_core::{KeyName, SignerId};
-use interlock_signer::{
-    CheckedPair, NewKeyFiles, SignerConfig, TrialError, check_share_files, check_shares, join_share_files,
-    split_key_file,
-};
+use interlock_core::SignerId;
+use interlock_signer::{NewKeyFiles, check_share_files, join_share_files, split_key_file};
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// The file of each signer, in its own directory.
 const SHARE_FILE: &str = "share.json";
@@ -30,10 +23,10 @@ pub(crate) struct SplitArgs {
     /// The plain key file: priv_validator_key.json, or a key of tmkms
     #[arg(long, value_name = "FILE")]
     pub(crate) key_file: PathBuf,
-    /// How many signers sign together; this release needs 2
+    /// How many signers sign together: more than half of them
     #[arg(long, value_name = "COUNT")]
     pub(crate) threshold: u16,
-    /// A signer that gets a share. Repeat for each signer
+    /// A signer that gets a share. Repeat for each signer, at most 7
     #[arg(long = "signer", value_name = "NAME", required = true)]
     pub(crate) signers: Vec<SignerId>,
     /// Directory for the shares; one new directory for each signer
@@ -52,22 +45,6 @@ pub(crate) struct JoinArgs {
     /// Key file to create; must not exist
     #[arg(long, value_name = "FILE")]
     pub(crate) out: PathBuf,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    pub(crate) output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct CheckArgs {
-    /// Name of the [[key]] section
-    #[arg(long, value_name = "NAME")]
-    pub(crate) key: KeyName,
-    /// The signer's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/signer.toml]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-    /// How long to wait for the other signers, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
-    pub(crate) wait: u64,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub(crate) output: OutputFormat,
@@ -92,42 +69,6 @@ struct ShareView {
 struct JoinView {
     file: String,
     public_key: String,
-}
-
-/// Two signers, and whether their shares sign together.
-#[derive(Debug, Serialize)]
-struct PairView {
-    signers: [String; 2],
-    valid: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    problem: Option<String>,
-}
-
-pub(super) async fn check(args: &CheckArgs) -> Result<(), CliError> {
-    let CheckArgs { key, config, wait, output } = args;
-    let (file, mut config) = ConfigFile::read::<SignerConfig>(&ConfigKind::Signer.path(config.as_deref())?)?;
-    config.resolve_paths(file.directory());
-    output::note("run this command on all signers of the key at the same time; signers that run answer too");
-    let pairs =
-        check_shares(&config, key, Duration::from_secs(*wait)).await.map_err(CliError::CheckShares)?;
-    let view = |CheckedPair { ours, theirs, found }: &CheckedPair| PairView {
-        signers: [ours.to_string(), theirs.to_string()],
-        valid: found.is_ok(),
-        problem: found.as_ref().err().map(ToString::to_string),
-    };
-    let views: Vec<PairView> = pairs.iter().map(view).collect();
-    output::show(*output, &views, |views| {
-        let line = |PairView { signers: [ours, theirs], problem, .. }: &PairView| {
-            format!("{ours} + {theirs}: {}\n", problem.as_deref().unwrap_or("valid"))
-        };
-        views.iter().map(line).collect()
-    })?;
-    let missing = pairs.iter().filter(|pair| matches!(pair.found, Err(TrialError::Missing(_)))).count();
-    match pairs.iter().filter(|pair| pair.found.is_err()).count() {
-        0 => Ok(()),
-        wrong if wrong == missing => Err(CliError::CosignersMissing { missing }),
-        wrong => Err(CliError::SharesWrong { wrong }),
-    }
 }
 
 pub(super) fn split(args: &SplitArgs) -> Result<(), CliError> {
@@ -224,7 +165,7 @@ mod tests {
             output: OutputFormat::Table,
         };
         for (threshold, signers, expected) in [
-            (1, &signers[..], "only with threshold 2"),
+            (1, &signers[..], "is 2 to 3, not 1"),
             (2, &signers[..1], "2 to 7 signers"),
             (2, &[signers[0].clone(), signers[0].clone()][..], "given twice"),
         ] {

@@ -61,8 +61,9 @@ fn any_address(host: &str) -> &'static str {
 }
 
 /// The lines by which signers with shares of one key find each other. `others` have their names and hosts.
-pub(super) fn cosigners<'a>(others: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let mut text = format!("cosigners = \"[::]:{COSIGNER_PORT}\"         # open to the other signers\n");
+pub(super) fn cosigners<'a>(own_host: &str, others: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let any = any_address(own_host);
+    let mut text = format!("cosigners = \"{any}:{COSIGNER_PORT}\"      # open to the other signers\n");
     for (name, host) in others {
         write_to(
             &mut text,

@@ -42,7 +42,8 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
     getrandom::fill(&mut cluster).map_err(|error| PkiError::Random(error.to_string()))?;
     let cluster = ClusterId(cluster);
     let from = args.from.as_deref();
-    let converted = from.map(|path| other_signer::read(path, args.key.as_ref())).transpose()?;
+    let signers = args.machines.len() + args.signers.len();
+    let converted = from.map(|path| other_signer::read(path, args.key.as_ref(), signers)).transpose()?;
     let shares = shares(args, cluster, converted.as_ref())?;
     if args.dir.symlink_metadata().is_ok() {
         return Err(PkiError::from(NewFileError::Exists { path: args.dir.clone() }).into());
@@ -105,11 +106,10 @@ fn draft_of(directory: &Path) -> PathBuf {
 
 /// The sections about the other signers, for the signer at this place.
 fn cosigners(args: &SetupArgs, signers: &[SignerArg], place: usize) -> String {
-    config_files::cosigners((0..signers.len()).filter(|other| *other != place).map(|other| {
-        let name = signers[other].name.as_str();
-        // Only machines have a known host.
-        (name, args.machines.get(other).map_or(name, |machine| machine.host.as_str()))
-    }))
+    // Only machines have a known host.
+    let host = |place: usize| args.machines.get(place).map_or(&*signers[place].name, |machine| &machine.host);
+    let others = (0..signers.len()).filter(|other| *other != place);
+    config_files::cosigners(host(place), others.map(|other| (&*signers[other].name, host(other))))
 }
 
 /// The files of all owners, or an error about the arguments.

@@ -46,8 +46,12 @@ struct Chain {
 /// Where the other signer has a key.
 enum KeyPlace {
     File(String),
-    /// Shards, with their directory, and how many sign together.
-    Shards(String, u16),
+    /// Shards of Horcrux. `threshold` of its `cosigners` sign together.
+    Shards {
+        directory: String,
+        threshold: u16,
+        cosigners: usize,
+    },
     Store(Store),
     /// In an unsupported device or service, or a key of an unsupported type.
     Elsewhere,
@@ -117,6 +121,8 @@ struct Horcrux {
 struct ThresholdMode {
     #[serde(default)]
     threshold: u16,
+    #[serde(default)]
+    cosigners: Vec<serde::de::IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -133,8 +139,8 @@ struct YamlFields {
 }
 
 /// Reads the configuration of another signer. `key` names the key of one chain. Horcrux needs it, because its
-/// configuration has no chain ID.
-pub(crate) fn read(path: &Path, key: Option<&KeyArg>) -> Result<ConvertedConfig, CliError> {
+/// configuration has no chain ID. Its shards are used only if there are as many `signers` as it has cosigners.
+pub(crate) fn read(path: &Path, key: Option<&KeyArg>, signers: usize) -> Result<ConvertedConfig, CliError> {
     let text = read_text(path, FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
     let chains = if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml")) {
         tmkms(toml::from_str(&text).map_err(|error| {
@@ -158,7 +164,7 @@ pub(crate) fn read(path: &Path, key: Option<&KeyArg>) -> Result<ConvertedConfig,
     for chain in chains {
         ChainId::parse(&chain.id).map_err(|error| wrong(path, &error))?;
         let name = key.filter(|key| key.chain_id == chain.id).map(|key| key.name.clone());
-        converted.add(chain, name);
+        converted.add(chain, name, signers);
     }
     Ok(converted)
 }
@@ -212,23 +218,29 @@ fn horcrux(file: Horcrux, id: String) -> Vec<Chain> {
     let key = if file.sign_mode == "single" {
         KeyPlace::File(format!("{directory}/{id}_priv_validator_key.json"))
     } else {
-        KeyPlace::Shards(directory, file.threshold_mode.threshold)
+        let ThresholdMode { threshold, cosigners } = file.threshold_mode;
+        KeyPlace::Shards { directory, threshold, cosigners: cosigners.len() }
     };
     vec![Chain { nodes: file.chain_nodes.into_iter().map(|node| node.priv_val_addr).collect(), id, key }]
 }
 
 impl ConvertedConfig {
-    fn add(&mut self, Chain { id, nodes, key }: Chain, name: Option<String>) {
+    fn add(&mut self, Chain { id, nodes, key }: Chain, name: Option<String>, signers: usize) {
         let plain = plain(&id);
         let key_file = format!("{plain}.key");
         let mut lines = format!("key_file = {}\n", quoted(&key_file));
         let place = format!("/etc/interlock/{key_file} on each signer, with mode 0600");
         match key {
             KeyPlace::File(path) => self.remarks.push(format!("chain {id}: copy {path:?} to {place}")),
-            KeyPlace::Shards(directory, 2) => {
+            KeyPlace::Shards { directory, cosigners, .. } if cosigners != signers => self.remarks.push(format!(
+                "chain {id}: the shards in {directory:?} are not used, because Horcrux has {cosigners} cosigners, but there are {signers} signers. \
+                 To keep the key split, give one signer for each cosigner. Otherwise copy the whole key to {place}; `interlock key-file join` \
+                 makes it from shards"
+            )),
+            KeyPlace::Shards { directory, threshold, .. } => {
                 let file = format!("{plain}_shard.json");
                 lines = format!(
-                    "\n# Any two signers sign together.\n[key.store]\nkind = \"share\"\nfile = {}\nthreshold = 2\n",
+                    "\n# Any {threshold} signers sign together.\n[key.store]\nkind = \"share\"\nfile = {}\nthreshold = {threshold}\n",
                     quoted(&file)
                 );
                 self.is_split = true;
@@ -241,10 +253,6 @@ impl ConvertedConfig {
                         .to_owned(),
                 );
             }
-            KeyPlace::Shards(_, threshold) => self.remarks.push(format!(
-                "chain {id}: Interlock uses shards only with threshold 2, not {threshold}. On an offline machine, join them with `interlock \
-                 key-file join`. Then split the key for 3 signers with `interlock key-file split`, or copy the joined file to {place}"
-            )),
             KeyPlace::Store(Store { table, remarks }) => {
                 lines = format!("\n[key.store]\n{table}");
                 self.remarks.extend(remarks.iter().map(|remark| format!("chain {id}: {remark}")));
@@ -280,7 +288,8 @@ impl ConvertedConfig {
         for key in &self.keys {
             let own = key.nodes.iter().skip(place).step_by(signers).map(String::as_str);
             let mut own: Vec<&str> = own.collect();
-            if own.is_empty() {
+            // A signer with a share helps the others without a validator node.
+            if own.is_empty() && (!self.is_split || key.nodes.is_empty()) {
                 own.push(USUAL_ADDRESS);
             }
             let (name, chain_id, place) = (quoted(&key.name), quoted(&key.chain_id), &key.place);

@@ -114,7 +114,8 @@ fn moved(name: &str, text: &str, key: Option<&str>) -> (Vec<interlock_signer::Si
     fs::write(&path, text).unwrap();
     let mut args = args(scratch.path().join("cluster"));
     args.key = key.map(|key| key.parse().unwrap());
-    let remarks = other_signer::read(&path, args.key.as_ref()).unwrap().remarks.join("\n");
+    let remarks =
+        other_signer::read(&path, args.key.as_ref(), args.signers.len()).unwrap().remarks.join("\n");
     args.from = Some(path);
     run(&args).unwrap();
     let config = |name| {
@@ -187,7 +188,8 @@ fn a_configuration_of_tmkms_is_taken_over() {
 
 #[test]
 fn a_configuration_of_horcrux_is_taken_over() {
-    let text = "keyDir: /keys\nsignMode: threshold\nthresholdMode:\n  threshold: 2\nchainNodes:\n\
+    let text = "keyDir: /keys\nsignMode: threshold\nthresholdMode:\n  threshold: 2\n\
+                \x20 cosigners: [{shardID: 1}, {shardID: 2}]\nchainNodes:\n\
                 - privValAddr: tcp://a.test:1234\n- privValAddr: tcp://b.test:1234\n\
                 - privValAddr: tcp://c.test:1234\n";
     let (signers, remarks) = moved("config.yaml", text, Some("val=joint-1"));
@@ -202,9 +204,12 @@ fn a_configuration_of_horcrux_is_taken_over() {
         assert_eq!(found, [(other, &*format!("{other}:7405"))]);
     }
     let (signers, remarks) =
-        moved("config.yaml", &text.replace("threshold: 2", "threshold: 3"), Some("val=joint-1"));
+        moved("config.yaml", &text.replace("2}]", "2}, {shardID: 3}]"), Some("val=joint-1"));
     assert_eq!(keys(&signers[1]), ["val joint-1 joint-1.key; node-beta tcp://b.test:1234"]);
-    assert!(signers[0].cosigners.is_empty() && remarks.contains("not 3"), "{remarks}");
+    assert!(
+        signers[0].cosigners.is_empty() && remarks.contains("has 3 cosigners, but there are 2"),
+        "{remarks}"
+    );
     let (_, remarks) = moved("config.yaml", &text.replace("threshold\nt", "single\nt"), Some("val=joint-1"));
     assert!(remarks.contains("copy \"/keys/joint-1_priv_validator_key.json\""), "{remarks}");
 }
@@ -246,7 +251,7 @@ fn a_configuration_that_is_not_understood_is_refused_and_not_quoted() {
         let path = scratch.path().join(name);
         fs::write(&path, text).unwrap();
         let key = key.map(|key: &str| key.parse().unwrap());
-        let Err(error) = other_signer::read(&path, key.as_ref()) else { panic!("{name} was read") };
+        let Err(error) = other_signer::read(&path, key.as_ref(), 2) else { panic!("{name} was read") };
         assert!(error.to_string().contains(part), "{name}: {error}");
         assert!(!format!("{error} {error:?}").contains("sEcReT"), "{error:?}");
     }

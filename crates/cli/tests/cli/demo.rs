@@ -39,3 +39,15 @@ fn the_demo_ends_well_and_leaves_nothing() {
     let first_screen: Vec<&str> = ended.stderr.lines().take(24).collect();
     assert!(first_screen.iter().any(|line| line.contains("double sign")), "{ended:?}");
 }
+
+#[test]
+fn a_split_key_signs_without_one_machine_and_its_stolen_share_gives_no_key() {
+    let (ended, result) = run("demo --split --output json");
+    assert!(result["signatures"].as_u64().unwrap() > 10, "{result}");
+    assert_eq!(
+        (&result["conflicts"], &result["failovers"][0]["cause"]),
+        (&0.into(), &"machine killed".into())
+    );
+    assert!(result["refused_double_signs"].as_u64().unwrap() >= 2, "{result}");
+    assert!(ended.stderr.contains("one share does not give the key"), "{ended:?}");
+}

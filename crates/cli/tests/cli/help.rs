@@ -53,6 +53,8 @@ const HELPS: &[&str] = &[
     "key-file split --help",
     "key-file join --help",
     "key-file check-shares --help",
+    "key-file reshare --help",
+    "key-file create-shares --help",
     "failover --help",
     "automation --help",
     "automation pause --help",

@@ -1,10 +1,11 @@
 //! `[[cosigner]]`: the other signers of split keys.
 
 use super::{ConfigError, KeyConfig, SignerConfig, parsed};
-use crate::key::{KeyPlace, THRESHOLD};
+use crate::key::KeyPlace;
 use interlock_client::host_and_port;
 use interlock_core::SignerId;
 use interlock_proto::{Identity, Role};
+use interlock_shares::check_threshold;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
@@ -60,16 +61,8 @@ pub(super) fn check(config: &SignerConfig) -> Result<(), ConfigError> {
             "give [listen] cosigners = \"0.0.0.0:7405\", where the other signers ask this one".to_owned(),
         );
     }
-    let signers = cosigners.len() + 1;
-    if let Some((key, threshold)) = split.find(|(_, threshold)| *threshold != THRESHOLD) {
-        return wrong(format!(
-            "key {key} has threshold {threshold}, but this release signs only with threshold {THRESHOLD}, for 2 or 3 signers"
-        ));
-    }
-    if !(2..=3).contains(&signers) {
-        return wrong(format!(
-            "with threshold {THRESHOLD}, a key has 2 or 3 signers, but with this one there are {signers}: correct the [[cosigner]] sections"
-        ));
-    }
-    Ok(())
+    split.try_for_each(|(key, threshold)| match check_threshold(threshold, cosigners.len() + 1) {
+        Ok(_) => Ok(()),
+        Err(error) => wrong(format!("key {key}: {error}: correct `threshold` or the [[cosigner]] sections")),
+    })
 }

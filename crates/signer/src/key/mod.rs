@@ -3,9 +3,9 @@
 //! Invariant: to sign a guarded payload, a key consumes a permit for exactly that payload. The bytes to sign are
 //! compared with the permit here, next to the key. Code outside this folder cannot sign bytes.
 //!
-//! A key in memory signs on the thread of its caller, because this takes less time than waking another thread. Any
-//! other key has a [`KeyStore`] with its own thread ([`worker`]). To add a key store, add a file to this folder and a
-//! line to [`place`].
+//! A key in memory signs on the thread of its caller, because this takes less time than waking another thread. A
+//! split key asks other signers ([`share`]). Any other key has a [`KeyStore`] with its own thread ([`worker`]). To add a
+//! key store, add a file to this folder and a line to [`place`].
 
 mod aws;
 mod bls;
@@ -52,14 +52,17 @@ pub(crate) use place::{KeyPlace, Token};
 pub(crate) use scheme::{SchemeKey, SecretKey};
 
 pub(crate) use share::{
-    Cosigner, Given, Link, Service, SplitKey, THRESHOLD, serve as serve_cosigners, try_with,
+    Cosigner, Dealing, Given, Link, Service, ShareFile, SplitKey, deal, serve as serve_cosigners, try_with,
 };
 pub(crate) use worker::Known;
 
 pub use file::KeyFileError;
 pub use named::KeystoreFolder;
 pub use pkcs8::{EncryptedKey, encrypt_key_file, open_encrypted_key_file};
-pub use share::{NewKeyFiles, SharesError, TrialError, check_share_files, join_share_files, split_key_file};
+pub use share::{
+    DealingError, NewKeyFiles, NewShare, SharesError, TrialError, Wanted, check_share_files,
+    join_share_files, split_key_file,
+};
 pub use web3signer::Hidden;
 
 use interlock_chains::cometbft::{ExtensionSignBytes, RawSignBytes};
@@ -83,11 +86,6 @@ pub(crate) trait KeyStore: Send {
     /// Signs a message with the scheme of the key, in the form that [`scheme`] describes. A store that signs digests
     /// uses [`SchemeKey::digest`] and [`SchemeKey::ecdsa_signature`]. The caller verifies the signature.
     fn sign(&mut self, message: &[u8]) -> Result<Vec<u8>, StoreError>;
-
-    /// Signs messages that belong together: a vote and its extension.
-    fn sign_all(&mut self, messages: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, StoreError> {
-        messages.iter().map(|message| self.sign(message)).collect()
-    }
 
     /// The longest message that the store signs. Called after [`KeyStore::public_key`].
     fn message_max_bytes(&self) -> usize {
@@ -240,7 +238,7 @@ pub(crate) struct Key {
 enum Private {
     Memory(SecretKey),
     Outside(Worker),
-    Split(Worker, Arc<SplitKey>),
+    Split(Arc<SplitKey>),
 }
 
 impl fmt::Debug for Private {
@@ -273,30 +271,24 @@ impl Key {
                 let id = KeyId::of(chain, &public_key.to_core());
                 Ok(Self { id, public_key, private: Private::Outside(worker) })
             }
-            Opened::Split(split) => Self::of_share(split, chain, timeout).map_err(failed),
+            Opened::Split(split) => Ok(Self::of_share(split, chain)),
         }
     }
 
     /// Opens a key only if it is on this machine. `None`: it is in a key store, which is not contacted.
-    pub(crate) fn open_here(
-        place: &KeyPlace,
-        chain: &ChainIdentity,
-        timeout: Duration,
-    ) -> Result<Option<Self>, KeyError> {
+    pub(crate) fn open_here(place: &KeyPlace, chain: &ChainIdentity) -> Result<Option<Self>, KeyError> {
         let failed = |source| KeyError::Store { place: place.to_string(), source };
         match tezos::fit(place.fields().open()?, chain).map_err(failed)? {
             Opened::Memory(key) => Ok(Some(Self::in_memory(key, chain))),
-            Opened::Split(_) => Self::open(place, chain, timeout, None).map(Some),
+            Opened::Split(split) => Ok(Some(Self::of_share(split, chain))),
             Opened::Outside(_) => Ok(None),
         }
     }
 
     /// The public key is in the share file. So this does not wait for other signers, which may be waiting for this one.
-    fn of_share(split: Arc<SplitKey>, chain: &ChainIdentity, timeout: Duration) -> Result<Self, StoreError> {
+    fn of_share(split: Arc<SplitKey>, chain: &ChainIdentity) -> Self {
         let public_key = SchemeKey::Ed25519(split.public_key());
-        let worker = Worker::start_untried(Box::new(share::Joint(Arc::clone(&split))), public_key, timeout)?;
-        let id = KeyId::of(chain, &public_key.to_core());
-        Ok(Self { id, public_key, private: Private::Split(worker, split) })
+        Self { id: KeyId::of(chain, &public_key.to_core()), public_key, private: Private::Split(split) }
     }
 
     pub(crate) fn in_memory(key: SecretKey, chain: &ChainIdentity) -> Self {
@@ -326,14 +318,15 @@ impl Key {
     pub(crate) fn store_works(&self) -> Option<watch::Receiver<bool>> {
         match &self.private {
             Private::Memory(_) => None,
-            Private::Outside(worker) | Private::Split(worker, _) => Some(worker.works()),
+            Private::Outside(worker) => Some(worker.works()),
+            Private::Split(split) => Some(split.works.subscribe()),
         }
     }
 
     /// The share of this signer, if the key is split.
     pub(crate) fn split(&self) -> Option<&Arc<SplitKey>> {
         match &self.private {
-            Private::Split(_, split) => Some(split),
+            Private::Split(split) => Some(split),
             Private::Memory(_) | Private::Outside(_) => None,
         }
     }
@@ -367,7 +360,7 @@ impl Key {
             let signature = self.sign_bytes(&sign_bytes).await?;
             return Ok(Signed { sign_bytes, signature, timestamp, along: None });
         };
-        let (signature, other) = self.sign_both(&sign_bytes, along.as_bytes()).await?;
+        let [signature, other] = self.sign_together([&sign_bytes, along.as_bytes()]).await?;
         Ok(Signed { sign_bytes, signature, timestamp, along: Some((along, other)) })
     }
 
@@ -383,24 +376,17 @@ impl Key {
         }
     }
 
-    /// If the key is in memory, this does not wait.
     async fn sign_bytes(&self, bytes: &[u8]) -> Result<Vec<u8>, StoreError> {
-        match &self.private {
-            Private::Memory(key) => Ok(key.sign(bytes)),
-            Private::Outside(worker) | Private::Split(worker, _) => {
-                let [signature] = worker.sign([bytes.to_vec()]).await?;
-                Ok(signature)
-            }
-        }
+        self.sign_together([bytes]).await.map(|[signature]| signature)
     }
 
-    async fn sign_both(&self, first: &[u8], second: &[u8]) -> Result<(Vec<u8>, Vec<u8>), StoreError> {
+    /// If the key is in memory, this does not wait.
+    async fn sign_together<const N: usize>(&self, messages: [&[u8]; N]) -> Result<[Vec<u8>; N], StoreError> {
         match &self.private {
-            Private::Memory(key) => Ok((key.sign(first), key.sign(second))),
-            Private::Outside(worker) | Private::Split(worker, _) => {
-                let [first, second] = worker.sign([first.to_vec(), second.to_vec()]).await?;
-                Ok((first, second))
-            }
+            Private::Memory(key) => Ok(messages.map(|message| key.sign(message))),
+            Private::Outside(worker) => worker.sign(messages.map(<[u8]>::to_vec)).await,
+            // On the heap, so that the future of a whole key stays small.
+            Private::Split(split) => Box::pin(split.sign(messages.map(<[u8]>::to_vec))).await,
         }
     }
 }

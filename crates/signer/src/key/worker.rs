@@ -19,7 +19,7 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a failed store is tried again.
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 /// How often a store without requests is tried. A standby must notice that it could not take over.
-const CHECK_EVERY: Duration = Duration::from_secs(30);
+pub(super) const CHECK_EVERY: Duration = Duration::from_secs(30);
 /// Most requests that wait for one key.
 const WAITING_MAX: usize = 64;
 
@@ -105,19 +105,6 @@ impl Worker {
         Ok((Self { requests, works, timeout }, public_key))
     }
 
-    /// Starts the thread without waiting for the store. The key is not healthy until the store has signed.
-    pub(super) fn start_untried(
-        store: Box<dyn KeyStore>,
-        public_key: SchemeKey,
-        timeout: Duration,
-    ) -> Result<Self, StoreError> {
-        let works = Arc::new(watch::channel(false).0);
-        let (requests, received) = mpsc::sync_channel(WAITING_MAX);
-        let served = Served { store, public_key, works: Arc::clone(&works), timeout, refused: None };
-        spawn(move || served.run(&received))?;
-        Ok(Self { requests, works, timeout })
-    }
-
     /// Whether the store signs, as far as this process knows.
     pub(super) fn works(&self) -> watch::Receiver<bool> {
         self.works.subscribe()
@@ -196,7 +183,6 @@ impl Served {
         match &signed {
             Ok(_) if took < self.timeout => publish(&self.works, Ok(())),
             Ok(_) => publish(&self.works, Err(&format!("one signature took {} ms", took.as_millis()))),
-            Err(StoreError::Declined(_)) => {}
             Err(error) => {
                 publish(&self.works, Err(&error.to_string()));
                 if let StoreError::Refused(reason) = error {
@@ -220,17 +206,14 @@ fn sign(
     public_key: &SchemeKey,
     messages: &[Vec<u8>],
 ) -> Result<Vec<Vec<u8>>, StoreError> {
-    let signatures = store.sign_all(messages)?;
-    let mut pairs = messages.iter().zip(&signatures);
-    if signatures.len() == messages.len()
-        && pairs.all(|(message, signature)| public_key.verify(message, signature))
-    {
-        return Ok(signatures);
-    }
-    Err(StoreError::Refused("it signed with another key than at the start".to_owned()))
+    let checked = |message: &Vec<u8>| match store.sign(message)? {
+        signature if public_key.verify(message, &signature) => Ok(signature),
+        _ => Err(StoreError::Refused("it signed with another key than at the start".to_owned())),
+    };
+    messages.iter().map(checked).collect()
 }
 
-fn publish(works: &watch::Sender<bool>, found: Result<(), &str>) {
+pub(super) fn publish(works: &watch::Sender<bool>, found: Result<(), &str>) {
     let is_news = works.send_if_modified(|works| std::mem::replace(works, found.is_ok()) != found.is_ok());
     match found {
         Ok(()) if is_news => tracing::info!("the key store signs again"),

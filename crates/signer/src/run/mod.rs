@@ -1,22 +1,22 @@
 //! Starts a signer from its parts, and stops it in order.
 
 mod bakers;
-mod check_shares;
 mod key_store_tokens;
 mod known_keys;
 mod leased_keys;
 pub(crate) mod noise_key;
 mod open;
 mod page;
+mod share_commands;
 mod split_keys;
 
-pub use check_shares::{CheckSharesError, CheckedPair, check_shares};
 pub(crate) use key_store_tokens::{WARN_BEFORE, ends, keep as keep_token};
 pub(crate) use open::{
     Sections, check_process, lock_state_dir, open, open_certificate, open_key, open_shares, open_token,
 };
 pub use open::{StartError, StateDirError, check_start};
 pub(crate) use page::{KeysPage, Site, serve};
+pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
 use crate::adapter::cometbft::{ChainWatch, CometAdapter};
 use crate::config::{KeyConfig, NodeConfig, SignerConfig};

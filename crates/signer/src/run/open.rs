@@ -148,7 +148,7 @@ pub fn check_start(config: &SignerConfig) -> Result<usize, StartError> {
     baker_https(config)?;
     let (mut sections, mut in_stores) = (Sections::default(), 0);
     for key in &config.keys {
-        let opened = Key::open_here(&key.place, &key.chain(), config.timing.key_store_timeout());
+        let opened = Key::open_here(&key.place, &key.chain());
         match opened.map_err(|source| StartError::Key { key: key.name.clone(), source })? {
             Some(opened) => sections.add(&key.name, opened.id())?,
             None => in_stores += 1,

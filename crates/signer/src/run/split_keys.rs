@@ -11,8 +11,6 @@ use interlock_disk::DirectoryLock;
 use interlock_telemetry::metrics::{Kind, Page};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
-use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -46,15 +44,15 @@ pub(super) fn connect(
             view: path.view.clone(),
             watermark: Some(Arc::new(Mutex::new(watermark))),
             cosigners: cosigners.clone(),
-            timeout: patience(config),
+            timeout: config.timing.key_store_timeout(),
             state_lock: Arc::downgrade(state_lock),
             lost: Box::new(move |reason| {
                 if let Some(path) = of_key.upgrade() {
                     path.lose_watermark(reason);
                 }
             }),
-            runtime: Handle::current(),
         });
+        background.spawn(Arc::clone(split).keep_trying());
         keys.insert(path.key.id(), Arc::clone(split));
     }
     let given = Arc::new(Given::default());
@@ -81,11 +79,6 @@ pub(super) fn cosigners_of(
     config.cosigners.iter().map(open).collect()
 }
 
-/// Time limit for a signature. The worker of the key stops waiting a little later.
-fn patience(config: &SignerConfig) -> Duration {
-    config.timing.key_store_timeout().mul_f64(0.9)
-}
-
 /// Without news from guard nodes and without a watermark, a share signs only trials.
 pub(super) fn link_for_trials(
     config: &SignerConfig,
@@ -101,10 +94,9 @@ pub(super) fn link_for_trials(
         view: watch::channel(None).1,
         watermark: None,
         cosigners: cosigners.to_vec(),
-        timeout: patience(config),
+        timeout: config.timing.key_store_timeout(),
         state_lock: Weak::new(),
         lost: Box::new(|_| {}),
-        runtime: Handle::current(),
     }
 }
 

@@ -33,6 +33,11 @@ impl Cluster {
     /// Adds a signer with these sections of its configuration, and enrolls it. The guard cluster must already have its
     /// keys.
     pub fn add_signer(&mut self, name: &str, sections: &str) -> Result<(), ClusterError> {
+        self.configure_signer(name, sections)?;
+        self.enroll_signer(name)
+    }
+
+    pub(super) fn configure_signer(&mut self, name: &str, sections: &str) -> Result<(), ClusterError> {
         let certificate = self.pki().issue(&self.program, "signer", name)?;
         let guards = self.nodes.iter().map(|(id, node)| (*id, node.client_address));
         let config = files::write_own_signer(&self.directory, name, sections, guards, &certificate)?;
@@ -45,6 +50,6 @@ impl Cluster {
         let home = SignerHome { spec, process: None, links: Vec::new(), config, tap };
         self.signers.insert(name.to_owned(), home);
         self.priority.push(name.to_owned());
-        self.enroll_signer(name)
+        Ok(())
     }
 }

@@ -4,11 +4,12 @@
 //! answer, and never repeats a refused step.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use interlock_lab::Host;
-use interlock_privval::{Address, Connection, Listener, Message, SignVoteRequest};
+use interlock_privval::{Address, Connection, Listener, Message, PingRequest, SignVoteRequest};
 use interlock_toychain::SigningKey;
 use tokio::sync::watch;
 
@@ -20,6 +21,8 @@ use crate::Outcome;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Like a CometBFT node, it waits this long for an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// Without votes, a CometBFT node checks its connection this often.
+const PING_EVERY: Duration = Duration::from_millis(3_333);
 /// Pause before it tries a port again that is still in use.
 const LISTEN_PAUSE: Duration = Duration::from_millis(5);
 
@@ -39,6 +42,8 @@ pub(super) struct Work {
     pub(super) address: Address,
     pub(super) chain: Chain,
     pub(super) answers: Arc<Answers>,
+    /// While set, it only sends pings.
+    pub(super) is_idle: Arc<AtomicBool>,
 }
 
 impl Asker {
@@ -112,6 +117,14 @@ impl Work {
     async fn ask(&self, mut connection: Connection) {
         let mut asked: Option<Step> = None;
         loop {
+            if self.is_idle.load(Ordering::Relaxed) {
+                let pinged = connection.send(Message::PingRequest(PingRequest {})).await;
+                if pinged.is_err() || connection.recv().await.is_err() {
+                    return;
+                }
+                tokio::time::sleep(PING_EVERY).await;
+                continue;
+            }
             let step = self.chain.step();
             if asked == Some(step) {
                 tokio::time::sleep_until(self.chain.end_of(step).into()).await;

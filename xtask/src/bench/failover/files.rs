@@ -102,9 +102,16 @@ impl Files {
 
     /// The configuration of a signer with these sections for its keys.
     pub(super) fn signer_with(&self, name: &str, keys: &str) -> Outcome<PathBuf> {
+        self.signer_beside(None, name, keys)
+    }
+
+    /// The same, in the region of this guard node. The leadership then follows its leases.
+    pub(super) fn signer_beside(&self, node: Option<u64>, name: &str, keys: &str) -> Outcome<PathBuf> {
         let state = self.home.join(format!("{name}-state"));
         std::fs::create_dir_all(&state)?;
-        let text = format!("state_dir = {state:?}\n") + &self.tls("signer", name)? + &self.guards() + keys;
+        let region = node.map(region_of).unwrap_or_default();
+        let text =
+            format!("state_dir = {state:?}\n{region}") + &self.tls("signer", name)? + &self.guards() + keys;
         self.write(&format!("{name}.toml"), &text)
     }
 
@@ -123,8 +130,9 @@ impl Files {
     fn node(&self, member: Member, rtt: Duration) -> Outcome<String> {
         let Member { id, address } = member;
         let data = self.home.join(format!("node-{id}-data"));
-        let mut text =
-            format!("node_id = {id}\ndata_dir = {data:?}\n") + &self.tls("node", &id.to_string())?;
+        let mut text = format!("node_id = {id}\ndata_dir = {data:?}\n")
+            + &region_of(id)
+            + &self.tls("node", &id.to_string())?;
         write!(
             text,
             "\n[listen]\npeers = \"{address}:{PEER_PORT}\"\nclients = \"{address}:{CLIENT_PORT}\"\n"
@@ -174,6 +182,10 @@ impl Files {
     }
 }
 
+fn region_of(node: u64) -> String {
+    format!("region = \"site-{node}\"\n")
+}
+
 /// The section of a key in its signer's configuration, with the location of its private key and its validator.
 pub(super) fn key_section((name, place): (&str, &str), (node, address): (&str, &str)) -> String {
     format!(
@@ -188,7 +200,7 @@ pub(super) fn public_key_text(key: &SigningKey) -> String {
 }
 
 /// The key in the file format of CometBFT.
-fn key_file(key: &SigningKey) -> String {
+pub(super) fn key_file(key: &SigningKey) -> String {
     let address = PeerId::of(&key.verifying_key()).as_bytes().iter().fold(String::new(), |mut hex, byte| {
         let _infallible = write!(hex, "{byte:02X}");
         hex

@@ -16,8 +16,10 @@ pub(super) mod key_stores;
 mod loopback;
 mod options;
 mod report;
+pub(super) mod rivals;
 pub(super) mod sign;
 mod signatures;
+mod sites;
 mod status;
 mod strike;
 mod world;
@@ -40,11 +42,8 @@ const TOGETHER_FROM_MS: u64 = 10;
 
 /// Runs the benchmark with these options.
 pub(super) fn run(options: &Options) -> Outcome<()> {
-    if standing() == Standing::Anybody {
-        // Only root may create a network, and every user is root inside a user namespace.
-        let again: Vec<String> = std::env::args().skip(1).collect();
-        let status = stand_in_own_user_namespace(&again)?;
-        return if status.success() { Ok(()) } else { Err(format!("in a user namespace: {status}").into()) };
+    if let Some(ended) = as_root() {
+        return ended;
     }
     eprintln!("building interlock");
     let program = program::build("interlock", options.profile())?;
@@ -54,6 +53,16 @@ pub(super) fn run(options: &Options) -> Outcome<()> {
         Format::Table => print!("{}", report::table(&rows)),
     }
     Ok(())
+}
+
+/// Only root may create a network, and every user is root inside a user namespace. So for other users, this runs the
+/// program again in one, and returns its result.
+fn as_root() -> Option<Outcome<()>> {
+    let again = || {
+        let status = stand_in_own_user_namespace(&std::env::args().skip(1).collect::<Vec<_>>())?;
+        if status.success() { Ok(()) } else { Err(format!("in a user namespace: {status}").into()) }
+    };
+    (standing() == Standing::Anybody).then(again)
 }
 
 /// Each round trip has its own processes and its own network.

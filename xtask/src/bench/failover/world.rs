@@ -83,7 +83,7 @@ impl fmt::Display for Steady {
 }
 
 impl Station {
-    fn new(host: &'static str, spec: ProcessSpec) -> Self {
+    pub(super) fn new(host: &'static str, spec: ProcessSpec) -> Self {
         Self { host, spec, process: None }
     }
 
@@ -103,6 +103,14 @@ impl Station {
             Err(error) if process.exit_status()?.is_none() => Err(error.into()),
             _ => Ok(()),
         }
+    }
+
+    pub(super) fn log(&self) -> &Path {
+        &self.spec.log
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.spec.name
     }
 
     pub(super) fn running(&mut self) -> Outcome<&mut Process> {
@@ -181,8 +189,8 @@ impl World {
             let config = files.signer(name, key)?;
             let host = self.lab.host(name)?.clone();
             let address = Address::Tcp { peer_id: None, host: "127.0.0.1".to_owned(), port: VALIDATOR_PORT };
-            let work =
-                Work { signer: index, address, chain: chain.clone(), answers: Arc::clone(&self.answers) };
+            let (chain, answers) = (chain.clone(), Arc::clone(&self.answers));
+            let work = Work { signer: index, address, chain, answers, is_idle: Arc::default() };
             self.askers.push(Asker::start(&host, work)?);
             let mut enroll = Command::new(&self.program);
             enroll.args(["signer", "enroll", "--config"]).arg(&config);

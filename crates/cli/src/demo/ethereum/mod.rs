@@ -8,7 +8,7 @@ mod clients;
 
 use super::board::nodes;
 use super::children::Children;
-use super::files::{Files, SIGNERS};
+use super::files::{Files, PAIR};
 use super::nodes::{connect, leader_of, start_nodes};
 use super::ports::free_ports;
 use super::screen::{Screen, Status};
@@ -59,7 +59,7 @@ impl Status for Board {
             let how = if self.killed == Some(index) { "killed" } else { "active" };
             format!("{name} {how}, {} signatures", self.signed[index])
         };
-        let signers: Vec<String> = SIGNERS.into_iter().enumerate().map(signer).collect();
+        let signers: Vec<String> = PAIR.iter().copied().enumerate().map(signer).collect();
         let Summary { duties, missed, refused_double_votes, .. } = self.summary;
         vec![
             nodes(self.leader, &BTreeSet::new()),
@@ -107,7 +107,7 @@ impl Story {
         let screen = Screen::new(Board::default());
         let watcher = JoinSet::from_iter([redraw(screen.clone())]);
         let files = Files::create()?;
-        let ports = free_ports(SIGNERS.len())?;
+        let ports = free_ports(PAIR.len())?;
         let clients = Clients::new(NETWORK, VALIDATORS, &ports)?;
         screen.say(&format!("made certificates, configurations and {VALIDATORS} validator keys"));
         let mut children = Children::default();
@@ -143,7 +143,7 @@ impl Story {
         self.files.write("keys.txt", &self.clients.public_keys())?;
         let mut arguments = vec!["key", "add-all", "--config", "operator.toml", "--network", NETWORK];
         arguments.extend(["--public-keys", "keys.txt", "--never-signed"]);
-        arguments.extend(SIGNERS.iter().flat_map(|name| ["--signer", name]));
+        arguments.extend(PAIR.iter().flat_map(|name| ["--signer", name]));
         Children::run(&self.files, "key add-all", &arguments).await?;
         Ok(leader)
     }
@@ -152,14 +152,14 @@ impl Story {
         let keys = self.files.path("keys");
         std::fs::create_dir(&keys).map_err(DemoError::Scratch)?;
         self.files.write("keys/keys.yaml", &self.clients.key_configuration())?;
-        for (name, port) in SIGNERS.iter().zip(ports) {
+        for (name, port) in PAIR.iter().zip(ports) {
             let ethereum = format!(
                 "\n[ethereum]\nnetwork = {NETWORK:?}\nlisten = \"127.0.0.1:{port}\"\nkey_configurations = {keys:?}\n"
             );
             let config = self.files.write_signer(name, &ethereum)?;
             Children::run(&self.files, "signer enroll", &["signer", "enroll", "--config", &config]).await?;
         }
-        for signer in 0..SIGNERS.len() {
+        for signer in 0..PAIR.len() {
             self.start_signer(signer).await?;
         }
         Ok(())
@@ -167,7 +167,7 @@ impl Story {
 
     /// Starts a signer, and waits until it answers.
     async fn start_signer(&mut self, signer: usize) -> Result<(), DemoError> {
-        let name = format!("signer-{}", SIGNERS[signer]);
+        let name = format!("signer-{}", PAIR[signer]);
         let config = format!("{name}.toml");
         self.children.start(&self.files, &name, &["signer", "start", "--config", &config])?;
         let deadline = Instant::now() + STEP_TIMEOUT;

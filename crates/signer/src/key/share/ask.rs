@@ -1,140 +1,182 @@
-//! Signs with the share of this signer and the part of another one.
+//! Signs with the share of this signer and the parts of others.
 //!
-//! All cosigners are asked at the same time, each with its own nonces. The first valid answer counts. The signature is
-//! verified before it leaves this file.
+//! Each possible set of cosigners is asked at the same time, with its own nonces. So a cosigner that fails delays
+//! nothing. The first valid answer counts. The signature is verified before it leaves this file.
 
-use super::cosigner::{Cosigner, NoPart, Outcome};
+use super::cosigner::{Cosigner, NoParts, Outcome, Parts};
 use super::give::{Allowed, Caller, Link, NoShare, SplitKey};
-use crate::key::worker::TRIAL;
-use crate::key::{KeyStore, SchemeKey, StoreError};
+use crate::key::StoreError;
+use crate::key::worker::{CHECK_EVERY, TRIAL, publish};
 use crate::watermark::LocalRefusal;
-use interlock_shares::{Commitment, Nonces, Part, SignError, join_parts};
+use interlock_shares::{Commitment, Nonces, SignError, join_parts, sets_of};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use tokio::sync::{mpsc, oneshot};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-/// A split key, as a key store.
-pub(in crate::key) struct Joint(pub(in crate::key) Arc<SplitKey>);
+/// Pause before the sets are asked again, if none was reachable. Each further pause is twice as long.
+const ASK_AGAIN: Duration = Duration::from_millis(50);
+/// Pause between two trial signatures while the key is not healthy.
+const TRY_AGAIN: Duration = Duration::from_millis(500);
 
-/// One cosigner's answer, and the nonces that it was asked with.
+type Signatures = Vec<Vec<u8>>;
+
+/// The answer of one set, and the nonces that it was asked with.
 struct Answer {
-    from: Arc<Cosigner>,
+    set: Vec<Arc<Cosigner>>,
     begun: Vec<(Nonces, Commitment)>,
-    parts: Result<Vec<(Commitment, Part)>, NoPart>,
+    parts: Result<Parts, NoParts>,
 }
 
-impl KeyStore for Joint {
-    fn public_key(&mut self) -> Result<SchemeKey, StoreError> {
-        Ok(SchemeKey::Ed25519(self.0.public_key()))
+impl SplitKey {
+    /// Signs messages that belong together. If too few cosigners answer, the key is not healthy.
+    pub(in crate::key) async fn sign<const N: usize>(
+        &self,
+        messages: [Vec<u8>; N],
+    ) -> Result<[Vec<u8>; N], StoreError> {
+        let link = self.link().map_err(own_failure)?;
+        let signed = self.sign_in_time(link, &messages).await;
+        match &signed {
+            Ok(_) => publish(&self.works, Ok(())),
+            Err(StoreError::Declined(_)) => {}
+            Err(error) => publish(&self.works, Err(&error.to_string())),
+        }
+        signed?.try_into().map_err(|_| StoreError::Unavailable("a signature is missing".to_owned()))
     }
 
-    fn sign(&mut self, message: &[u8]) -> Result<Vec<u8>, StoreError> {
-        let signatures = self.sign_all(&[message.to_vec()])?;
-        signatures.into_iter().next().ok_or_else(|| StoreError::Unavailable("no signature".to_owned()))
+    /// Makes trial signatures until its task is aborted. So a standby knows whether it reaches enough cosigners.
+    pub(crate) async fn keep_trying(self: Arc<Self>) {
+        let mut works = self.works.subscribe();
+        loop {
+            // The result is in `works`.
+            let _published = self.sign([TRIAL.to_vec()]).await;
+            let _due = timeout(CHECK_EVERY, async { works.wait_for(|works| !works).await.is_ok() }).await;
+            sleep(TRY_AGAIN).await;
+        }
     }
 
-    fn sign_all(&mut self, messages: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, StoreError> {
-        let stopped = || StoreError::Unavailable("this signer is stopping".to_owned());
-        let runtime = self.0.link().map_err(own_failure)?.runtime.clone();
-        let (answer, answered) = oneshot::channel();
-        let (key, messages) = (Arc::clone(&self.0), messages.to_vec());
-        // In a task, because only a task ends quietly with its runtime.
-        runtime.spawn(async move {
-            // The worker may have ended.
-            let _unread = answer.send(sign(&key, &messages).await);
-        });
-        answered.blocking_recv().map_err(|_| stopped())?
-    }
-}
-
-async fn sign(key: &SplitKey, messages: &[Vec<u8>]) -> Result<Vec<Vec<u8>>, StoreError> {
-    let link = key.link().map_err(own_failure)?;
-    let mut answers = ask(key, link, messages)?;
-    let (allowed, mut answer) =
-        tokio::join!(key.allow(Caller::ThisSigner, messages.to_vec()), answers.recv());
-    let allowed = allowed.map_err(own_failure)?;
-    let (mut problems, mut is_declined) = (Vec::new(), false);
-    while let Some(Answer { from, begun, parts }) = answer {
-        let problem = match parts {
-            Ok(parts) => match join(key, &allowed, messages, begun, &parts) {
-                Ok(signatures) => return Ok(signatures),
-                Err(error) => {
-                    from.count(Outcome::Invalid);
-                    tracing::error!(key = %link.name, cosigner = %from.name, "invalid share: {error}");
-                    format!("{error}: check that the share files and `threshold` belong together")
+    async fn sign_in_time(&self, link: &Link, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
+        let (until, mut pause) = (Instant::now() + link.timeout, ASK_AGAIN);
+        loop {
+            match timeout_at(until, self.sign_once(link, messages)).await {
+                Ok(Err(StoreError::Interrupted(_))) if Instant::now() + pause < until => sleep(pause).await,
+                Ok(Err(StoreError::Interrupted(problem))) => return Err(StoreError::Unavailable(problem)),
+                Ok(signed) => return signed,
+                Err(_) => {
+                    let waited = link.timeout.as_millis();
+                    let problem = format!("too few cosigners answer: no signature within {waited} ms");
+                    return Err(StoreError::Unavailable(problem));
                 }
-            },
-            Err(NoPart::Refused(reason)) => {
-                is_declined = true;
-                reason
             }
-            Err(NoPart::Silent(reason)) => reason,
+            pause *= 2;
+        }
+    }
+
+    async fn sign_once(&self, link: &Link, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
+        let mut answers = self.ask_all(link, messages).map_err(own_failure)?;
+        let allowed = self.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(own_failure)?;
+        // A cosigner that fails is in several sets, but is named once.
+        let (mut problems, mut is_declined) = (BTreeMap::new(), false);
+        while let Some(Answer { set, begun, parts }) = answers.recv().await {
+            match parts.map(|parts| self.join(&allowed, messages, begun, &parts)) {
+                Ok(Ok(signatures)) => return Ok(signatures),
+                Ok(Err(error)) => {
+                    // Share files do not have what is needed to find the wrong part in a set.
+                    set.iter().for_each(|cosigner| cosigner.count(Outcome::Invalid));
+                    let names: Vec<&str> = set.iter().map(|cosigner| cosigner.name.as_str()).collect();
+                    tracing::error!(key = %link.name, cosigner = names.join(" + "), "invalid share: {error}");
+                    let problem =
+                        format!("{error}: check that the share files and `threshold` belong together");
+                    problems.insert(names.join(" + "), problem);
+                }
+                Err(NoParts { signer, is_unreachable, reason }) => {
+                    is_declined |= !is_unreachable;
+                    problems.insert(signer.to_string(), reason);
+                }
+            }
+        }
+        let problems: Vec<String> =
+            problems.iter().map(|(name, what)| format!("signer {name}: {what}")).collect();
+        let problem = format!("too few cosigners answer: {}", problems.join("; "));
+        Err(if is_declined { StoreError::Declined(problem) } else { StoreError::Interrupted(problem) })
+    }
+
+    /// Asks every set in its own task. A slower one finishes its answer, so that its health stays known.
+    fn ask_all(&self, link: &Link, messages: &[Vec<u8>]) -> Result<mpsc::UnboundedReceiver<Answer>, NoShare> {
+        // At most 20 sets send one answer each.
+        let (sender, answers) = mpsc::unbounded_channel();
+        for set in sets_of(&link.cosigners, usize::from(self.threshold) - 1) {
+            let (answer, sender) = (self.ask(link, &set, messages)?, sender.clone());
+            tokio::spawn(async move {
+                // The signature may be complete already.
+                let _unused = sender.send(answer.await);
+            });
+        }
+        Ok(answers)
+    }
+
+    fn ask(
+        &self,
+        link: &Link,
+        set: &[&Arc<Cosigner>],
+        messages: &[Vec<u8>],
+    ) -> Result<impl Future<Output = Answer> + use<>, NoShare> {
+        let begun = messages.iter().map(|message| self.begin(message, &[])).collect::<Result<Vec<_>, _>>()?;
+        let asked = messages.iter().zip(&begun).map(|(message, (_, ours))| (message.clone(), vec![*ours]));
+        let (asked, set): (_, Vec<_>) = (asked.collect(), set.iter().copied().cloned().collect());
+        let (key, patience) = (link.key, link.patience(1));
+        Ok(async move {
+            let since = Instant::now();
+            let next: Vec<_> = set[1..].iter().map(|cosigner| cosigner.name.clone()).collect();
+            let parts = set[0].ask(key, asked, &next, patience).await;
+            set.iter().for_each(|cosigner| cosigner.count_answer(parts.as_ref().err(), since.elapsed()));
+            Answer { set, begun, parts }
+        })
+    }
+
+    fn join(
+        &self,
+        allowed: &Allowed<'_>,
+        messages: &[Vec<u8>],
+        begun: Vec<(Nonces, Commitment)>,
+        theirs: &Parts,
+    ) -> Result<Signatures, SignError> {
+        let parts = allowed.add(begun, &vec![Vec::new(); messages.len()], theirs)?;
+        let join = |(message, parts): (&Vec<u8>, &Vec<_>)| {
+            Ok(join_parts(&self.public_key(), message, parts)?.to_vec())
         };
-        problems.push(format!("signer {}: {problem}", from.name));
-        answer = answers.recv().await;
+        messages.iter().zip(&parts).map(join).collect()
     }
-    let problem = format!("too few cosigners answer: {}", problems.join("; "));
-    Err(if is_declined { StoreError::Declined(problem) } else { StoreError::Interrupted(problem) })
 }
 
-/// Asks every cosigner in its own task. A slower one finishes its answer, so that its health stays known.
-fn ask(key: &SplitKey, link: &Link, messages: &[Vec<u8>]) -> Result<mpsc::Receiver<Answer>, StoreError> {
-    let (sender, answers) = mpsc::channel(link.cosigners.len().max(1));
-    for cosigner in &link.cosigners {
-        let begun = messages.iter().map(|message| key.begin(message));
-        let begun: Vec<(Nonces, Commitment)> = begun.collect::<Result<_, _>>().map_err(own_failure)?;
-        let asked = messages.iter().zip(&begun).map(|(message, (_, ours))| (message.clone(), *ours));
-        let (asked, from, sender) = (asked.collect(), Arc::clone(cosigner), sender.clone());
-        let (key_id, patience) = (link.key, link.timeout);
-        tokio::spawn(async move {
-            let parts = from.ask(key_id, asked, patience).await;
-            // The signature may be complete already.
-            let _unused = sender.send(Answer { from, begun, parts }).await;
-        });
-    }
-    Ok(answers)
-}
-
-fn join(
-    key: &SplitKey,
-    allowed: &Allowed<'_>,
-    messages: &[Vec<u8>],
-    begun: Vec<(Nonces, Commitment)>,
-    theirs: &[(Commitment, Part)],
-) -> Result<Vec<Vec<u8>>, SignError> {
-    let mut signatures = Vec::new();
-    for (at, ((nonces, ours), (other, part))) in begun.into_iter().zip(theirs).enumerate() {
-        let own = allowed.add(at, nonces, &[ours, *other])?;
-        let signature = join_parts(&key.public_key(), &messages[at], &[(ours, own), (*other, *part)])?;
-        signatures.push(signature.to_vec());
-    }
-    Ok(signatures)
-}
-
-/// Why two shares gave no valid trial signature.
+/// Why a set of signers gave no valid trial signature.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TrialError {
     #[error("no answer: {0}")]
     Missing(String),
     #[error("refused: {0}")]
     Refused(String),
-    /// The shares were not made together, or more than two must sign.
+    /// The shares were not made together, or more signers must sign.
     #[error("invalid: {0}")]
     Invalid(String),
+    /// A set with one signer less than the threshold signed. So fewer machines may fail than the shares allow.
+    #[error("too few, but they sign: `threshold` in signer.toml is higher than that of the shares")]
+    ThresholdTooHigh,
 }
 
-/// Makes a trial signature with one other signer.
-pub(crate) async fn try_with(key: &SplitKey, cosigner: &Cosigner) -> Result<(), TrialError> {
+/// Makes a trial signature with these other signers. There must be at least one.
+pub(crate) async fn try_with(key: &SplitKey, set: &[&Arc<Cosigner>]) -> Result<(), TrialError> {
     let refused = |problem: NoShare| TrialError::Refused(problem.to_string());
-    let link = key.link().map_err(refused)?;
-    let (nonces, ours) = key.begin(TRIAL).map_err(refused)?;
-    let parts = cosigner.ask(link.key, vec![(TRIAL.to_vec(), ours)], link.timeout).await;
-    let parts = parts.map_err(|problem| match problem {
-        NoPart::Silent(reason) => TrialError::Missing(reason),
-        NoPart::Refused(reason) => TrialError::Refused(reason),
+    let messages = [TRIAL.to_vec()];
+    let Answer { begun, parts, .. } =
+        key.ask(key.link().map_err(refused)?, set, &messages).map_err(refused)?.await;
+    let parts = parts.map_err(|problem| match problem.is_unreachable {
+        true => TrialError::Missing(problem.to_string()),
+        false => TrialError::Refused(problem.to_string()),
     })?;
-    let messages = vec![TRIAL.to_vec()];
-    let allowed = key.allow(Caller::ThisSigner, messages.clone()).await.map_err(refused)?;
-    let joined = join(key, &allowed, &messages, vec![(nonces, ours)], &parts);
+    let allowed = key.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(refused)?;
+    let joined = key.join(&allowed, &messages, begun, &parts);
     joined.map(drop).map_err(|error| TrialError::Invalid(error.to_string()))
 }
 

@@ -7,7 +7,7 @@ use interlock_proto::{Identity, Role};
 use interlock_shares::{Commitment, Part};
 use interlock_telemetry::metrics::{Counter, Histogram};
 use interlock_tls::{DialAddress, TlsMaterial};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 
@@ -37,20 +37,24 @@ impl Outcome {
     ];
 }
 
-/// Why a cosigner gave no part.
+/// For each message, the parts of some signers of a set, in their order.
+pub(super) type Parts = Vec<Vec<(Commitment, Part)>>;
+
+/// Why a set gave no parts.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum NoPart {
-    #[error("{0}")]
-    Refused(String),
-    #[error("{0}")]
-    Silent(String),
+#[error("signer {signer}: {reason}")]
+pub(super) struct NoParts {
+    pub(super) signer: SignerId,
+    /// False if it refused.
+    pub(super) is_unreachable: bool,
+    pub(super) reason: String,
 }
 
 /// Another signer. All split keys use the same connection.
 #[derive(Debug)]
 pub(crate) struct Cosigner {
     pub(crate) name: SignerId,
-    channel: Channel,
+    pub(super) channel: Channel,
     outcomes: [Counter; Outcome::ALL.len()],
     /// Time from a request to its answer.
     pub(crate) answered: Histogram,
@@ -86,43 +90,61 @@ impl Cosigner {
         self.outcomes[outcome as usize].add_one();
     }
 
-    /// Asks for the parts of this signer. Each message has the commitment of the caller.
+    /// Counts the answer of a set with this signer. A failure counts only for the signer that caused it.
+    pub(super) fn count_answer(&self, failure: Option<&NoParts>, took: Duration) {
+        match failure {
+            None => {
+                self.count(Outcome::Signed);
+                self.answered.observe(took);
+            }
+            Some(failure) if failure.signer != self.name => {}
+            Some(failure) if failure.is_unreachable => self.count(Outcome::Timeout),
+            Some(_) => self.count(Outcome::Refused),
+        }
+    }
+
+    /// Asks for the parts of this signer and of the `next` ones. Each message has the commitments of the signers before
+    /// it.
     pub(super) async fn ask(
         &self,
         key: KeyId,
-        messages: Vec<(Vec<u8>, Commitment)>,
+        messages: Vec<(Vec<u8>, Vec<Commitment>)>,
+        next: &[SignerId],
         patience: Duration,
-    ) -> Result<Vec<(Commitment, Part)>, NoPart> {
-        let since = Instant::now();
+    ) -> Result<Parts, NoParts> {
         let count = messages.len();
-        let message = |(sign_bytes, commitment)| wire::Message {
+        let message = |(sign_bytes, before): (_, Vec<_>)| wire::Message {
             sign_bytes,
-            commitments: vec![commitment_to_wire(&commitment)],
+            commitments: before.iter().map(commitment_to_wire).collect(),
         };
         let request = wire::SignRequest {
             key_id: key.0.to_vec(),
             messages: messages.into_iter().map(message).collect(),
+            next: next.iter().map(ToString::to_string).collect(),
         };
-        let mut rpc = CosignerClient::new(self.channel.clone());
-        let answered = match timeout(patience, rpc.sign(request)).await {
-            Ok(Ok(answer)) => parts_of(answer.into_inner(), count),
-            Ok(Err(status)) => Err(NoPart::Silent(text_of(&status))),
-            Err(_) => Err(NoPart::Silent(format!("no answer within {} ms", patience.as_millis()))),
+        let failed = |is_unreachable, reason| NoParts { signer: self.name.clone(), is_unreachable, reason };
+        let answer = match timeout(patience, CosignerClient::new(self.channel.clone()).sign(request)).await {
+            Ok(Ok(answer)) => answer.into_inner(),
+            Ok(Err(status)) => return Err(failed(true, text_of(&status))),
+            Err(_) => return Err(failed(true, format!("no answer within {} ms", patience.as_millis()))),
         };
-        self.count(match &answered {
-            Ok(_) => Outcome::Signed,
-            Err(NoPart::Refused(_)) => Outcome::Refused,
-            Err(NoPart::Silent(_)) => Outcome::Timeout,
-        });
-        if answered.is_ok() {
-            self.answered.observe(since.elapsed());
-        }
-        answered
+        let parts = match answer.outcome {
+            Some(sign_response::Outcome::Failure(wire::Failure { signer, unreachable, reason })) => {
+                // A signer can blame only those that it had to ask.
+                let signer = next.iter().find(|name| name.as_str() == signer).unwrap_or(&self.name).clone();
+                return Err(NoParts { signer, is_unreachable: unreachable, reason });
+            }
+            Some(sign_response::Outcome::Parts(parts)) => {
+                parts_from_wire(&parts.parts, count, next.len() + 1)
+            }
+            None => None,
+        };
+        parts.ok_or_else(|| failed(false, "its answer is malformed".to_owned()))
     }
 }
 
 /// The causes of a transport error are more helpful than the error itself.
-fn text_of(status: &tonic::Status) -> String {
+pub(super) fn text_of(status: &tonic::Status) -> String {
     let mut text = status.message().to_owned();
     let mut source = std::error::Error::source(status);
     while let Some(cause) = source {
@@ -132,18 +154,13 @@ fn text_of(status: &tonic::Status) -> String {
     if text.is_empty() { status.code().description().to_owned() } else { text }
 }
 
-fn parts_of(answer: wire::SignResponse, count: usize) -> Result<Vec<(Commitment, Part)>, NoPart> {
-    let malformed = || NoPart::Refused("its answer is malformed".to_owned());
-    let parts = match answer.outcome.ok_or_else(malformed)? {
-        sign_response::Outcome::Parts(wire::Parts { parts }) => parts,
-        sign_response::Outcome::Refused(reason) => return Err(NoPart::Refused(reason)),
-    };
+fn parts_from_wire(parts: &[wire::Part], messages: usize, signers: usize) -> Option<Parts> {
     let part = |part: &wire::Part| {
         let commitment = commitment_from_wire(part.commitment.as_ref()?)?;
         Some((commitment, Part(part.part.as_slice().try_into().ok()?)))
     };
-    let parts: Option<Vec<_>> = parts.iter().map(part).collect();
-    parts.filter(|parts| parts.len() == count).ok_or_else(malformed)
+    let parts = (parts.len() == messages * signers).then_some(parts)?;
+    parts.chunks(signers).map(|of_message| of_message.iter().map(part).collect()).collect()
 }
 
 pub(super) fn commitment_to_wire(commitment: &Commitment) -> wire::Commitment {

@@ -1,4 +1,4 @@
-//! The only code that uses a share, and the checks before that.
+//! The only code that signs with a share, and the checks before that.
 //!
 //! Invariant: no part of a signature is made before all checks have passed, also for this signer itself:
 //!
@@ -8,7 +8,7 @@
 //! 4. Its position and payload are on this signer's disk, in a watermark of their own. It has its own lock. So two
 //!    signers that ask each other during a failover do not wait for each other.
 
-use super::cosigner::Cosigner;
+use super::cosigner::{Cosigner, Parts};
 use crate::key::worker::TRIAL;
 use crate::watermark::{LocalRefusal, Mark, Watermark};
 use interlock_chains::cometbft::{Cosigned, parse_cosigned};
@@ -16,11 +16,12 @@ use interlock_client::KeyView;
 use interlock_core::cometbft::{Content, Position};
 use interlock_core::{ChainId, Digest, KeyId, KeyName, SignerId};
 use interlock_disk::DirectoryLock;
-use interlock_shares::{Commitment, Nonces, Part, Share, SignError};
+use interlock_shares::{Commitment, Nonces, Share, SignError};
+use sha2::{Digest as _, Sha256};
 use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
-use std::time::Duration;
-use tokio::runtime::Handle;
+use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -31,7 +32,11 @@ const APPROVAL_PATIENCE: Duration = Duration::from_millis(500);
 /// The share of this signer, and what decides about its use.
 pub(crate) struct SplitKey {
     share: Share,
-    threshold: u16,
+    /// How many signers sign together, with this one. The configuration ensures at least 2.
+    pub(crate) threshold: u16,
+    /// Whether enough cosigners answer, as far as this process knows.
+    pub(in crate::key) works: watch::Sender<bool>,
+    nonces_made: AtomicU64,
     /// Set when the signer runs. Without it, the share is not used.
     link: OnceLock<Link>,
 }
@@ -58,7 +63,6 @@ pub(crate) struct Link {
     pub(crate) state_lock: Weak<DirectoryLock>,
     /// Called when the watermark could not be written.
     pub(crate) lost: Box<dyn Fn(&str) + Send + Sync>,
-    pub(crate) runtime: Handle,
 }
 
 /// Who asks for a part of a signature.
@@ -120,7 +124,8 @@ enum Heard {
 
 impl SplitKey {
     pub(super) fn new(share: Share, threshold: u16) -> Self {
-        Self { share, threshold, link: OnceLock::new() }
+        let (works, nonces_made) = (watch::channel(false).0, AtomicU64::new(0));
+        Self { share, threshold, works, nonces_made, link: OnceLock::new() }
     }
 
     pub(crate) fn public_key(&self) -> [u8; 32] {
@@ -136,9 +141,24 @@ impl SplitKey {
         self.link.get().ok_or(NoShare::NotRunning)
     }
 
-    /// Makes nonces as the first signer of a set. This reveals nothing about the share.
-    pub(super) fn begin(&self, message: &[u8]) -> Result<(Nonces, Commitment), NoShare> {
-        Ok(self.share.begin(message, &[], &random()?))
+    /// Makes nonces for a set in which other signers come after this one. This reveals nothing about the share.
+    pub(super) fn begin(
+        &self,
+        message: &[u8],
+        before: &[Commitment],
+    ) -> Result<(Nonces, Commitment), NoShare> {
+        Ok(self.share.begin(message, before, &self.fresh_bytes()?))
+    }
+
+    /// A cloned or rolled-back machine may repeat its random bytes. With the count and the time, its nonces still
+    /// differ.
+    fn fresh_bytes(&self) -> Result<[u8; 32], NoShare> {
+        let no_bytes =
+            |error| NoShare::Broken(format!("the operating system gives no random bytes: {error}"));
+        let random = interlock_host::random_bytes().map_err(no_bytes)?;
+        let count = self.nonces_made.fetch_add(1, Ordering::Relaxed);
+        let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_else(|before| before.duration()).as_nanos();
+        Ok(Sha256::digest([&random[..], &count.to_le_bytes(), &time.to_le_bytes()].concat()).into())
     }
 
     /// Checks messages that are signed together: one message, or a precommit and its extension.
@@ -156,7 +176,7 @@ impl SplitKey {
         let needs = needs_of(&link.chain_id, &messages)?;
         link.hear(needs).await?;
         link.write(needs).await?;
-        Ok(Allowed { key: self, messages })
+        Ok(Allowed { key: self, messages, is_trial: needs == Needs::Nothing })
     }
 }
 
@@ -164,35 +184,50 @@ impl SplitKey {
 pub(super) struct Allowed<'a> {
     key: &'a SplitKey,
     messages: Vec<Vec<u8>>,
+    is_trial: bool,
 }
 
 impl Allowed<'_> {
-    /// Answers as the last signer of a set. `before` has the commitments of the others, for each message.
-    pub(super) fn answer(&self, before: &[Vec<Commitment>]) -> Result<Vec<(Commitment, Part)>, NoShare> {
-        let is_complete = |set: &Vec<Commitment>| set.len() + 1 == usize::from(self.key.threshold);
-        if before.len() != self.messages.len() || !before.iter().all(is_complete) {
-            let threshold = self.key.threshold;
-            let problem = format!("here, {threshold} signers sign together: set the same threshold on all");
-            return Err(NoShare::Broken(problem));
+    /// Checks that the set has the size of the threshold. `before` has the commitments of the signers before this one,
+    /// for each message. A trial may have any size, so that a wrong threshold can be found.
+    pub(super) fn check_set(&self, before: &[Vec<Commitment>], after: usize) -> Result<(), NoShare> {
+        let threshold = self.key.threshold;
+        let fits =
+            |before: &Vec<Commitment>| self.is_trial || before.len() + 1 + after == usize::from(threshold);
+        if before.len() == self.messages.len() && before.iter().all(fits) {
+            return Ok(());
         }
-        let answer = |(message, before): (&Vec<u8>, &Vec<Commitment>)| {
-            let answer = self.key.share.answer(message, before, &random()?);
-            answer.map_err(|error| NoShare::Broken(error.to_string()))
-        };
-        self.messages.iter().zip(before).map(answer).collect()
+        Err(NoShare::Broken(format!(
+            "here, {threshold} signers sign together: set the same threshold on all"
+        )))
     }
 
-    /// Adds the part of the first signer for one of the messages.
-    pub(super) fn add(&self, at: usize, nonces: Nonces, set: &[Commitment]) -> Result<Part, SignError> {
-        self.key.share.add(nonces, &self.messages[at], set)
+    /// Answers as the last signer of a set.
+    pub(super) fn answer(&self, before: &[Vec<Commitment>]) -> Result<Parts, NoShare> {
+        let begin = |(message, before): (&Vec<u8>, &Vec<Commitment>)| self.key.begin(message, before);
+        let begun = self.messages.iter().zip(before).map(begin).collect::<Result<_, _>>()?;
+        let parts = self.add(begun, before, &vec![Vec::new(); before.len()]);
+        parts.map_err(|error| NoShare::Broken(error.to_string()))
     }
-}
 
-fn random() -> Result<[u8; 32], NoShare> {
-    let mut bytes = [0; 32];
-    let no_bytes = |error| NoShare::Broken(format!("the operating system gives no random bytes: {error}"));
-    getrandom::fill(&mut bytes).map_err(no_bytes)?;
-    Ok(bytes)
+    /// Puts the part of this signer in front of the parts of those after it, for each message.
+    pub(super) fn add(
+        &self,
+        begun: Vec<(Nonces, Commitment)>,
+        before: &[Vec<Commitment>],
+        after: &Parts,
+    ) -> Result<Parts, SignError> {
+        let mut all = Parts::new();
+        for (at, (nonces, ours)) in begun.into_iter().enumerate() {
+            let later = after[at].iter().map(|(commitment, _)| *commitment);
+            let set: Vec<Commitment> = before[at].iter().copied().chain([ours]).chain(later).collect();
+            let part = self.key.share.add(nonces, &self.messages[at], &set)?;
+            // Both are public. The simulation checks with this line that no nonces make two parts.
+            tracing::trace!(target: "interlock::parts", nonces = hex::encode(ours.points), part = hex::encode(part.0));
+            all.push([&[(ours, part)], &after[at][..]].concat());
+        }
+        Ok(all)
+    }
 }
 
 fn needs_of(chain_id: &ChainId, messages: &[Vec<u8>]) -> Result<Needs, NoShare> {
@@ -240,6 +275,12 @@ fn judge(needs: Needs, view: Option<&KeyView>) -> Heard {
 }
 
 impl Link {
+    /// How long the signer at this place of a set waits for the next one. Each waits less than the one before it, so
+    /// that the first learns which signer did not answer.
+    pub(super) fn patience(&self, place: usize) -> Duration {
+        (0..place).fold(self.timeout, |patience, _| patience.mul_f64(0.9))
+    }
+
     /// Waits until a guard node has told this signer what the message needs.
     async fn hear(&self, needs: Needs) -> Result<(), NoShare> {
         let mut view = self.view.clone();

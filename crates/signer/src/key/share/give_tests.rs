@@ -73,7 +73,6 @@ impl World {
             timeout: Duration::from_secs(1),
             state_lock: Arc::downgrade(&lock),
             lost: Box::new(move |_| told.store(true, Ordering::Relaxed)),
-            runtime: Handle::current(),
         });
         assert!(connected);
         Self { disk, split, view, lost, key, _lock: lock }
@@ -255,10 +254,19 @@ async fn a_set_of_another_size_gets_no_answer() {
     let others = interlock_shares::split(&whole, 2, 3, &mut OsRng).unwrap();
     let theirs: Vec<Commitment> =
         others[1..].iter().map(|share| share.begin(b"m", &[], &[1; 32]).1).collect();
+    allowed.check_set(&[vec![theirs[0]]], 0).unwrap();
     assert_eq!(allowed.answer(&[vec![theirs[0]]]).unwrap().len(), 1);
     for before in [vec![], vec![vec![]], vec![theirs.clone()], vec![vec![theirs[0]], vec![theirs[0]]]] {
-        assert!(matches!(allowed.answer(&before), Err(NoShare::Broken(_))), "{before:?}");
+        assert!(matches!(allowed.check_set(&before, 0), Err(NoShare::Broken(_))), "{before:?}");
     }
+    assert!(matches!(allowed.check_set(&[vec![theirs[0]]], 1), Err(NoShare::Broken(_))), "one more follows");
+}
+
+#[tokio::test]
+async fn no_nonces_serve_two_sets() {
+    let (world, asked) = (World::new(), bytes(5, 1, 1));
+    let commitment = |_| world.split.begin(&asked, &[]).unwrap().1.points;
+    assert_eq!((0..20).map(commitment).collect::<std::collections::BTreeSet<_>>().len(), 20);
 }
 
 #[test]

@@ -1,6 +1,5 @@
 //! Splits a key file into share files, and joins share files again. For the commands of an offline machine.
 
-use super::THRESHOLD;
 use crate::key::file::{KeyFile, KeyFileError, read_private};
 use crate::key::place::StoreFields as _;
 use crate::key::{KeyError, Opened, SecretKey};
@@ -18,8 +17,6 @@ pub enum SharesError {
     Key(#[from] KeyError),
     #[error("only Ed25519 keys can be split")]
     Kind,
-    #[error("this release signs only with threshold {THRESHOLD}, for 2 or 3 signers, not with threshold {0}")]
-    Threshold(u16),
     #[error(transparent)]
     Shares(#[from] DealError),
 }
@@ -37,9 +34,6 @@ pub struct NewKeyFiles {
 /// # Errors
 /// See [`SharesError`].
 pub fn split_key_file(key_file: &Path, threshold: u16, signers: usize) -> Result<NewKeyFiles, SharesError> {
-    if threshold != THRESHOLD {
-        return Err(SharesError::Threshold(threshold));
-    }
     let (public_key, scalar) = match KeyFile(key_file.to_owned()).open()? {
         Opened::Memory(SecretKey::Ed25519(key)) => {
             (key.verifying_key().to_bytes(), key.to_scalar().to_bytes())

@@ -14,7 +14,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ShareFile {
-    file: PathBuf,
+    pub(crate) file: PathBuf,
     /// How many signers sign together. The file does not say it.
     pub(crate) threshold: u16,
 }

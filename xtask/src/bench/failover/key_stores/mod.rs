@@ -1,10 +1,12 @@
-//! `cargo xtask bench keys`: what a key in SoftHSM adds to a vote, and how a hanging key store affects other keys.
+//! `cargo xtask bench keys`: what a key in SoftHSM adds to a vote, how a hanging key store affects other keys, and
+//! what a [`split`] key adds.
 //!
 //! One signer has a key in a file and one in SoftHSM. Their validators send requests in turn, and this program also
 //! signs with SoftHSM directly. Then another signer has 100 keys: one in a simulated Vault, the others in files. Their
 //! validators send requests at their own pace, in turn while the simulated Vault signs and while it hangs.
 
 mod softhsm;
+mod split;
 mod vault;
 
 use std::path::Path;
@@ -47,6 +49,15 @@ pub(crate) struct Options {
     /// Times that a key store hangs for 10 seconds
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
     hangs: u32,
+    /// Round trips between the sites of a split key. These rows need root or user namespaces, and /dev/net/tun
+    #[arg(long, value_name = "MS,MS", value_delimiter = ',', default_value = "0,1,20,80", num_args = 0..)]
+    rtt_ms: Vec<u64>,
+    /// Time of the votes for each row of a split key
+    #[arg(long, value_name = "S", default_value_t = 15, value_parser = clap::value_parser!(u64).range(1..=600))]
+    seconds: u64,
+    /// Failovers for each row of a split key
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u32).range(1..=100))]
+    faults: u32,
     /// Build without optimization: faster to build, but with less meaningful results
     #[arg(long)]
     dev: bool,
@@ -78,19 +89,33 @@ struct Report {
     /// Votes of the other keys while the key store of one key signs, and while it hangs.
     others: Spread,
     others_beside_hang: Spread,
+    split: Vec<split::Distance>,
 }
 
 /// Runs the measurement.
 pub(in crate::bench) fn run(options: &Options) -> Outcome<()> {
+    if !options.rtt_ms.is_empty()
+        && let Some(ended) = super::as_root()
+    {
+        return ended;
+    }
     let parent = workspace_root().join("target/bench-keys");
     let Some(home) = softhsm::home(&parent) else {
         return softhsm::run_again(&parent.join(std::process::id().to_string()));
     };
     eprintln!("building interlock");
     let program = program::build("interlock", if options.dev { Profile::Dev } else { Profile::Release })?;
-    let report = measure(&program, &home, options)
+    let mut report = measure(&program, &home, options)
         .map_err(|error| format!("{error}\nlogs and state are kept in {}", home.display()))?;
     std::fs::remove_dir_all(&home)?;
+    for rtt_ms in &options.rtt_ms {
+        report.split.push(split::measure(
+            &program,
+            *rtt_ms,
+            Duration::from_secs(options.seconds),
+            options.faults,
+        )?);
+    }
     match options.output {
         Format::Json => println!("{}", serde_json::to_string(&report)?),
         Format::Table => print!("{}", report.table()),
@@ -130,7 +155,7 @@ async fn measure(program: &Path, home: &Path, options: &Options) -> Outcome<Repo
         others[usize::from(is_hang)].merge(took);
     }
     let [others, others_beside_hang] = others.map(|mut times| Spread::of(&mut times));
-    Ok(Report { softhsm_signature, prevote, precommit, others, others_beside_hang })
+    Ok(Report { softhsm_signature, prevote, precommit, others, others_beside_hang, split: Vec::new() })
 }
 
 fn file_place(files: &Files, key: &SigningKey) -> Outcome<String> {
@@ -243,13 +268,15 @@ impl Spread {
     fn of(times: &mut Times) -> Self {
         Self { p50_us: times.at(50).as_micros(), p99_us: times.at(99).as_micros() }
     }
+
+    fn line(&self, what: &str) -> String {
+        format!("{what:<44}{:>9.2} ms{:>9.2} ms\n", self.p50_us as f64 / 1e3, self.p99_us as f64 / 1e3)
+    }
 }
 
 impl Report {
     fn table(&self) -> String {
-        let line = |what: &str, Spread { p50_us, p99_us }: &Spread| {
-            format!("{what:<44}{:>9.2} ms{:>9.2} ms\n", *p50_us as f64 / 1e3, *p99_us as f64 / 1e3)
-        };
+        let line = |what: &str, spread: &Spread| spread.line(what);
         let mut text = format!("{:<44}{:>12}{:>12}\n", "", "p50", "p99");
         text += &line("signature of SoftHSM alone", &self.softhsm_signature);
         for (name, vote) in [("prevote", &self.prevote), ("precommit", &self.precommit)] {
@@ -258,6 +285,7 @@ impl Report {
             text += &format!("{:<44}{:>9.2} signatures\n", "  added", vote.added_signatures);
         }
         text += &line("other keys while a key store signs", &self.others);
-        text + &line("other keys while it hangs", &self.others_beside_hang)
+        text += &line("other keys while it hangs", &self.others_beside_hang);
+        text + &self.split.iter().map(split::Distance::lines).collect::<String>()
     }
 }

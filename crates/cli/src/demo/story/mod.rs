@@ -1,5 +1,7 @@
 //! The steps of the demo. It waits for conditions, each with a deadline. Pauses only let the chain produce more blocks.
 
+mod split;
+
 use super::board::Board;
 use super::children::Children;
 use super::files::SIGNERS;
@@ -40,19 +42,25 @@ struct Story {
 }
 
 /// Runs all steps. Returns what happened.
-pub(super) async fn run_all() -> Result<Summary, DemoError> {
-    let mut story = Story::set_up().await?;
-    let result = story.faults().await;
+pub(super) async fn run_all(is_split: bool) -> Result<Summary, DemoError> {
+    let mut story = Story::set_up(is_split).await?;
+    let result = if is_split { story.faults_of_split_key().await } else { story.faults().await };
     let (report, failovers) = story.end().await?;
     result?;
     judge(&report, failovers)
 }
 
 impl Story {
-    async fn set_up() -> Result<Self, DemoError> {
+    async fn set_up(is_split: bool) -> Result<Self, DemoError> {
         let screen = Screen::new(Board::new());
-        let world = World::create()?;
+        let mut world = World::create()?;
         screen.say("made certificates, configurations and one validator key");
+        if is_split {
+            world.split_key().await?;
+            screen.say(
+                "split the key for machines alpha, beta and gamma, and deleted it; any two sign together",
+            );
+        }
         let mut children = Children::default();
         start_nodes(&world.files, &mut children).await?;
         let operator = connect(&world.files)?;
@@ -63,10 +71,9 @@ impl Story {
         story.screen.say(&format!("started three guard nodes; node {leader} is the leader"));
         story.start_signers().await?;
         story.chain.begin().await;
-        let [holder, standby] = SIGNERS;
-        story
-            .screen
-            .say(&format!("signer {holder} holds the lease, {standby} is the standby; the chain begins"));
+        let holder = SIGNERS[story.holder().await?];
+        let others = if is_split { "the others add their shares" } else { "beta is the standby" };
+        story.screen.say(&format!("signer {holder} holds the lease, {others}; the chain begins"));
         Ok(story)
     }
 
@@ -74,15 +81,17 @@ impl Story {
         let public_key = self.world.public_key_text();
         let mut arguments = vec!["key", "add", "--config", "operator.toml", "--name", KEY_NAME];
         arguments.extend(["--chain-id", CHAIN_ID, "--public-key", &public_key, "--never-signed"]);
-        arguments.extend(SIGNERS.iter().flat_map(|name| ["--signer", name]));
+        let signers = self.world.signers();
+        arguments.extend(signers.iter().flat_map(|name| ["--signer", name]));
         Children::run(&self.world.files, "key add", &arguments).await?;
-        for (node, name) in SIGNERS.into_iter().enumerate() {
+        for node in 0..signers.len() {
             let config = self.world.write_signer(node, &self.chain.addresses()[node])?;
             Children::run(&self.world.files, "signer enroll", &["signer", "enroll", "--config", &config])
                 .await?;
             self.start_signer(node)?;
-            if node == 0 {
-                self.wait_for_holder(name).await?;
+            // The last signer starts late, so that it does not get the lease first.
+            if node + 2 == signers.len() {
+                self.wait_for_holder().await?;
             }
         }
         self.chain.wait_until_connected(STEP_TIMEOUT).await?;
@@ -136,14 +145,24 @@ impl Story {
         self.screen.say(&format!("kill -9 of signer {}, the holder", SIGNERS[node]));
         let fault_at = Instant::now();
         self.children.kill(&format!("signer-{}", SIGNERS[node])).await?;
+        self.wait_for_successor(node, fault_at, "signer killed").await?;
+        Ok(node)
+    }
+
+    async fn wait_for_successor(
+        &mut self,
+        node: usize,
+        fault_at: Instant,
+        cause: &'static str,
+    ) -> Result<(), DemoError> {
         let found = self.chain.first_signature_elsewhere(node, fault_at, STEP_TIMEOUT).await;
         let first = found.ok_or_else(|| self.late("the standby signs"))?;
         let gap_ms = millis(first.at.duration_since(fault_at));
         let (signer, step, height) = (SIGNERS[first.node], first.step, first.height);
         self.screen
             .say(&format!("{signer} took over: {step} at height {height}, {gap_ms} ms after the kill"));
-        self.failovers.push(Failover { cause: "signer killed", gap_ms });
-        Ok(node)
+        self.failovers.push(Failover { cause, gap_ms });
+        Ok(())
     }
 
     async fn kill_leader(&mut self) -> Result<(), DemoError> {
@@ -184,7 +203,9 @@ impl Story {
     /// local watermark does not contain that vote, but the guard cluster does.
     async fn tempt_successor(&mut self) -> Result<(), DemoError> {
         let node = self.holder().await?;
-        let successor = (node + 1) % SIGNERS.len();
+        let is_running = |other: &usize| self.children.is_running(&format!("signer-{}", SIGNERS[*other]));
+        let successor = (0..SIGNERS.len()).filter(|other| *other != node).find(is_running);
+        let successor = successor.ok_or_else(|| self.late("a standby runs"))?;
         let (from, to) = (SIGNERS[node], SIGNERS[successor]);
         self.chain.pause().await;
         self.keep_running(STANDSTILL).await?;
@@ -239,10 +260,10 @@ impl Story {
         index.ok_or_else(|| DemoError::MustNotHappen(format!("{name} holds the lease")))
     }
 
-    async fn wait_for_holder(&mut self, name: &str) -> Result<(), DemoError> {
+    async fn wait_for_holder(&mut self) -> Result<(), DemoError> {
         let deadline = Instant::now() + STEP_TIMEOUT;
-        while self.holder().await.ok().is_none_or(|index| SIGNERS[index] != name) {
-            self.look_again("the first signer holds the lease", deadline).await?;
+        while self.holder().await.is_err() {
+            self.look_again("a signer holds the lease", deadline).await?;
         }
         Ok(())
     }
@@ -296,11 +317,12 @@ impl Story {
     }
 }
 
-/// The first validator node listens on TCP, the second on a Unix socket, so that the demo uses both.
+/// The first validator node listens on TCP, the others on Unix sockets, so that the demo uses both.
 fn chain_config(world: &World) -> ChainConfig {
     let tcp = Address::Tcp { peer_id: None, host: "127.0.0.1".to_owned(), port: 0 };
-    let unix = Address::Unix { path: world.files.path("validator-1.sock") };
-    let mut config = ChainConfig::new(CHAIN_ID, world.public_key(), vec![tcp, unix]);
+    let unix = |node| Address::Unix { path: world.files.path(&format!("validator-{node}.sock")) };
+    let addresses = [tcp].into_iter().chain((1..world.signers().len()).map(unix));
+    let mut config = ChainConfig::new(CHAIN_ID, world.public_key(), addresses.collect());
     config.block_interval_ms = BLOCK_INTERVAL_MS;
     config.precommit_wait_ms = PRECOMMIT_WAIT_MS;
     config

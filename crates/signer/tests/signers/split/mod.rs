@@ -1,4 +1,6 @@
-//! Split keys: three signers with one share each. Any two of them sign, and no signer signs alone.
+//! Split keys: signers with one share each. As many as the threshold sign, and fewer do not.
+
+mod new_shares;
 
 use crate::rig::{CHAIN, FLOOR, Node, Rig, precommit, prevote, write_key_file};
 use ed25519_dalek::{Signature, SigningKey};
@@ -11,28 +13,45 @@ use interlock_testkit::ports::free_port;
 use rand_core::OsRng;
 use std::os::unix::fs::PermissionsExt as _;
 
-const SIGNERS: [&str; 3] = ["alpha", "beta", "gamma"];
+const SIGNERS: [&str; 5] = ["alpha", "beta", "gamma", "delta", "epsilon"];
 
 struct World {
     rig: Rig,
     whole: SigningKey,
     key: KeyId,
-    ports: [u16; 3],
+    ports: [u16; 5],
+    threshold: u16,
+    signers: &'static [&'static str],
 }
 
 impl World {
     async fn new() -> Self {
+        Self::of(2, 3).await
+    }
+
+    async fn of(threshold: u16, signers: usize) -> Self {
         let rig = Rig::new().await;
-        let whole = SigningKey::from_bytes(&[43; 32]);
-        let key = rig.guard.add_key("hub", CHAIN, &whole.verifying_key().to_bytes(), &SIGNERS, FLOOR);
-        let shares = interlock_shares::split(&whole.to_scalar().to_bytes(), 2, 3, &mut OsRng).unwrap();
-        for (signer, share) in SIGNERS.iter().zip(shares) {
-            let path = rig.path(&format!("{signer}_shard.json"));
-            std::fs::write(&path, share.to_text().as_bytes()).unwrap();
-            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
+        let (whole, signers) = (SigningKey::from_bytes(&[43; 32]), &SIGNERS[..signers]);
+        let key = rig.guard.add_key("hub", CHAIN, &whole.verifying_key().to_bytes(), signers, FLOOR);
+        let ports = [(); 5].map(|()| free_port().unwrap());
+        let world = Self { rig, whole, key, ports, threshold, signers };
+        world.split_for(signers);
+        world
+    }
+
+    /// Splits the key again, but only these signers get their new share.
+    fn split_for(&self, receivers: &[&str]) {
+        let scalar = self.whole.to_scalar().to_bytes();
+        let shares =
+            interlock_shares::split(&scalar, self.threshold, self.signers.len(), &mut OsRng).unwrap();
+        for (signer, share) in self.signers.iter().zip(shares).filter(|(name, _)| receivers.contains(name)) {
+            std::fs::write(self.share(signer), share.to_text().as_bytes()).unwrap();
+            std::fs::set_permissions(self.share(signer), std::fs::Permissions::from_mode(0o600)).unwrap();
         }
-        let ports = [(); 3].map(|()| free_port().unwrap());
-        Self { rig, whole, key, ports }
+    }
+
+    fn share(&self, signer: &str) -> std::path::PathBuf {
+        self.rig.path(&format!("{signer}_shard.json"))
     }
 
     /// The configuration of a signer with one share, from its file format. Without a node, it only helps the others.
@@ -44,7 +63,7 @@ impl World {
         for guard in &self.rig.guard.endpoints {
             text.push_str(&format!("[[guard]]\nid = {}\naddress = '{}'\n", guard.id, guard.address));
         }
-        for (name, port) in SIGNERS.iter().zip(self.ports) {
+        for (name, port) in self.signers.iter().zip(self.ports) {
             text.push_str(&if *name == signer {
                 format!("[listen]\ncosigners = '127.0.0.1:{port}'\n")
             } else {
@@ -53,7 +72,8 @@ impl World {
         }
         text.push_str(&format!(
             "[[key]]\nname = 'hub'\nchain_id = '{CHAIN}'\n\
-             [key.store]\nkind = 'share'\nfile = '{signer}_shard.json'\nthreshold = 2\n"
+             [key.store]\nkind = 'share'\nfile = '{signer}_shard.json'\nthreshold = {}\n",
+            self.threshold
         ));
         if let Some(node) = node {
             text.push_str(&format!("[[key.node]]\nname = 'node-{signer}'\naddress = '{}'\n", node.address()));
@@ -105,7 +125,7 @@ async fn any_two_of_three_signers_sign_and_one_alone_does_not() {
     world.wait_fit("alpha", false).await;
     let beta = world.start("beta", None).await;
     let gamma = world.start("gamma", None).await;
-    for signer in SIGNERS {
+    for signer in world.signers {
         world.wait_fit(signer, true).await;
     }
     world.rig.guard.grant(world.key, "alpha", alpha.holder().incarnation);
@@ -171,4 +191,49 @@ async fn a_signer_of_the_whole_key_enrolls_again_for_its_share() {
     enroll(&split).await.unwrap();
     Signer::start(&split, None).await.unwrap().shutdown().await;
     assert!(enroll(&split).await.unwrap_err().to_string().contains("already has a local watermark"));
+}
+
+#[tokio::test]
+async fn any_three_of_five_signers_sign_and_two_do_not() {
+    let (world, mut node) = (World::of(3, 5).await, Node::bind().await);
+    let alpha = world.start("alpha", Some(&node)).await;
+    let mut height = FLOOR as i64;
+    for pair in interlock_shares::sets_of(&SIGNERS[1..], 2) {
+        let running = (world.start(pair[0], None).await, world.start(pair[1], None).await);
+        world.wait_fit("alpha", true).await;
+        if height == FLOOR as i64 {
+            world.rig.guard.grant(world.key, "alpha", alpha.holder().incarnation);
+            node.accept().await;
+        }
+        height += 1;
+        let asked = precommit(height, 1, b"price");
+        let signed = node.vote(asked.clone()).await.unwrap();
+        world.verify_vote(&signed);
+        world.verify(&vote_extension_sign_bytes(CHAIN, &asked), &signed.extension_signature);
+        running.0.shutdown().await;
+        if pair == [&"delta", &"epsilon"] {
+            let refused = node.vote(prevote(height + 1, 1)).await.unwrap_err();
+            assert!(refused.contains("too few cosigners answer"), "{refused}");
+        }
+        running.1.shutdown().await;
+    }
+}
+
+/// A signer in the middle of a set, or at its end, has a share of another split.
+#[tokio::test]
+async fn a_wrong_share_stops_no_signature_and_is_in_none() {
+    let (world, mut node) = (World::of(3, 5).await, Node::bind().await);
+    world.split_for(&["gamma"]);
+    let alpha = world.start("alpha", Some(&node)).await;
+    let _others = (world.start("beta", None).await, world.start("gamma", None).await);
+    let delta = world.start("delta", None).await;
+    world.wait_fit("alpha", true).await;
+    world.rig.guard.grant(world.key, "alpha", alpha.holder().incarnation);
+    node.accept().await;
+    for height in 5..10 {
+        world.verify_vote(&node.vote(prevote(height, 1)).await.unwrap());
+    }
+    delta.shutdown().await;
+    let refused = node.vote(prevote(10, 1)).await.unwrap_err();
+    assert!(refused.contains("too few cosigners answer"), "{refused}");
 }

@@ -1,0 +1,110 @@
+//! `interlock key-file check-shares`, `reshare` and `create-shares`. An operator runs each on all signers of a split key
+//! at the same time.
+
+use crate::config::ConfigFile;
+use crate::config::location::ConfigKind;
+use crate::error::CliError;
+use crate::output::{self, OutputFormat};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use clap::Args;
+use interlock_core::KeyName;
+use interlock_signer::{CheckedSet, NewShare, SignerConfig, TrialError, Wanted, check_shares, make_shares};
+use serde::Serialize;
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[derive(Debug, Args)]
+pub(crate) struct SplitKeyArgs {
+    /// Name of the [[key]] section
+    #[arg(long, value_name = "NAME")]
+    key: KeyName,
+    /// The signer's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/signer.toml]
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// How long to wait for the other signers, in seconds
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
+    wait: u64,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    output: OutputFormat,
+}
+
+/// Signers, and whether their shares sign together. Programs rely on the JSON names.
+#[derive(Debug, Serialize)]
+struct SetView {
+    signers: Vec<String>,
+    valid: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    problem: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct NewShareView {
+    /// Base64, as CometBFT writes it.
+    public_key: String,
+    threshold: u16,
+    signers: Vec<String>,
+    file: String,
+    old_file: Option<String>,
+}
+
+impl SplitKeyArgs {
+    fn config(&self) -> Result<SignerConfig, CliError> {
+        let path = ConfigKind::Signer.path(self.config.as_deref())?;
+        let (file, mut config) = ConfigFile::read::<SignerConfig>(&path)?;
+        config.resolve_paths(file.directory());
+        Ok(config)
+    }
+}
+
+pub(super) async fn check(args: &SplitKeyArgs) -> Result<(), CliError> {
+    let config = args.config()?;
+    output::note("run this command on all signers of the key at the same time; signers that run answer too");
+    let sets = check_shares(&config, &args.key, Duration::from_secs(args.wait)).await;
+    let sets = sets.map_err(CliError::SplitKey)?;
+    let view = |CheckedSet { signers, found }: &CheckedSet| SetView {
+        signers: signers.iter().map(ToString::to_string).collect(),
+        valid: found.is_ok(),
+        problem: found.as_ref().err().map(ToString::to_string),
+    };
+    output::show(args.output, &sets.iter().map(view).collect::<Vec<_>>(), |views| {
+        let line = |SetView { signers, problem, .. }: &SetView| {
+            format!("{}: {}\n", signers.join(" + "), problem.as_deref().unwrap_or("valid"))
+        };
+        views.iter().map(line).collect()
+    })?;
+    let missing = sets.iter().filter(|set| matches!(set.found, Err(TrialError::Missing(_)))).count();
+    match sets.iter().filter(|set| set.found.is_err()).count() {
+        0 => Ok(()),
+        wrong if wrong == missing => Err(CliError::CosignersMissing { missing }),
+        wrong => Err(CliError::SharesWrong { wrong: wrong - missing }),
+    }
+}
+
+pub(super) async fn make(args: &SplitKeyArgs, wanted: Wanted) -> Result<(), CliError> {
+    let config = args.config()?;
+    output::note("run this command on all signers of the key at the same time");
+    let made = make_shares(&config, &args.key, wanted, Duration::from_secs(args.wait)).await;
+    let NewShare { public_key, file, old_file, threshold, signers } = made.map_err(CliError::SplitKey)?;
+    let view = NewShareView {
+        public_key: BASE64.encode(public_key),
+        threshold,
+        signers: signers.iter().map(ToString::to_string).collect(),
+        file: file.display().to_string(),
+        old_file: old_file.map(|file| file.display().to_string()),
+    };
+    output::note(&format!(
+        "created {}; any {threshold} of {} sign together",
+        view.file,
+        view.signers.join(", ")
+    ));
+    output::note("next: store an encrypted copy of this share at another place");
+    if wanted == Wanted::SameKey {
+        let here = view.old_file.as_ref().map(|file| format!(", here {file}")).unwrap_or_default();
+        output::note(&format!(
+            "when the key signs again, destroy all old shares{here}: they still fit each other"
+        ));
+    }
+    output::show(args.output, &view, |view| format!("public key  {}\n", view.public_key))
+}

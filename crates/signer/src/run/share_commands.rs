@@ -1,0 +1,128 @@
+//! The commands that an operator runs on all signers of a split key at the same time. They need no guard cluster and no
+//! enrollment.
+
+use super::open::{StartError, open_certificate, open_key};
+use super::split_keys::{cosigners_of, link_for_trials};
+use crate::config::{KeyConfig, SignerConfig};
+use crate::key::{
+    Cosigner, Dealing, DealingError, Given, KeyPlace, NewShare, Service, ShareFile, TrialError, Wanted, deal,
+    serve_cosigners, try_with,
+};
+use interlock_client::TlsMaterial;
+use interlock_core::{KeyName, SignerId};
+use interlock_shares::sets_of;
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+/// Pause before a signer that did not answer is asked again.
+const ASK_AGAIN: Duration = Duration::from_millis(500);
+/// After its own checks, `check-shares` answers the others until none has asked for this long.
+const LINGER: Duration = Duration::from_secs(3);
+
+/// Why a command for a split key failed.
+#[derive(Debug, thiserror::Error)]
+pub enum SplitKeyError {
+    #[error(transparent)]
+    Start(#[from] StartError),
+    #[error("signer.toml has no [[key]] section for key {0}")]
+    NoKey(KeyName),
+    #[error("key {0} is not split: its [key.store] has another kind than \"share\"")]
+    Whole(KeyName),
+    #[error(transparent)]
+    Dealing(#[from] DealingError),
+}
+
+/// This signer and some others.
+#[derive(Debug)]
+pub struct CheckedSet {
+    pub signers: Vec<SignerId>,
+    pub found: Result<(), TrialError>,
+}
+
+/// What the configuration says about one split key.
+struct Settings<'a> {
+    me: SignerId,
+    tls: TlsMaterial,
+    address: SocketAddr,
+    cosigners: Vec<Arc<Cosigner>>,
+    section: &'a KeyConfig,
+    share: &'a ShareFile,
+}
+
+impl<'a> Settings<'a> {
+    fn of(config: &'a SignerConfig, key: &KeyName) -> Result<Self, SplitKeyError> {
+        config.check().map_err(StartError::from)?;
+        let section = config.keys.iter().find(|section| section.name == *key);
+        let section = section.ok_or_else(|| SplitKeyError::NoKey(key.clone()))?;
+        let (KeyPlace::Share(share), Some(address)) = (&section.place, config.listen.cosigners) else {
+            return Err(SplitKeyError::Whole(key.clone()));
+        };
+        let (tls, me) = open_certificate(config)?;
+        Ok(Self { cosigners: cosigners_of(config, &tls, &me)?, me, tls, address, section, share })
+    }
+}
+
+/// Makes a trial signature with each set that has this signer. Waits for the others until `patience` is over. Meanwhile
+/// it gives the share of this signer only for trial signatures, which no chain can use.
+///
+/// # Errors
+/// If nothing was checked.
+pub async fn check_shares(
+    config: &SignerConfig,
+    key: &KeyName,
+    patience: Duration,
+) -> Result<Vec<CheckedSet>, SplitKeyError> {
+    let Settings { me, tls, address, cosigners, section, share } = Settings::of(config, key)?;
+    let opened = open_key(config, section)?;
+    let split = opened.split().ok_or_else(|| SplitKeyError::Whole(key.clone()))?;
+    split.connect(link_for_trials(config, key, &opened, &cosigners));
+    let (keys, given) = (BTreeMap::from([(opened.id(), Arc::clone(split))]), Arc::new(Given::default()));
+    let mut server = JoinSet::new();
+    server.spawn(serve_cosigners(address, tls, Service { keys: Arc::new(keys), given: Arc::clone(&given) }));
+    let until = Instant::now() + patience;
+    let check = async |set: Vec<&Arc<Cosigner>>| loop {
+        match try_with(split, &set).await {
+            Err(TrialError::Missing(_)) if Instant::now() < until => sleep(ASK_AGAIN).await,
+            found => {
+                let signers = [&me].into_iter().chain(set.iter().map(|cosigner| &cosigner.name));
+                break CheckedSet { signers: signers.cloned().collect(), found };
+            }
+        }
+    };
+    let (others, mut checked) = (usize::from(share.threshold) - 1, Vec::new());
+    for set in sets_of(&cosigners, others) {
+        checked.push(check(set).await);
+    }
+    // A share file does not say its threshold.
+    if let Some(smaller) = sets_of(&cosigners, others - 1).find(|set| !set.is_empty())
+        && let CheckedSet { signers, found: Ok(()) } = check(smaller).await
+    {
+        checked.push(CheckedSet { signers, found: Err(TrialError::ThresholdTooHigh) });
+    }
+    let mut answered = None;
+    while answered.replace(given.signed.get()) != Some(given.signed.get()) && Instant::now() < until {
+        sleep(LINGER).await;
+    }
+    Ok(checked)
+}
+
+/// Makes a new share of this key together with all `[[cosigner]]`s, with the `threshold` of the configuration. The
+/// signer must not run.
+///
+/// # Errors
+/// See [`DealingError`].
+pub async fn make_shares(
+    config: &SignerConfig,
+    key: &KeyName,
+    wanted: Wanted,
+    patience: Duration,
+) -> Result<NewShare, SplitKeyError> {
+    let Settings { me, tls, address, cosigners, section, share } = Settings::of(config, key)?;
+    let (chain_id, file, threshold) = (section.chain_id.as_str(), &*share.file, share.threshold);
+    let dealing = Dealing { wanted, me, cosigners: &cosigners, chain_id, file, threshold };
+    Ok(Box::pin(deal(&dealing, (address, tls), patience)).await?)
+}

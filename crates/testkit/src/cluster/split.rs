@@ -1,0 +1,46 @@
+//! Splits the key of a test cluster, with the commands of an operator.
+
+use std::process::Command;
+
+use super::{Cluster, ClusterError, KEY_NAME, file_error, free_address, unknown};
+use crate::process::run_to_end;
+
+impl Cluster {
+    /// Replaces the key file of each signer by a share. `helpers` are further signers without a validator node. Call it
+    /// before [`Self::start_all`].
+    pub fn split_key(&mut self, threshold: u16, helpers: &[&str]) -> Result<(), ClusterError> {
+        let key = self.key.clone().ok_or_else(|| unknown("key", KEY_NAME))?;
+        for name in helpers {
+            let section =
+                format!("[[key]]\nname = {KEY_NAME:?}\nchain_id = {:?}\nkey_file = ''\n", key.chain_id);
+            self.configure_signer(name, &section)?;
+        }
+        let shares = self.directory.join("shares");
+        let mut split = Command::new(&self.program);
+        split
+            .args(["key-file", "split", "--threshold", &threshold.to_string(), "--key-file"])
+            .arg(&key.key_file);
+        split.arg("--out").arg(&shares).args(self.priority.iter().flat_map(|name| ["--signer", name]));
+        run_to_end(&mut split)?;
+        let addresses = self.priority.iter().map(|_| free_address()).collect::<Result<Vec<_>, _>>()?;
+        for name in &self.priority {
+            let (config, share) = (&self.signer(name)?.config, shares.join(name).join("share.json"));
+            let store = format!("[key.store]\nkind = \"share\"\nfile = {share:?}\nthreshold = {threshold}");
+            let whole = std::fs::read_to_string(config).map_err(file_error(config))?;
+            let lines = whole.lines().map(|line| if line.starts_with("key_file") { &store } else { line });
+            let mut text = lines.collect::<Vec<_>>().join("\n");
+            for (other, address) in self.priority.iter().zip(&addresses) {
+                text += &match other == name {
+                    true => format!("\n[listen]\ncosigners = {address:?}\n"),
+                    false => format!("\n[[cosigner]]\nname = {other:?}\naddress = {address:?}\n"),
+                };
+            }
+            std::fs::write(config, text).map_err(file_error(config))?;
+            let copy = config.with_file_name("priv_validator_key.json");
+            if !helpers.contains(&name.as_str()) {
+                std::fs::remove_file(&copy).map_err(file_error(&copy))?;
+            }
+        }
+        Ok(())
+    }
+}

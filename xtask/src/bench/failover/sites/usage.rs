@@ -1,0 +1,54 @@
+//! What a process uses, as the scheduler of Linux counts it.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::time::{Duration, Instant};
+
+use crate::Outcome;
+
+#[derive(Debug, Clone, Copy)]
+pub(in crate::bench::failover) struct Usage {
+    pub(in crate::bench::failover) processor: Duration,
+    /// How often one of its threads got a processor.
+    pub(in crate::bench::failover) wake_ups: u64,
+    pub(in crate::bench::failover) within: Duration,
+}
+
+/// The counters of a process at one moment.
+pub(super) struct Counters {
+    process: u32,
+    at: Instant,
+    /// Nanoseconds on a processor and wake-ups, by thread.
+    threads: BTreeMap<OsString, (u64, u64)>,
+}
+
+impl Counters {
+    pub(super) fn of(process: u32) -> Outcome<Self> {
+        let threads = read(process);
+        if threads.is_empty() {
+            return Err(format!("/proc/{process}/task has no scheduler statistics").into());
+        }
+        Ok(Self { process, at: Instant::now(), threads })
+    }
+
+    /// A thread that has ended meanwhile is not counted.
+    pub(super) fn since(&self) -> Usage {
+        let mut usage = Usage { processor: Duration::ZERO, wake_ups: 0, within: self.at.elapsed() };
+        for (thread, (nanos, wake_ups)) in read(self.process) {
+            let before = self.threads.get(&thread).copied().unwrap_or_default();
+            usage.processor += Duration::from_nanos(nanos.saturating_sub(before.0));
+            usage.wake_ups += wake_ups.saturating_sub(before.1);
+        }
+        usage
+    }
+}
+
+fn read(process: u32) -> BTreeMap<OsString, (u64, u64)> {
+    let threads = std::fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    let counters = |thread: std::fs::DirEntry| {
+        let line = std::fs::read_to_string(thread.path().join("schedstat")).ok()?;
+        let mut numbers = line.split_whitespace().map(str::parse);
+        Some((thread.file_name(), (numbers.next()?.ok()?, numbers.nth(1)?.ok()?)))
+    };
+    threads.filter_map(counters).collect()
+}
