@@ -49,24 +49,33 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 /// # Errors
 /// If there is no Go toolchain, no registry, or no free disk space.
 pub fn grpcurl(tools: &Path) -> Result<PathBuf, ToolError> {
-    go_install(tools, "github.com/fullstorydev/grpcurl/cmd", "grpcurl", GRPCURL_VERSION)
+    let program = tools.join(format!("grpcurl-{GRPCURL_VERSION}")).join("grpcurl");
+    once(&program, |unfinished| {
+        must_run("grpcurl", "go", Command::new("go").arg("version"))?;
+        let package = format!("github.com/fullstorydev/grpcurl/cmd/grpcurl@{GRPCURL_VERSION}");
+        let mut go = Command::new("go");
+        go.args(["install", &package]).env("GOBIN", unfinished).env("GOFLAGS", "-mod=mod");
+        install("grpcurl", &mut go)
+    })?;
+    Ok(program)
 }
 
-/// The same for Horcrux.
+/// The Horcrux program under `tools`. It is built in its own module, with the checksums of that module. `go install`
+/// would also ask for newer releases, which do not exist.
 ///
 /// # Errors
 /// Like [`grpcurl`].
 pub fn horcrux(tools: &Path) -> Result<PathBuf, ToolError> {
-    go_install(tools, "github.com/strangelove-ventures/horcrux/v3/cmd", "horcrux", HORCRUX_VERSION)
-}
-
-fn go_install(tools: &Path, parent: &str, name: &str, version: &str) -> Result<PathBuf, ToolError> {
-    let program = tools.join(format!("{name}-{version}")).join(name);
+    let program = tools.join(format!("horcrux-{HORCRUX_VERSION}")).join("horcrux");
     once(&program, |unfinished| {
-        must_run(name, "go", Command::new("go").arg("version"))?;
+        must_run("horcrux", "go", Command::new("go").arg("version"))?;
+        let module = format!("github.com/strangelove-ventures/horcrux/v3@{HORCRUX_VERSION}");
+        let downloaded = run_to_end(Command::new("go").args(["mod", "download", "-json", &module]));
+        let downloaded = downloaded.map_err(|source| ToolError::Install { tool: module, source })?;
+        let downloaded: serde_json::Value = serde_json::from_str(&downloaded).unwrap_or_default();
         let mut go = Command::new("go");
-        go.args(["install", &format!("{parent}/{name}@{version}")]).env("GOBIN", unfinished);
-        install(name, go.env("GOFLAGS", "-mod=mod"))
+        go.args(["build", "-C", downloaded["Dir"].as_str().unwrap_or_default(), "-mod=readonly", "-o"]);
+        install("horcrux", go.arg(unfinished).arg("./cmd/horcrux").env("GOWORK", "off"))
     })?;
     Ok(program)
 }

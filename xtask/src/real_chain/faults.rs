@@ -30,8 +30,8 @@ pub(super) enum Fault {
     PlannedFailover,
     /// The guard node with this ID, and the signer with the same number.
     MachineKilled(u64),
-    /// The chain stands still, and the validator node of the holder restarts. A split key then gives it a second, different
-    /// signature for the same vote.
+    /// The chain stands still, and the validator node of the holder restarts. A split key then gives it a second,
+    /// different signature for the same vote.
     VoteAskedTwice,
 }
 

@@ -1,5 +1,5 @@
-//! `interlock key-file check-shares`, `reshare` and `create-shares`. An operator runs each on all signers of a split key
-//! at the same time.
+//! `interlock key-file check-shares`, `reshare` and `create-shares`. An operator runs each on all signers of a split
+//! key at the same time.
 
 use crate::config::ConfigFile;
 use crate::config::location::ConfigKind;

@@ -233,9 +233,9 @@ impl ConvertedConfig {
         match key {
             KeyPlace::File(path) => self.remarks.push(format!("chain {id}: copy {path:?} to {place}")),
             KeyPlace::Shards { directory, cosigners, .. } if cosigners != signers => self.remarks.push(format!(
-                "chain {id}: the shards in {directory:?} are not used, because Horcrux has {cosigners} cosigners, but there are {signers} signers. \
-                 To keep the key split, give one signer for each cosigner. Otherwise copy the whole key to {place}; `interlock key-file join` \
-                 makes it from shards"
+                "chain {id}: the shards in {directory:?} are not used, because Horcrux has {cosigners} \
+                 cosigners, but there are {signers} signers. To keep the key split, give one signer for each \
+                 cosigner. Otherwise copy the whole key to {place}; `interlock key-file join` makes it from shards"
             )),
             KeyPlace::Shards { directory, threshold, .. } => {
                 let file = format!("{plain}_shard.json");

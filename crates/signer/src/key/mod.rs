@@ -4,8 +4,8 @@
 //! compared with the permit here, next to the key. Code outside this folder cannot sign bytes.
 //!
 //! A key in memory signs on the thread of its caller, because this takes less time than waking another thread. A
-//! split key asks other signers ([`share`]). Any other key has a [`KeyStore`] with its own thread ([`worker`]). To add a
-//! key store, add a file to this folder and a line to [`place`].
+//! split key asks other signers ([`share`]). Any other key has a [`KeyStore`] with its own thread ([`worker`]). To add
+//! a key store, add a file to this folder and a line to [`place`].
 
 mod aws;
 mod bls;

@@ -249,8 +249,8 @@ impl Dealing<'_> {
         collector.finish(received).map_err(blame)
     }
 
-    /// Each set makes a trial signature, and each signer verifies all of them. A letter has one item for each set. It is
-    /// empty if the sender is not in the set.
+    /// Each set makes a trial signature, and each signer verifies all of them. A letter has one item for each set. It
+    /// is empty if the sender is not in the set.
     async fn try_all_sets(
         &self,
         rounds: &mut Rounds<'_>,
