@@ -86,6 +86,7 @@ fn every_setting_has_a_line() {
         "[listen]",
         "[metrics]",
         "[[guard]]",
+        "[[cosigner]]",
         "[[key]]",
         "[[key.node]]",
         "[timing]",

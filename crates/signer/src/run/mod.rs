@@ -19,7 +19,7 @@ pub(crate) use page::{KeysPage, Site, serve};
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
 use crate::adapter::cometbft::{ChainWatch, CometAdapter};
-use crate::config::{KeyConfig, NodeConfig, SignerConfig};
+use crate::config::{KeyConfig, KeyProtocol, NodeConfig, SignerConfig};
 use crate::health::{KeyBoard, Probe, WatermarkLost, boards};
 use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SignatureLog, SigningState};
 use crate::watermark::{Watermark, path_of, read_record};
@@ -294,7 +294,7 @@ fn assemble(
         Arc::new(LeasedSigner {
             name: key.config.name.clone(),
             chain_id: key.config.chain_id.clone(),
-            has_nodes: !key.config.nodes.is_empty(),
+            has_nodes: key.config.protocol == KeyProtocol::Tezos || !key.config.nodes.is_empty(),
             key: key.key,
             turn: Arc::new(Mutex::new(turn(key.watermark))),
             gate: Arc::new(DrainGate::new()),

@@ -423,7 +423,7 @@ mod tests {
     #[test]
     fn a_history_is_continued_up_to_the_present_epoch() {
         use clap::Parser as _;
-        let line = "interlock key add-all --signer alpha --public-keys keys --eip3076 history --epoch 500";
+        let line = "interlock key add-all --network mainnet --signer alpha --public-keys keys --eip3076 history --epoch 500";
         let cli = crate::args::Cli::try_parse_from(line.split(' ')).unwrap();
         let crate::args::Command::Key(crate::key::args::KeyCommand::AddAll(args)) = cli.command else {
             panic!("another command")
