@@ -8,10 +8,9 @@
 //! returns its commitment and its part of the signature in one message, and keeps nothing:
 //!
 //! 1. The first signer calls [`Share::begin`], and sends the message with its [`Commitment`].
-//! 2. Signers in between, for thresholds above 2, do the same and add theirs.
-//! 3. The last signer calls [`Share::answer`].
-//! 4. On the way back, each other signer calls [`Share::add`] with the commitments of the whole set.
-//! 5. The first signer calls [`join_parts`], which verifies the signature.
+//! 2. Each further signer does the same, and adds its own.
+//! 3. From the last signer back to the first, each calls [`Share::add`] with the commitments of the whole set.
+//! 4. The first signer calls [`Share::join_parts`], which verifies the signature.
 
 mod deal;
 mod file;
@@ -23,7 +22,7 @@ mod whole;
 pub use deal::{DealError, check_sets, check_threshold, join, sets_of, split};
 pub use file::FileError;
 pub use share::{Share, ShareError};
-pub use sign::{Commitment, Nonces, Part, SignError, join_parts};
+pub use sign::{Commitment, Nonces, Part, SignError};
 pub use together::{Collector, Dealer, NewSplit, Piece, Public};
 pub use whole::WholeKey;
 

@@ -9,7 +9,7 @@ use frost_ed25519::keys::PublicKeyPackage;
 use frost_ed25519::rand_core::{CryptoRng, Error as RandomError, RngCore, impls};
 use frost_ed25519::round1::{self, NonceCommitment, SigningCommitments, SigningNonces};
 use frost_ed25519::round2::{self, SignatureShare};
-use frost_ed25519::{CheaterDetection, Identifier, SigningPackage, VerifyingKey, aggregate_custom};
+use frost_ed25519::{CheaterDetection, Identifier, SigningPackage, aggregate_custom};
 use sha2::{Digest as _, Sha512};
 use std::collections::BTreeMap;
 use zeroize::Zeroizing;
@@ -29,11 +29,34 @@ pub enum SignError {
     Invalid,
 }
 
-/// The public half of one signer's nonces for one message.
+/// The public half of one signer's nonces for one message. Reading it takes as long as making it, because each point is
+/// checked. So it is read only once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Commitment {
-    pub signer: u16,
-    pub points: [u8; 64],
+    signer: u16,
+    points: [u8; 64],
+    checked: SigningCommitments,
+}
+
+impl Commitment {
+    /// `None`: these are not two points that nonces can have.
+    #[must_use]
+    pub fn parse(signer: u16, points: &[u8]) -> Option<Self> {
+        let points: [u8; 64] = points.try_into().ok()?;
+        let point = |bytes| NonceCommitment::deserialize(bytes).ok();
+        let checked = SigningCommitments::new(point(&points[..32])?, point(&points[32..])?);
+        Some(Self { signer, points, checked })
+    }
+
+    #[must_use]
+    pub fn signer(&self) -> u16 {
+        self.signer
+    }
+
+    #[must_use]
+    pub fn points(&self) -> &[u8; 64] {
+        &self.points
+    }
 }
 
 /// The secret half. It works once, and is wiped from memory.
@@ -59,7 +82,7 @@ impl Share {
         let point = |point: &NonceCommitment| point.serialize().expect("a hash is not zero");
         let points = [point(commitments.hiding()), point(commitments.binding())].concat();
         let points = points.try_into().expect("a point has 32 bytes");
-        (Nonces(nonces), Commitment { signer: self.signer(), points })
+        (Nonces(nonces), Commitment { signer: self.signer(), points, checked: commitments })
     }
 
     /// This signer's part of the signature. `set` has the commitments of all signers of the set.
@@ -73,45 +96,25 @@ impl Share {
         Ok(Part(part.map_err(|_| SignError::Malformed { signer: self.signer() })?))
     }
 
-    /// The last signer's commitment and part. `before` has the commitments of all others.
+    /// Joins the parts of a whole set to a signature, and verifies it.
     ///
     /// # Errors
     /// See [`SignError`].
-    pub fn answer(
-        &self,
-        message: &[u8],
-        before: &[Commitment],
-        random: &[u8; 32],
-    ) -> Result<(Commitment, Part), SignError> {
-        let (nonces, ours) = self.begin(message, before, random);
-        let set = [before, &[ours]].concat();
-        Ok((ours, self.add(nonces, message, &set)?))
+    pub fn join_parts(&self, message: &[u8], parts: &[(Commitment, Part)]) -> Result<[u8; 64], SignError> {
+        let set: Vec<Commitment> = parts.iter().map(|(commitment, _)| *commitment).collect();
+        let package = package(message, &set)?;
+        let part = |(commitment, part): &(Commitment, Part)| {
+            let signer = commitment.signer;
+            let part = SignatureShare::deserialize(&part.0).map_err(|_| SignError::Malformed { signer })?;
+            Ok((identifier(signer)?, part))
+        };
+        let parts = parts.iter().map(part).collect::<Result<BTreeMap<_, _>, SignError>>()?;
+        // The public halves of the shares are not known, because share files do not have them.
+        let public = PublicKeyPackage::new(BTreeMap::new(), *self.package.verifying_key(), None);
+        let signature = aggregate_custom(&package, &parts, &public, CheaterDetection::Disabled);
+        let bytes = signature.and_then(|signature| signature.serialize()).map_err(|_| SignError::Invalid)?;
+        bytes.try_into().map_err(|_| SignError::Invalid)
     }
-}
-
-/// Joins the parts of a whole set to a signature, and verifies it.
-///
-/// # Errors
-/// See [`SignError`].
-pub fn join_parts(
-    public_key: &[u8; 32],
-    message: &[u8],
-    parts: &[(Commitment, Part)],
-) -> Result<[u8; 64], SignError> {
-    let set: Vec<Commitment> = parts.iter().map(|(commitment, _)| *commitment).collect();
-    let package = package(message, &set)?;
-    let part = |(commitment, part): &(Commitment, Part)| {
-        let signer = commitment.signer;
-        let part = SignatureShare::deserialize(&part.0).map_err(|_| SignError::Malformed { signer })?;
-        Ok((identifier(signer)?, part))
-    };
-    let parts = parts.iter().map(part).collect::<Result<BTreeMap<_, _>, SignError>>()?;
-    let whole = VerifyingKey::deserialize(public_key).map_err(|_| SignError::Invalid)?;
-    // The public halves of the shares are not known, because share files do not have them.
-    let public = PublicKeyPackage::new(BTreeMap::new(), whole, None);
-    let signature = aggregate_custom(&package, &parts, &public, CheaterDetection::Disabled);
-    let bytes = signature.and_then(|signature| signature.serialize()).map_err(|_| SignError::Invalid)?;
-    bytes.try_into().map_err(|_| SignError::Invalid)
 }
 
 fn identifier(signer: u16) -> Result<Identifier, SignError> {
@@ -120,13 +123,8 @@ fn identifier(signer: u16) -> Result<Identifier, SignError> {
 
 fn package(message: &[u8], set: &[Commitment]) -> Result<SigningPackage, SignError> {
     let mut commitments = BTreeMap::new();
-    for Commitment { signer, points } in set {
-        let (hiding, binding) = points.split_at(32);
-        let point = |bytes| NonceCommitment::deserialize(bytes);
-        let malformed = |_| SignError::Malformed { signer: *signer };
-        let points =
-            SigningCommitments::new(point(hiding).map_err(malformed)?, point(binding).map_err(malformed)?);
-        if commitments.insert(identifier(*signer)?, points).is_some() {
+    for Commitment { signer, checked, .. } in set {
+        if commitments.insert(identifier(*signer)?, *checked).is_some() {
             return Err(SignError::Twice { signer: *signer });
         }
     }
@@ -147,7 +145,7 @@ impl Derived {
         hash.update(random);
         hash.update(secret);
         hash.update((before.len() as u64).to_le_bytes());
-        for Commitment { signer, points } in before {
+        for Commitment { signer, points, .. } in before {
             hash.update(signer.to_le_bytes());
             hash.update(points);
         }

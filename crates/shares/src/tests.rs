@@ -20,6 +20,19 @@ pub(crate) fn shares_of(key: &SigningKey, threshold: u16, signers: usize) -> Vec
     split(&key.to_scalar().to_bytes(), threshold, signers, &mut OsRng).unwrap()
 }
 
+impl Share {
+    /// The last signer's commitment and part.
+    fn answer(
+        &self,
+        message: &[u8],
+        before: &[Commitment],
+        random: &[u8; 32],
+    ) -> Result<(Commitment, Part), SignError> {
+        let (nonces, ours) = self.begin(message, before, random);
+        Ok((ours, self.add(nonces, message, &[before, &[ours]].concat())?))
+    }
+}
+
 /// All signers of a set sign: the first asks, the last answers, and the others add their part on the way back.
 pub(crate) fn sign(set: &[&Share], message: &[u8]) -> Result<[u8; 64], SignError> {
     let (last, others) = set.split_last().unwrap();
@@ -35,7 +48,7 @@ pub(crate) fn sign(set: &[&Share], message: &[u8]) -> Result<[u8; 64], SignError
     for (share, nonces, commitment) in begun {
         parts.push((commitment, share.add(nonces, message, &commitments)?));
     }
-    join_parts(set[0].public_key(), message, &parts)
+    set[0].join_parts(message, &parts)
 }
 
 pub(crate) fn is_valid(key: &VerifyingKey, message: &[u8], signature: &[u8; 64]) -> bool {
@@ -77,20 +90,27 @@ fn a_changed_answer_gives_no_signature() {
         let (mut theirs, mut part) = last.answer(b"message", &[ours], &random()).unwrap();
         change(&mut theirs, &mut part);
         let own = first.add(nonces, b"message", &[ours, theirs])?;
-        join_parts(first.public_key(), b"message", &[(ours, own), (theirs, part)])
+        first.join_parts(b"message", &[(ours, own), (theirs, part)])
     };
     assert!(finish(|_, _| {}).is_ok());
     assert_eq!(finish(|_, part| part.0[0] ^= 1), Err(SignError::Invalid));
     assert_eq!(finish(|_, part| part.0 = [0xff; 32]), Err(SignError::Malformed { signer: 2 }));
-    assert_eq!(finish(|theirs, _| theirs.signer = 3), Err(SignError::Invalid));
-    assert_eq!(finish(|theirs, _| theirs.signer = 0), Err(SignError::Malformed { signer: 0 }));
-    assert_eq!(finish(|theirs, _| theirs.signer = 1), Err(SignError::Twice { signer: 1 }));
+    assert_eq!(
+        finish(|theirs, _| *theirs = Commitment::parse(3, theirs.points()).unwrap()),
+        Err(SignError::Invalid)
+    );
+    assert_eq!(
+        finish(|theirs, _| *theirs = Commitment::parse(0, theirs.points()).unwrap()),
+        Err(SignError::Malformed { signer: 0 })
+    );
+    assert_eq!(
+        finish(|theirs, _| *theirs = Commitment::parse(1, theirs.points()).unwrap()),
+        Err(SignError::Twice { signer: 1 })
+    );
     // The neutral element would cancel the nonces of a signer.
-    let neutral = |theirs: &mut Commitment, _: &mut Part| {
-        theirs.points = [0; 64];
-        (theirs.points[0], theirs.points[32]) = (1, 1);
-    };
-    assert_eq!(finish(neutral), Err(SignError::Malformed { signer: 2 }));
+    let mut neutral = [0; 64];
+    (neutral[0], neutral[32]) = (1, 1);
+    assert_eq!(Commitment::parse(2, &neutral), None);
 }
 
 /// Invariant: no nonce serves two messages or two sets of commitments, even if a clone repeats its random bytes.
@@ -105,9 +125,9 @@ fn repeated_random_bytes_repeat_no_nonce() {
     assert_eq!(clone.answer(b"a", &[ours], &random).unwrap(), known, "the same request, the same answer");
     let others = [(b"b", ours), (b"a", again), (b"a", gamma)];
     for (message, before) in others {
-        assert_ne!(clone.answer(message, &[before], &random).unwrap().0.points, known.0.points);
+        assert_ne!(clone.answer(message, &[before], &random).unwrap().0.points(), known.0.points());
     }
-    assert_ne!(last.answer(b"a", &[ours], &self::random()).unwrap().0.points, known.0.points);
+    assert_ne!(last.answer(b"a", &[ours], &self::random()).unwrap().0.points(), known.0.points());
     // A first signer has only the message.
     assert_ne!(last.begin(b"a", &[], &random).1, last.begin(b"b", &[], &random).1);
 }

@@ -1,14 +1,14 @@
 //! Signs with the share of this signer and the parts of others.
 //!
 //! Each possible set of cosigners is asked at the same time, with its own nonces. So a cosigner that fails delays
-//! nothing. The first valid answer counts. The signature is verified before it leaves this file.
+//! nothing. The first valid answer counts. Each signature is verified.
 
 use super::cosigner::{Cosigner, NoParts, Outcome, Parts};
-use super::give::{Allowed, Caller, Link, NoShare, SplitKey};
+use super::give::{Caller, Link, NoShare, SplitKey};
 use crate::key::StoreError;
 use crate::key::worker::{CHECK_EVERY, TRIAL, publish};
 use crate::watermark::LocalRefusal;
-use interlock_shares::{Commitment, Nonces, SignError, join_parts, sets_of};
+use interlock_shares::{Commitment, Nonces, sets_of};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -79,7 +79,7 @@ impl SplitKey {
         // A cosigner that fails is in several sets, but is named once.
         let (mut problems, mut is_declined) = (BTreeMap::new(), false);
         while let Some(Answer { set, begun, parts }) = answers.recv().await {
-            match parts.map(|parts| self.join(&allowed, messages, begun, &parts)) {
+            match parts.map(|parts| allowed.join(begun, &parts)) {
                 Ok(Ok(signatures)) => return Ok(signatures),
                 Ok(Err(error)) => {
                     // Share files do not have what is needed to find the wrong part in a set.
@@ -134,20 +134,6 @@ impl SplitKey {
             Answer { set, begun, parts }
         })
     }
-
-    fn join(
-        &self,
-        allowed: &Allowed<'_>,
-        messages: &[Vec<u8>],
-        begun: Vec<(Nonces, Commitment)>,
-        theirs: &Parts,
-    ) -> Result<Signatures, SignError> {
-        let parts = allowed.add(begun, &vec![Vec::new(); messages.len()], theirs)?;
-        let join = |(message, parts): (&Vec<u8>, &Vec<_>)| {
-            Ok(join_parts(&self.public_key(), message, parts)?.to_vec())
-        };
-        messages.iter().zip(&parts).map(join).collect()
-    }
 }
 
 /// Why a set of signers gave no valid trial signature.
@@ -176,7 +162,7 @@ pub(crate) async fn try_with(key: &SplitKey, set: &[&Arc<Cosigner>]) -> Result<(
         false => TrialError::Refused(problem.to_string()),
     })?;
     let allowed = key.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(refused)?;
-    let joined = key.join(&allowed, &messages, begun, &parts);
+    let joined = allowed.join(begun, &parts);
     joined.map(drop).map_err(|error| TrialError::Invalid(error.to_string()))
 }
 

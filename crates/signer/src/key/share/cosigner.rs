@@ -164,10 +164,9 @@ fn parts_from_wire(parts: &[wire::Part], messages: usize, signers: usize) -> Opt
 }
 
 pub(super) fn commitment_to_wire(commitment: &Commitment) -> wire::Commitment {
-    wire::Commitment { signer: commitment.signer.into(), points: commitment.points.to_vec() }
+    wire::Commitment { signer: commitment.signer().into(), points: commitment.points().to_vec() }
 }
 
 pub(super) fn commitment_from_wire(wire: &wire::Commitment) -> Option<Commitment> {
-    let points = wire.points.as_slice().try_into().ok()?;
-    Some(Commitment { signer: wire.signer.try_into().ok()?, points })
+    Commitment::parse(wire.signer.try_into().ok()?, &wire.points)
 }

@@ -19,7 +19,7 @@ use crate::key::worker::TRIAL;
 use interlock_core::SignerId;
 use interlock_disk::{Disk, DiskError, RealDisk, replace_file};
 use interlock_host::Listener;
-use interlock_shares::{Commitment, DealError, NewSplit, Part, Piece, Share, join_parts, sets_of};
+use interlock_shares::{Commitment, DealError, NewSplit, Part, Piece, Share, sets_of};
 use interlock_tls::TlsMaterial;
 use rand_core::{OsRng, RngCore as _};
 use serde::{Deserialize, Serialize};
@@ -267,14 +267,15 @@ impl Dealing<'_> {
             let mut random = [0; 32];
             OsRng.fill_bytes(&mut random);
             let begun = set.contains(&&self.me).then(|| share.begin(TRIAL, &[], &random));
-            ours.push(begun.as_ref().map_or_else(Vec::new, |(_, commitment)| commitment.points.to_vec()));
+            ours.push(begun.as_ref().map_or_else(Vec::new, |(_, commitment)| commitment.points().to_vec()));
             all_nonces.push(begun.map(|(nonces, _)| nonces));
         }
         let points = self.tell_all(rounds, ours).await?;
         let (mut all_commitments, mut ours) = (Vec::new(), Items::new());
         for (at, (set, nonces)) in sets.iter().zip(all_nonces).enumerate() {
             let commitment = |name: &&SignerId| {
-                Ok(Commitment { signer: id_of(signers, name), points: item(&points, name, at)? })
+                Commitment::parse(id_of(signers, name), &item::<64>(&points, name, at)?)
+                    .ok_or_else(|| failed(set))
             };
             let commitments = set.iter().map(commitment).collect::<Result<Vec<_>, DealingError>>()?;
             let part = nonces.map(|nonces| share.add(nonces, TRIAL, &commitments)).transpose();
@@ -288,7 +289,7 @@ impl Dealing<'_> {
                 .zip(commitments)
                 .map(|(name, commitment)| Ok((commitment, Part(item(&parts, name, at)?))));
             let of_set = of_set.collect::<Result<Vec<_>, DealingError>>()?;
-            join_parts(share.public_key(), TRIAL, &of_set).map_err(|_| failed(set))?;
+            share.join_parts(TRIAL, &of_set).map_err(|_| failed(set))?;
         }
         Ok(())
     }

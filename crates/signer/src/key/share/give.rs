@@ -210,6 +210,21 @@ impl Allowed<'_> {
         parts.map_err(|error| NoShare::Broken(error.to_string()))
     }
 
+    /// Completes the signatures as the first signer of a set, and verifies them.
+    pub(super) fn join(
+        &self,
+        begun: Vec<(Nonces, Commitment)>,
+        after: &Parts,
+    ) -> Result<Vec<Vec<u8>>, SignError> {
+        let mut signatures = Vec::new();
+        for (message, parts) in
+            self.messages.iter().zip(self.add(begun, &vec![Vec::new(); after.len()], after)?)
+        {
+            signatures.push(self.key.share.join_parts(message, &parts)?.to_vec());
+        }
+        Ok(signatures)
+    }
+
     /// Puts the part of this signer in front of the parts of those after it, for each message.
     pub(super) fn add(
         &self,
@@ -223,7 +238,7 @@ impl Allowed<'_> {
             let set: Vec<Commitment> = before[at].iter().copied().chain([ours]).chain(later).collect();
             let part = self.key.share.add(nonces, &self.messages[at], &set)?;
             // Both are public. The simulation checks with this line that no nonces make two parts.
-            tracing::trace!(target: "interlock::parts", nonces = hex::encode(ours.points), part = hex::encode(part.0));
+            tracing::trace!(target: "interlock::parts", nonces = hex::encode(ours.points()), part = hex::encode(part.0));
             all.push([&[(ours, part)], &after[at][..]].concat());
         }
         Ok(all)

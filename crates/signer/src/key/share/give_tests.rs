@@ -265,7 +265,7 @@ async fn a_set_of_another_size_gets_no_answer() {
 #[tokio::test]
 async fn no_nonces_serve_two_sets() {
     let (world, asked) = (World::new(), bytes(5, 1, 1));
-    let commitment = |_| world.split.begin(&asked, &[]).unwrap().1.points;
+    let commitment = |_| *world.split.begin(&asked, &[]).unwrap().1.points();
     assert_eq!((0..20).map(commitment).collect::<std::collections::BTreeSet<_>>().len(), 20);
 }
 
