@@ -97,8 +97,8 @@ impl Product {
                 }
             }
             Self::Cosmosigner(program) => {
-                for site in 0..SITES.len() {
-                    let directory = home.join(SITES[site]);
+                for (site, name) in SITES.iter().enumerate() {
+                    let directory = home.join(name);
                     plain_key(&directory)?;
                     installed.start(lab, site, cosmosigner(program, &directory, site, nodes, &peers))?;
                 }
