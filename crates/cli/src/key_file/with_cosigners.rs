@@ -16,7 +16,7 @@ use std::time::Duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct SplitKeyArgs {
-    /// Name of the [[key]] section
+    /// Name of the key in signer.toml
     #[arg(long, value_name = "NAME")]
     key: KeyName,
     /// The signer's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/signer.toml]
