@@ -24,6 +24,8 @@ const FULL: &str = "INTERLOCK_FULL";
 
 /// Longest time of a step. An idle machine needs a quarter of it.
 const LIMIT: Duration = Duration::from_secs(45 * 60);
+/// The same for a task with the lowest priority. On a slow machine, it first waits half an hour for the other steps.
+const BESIDE_LIMIT: Duration = Duration::from_secs(55 * 60);
 /// The same with `--full`.
 const FULL_LIMIT: Duration = Duration::from_secs(6 * 3600);
 
@@ -69,7 +71,7 @@ struct Step {
 /// Runs every step even after a failure, so that one run shows all problems.
 pub(crate) fn run(options: &Options) -> Outcome<()> {
     let started = Instant::now();
-    let limit = if options.full { FULL_LIMIT } else { LIMIT };
+    let limit = if options.full { FULL_LIMIT } else { BESIDE_LIMIT };
     let mut steps = vec![
         step("format", || cargo_step(&["fmt", "--all", "--check"], &[])),
         step("tidy", tidy::run),
