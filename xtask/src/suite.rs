@@ -31,8 +31,7 @@ const FULL_LIMIT: Duration = Duration::from_secs(6 * 3600);
 
 /// Prefix of the names of steps with a real chain.
 const CHAIN: &str = "chain";
-/// Versions whose chains run at the same time as 0.38, and those of a full run. Two run at a time, because they mostly
-/// wait.
+/// Versions besides 0.38. Only a full run has more than the first.
 const VERSIONS: [(&str, &str); 4] = [
     ("chain: 1.0", "1.0.1"),
     ("chain: 0.37", "0.37.18"),
@@ -221,14 +220,9 @@ fn chains(options: &Options, today: u64) -> Vec<Step> {
     // One of them each day.
     let days = split.len() as u64;
     runs.extend((0..).zip(split).filter(|(day, _)| options.full || *day == today % days).map(|(_, run)| run));
-    let mut steps = Vec::new();
-    for pair in runs.chunks(2) {
-        std::thread::scope(|scope| {
-            let run = |(name, options)| scope.spawn(move || step(name, || real_chain::run(options)));
-            let running: Vec<_> = pair.iter().map(|(name, options)| run((*name, options))).collect();
-            steps.extend(running.into_iter().map(|run| run.join().expect("a chain that fails says so")));
-        });
-    }
+    // One at a time: with two chains on two slow processors, votes come too late for their commits.
+    let run = |(name, options)| step(name, || real_chain::run(&options));
+    let mut steps: Vec<Step> = runs.into_iter().map(run).collect();
     steps.push(step("chain: Ethereum", || ethereum::run(&ethereum::Options { output: Format::Table })));
     steps
 }
