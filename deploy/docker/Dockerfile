@@ -6,7 +6,7 @@
 #   docker build -f deploy/docker/Dockerfile -t interlock --build-arg BINARY=given --build-arg BASE=... .
 ARG BASE=debian:bookworm-slim
 ARG RUST=rust:1.95-slim-bookworm
-# `built` from the sources, or `given` as deploy/docker/interlock.
+# `built` from the sources, or `given` as deploy/docker/interlock and deploy/docker/interlock-chaos.
 ARG BINARY=built
 
 FROM ${RUST} AS built
@@ -15,8 +15,8 @@ WORKDIR /source
 ARG INTERLOCK_COMMIT
 ARG SOURCE_DATE_EPOCH
 COPY . .
-RUN cargo build --locked --profile dist --package interlock-cli --bin interlock && \
-    cp target/dist/interlock /interlock
+RUN cargo build --locked --profile dist --package interlock-cli && \
+    cp target/dist/interlock target/dist/interlock-chaos /
 
 FROM scratch AS given
 COPY deploy/docker/interlock* /
@@ -42,7 +42,7 @@ RUN useradd --system --uid 7400 --user-group --home-dir /var/lib/interlock inter
     install -d /opt/web3signer/bin /opt/web3signer/migrations/postgresql && \
     printf '#!/bin/sh\nexec /usr/bin/interlock web3signer "$@"\n' >/opt/web3signer/bin/web3signer && \
     chmod 755 /opt/web3signer/bin/web3signer
-COPY --from=binary /interlock /usr/bin/interlock
+COPY --from=binary /interlock* /usr/bin/
 # A program that does not start here is found now.
 RUN interlock -V
 # In place of Web3Signer's image, which listens on all addresses. Only `interlock web3signer` reads these.

@@ -20,6 +20,7 @@ mod real_chain;
 mod release;
 mod simulate;
 mod soak;
+mod solana;
 mod suite;
 mod tidy;
 mod upgrade;
@@ -59,6 +60,9 @@ enum Task {
     /// Real Ethereum validator clients sign with Interlock while parts of it are killed, and two clients use the same
     /// keys; one line for each run
     Ethereum(ethereum::Options),
+    /// Real Solana validators share an identity while the active host fails. Needs root. The first run builds Agave,
+    /// which takes an hour or more
+    Solana(solana::Options),
     /// Real processes with random faults: all presets in turn, with increasing seeds, and the simulation. Keeps the
     /// reports of failures. Needs root or user namespaces, and /dev/net/tun
     Soak(soak::Options),
@@ -105,6 +109,7 @@ fn main() -> ExitCode {
         Task::Test(options) => suite::run(&options),
         Task::RealChain(options) => real_chain::run(&options),
         Task::Ethereum(options) => ethereum::run(&options),
+        Task::Solana(options) => solana::run(&options).and_then(whole),
         Task::Soak(options) => soak::run(&options),
         Task::NoStd => no_std::run(),
         Task::PowerCut(options) => power_cut::run(&options),

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::page::{Block, End};
-use interlock_lab::{Host, Lab};
 use interlock_testkit::history::{Entry, read_tap};
+use interlock_testkit::lab::{Host, Lab};
 use interlock_testkit::process::{Process, ProcessSpec};
 use interlock_testkit::validator_key::ValidatorKey;
 use interlock_testkit::wait::{Seen, wait_until};

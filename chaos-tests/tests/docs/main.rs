@@ -18,8 +18,8 @@ mod validators;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use interlock_lab::{HostPlan, Lab, Standing, stand_in_own_user_namespace, standing};
 use interlock_testkit::history::conflicts;
+use interlock_testkit::lab::{HostPlan, Lab, Standing, stand_in_own_user_namespace, standing};
 use interlock_testkit::program::interlock;
 use interlock_testkit::validator_key::ValidatorKey;
 use interlock_testkit::wait::{Seen, wait_until};

@@ -4,8 +4,8 @@
 
 use std::fs;
 
-use interlock_lab::Lab;
 use interlock_testkit::history::conflicts;
+use interlock_testkit::lab::Lab;
 use interlock_testkit::program::interlock;
 use interlock_testkit::wait::{Seen, wait_until};
 

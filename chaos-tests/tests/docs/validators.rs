@@ -3,9 +3,7 @@
 
 use std::fs;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_privval::PeerId;
+use interlock_testkit::files::validator_key_file;
 use interlock_testkit::validator_key::ValidatorKey;
 use interlock_toychain::{Address, Chain, ChainConfig, SigningKey};
 use tokio::sync::oneshot;
@@ -26,15 +24,9 @@ impl Key {
     /// Writes the home directories of the validators that the pages use, and the state file that they import.
     pub(crate) fn write(machines: &Machines) -> Self {
         let key = SigningKey::from_bytes(&[7; 32]);
-        let public = key.verifying_key();
-        let file = serde_json::json!({
-            "address": PeerId::of(&public).to_string().to_uppercase(),
-            "pub_key": {"type": "tendermint/PubKeyEd25519", "value": BASE64.encode(public.as_bytes())},
-            "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": BASE64.encode(key.to_keypair_bytes())},
-        });
         fs::write(machines.home("you").join("priv_validator_state.json"), state(SIGNED_BEFORE)).unwrap();
         for (home, chain_id) in [("my-chain", CHAIN_ID), ("my-chain-3", "my-chain-3")] {
-            write_home(machines, home, chain_id, &file.to_string(), SIGNED_BEFORE);
+            write_home(machines, home, chain_id, &validator_key_file(&key), SIGNED_BEFORE);
         }
         Self(key)
     }

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_privval::PeerId;
 use interlock_testkit::cluster::{Cluster, KeyPlan, KeyView, NODE_IDS, SignerPlan};
+use interlock_testkit::files::validator_key_file;
 use interlock_testkit::history::{Entry, read_tap};
 use interlock_testkit::wait::{Seen, wait_until};
 use interlock_toychain::{Address, Chain, ChainConfig, DoubleSignOutcome, Event, SigningKey};
@@ -269,14 +269,8 @@ fn chain_config(key: &SigningKey, listen: Vec<Address>) -> ChainConfig {
 
 /// The key in the file format of CometBFT.
 fn write_key_file(directory: &Path, key: &SigningKey) -> PathBuf {
-    let public = key.verifying_key();
-    let document = serde_json::json!({
-        "address": PeerId::of(&public).to_string().to_uppercase(),
-        "pub_key": {"type": "tendermint/PubKeyEd25519", "value": BASE64.encode(public.as_bytes())},
-        "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": BASE64.encode(key.to_keypair_bytes())},
-    });
     let path = directory.join("priv_validator_key.json");
     let file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path);
-    file.unwrap().write_all(document.to_string().as_bytes()).unwrap();
+    file.unwrap().write_all(validator_key_file(key).as_bytes()).unwrap();
     path
 }

@@ -29,8 +29,13 @@ pub(crate) fn add_trail(history: &mut History, node: u64, disk: &SimDisk, data: 
             check.add(stored);
             let record = &stored.record;
             let at_ns = record.applied_at_ms.unwrap_or(0).saturating_mul(1_000_000);
-            let said =
-                interlock_trail::applied(node, record.at, &record.chain, &record.command, &record.verdict);
+            let said = interlock_chaos::trail::applied(
+                node,
+                record.at,
+                &record.chain,
+                &record.command,
+                &record.verdict,
+            );
             history.push(at_ns, source.clone(), Event::Applied(said.map_err(|error| error.to_string())?));
         }
         from = page.next;

@@ -1,9 +1,8 @@
 //! The keys of a world: made from the seed, as files that signers read.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use blst::min_pk::SecretKey;
 use interlock_signer::split_key_file;
+use interlock_testkit::files::validator_key_file;
 use interlock_toychain::SigningKey;
 use sha2::{Digest as _, Sha256};
 use std::os::unix::fs::PermissionsExt as _;
@@ -21,14 +20,8 @@ impl Key {
     pub(crate) fn create(seed: u64, index: usize, name: String, directory: &Path) -> std::io::Result<Key> {
         let digest = Sha256::digest(format!("key {index} of seed {seed}"));
         let secret = SigningKey::from_bytes(&digest.into());
-        let public = secret.verifying_key().to_bytes();
-        let text = serde_json::json!({
-            "address": hex::encode_upper(&Sha256::digest(public)[..20]),
-            "pub_key": {"type": "tendermint/PubKeyEd25519", "value": BASE64.encode(public)},
-            "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": BASE64.encode(secret.to_keypair_bytes())},
-        });
         let file = directory.join(format!("{name}.json"));
-        write_private(&file, &text.to_string())?;
+        write_private(&file, &validator_key_file(&secret))?;
         let chain_id = format!("chain-of-{name}");
         Ok(Key { name, chain_id, secret, file })
     }

@@ -50,7 +50,7 @@ fn one(arguments: &[String]) -> Outcome<bool> {
     let seed = options.get("--seed").ok_or(USAGE)?.parse()?;
     let path = |name| options.get(name).map(Path::new);
     let outcome = run(seed, &Files { trace: path("--trace"), history: path("--history") })?;
-    println!("{}", outcome.to_json());
+    println!("{}", serde_json::json!(outcome));
     Ok(outcome.violations.is_empty())
 }
 

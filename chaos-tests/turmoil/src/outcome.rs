@@ -1,12 +1,12 @@
 //! What one seed, and what many of them, came to.
 
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::fmt;
 
 /// One seed.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Which.
     pub seed: u64,
     /// Simulated time, ms.
     pub simulated_ms: u64,
@@ -34,60 +34,9 @@ pub struct Outcome {
     pub trace_lines: u64,
 }
 
-impl Outcome {
-    /// As one line of JSON.
-    #[must_use]
-    pub fn to_json(&self) -> Value {
-        json!({
-            "seed": self.seed,
-            "simulated_ms": self.simulated_ms,
-            "signatures": self.signatures,
-            "failovers": self.failovers,
-            "refusals": self.refusals,
-            "faults": self.faults,
-            "lost": self.lost,
-            "snapshots": self.snapshots,
-            "healed_ms": self.healed_ms,
-            "dials_max": self.dials_max,
-            "violations": self.violations,
-            "trace": self.trace,
-            "trace_lines": self.trace_lines,
-        })
-    }
-
-    /// What [`Outcome::to_json`] made.
-    ///
-    /// # Errors
-    /// Names the field that is not there.
-    pub fn from_json(value: &Value) -> Result<Outcome, String> {
-        let number = |name: &str| {
-            value.get(name).and_then(Value::as_u64).ok_or_else(|| format!("an outcome has no {name}"))
-        };
-        let violations = value.get("violations").and_then(Value::as_array);
-        let violations = violations.ok_or("an outcome has no violations")?;
-        let trace = value.get("trace").and_then(Value::as_str).ok_or("an outcome has no trace")?;
-        Ok(Outcome {
-            seed: number("seed")?,
-            simulated_ms: number("simulated_ms")?,
-            signatures: number("signatures")?,
-            failovers: number("failovers")?,
-            refusals: number("refusals")?,
-            faults: number("faults")?,
-            lost: number("lost")?,
-            snapshots: number("snapshots")?,
-            healed_ms: value.get("healed_ms").and_then(Value::as_u64),
-            dials_max: number("dials_max")?,
-            violations: violations.iter().map(|text| text.as_str().unwrap_or_default().to_owned()).collect(),
-            trace: trace.to_owned(),
-            trace_lines: number("trace_lines")?,
-        })
-    }
-}
-
 /// Many seeds.
 #[derive(Debug, Clone, Default)]
 pub struct Summary {
-    /// Each, in order.
     pub outcomes: Vec<Outcome>,
 }
 
@@ -115,7 +64,7 @@ impl Summary {
             "snapshots": self.total(|outcome| outcome.snapshots),
             "dials_max": self.outcomes.iter().map(|outcome| outcome.dials_max).max(),
             "healed_ms_max": self.outcomes.iter().filter_map(|outcome| outcome.healed_ms).max(),
-            "failed": self.failed().map(Outcome::to_json).collect::<Vec<_>>(),
+            "failed": self.failed().collect::<Vec<_>>(),
         })
     }
 }

@@ -77,9 +77,7 @@ fn one(asked: &Asked, seed: u64) -> std::io::Result<Outcome> {
         .spawn()?;
     let ended = wait(&mut child)?;
     let text = std::fs::read_to_string(&said)?;
-    let read = serde_json::from_str(text.trim()).map_err(|error| error.to_string());
-    let read = read.and_then(|value| Outcome::from_json(&value));
-    let mut outcome = read.unwrap_or_else(|error| {
+    let mut outcome = serde_json::from_str(text.trim()).unwrap_or_else(|error| {
         let violations =
             vec![format!("the process of seed {seed} {ended} and said nothing that reads: {error}")];
         Outcome { seed, violations, ..Outcome::default() }

@@ -13,7 +13,7 @@ fn run(seed: u64, trace: &Path) -> Outcome {
     let seed = seed.to_string();
     let ran = Command::new(PROGRAM).args(["one", "--seed", &seed, "--trace"]).arg(trace).output().unwrap();
     let said = String::from_utf8(ran.stdout).unwrap();
-    let outcome = Outcome::from_json(&serde_json::from_str(said.trim()).unwrap()).unwrap();
+    let outcome: Outcome = serde_json::from_str(said.trim()).unwrap();
     assert_eq!(ran.status.success(), outcome.violations.is_empty(), "{said}");
     outcome
 }

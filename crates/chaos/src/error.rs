@@ -3,9 +3,10 @@
 use std::io;
 use std::path::PathBuf;
 
-use interlock_lab::LabError;
+use interlock_testkit::files::FilesError;
 use interlock_testkit::history::HistoryError;
 use interlock_testkit::json::JsonError;
+use interlock_testkit::lab::LabError;
 use interlock_testkit::process::{ProcessError, RunError};
 use interlock_testkit::wait::WaitError;
 
@@ -27,6 +28,8 @@ pub enum ChaosError {
     /// A file of the run could not be written or read.
     #[error("{path}: {source}")]
     File { path: PathBuf, source: io::Error },
+    #[error(transparent)]
+    Files(#[from] FilesError),
     /// A process could not be started or signaled.
     #[error(transparent)]
     Process(#[from] ProcessError),

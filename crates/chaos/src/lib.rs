@@ -18,9 +18,11 @@ mod fault;
 mod load;
 mod outcome;
 mod random;
+pub mod report;
 mod scenario;
 mod schedule;
 mod standing;
+pub mod trail;
 mod world;
 
 pub use engine::{NodeTrail, RunOptions, read_trail, run};

@@ -1,9 +1,10 @@
 //! Starts a run in its own namespaces. Its networks and disks disappear with it. If user namespaces are allowed, it
 //! needs no root.
 
+use std::ffi::OsString;
 use std::process::{Command, ExitStatus};
 
-use interlock_lab::Standing;
+use interlock_testkit::lab::Standing;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 
 use crate::error::ChaosError;
@@ -43,7 +44,7 @@ pub fn missing() -> Option<String> {
 /// A command that starts another command in its own namespaces.
 fn namespaces() -> Command {
     let mut command = Command::new("unshare");
-    if interlock_lab::standing() == Standing::Anybody {
+    if interlock_testkit::lab::standing() == Standing::Anybody {
         command.args(["--user", "--map-root-user"]);
     }
     command.args(["--mount", "--"]);
@@ -55,7 +56,7 @@ fn namespaces() -> Command {
 ///
 /// # Errors
 /// If it cannot be started. Refusals by the system appear in the exit status and on standard error.
-pub fn enter(arguments: &[String]) -> Result<Entered, ChaosError> {
+pub fn enter(arguments: &[OsString]) -> Result<Entered, ChaosError> {
     if let Ok(parent) = std::env::var(INSIDE) {
         end_with_parent(&parent)?;
         return Ok(Entered::Inside);

@@ -4,8 +4,6 @@ use crate::agent::args::AgentCommand;
 use crate::audit::args::AuditCommand;
 use crate::automation::AutomationCommand;
 use crate::backup::args::BackupCommand;
-use crate::bench::args::BenchCommand;
-use crate::chaos::args::ChaosCommand;
 use crate::cluster::args::ClusterCommand;
 use crate::config::check::ConfigCommand;
 use crate::demo::DemoArgs;
@@ -24,6 +22,8 @@ use crate::restore::args::RestoreArgs;
 use crate::setup::args::SetupArgs;
 use crate::signer::args::SignerCommand;
 use crate::status::StatusArgs;
+use crate::tools::bench_args::BenchCommand;
+use crate::tools::chaos_args::ChaosCommand;
 use crate::web3signer::Web3signerArgs;
 use clap::{Parser, Subcommand};
 

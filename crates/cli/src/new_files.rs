@@ -16,7 +16,7 @@ pub(crate) struct NewFile<'a> {
 }
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum NewFileError {
+pub enum NewFileError {
     #[error("{} exists already", path.display())]
     Exists { path: PathBuf },
     #[error("cannot write {}: {source}", path.display())]

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 #[derive(Debug, Args)]
-pub(crate) struct OperatorArgs {
+pub struct OperatorArgs {
     /// The operator's configuration [default: $INTERLOCK_CONFIG, else operator.toml here, in
     /// ~/.config/interlock or in /etc/interlock]
     #[arg(long, value_name = "FILE")]
@@ -26,10 +26,10 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// `operator.toml`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(crate) struct OperatorConfig {
-    pub(crate) tls: TlsFiles,
+pub struct OperatorConfig {
+    pub tls: TlsFiles,
     #[serde(default)]
-    pub(crate) guard: Vec<GuardEndpoint>,
+    pub guard: Vec<GuardEndpoint>,
 }
 
 /// Reads the configuration, and checks that its certificate files exist.
@@ -42,7 +42,7 @@ pub(crate) fn operator_config(args: &OperatorArgs) -> Result<(ConfigFile, Operat
 }
 
 /// Connects to the guard nodes of the configuration. Must be called inside the runtime.
-pub(crate) fn connect(args: &OperatorArgs) -> Result<OperatorClient, CliError> {
+pub fn connect(args: &OperatorArgs) -> Result<OperatorClient, CliError> {
     let (file, config) = operator_config(args)?;
     let tls = config.tls.load().map_err(|error| file.wrong(error.to_string()))?;
     let channels = Channels::new(&config.guard, &tls).map_err(|error| file.wrong(error.to_string()))?;
@@ -105,7 +105,7 @@ pub(crate) async fn read_key_and_automation(
 }
 
 /// Returns the parsed argument, or an error that names the argument.
-pub(crate) fn argument<T, E: std::fmt::Display>(
+pub fn argument<T, E: std::fmt::Display>(
     argument: &'static str,
     value: &str,
     parsed: Result<T, E>,

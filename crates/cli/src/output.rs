@@ -6,7 +6,7 @@ use serde::Serialize;
 use std::io::Write as _;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum)]
-pub(crate) enum OutputFormat {
+pub enum OutputFormat {
     /// For people
     #[default]
     Table,
@@ -15,13 +15,13 @@ pub(crate) enum OutputFormat {
 }
 
 /// Writes data to stdout.
-pub(crate) fn data(text: &str) -> Result<(), CliError> {
+pub fn data(text: &str) -> Result<(), CliError> {
     let mut stdout = std::io::stdout().lock();
     stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()).map_err(CliError::Output)
 }
 
 /// Writes `value` to stdout: as one line of JSON, or as the text that `table` returns.
-pub(crate) fn show<T: Serialize>(
+pub fn show<T: Serialize>(
     format: OutputFormat,
     value: &T,
     table: impl FnOnce(&T) -> String,
@@ -38,13 +38,13 @@ pub(crate) fn show<T: Serialize>(
 }
 
 /// Writes a note to stderr, for people.
-pub(crate) fn note(text: &str) {
+pub fn note(text: &str) {
     // Notes are optional: a closed stderr must not stop the work.
     let _nobody_listens = writeln!(std::io::stderr(), "{text}");
 }
 
 /// Aligns columns to the left. Each is as wide as its widest cell.
-pub(crate) fn table<const COLUMNS: usize>(
+pub fn table<const COLUMNS: usize>(
     head: [&str; COLUMNS],
     rows: impl IntoIterator<Item = [String; COLUMNS]>,
 ) -> String {

@@ -121,15 +121,7 @@ impl OperatorClient {
     /// Adds a key. Repeating it is harmless.
     pub async fn add_key(&self, mut request: v1::AddKeyRequest) -> Result<Change, OperatorError> {
         self.note_removals(std::slice::from_mut(&mut request)).await?;
-        let limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
-        change_of(
-            self.leader
-                .call(limits, |channel| {
-                    let request = request.clone();
-                    async move { Rpc::new(channel).add_key(request).await }
-                })
-                .await,
-        )
+        self.change(request, |mut rpc, request| async move { rpc.add_key(request).await }).await
     }
 
     /// All keys in the order of their IDs. They are read in pages, and each page is linearizable.
@@ -196,29 +188,13 @@ impl OperatorClient {
     /// Freezes a key. Repeating it is harmless, because it names the record version that the operator saw.
     pub async fn freeze(&self, key: KeyId, version: u64, reason: &str) -> Result<Change, OperatorError> {
         let request = state_request(key, version, reason);
-        let limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
-        let outcome = self
-            .leader
-            .call(limits, |channel| {
-                let request = request.clone();
-                async move { Rpc::new(channel).freeze_key(request).await }
-            })
-            .await;
-        change_of(outcome)
+        self.change(request, |mut rpc, request| async move { rpc.freeze_key(request).await }).await
     }
 
     /// Lets a frozen key sign again. Repeating it is harmless, as for [`Self::freeze`].
     pub async fn unfreeze(&self, key: KeyId, version: u64, reason: &str) -> Result<Change, OperatorError> {
         let request = state_request(key, version, reason);
-        let limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
-        let outcome = self
-            .leader
-            .call(limits, |channel| {
-                let request = request.clone();
-                async move { Rpc::new(channel).unfreeze_key(request).await }
-            })
-            .await;
-        change_of(outcome)
+        self.change(request, |mut rpc, request| async move { rpc.unfreeze_key(request).await }).await
     }
 
     /// The members, read linearizably.

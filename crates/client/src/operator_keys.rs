@@ -30,7 +30,7 @@ pub struct Rules {
 }
 
 impl OperatorClient {
-    async fn change<T, F, Fut>(&self, request: T, call: F) -> Result<Change, OperatorError>
+    pub(crate) async fn change<T, F, Fut>(&self, request: T, call: F) -> Result<Change, OperatorError>
     where
         T: Clone,
         F: Fn(Rpc<Channel>, T) -> Fut,

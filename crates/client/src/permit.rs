@@ -6,7 +6,7 @@
 
 use interlock_core::cometbft::Timestamp;
 use interlock_core::{
-    Approval, Approved, ClusterId, Digest, Epoch, Holder, Incarnation, Intent, KeyId, LogPosition, Position,
+    Approval, Approved, ClusterId, Digest, Epoch, Holder, Incarnation, Intent, KeyId, Position,
 };
 
 /// The request, with the values that the approval must repeat.
@@ -126,12 +126,6 @@ impl Permit {
     pub fn is_repeat(&self) -> bool {
         self.approved.approval == Approval::Repeat
     }
-
-    /// The position of the approval in the Raft log.
-    #[must_use]
-    pub fn approved_at(&self) -> LogPosition {
-        self.approved.at
-    }
 }
 
 #[cfg(test)]
@@ -164,7 +158,7 @@ mod tests {
             payload: asked.payload,
             timestamp: Some(Timestamp { seconds: 6, nanos: 7 }),
             epoch: asked.epoch,
-            at: LogPosition { log_index: 8, item: 0 },
+            at: interlock_core::LogPosition { log_index: 8, item: 0 },
         }
     }
 

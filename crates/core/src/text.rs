@@ -81,8 +81,6 @@ macro_rules! bounded_text {
         pub struct $name($storage);
 
         impl $name {
-            pub const MAX_BYTES: usize = $max;
-
             /// Parses a text.
             ///
             /// # Errors

@@ -22,6 +22,3 @@ pub use mailbox::{Mailbox, Sender, Silence, mailbox};
 pub use net::{Listener, Stream, closes_unconfirmed, listen};
 pub use random::random_bytes;
 pub use worker::{Worker, disk_takes_time, processors, rest, yield_to_others};
-
-/// Whether this program can simulate a host. Release binaries cannot.
-pub const CAN_SIMULATE: bool = cfg!(feature = "simulation");

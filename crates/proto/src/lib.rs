@@ -19,26 +19,26 @@ mod windows;
 /// The public API.
 #[allow(clippy::all, clippy::pedantic, unreachable_pub)]
 pub mod v1 {
-    tonic::include_proto!("interlock.v1");
+    include!("../generated/interlock.v1.rs");
 }
 
 /// Consensus between nodes.
 #[allow(clippy::all, clippy::pedantic, unreachable_pub)]
 pub mod raft {
-    tonic::include_proto!("interlock.raft.v1");
+    include!("../generated/interlock.raft.v1.rs");
 }
 
 /// What the signers of a split key ask each other.
 #[allow(clippy::all, clippy::pedantic, unreachable_pub)]
 pub mod cosigner {
-    tonic::include_proto!("interlock.cosigner.v1");
+    include!("../generated/interlock.cosigner.v1.rs");
 }
 
 /// The descriptors of the public API, an encoded `FileDescriptorSet` for gRPC reflection.
-pub const PUBLIC_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/public.bin"));
+pub const PUBLIC_DESCRIPTORS: &[u8] = include_bytes!("../generated/public.bin");
 
 /// The descriptors of all services of guard nodes, including Raft.
-pub const ALL_DESCRIPTORS: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/all.bin"));
+pub const ALL_DESCRIPTORS: &[u8] = include_bytes!("../generated/all.bin");
 
 pub use claims::{claim_from_wire, claim_to_wire, policy_from_wire, policy_to_wire};
 pub use convert::{

@@ -8,7 +8,7 @@ use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 use std::fmt;
 use std::str::FromStr;
-use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
+use tonic::metadata::MetadataMap;
 
 const KEY: &str = "interlock-request-id";
 const DIGITS: usize = 16;
@@ -54,15 +54,6 @@ impl RequestId {
         Self(first.fold(0, |id, byte| (id << 8) | u64::from(byte)))
     }
 
-    /// Adds it to a call.
-    ///
-    /// # Panics
-    /// Never: hex digits are metadata.
-    pub fn add_to(self, metadata: &mut MetadataMap) {
-        let value: MetadataValue<Ascii> = self.to_string().parse().expect("hex digits are ASCII");
-        metadata.insert(KEY, value);
-    }
-
     /// Reads the ID from a call; `None` if it is missing or malformed.
     #[must_use]
     pub fn of(metadata: &MetadataMap) -> Option<Self> {
@@ -78,8 +69,8 @@ mod tests {
     fn it_survives_the_wire() {
         let mut metadata = MetadataMap::new();
         assert_eq!(RequestId::of(&metadata), None);
-        RequestId(0xab).add_to(&mut metadata);
-        assert_eq!(metadata.get(KEY).unwrap(), "00000000000000ab");
+        assert_eq!(RequestId(0xab).to_string(), "00000000000000ab");
+        metadata.insert(KEY, "00000000000000ab".parse().unwrap());
         assert_eq!(RequestId::of(&metadata), Some(RequestId(0xab)));
     }
 

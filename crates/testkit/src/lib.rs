@@ -8,10 +8,12 @@
 pub mod cluster;
 pub mod cometbft;
 pub mod ethereum;
+pub mod files;
 pub mod history;
 pub mod horcrux;
 pub mod http;
 pub mod json;
+pub mod lab;
 pub mod link;
 mod node_files;
 pub mod ports;

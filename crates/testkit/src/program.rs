@@ -70,6 +70,10 @@ pub fn build(name: &str, profile: Profile) -> Result<PathBuf, RunError> {
         Profile::Dev => command.args(["--test", ANY_TEST]),
         Profile::Release => command.arg("--release"),
     };
+    if name == "interlock" {
+        // It starts this program for some commands.
+        command.args(["--bin", "interlock-chaos"]);
+    }
     run_to_end(&mut command)?;
     Ok(target.join(profile.directory()).join(name))
 }

@@ -2,7 +2,7 @@
 //! between them. Whoever calls them is near to all.
 
 use crate::Outcome;
-use interlock_lab::{Host, HostPlan, Lab};
+use interlock_testkit::lab::{Host, HostPlan, Lab};
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec};
 use std::time::Duration;

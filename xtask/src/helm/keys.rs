@@ -6,7 +6,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_lab::Lab;
+use interlock_testkit::lab::Lab;
 use interlock_testkit::wait::{Seen, wait_until};
 use interlock_toychain::SigningKey;
 

@@ -10,7 +10,7 @@ use std::process::Command;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_lab::Host;
+use interlock_testkit::lab::Host;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
 use interlock_testkit::{http, json};

@@ -6,8 +6,8 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use interlock_lab::{Host, HostPlan, Lab};
 use interlock_testkit::json;
+use interlock_testkit::lab::{Host, HostPlan, Lab};
 use interlock_testkit::link::Link;
 use interlock_testkit::process::run_to_end;
 use interlock_testkit::wait::{Seen, wait_until};

@@ -43,8 +43,6 @@ pub(super) struct Hunk {
 pub(super) enum Target {
     /// The unit tests of a library.
     Library,
-    /// The unit tests of a program.
-    Program,
     /// The test binary with this name.
     Test(String),
 }
@@ -53,7 +51,6 @@ impl std::fmt::Display for Target {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Library => f.write_str("--lib"),
-            Self::Program => f.write_str("--bins"),
             Self::Test(name) => write!(f, "--test {name}"),
         }
     }
@@ -163,11 +160,10 @@ fn proofs(test: Option<&str>, seconds: Option<&str>) -> Result<Vec<Proof>, Strin
     let (package, target, filter) = match words[..] {
         ["-p", package, "--test", name, ref filter @ ..] => (package, Target::Test(name.to_owned()), filter),
         ["-p", package, "--lib", ref filter @ ..] => (package, Target::Library, filter),
-        ["-p", package, "--bins", ref filter @ ..] => (package, Target::Program, filter),
         _ => ("", Target::Library, &words[..]),
     };
     let (false, [] | [_]) = (package.is_empty(), filter) else {
-        let form = "-p PACKAGE, then --lib, --bins or --test NAME, then a part of names";
+        let form = "-p PACKAGE, then --lib or --test NAME, then a part of names";
         return Err(format!("test: is {form}, not {test}"));
     };
     Ok(vec![Proof { package: package.to_owned(), target, filter: filter.concat(), seconds }])
@@ -216,7 +212,6 @@ mod tests {
         let proof = |lines: &str| with(lines).unwrap().proofs.remove(0);
         let unit = proof("test: -p a --lib b::c\nseconds: 60\n");
         assert_eq!((unit.target, unit.filter.as_str(), unit.seconds), (Target::Library, "b::c", 60));
-        assert_eq!(proof("test: -p a --bins b\nseconds: 1\n").target, Target::Program);
         assert_eq!(proof("test: -p a --test t b\nseconds: 1\n").to_string(), "-p a --test t b");
         assert_eq!(with("test: -p a --lib\n").unwrap_err(), "test: and seconds: come together");
         assert_eq!(with("test: -p a --lib\nseconds: 0\n").unwrap_err(), "seconds: is a number from 1 to 300");

@@ -16,7 +16,7 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// Packages whose tests prove nothing here. Building takes most of the time, so their tests are not built. No other
 /// package may be left out: cargo would choose other features without it, and build all dependencies again.
-pub(super) const WITHOUT_PROOF: [&str; 13] = [
+pub(super) const WITHOUT_PROOF: [&str; 10] = [
     "chaos-tests",
     "interlock-beacon",
     "interlock-bench",
@@ -24,11 +24,8 @@ pub(super) const WITHOUT_PROOF: [&str; 13] = [
     "interlock-checker",
     "interlock-compare",
     "interlock-fuzz",
-    "interlock-lab",
-    "interlock-report",
     "interlock-testkit",
     "interlock-toychain",
-    "interlock-trail",
     "xtask",
 ];
 
@@ -61,7 +58,7 @@ impl Built {
         let package = format!("#{}@", proof.package);
         let name = match &proof.target {
             Target::Test(name) => Some(name),
-            Target::Library | Target::Program => None,
+            Target::Library => None,
         };
         let is_it = |binary: &&Binary| binary.name.as_ref() == name && binary.package.contains(&package);
         let binary = self.binaries.iter().find(is_it);

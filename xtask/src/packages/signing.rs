@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use interlock_lab::{HostPlan, Lab};
 use interlock_testkit::http;
+use interlock_testkit::lab::{HostPlan, Lab};
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
 

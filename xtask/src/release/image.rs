@@ -52,7 +52,10 @@ fn build_all(programs: &Programs, given: Option<&Path>, scratch: &Path, epoch: &
         let context = scratch.join("context/deploy/docker");
         fs::create_dir_all(&context)?;
         let strip = format!("{}-linux-gnu-strip", arch.linux());
-        run_command(Command::new(strip).arg("-o").arg(context.join("interlock")).arg(program))?;
+        let tools = program.with_file_name("interlock-chaos");
+        for (name, file) in [("interlock", program), ("interlock-chaos", &tools)] {
+            run_command(Command::new(&strip).arg("-o").arg(context.join(name)).arg(file))?;
+        }
         for image in IMAGES {
             build(image, *arch, scratch, epoch, &programs.version)?;
         }

@@ -40,7 +40,6 @@ const SIGNER: &str = "interlock-signer";
 const TOYCHAIN: &str = "interlock-toychain";
 const TESTKIT: &str = "interlock-testkit";
 const AGENT: &str = "interlock-agent";
-const LAB: &str = "interlock-lab";
 const BEACON: &str = "interlock-beacon";
 const CHAOS: &str = "interlock-chaos";
 const BENCH: &str = "interlock-bench";
@@ -52,11 +51,9 @@ const FUZZ: &str = "interlock-fuzz";
 const CLI: &str = "interlock-cli";
 const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
-const TRAIL: &str = "interlock-trail";
-const REPORT: &str = "interlock-report";
 const STAND_IN: &str = "base2histogram";
 
-const ARROWS: [Arrow; 32] = [
+const ARROWS: [Arrow; 29] = [
     // Replaces an external crate, only for openraft.
     arrow(STAND_IN, &[], &[]),
     arrow(CORE, &[], &[]),
@@ -80,36 +77,33 @@ const ARROWS: [Arrow; 32] = [
     arrow(AGENT, &[CORE, CLIENT, PROTO], &[TESTKIT]),
     arrow(TOYCHAIN, &[PRIVVAL], &[TESTKIT]),
     arrow(TESTKIT, &[CHECKER], &[]),
-    arrow(LAB, &[TESTKIT], &[]),
     arrow(BEACON, &[CORE, CHAINS], &[TESTKIT]),
     // The crates that judge the product must not share code with it.
     arrow(CHECKER, &[], &[]),
-    arrow(TRAIL, &[CORE, CHECKER], &[]),
-    arrow(REPORT, &[CHAOS], &[]),
-    arrow(CHAOS, &[CHECKER, TRAIL, NODE, CORE, LAB, TESTKIT, PRIVVAL, TOYCHAIN, HTTP], &[]),
+    arrow(CHAOS, &[CHECKER, NODE, CORE, TESTKIT, PRIVVAL, TOYCHAIN, HTTP], &[]),
     arrow(BENCH, &[CORE, PROTO, CLIENT, HTTP], &[]),
     arrow(
         CLI,
         &[
-            CORE, CHAINS, DISK, PROTO, NODE, CLIENT, SIGNER, AGENT, TOYCHAIN, BENCH, CHAOS, CHECKER, REPORT,
+            CORE, CHAINS, DISK, PROTO, NODE, CLIENT, SIGNER, AGENT, TOYCHAIN, BENCH, CHAOS, CHECKER,
             TELEMETRY, TLS, HTTP,
         ],
         &[PRIVVAL, STORE, TESTKIT],
     ),
-    arrow(COMPARE, &[BENCH, CHAINS, CORE, CLIENT, HOST, LAB, TESTKIT], &[]),
+    arrow(COMPARE, &[BENCH, CHAINS, CORE, CLIENT, HOST, TESTKIT], &[]),
     arrow(
         "chaos-tests",
         &[CORE, TESTKIT],
-        &[CORE, NODE, CLIENT, SIGNER, STORE, DISK, PROTO, PRIVVAL, TOYCHAIN, TESTKIT, LAB, CHECKER, CHAOS],
+        &[CORE, NODE, CLIENT, SIGNER, STORE, DISK, PROTO, PRIVVAL, TOYCHAIN, TESTKIT, CHECKER, CHAOS],
     ),
     arrow("interlock-model", &[CORE], &[]),
     arrow(
         TURMOIL,
-        &[CORE, DISK, HOST, PROTO, STORE, NODE, CLIENT, SIGNER, HTTP, TOYCHAIN, CHECKER, TRAIL, TESTKIT],
+        &[CORE, DISK, HOST, PROTO, STORE, NODE, CLIENT, SIGNER, HTTP, TOYCHAIN, CHECKER, CHAOS, TESTKIT],
         &[],
     ),
     arrow(FUZZ, &[CORE, CHAINS, PRIVVAL, PROTO, STORE, DISK, NODE, SIGNER, TLS, SHARES], &[]),
-    arrow("xtask", &[TESTKIT, LAB, BEACON, PRIVVAL, TOYCHAIN], &[]),
+    arrow("xtask", &[TESTKIT, BEACON, PRIVVAL, TOYCHAIN], &[]),
 ];
 
 /// External crates that only the listed crates may use. This includes their tests.

@@ -9,8 +9,8 @@ use crate::Outcome;
 /// Suffixes of the files that are read.
 const TEXT_FILES: [&str; 11] =
     [".rs", ".toml", ".md", ".proto", ".yml", ".yaml", ".sh", ".txt", ".html", ".js", ".ci/run"];
-/// Directories without files of this project.
-const SKIPPED: [&str; 2] = ["target", ".git"];
+/// Directories without files that people write.
+const SKIPPED: [&str; 3] = ["target", ".git", "generated"];
 /// Longest line of a Rust file, in characters.
 const LINE_CHARACTERS_MAX: usize = 120;
 /// Longest line with a string literal. It is longer, because a message that is split over two lines cannot be found by

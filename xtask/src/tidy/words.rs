@@ -35,8 +35,8 @@ const HARD: [(&str, &str); 25] = [
 const SHOWN: [&str; 3] =
     ["crates/cli/tests/golden/help.txt", "crates/node/assets/page/", "deploy/prometheus/alerts.yml"];
 /// Crates that only tests and developers use.
-pub(super) const TOOLS: [&str; 5] =
-    ["crates/checker/", "crates/fuzz/", "crates/lab/", "crates/testkit/", "crates/toychain/"];
+pub(super) const TOOLS: [&str; 4] =
+    ["crates/checker/", "crates/fuzz/", "crates/testkit/", "crates/toychain/"];
 
 pub(super) fn check(file: &SourceFile) -> Vec<Problem> {
     let text = match Kind::of(&file.path) {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_privval::PeerId;
 use interlock_testkit::cluster::{Cluster, KeyPlan, NODE_IDS, SignerPlan};
+use interlock_testkit::files::validator_key_file;
 use interlock_testkit::ports::free_port;
 use interlock_testkit::wait::{Seen, wait_until};
 use interlock_toychain::{Address, Chain, ChainConfig, SigningKey};
@@ -125,14 +125,8 @@ impl World {
 
 /// The key in the file format of CometBFT, readable only for its owner.
 pub(crate) fn write_key_file(directory: &Path, key: &SigningKey) -> Outcome<PathBuf> {
-    let public = key.verifying_key();
-    let document = serde_json::json!({
-        "address": PeerId::of(&public).to_string().to_uppercase(),
-        "pub_key": {"type": "tendermint/PubKeyEd25519", "value": BASE64.encode(public.as_bytes())},
-        "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": BASE64.encode(key.to_keypair_bytes())},
-    });
     let path = directory.join("priv_validator_key.json");
-    std::fs::write(&path, document.to_string())?;
+    std::fs::write(&path, validator_key_file(key))?;
     std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
     Ok(path)
 }

@@ -99,7 +99,7 @@ pub fn read_trail(node: u64, data: &Path) -> Result<NodeTrail, ChaosError> {
             check.add(stored);
             let record = &stored.record;
             let applied =
-                interlock_trail::applied(node, record.at, &record.chain, &record.command, &record.verdict);
+                crate::trail::applied(node, record.at, &record.chain, &record.command, &record.verdict);
             let applied = applied.map_err(|error| failed(error.to_string()))?;
             records.push(Record { applied, applied_at_ms: record.applied_at_ms });
         }

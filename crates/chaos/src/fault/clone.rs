@@ -72,7 +72,7 @@ fn start(world: &World, original: Original<'_>, clone: usize, with_state: bool) 
         Some(index) => {
             let keys: Vec<&GuardedKey> =
                 world.keys.iter().filter(|key| key.signers.contains(&index)).collect();
-            let config = world.files.signer(signer, &name, &state, &keys)?;
+            let config = world.files.signer(signer, &name, &state, &keys).map_err(ChaosError::from)?;
             world.start_clone_validators(clone, &keys)?;
             config
         }

@@ -1,6 +1,6 @@
 //! Links that delay, lose, duplicate or reorder packets, for one host or for all hosts.
 
-use interlock_lab::LineSettings;
+use interlock_testkit::lab::LineSettings;
 
 use super::target::draw_below;
 use super::{NoStrike, Struck};

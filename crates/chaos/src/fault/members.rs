@@ -65,7 +65,7 @@ fn remove(world: &World, old: u64) -> Result<(), ChaosError> {
 
 fn change(world: &World, what: &[&str], new: Option<u64>) -> Result<(), ChaosError> {
     let member = new.and_then(|id| world.files.members().iter().find(|member| member.id == id));
-    let addresses = member.map(|member| (member.peers(), member.clients()));
+    let addresses = member.map(|member| (member.peers.to_string(), member.clients.to_string()));
     let mut arguments = [&["cluster"], what, &["--timeout", CATCH_UP]].concat();
     if let Some((peers, clients)) = &addresses {
         arguments.extend(["--peer-address", peers, "--client-address", clients]);

@@ -125,8 +125,8 @@ fn host(world: &World, role: Role) -> String {
     world.station(role).map(|station| station.host().to_owned()).unwrap_or_default()
 }
 
-impl From<interlock_lab::LabError> for NoStrike {
-    fn from(error: interlock_lab::LabError) -> Self {
+impl From<interlock_testkit::lab::LabError> for NoStrike {
+    fn from(error: interlock_testkit::lab::LabError) -> Self {
         Self::Failed(ChaosError::from(error))
     }
 }

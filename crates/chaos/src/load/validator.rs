@@ -2,7 +2,7 @@
 
 use std::thread::JoinHandle;
 
-use interlock_lab::Host;
+use interlock_testkit::lab::Host;
 use tokio::sync::watch;
 
 use crate::error::ChaosError;

@@ -112,7 +112,8 @@ pub(super) fn write_keys(world: &World, keys: &[&EthereumKey]) -> Result<(), Cha
         let _infallible = write!(text, "---\ntype: file-raw\nprivateKey: \"0x{secret}\"\n");
         text
     });
-    world.files.write("ethereum-keys/keys.yaml", &configuration).map(drop)
+    world.files.write("ethereum-keys/keys.yaml", &configuration)?;
+    Ok(())
 }
 
 fn key_folder(world: &World) -> PathBuf {
@@ -150,7 +151,7 @@ impl World {
             "\n[ethereum]\nnetwork = {network:?}\ngenesis_validators_root = {GENESIS_VALIDATORS_ROOT:?}\nlisten = {ADDRESS:?}\n\
              key_configurations = {keys:?}\n"
         );
-        self.files.signer_with(name, process, state, &ethereum)
+        Ok(self.files.write_signer((name, process), state, self.files.members(), &ethereum)?)
     }
 
     /// Starts a client for all Ethereum keys on a host. `index` is the signer or clone on that host.

@@ -1,9 +1,7 @@
 //! The keys of a world, and the signers of each.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_core::{ChainIdentity, KeyId, PublicKey};
-use interlock_privval::PeerId;
+use interlock_testkit::files::{public_key_text, validator_key_file};
 use interlock_toychain::{SigningKey, VerifyingKey};
 
 use super::plan::SIGNER_NAMES;
@@ -16,7 +14,7 @@ const VALIDATOR_PORT: u16 = 26_659;
 /// The key ID in the guard cluster, in hex.
 pub(super) fn key_id(chain: &ChainIdentity, public_key: &[u8]) -> String {
     let public_key = PublicKey::new(public_key).expect("a public key has bytes");
-    interlock_trail::key(KeyId::of(chain, &public_key))
+    crate::trail::key(KeyId::of(chain, &public_key))
 }
 
 /// A test key without any value.
@@ -57,7 +55,7 @@ impl GuardedKey {
 
     /// As CometBFT writes it.
     pub(crate) fn public_text(&self) -> String {
-        BASE64.encode(self.public().as_bytes())
+        public_key_text(&self.key)
     }
 
     pub(crate) fn port(&self) -> u16 {
@@ -70,11 +68,6 @@ impl GuardedKey {
 
     /// The key in the file format of CometBFT.
     pub(crate) fn file(&self) -> String {
-        serde_json::json!({
-            "address": PeerId::of(&self.public()).to_string().to_uppercase(),
-            "pub_key": {"type": "tendermint/PubKeyEd25519", "value": self.public_text()},
-            "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": BASE64.encode(self.key.to_keypair_bytes())},
-        })
-        .to_string()
+        validator_key_file(&self.key)
     }
 }

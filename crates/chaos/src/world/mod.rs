@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use interlock_lab::{Lab, LineSettings};
+use interlock_testkit::lab::{Lab, LineSettings};
 
 use crate::error::ChaosError;
 use crate::load::{Answers, Chain, Validator};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use interlock_lab::{HostPlan, Lab, LineSettings};
+use interlock_testkit::lab::{HostPlan, Lab, LineSettings};
 
 use crate::error::ChaosError;
 

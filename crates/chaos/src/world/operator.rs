@@ -31,7 +31,7 @@ pub(super) fn read_json(arguments: &[&str], printed: &str) -> Result<Value, Chao
 impl World {
     /// Runs an operator's command and returns its output.
     pub(crate) fn operate(&self, arguments: &[&str]) -> Result<String, ChaosError> {
-        self.operate_with(arguments, &self.files.config("operator"))
+        self.operate_with(arguments, &self.files.operator_config())
     }
 
     /// Repeats a command until it succeeds. A cluster that is starting or busy may have no leader.

@@ -1,6 +1,6 @@
 //! Names and places.
 
-use interlock_lab::HostPlan;
+use interlock_testkit::lab::HostPlan;
 
 use crate::scenario::Scenario;
 

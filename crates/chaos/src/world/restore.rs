@@ -37,7 +37,7 @@ impl World {
             if let Some(index) = index {
                 self.signer_config(index, &signer.disk_root.join("state"), |_| true)?;
             }
-            enroll(self, signer.host(), &self.files.config(&signer.name), &[])?;
+            enroll(self, signer.host(), &self.files.signer_config(&signer.name), &[])?;
             signer.start(&self.lab)?;
         }
         await_signatures(self, true)
@@ -100,7 +100,7 @@ impl World {
                 std::fs::remove_dir_all(&state).map_err(ChaosError::file(&state))?;
             }
             let options: &[&str] = if is_lost { &[] } else { &["--repin"] };
-            enroll(self, signer.host(), &self.files.config(&signer.name), options)
+            enroll(self, signer.host(), &self.files.signer_config(&signer.name), options)
         })
     }
 
@@ -149,6 +149,6 @@ impl World {
     ) -> Result<PathBuf, ChaosError> {
         let name = super::SIGNER_NAMES[index];
         let its = self.keys.iter().filter(|key| key.signers.contains(&index) && is_wanted(key));
-        self.files.signer(name, name, state, &its.collect::<Vec<_>>())
+        Ok(self.files.signer(name, name, state, &its.collect::<Vec<_>>())?)
     }
 }

@@ -6,10 +6,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use interlock_lab::Lab;
+use interlock_testkit::files::Member;
+use interlock_testkit::lab::Lab;
 use interlock_testkit::process::{ProcessSpec, run_to_end};
 
-use super::files::{Files, Member};
+use super::files::Files;
 use super::keys::GuardedKey;
 use super::net::Net;
 use super::plan::{SIGNER_NAMES, hosts, node_host, region_pairs};
@@ -39,7 +40,6 @@ pub(super) fn start(
     let founders = scenario.cluster.nodes;
     let members = members(&lab, founders + scenario.cluster.spares)?;
     let files = Files::create(program, home, members, founders, scenario.cluster.rtt)?;
-    files.operator()?;
     let mut world = World {
         validators: Vec::new(),
         nodes: Vec::new(),
@@ -87,7 +87,7 @@ pub(super) fn start(
 fn members(lab: &Lab, count: usize) -> Result<Vec<Member>, ChaosError> {
     let member = |index: usize| {
         let address = lab.host(&node_host(index))?.address();
-        Ok(Member { id: index as u64 + 1, address })
+        Ok(Member::on_host(index as u64 + 1, address))
     };
     (0..count).map(member).collect()
 }
@@ -178,7 +178,7 @@ fn start_validators(world: &mut World, scenario: &Scenario, seed: u64) -> Result
 /// A signer with all its keys. It is enrolled, but not started.
 fn signer(world: &mut World, index: usize) -> Result<Station, ChaosError> {
     let name = SIGNER_NAMES[index];
-    world.files.issue_signer(name)?;
+    world.files.certificate("signer", name)?;
     signer_station(world, name, name, |world, state| world.signer_config(index, state, |key| !key.is_late))
 }
 

@@ -6,7 +6,7 @@ use std::process::ExitStatus;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use interlock_lab::Lab;
+use interlock_testkit::lab::Lab;
 use interlock_testkit::process::{Process, ProcessSpec};
 use rustix::process::{Pid, Resource, Rlimit, Signal, prlimit};
 

@@ -35,7 +35,7 @@ fn main() -> ExitCode {
         eprintln!("NOT RUN: chaos: {reason}");
         return ExitCode::SUCCESS;
     }
-    match enter(&arguments).unwrap() {
+    match enter(&arguments.iter().map(Into::into).collect::<Vec<_>>()).unwrap() {
         Entered::Ended(status) if status.success() => return ExitCode::SUCCESS,
         Entered::Ended(_) => return ExitCode::FAILURE,
         Entered::Inside => {}

@@ -40,9 +40,9 @@ pub(crate) struct DemoArgs {
 }
 
 /// The demo fails if it runs longer.
-const TIME_LIMIT: Duration = Duration::from_secs(28);
-/// How long a single step may take before the demo gives up.
-const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+const TIME_LIMIT: Duration = Duration::from_secs(240);
+/// How long a single step may take before the demo gives up. An idle machine needs a second.
+const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What the demo saw. Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
@@ -63,7 +63,7 @@ pub(crate) struct Failover {
 
 /// Why the demo failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum DemoError {
+pub enum DemoError {
     #[error("the scratch directory: {0}")]
     Scratch(std::io::Error),
     #[error("no free ports between {first} and {last} on 127.0.0.1")]

@@ -120,6 +120,7 @@ codes! {
     137 CHAOS_UNPROVEN Unproven "fix the cause above, or use a longer --duration";
     138 CHAOS_FAILED Failed "fix the cause above, then run it again";
     139 SCENARIO_WRONG Usage "run `interlock chaos presets` to see the presets";
+    140 TOOLS_MISSING Failed "put interlock-chaos of the same release beside interlock; from source, run `cargo build --release`";
     150 NOT_CONFIRMED Usage "nothing was changed; if it is right, run the command again and answer `y`, or add --yes";
     151 VALIDATOR_UNUSABLE Usage "nothing was changed; stop the validator, and read it before you move its key file";
     152 NO_VALIDATOR Refused "nothing was changed; stop all old signers of the key, then use --attestation";

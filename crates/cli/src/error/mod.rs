@@ -14,8 +14,6 @@ use classify::{
 };
 use codes::{Code, Exit};
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
-use interlock_bench::BenchError;
-use interlock_chaos::{ChaosError, ScenarioError};
 use interlock_client::{KeyState, OperatorError};
 use interlock_node::{BackupError, FormatError, RestoreError, StopError};
 use interlock_proto::ConversionError;
@@ -24,9 +22,12 @@ use interlock_signer::{
 };
 use std::path::{Path, PathBuf};
 
+/// An error of a crate that only `interlock-chaos` uses.
+type ToolError = Box<dyn std::error::Error + Send + Sync>;
+
 /// Why a command failed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum CliError {
+pub enum CliError {
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error(transparent)]
@@ -149,7 +150,7 @@ pub(crate) enum CliError {
     #[error("cannot wait for signals: {0}")]
     Signals(#[source] std::io::Error),
     #[error("the measurement failed: {0}")]
-    Bench(#[source] Box<BenchError>),
+    Bench(#[source] ToolError),
     #[error(transparent)]
     Demo(#[from] DemoError),
     #[error("the run was unsafe: {first}")]
@@ -159,11 +160,13 @@ pub(crate) enum CliError {
     #[error("the run was inconclusive: {first}")]
     ChaosUnproven { first: String },
     #[error("the run failed: {0}")]
-    Chaos(#[source] Box<ChaosError>),
+    Chaos(#[source] ToolError),
     #[error("the run failed: a thread panicked, as shown above")]
     ChaosPanicked,
     #[error(transparent)]
-    Scenario(#[from] ScenarioError),
+    Scenario(ToolError),
+    #[error("cannot start {}: {source}", path.display())]
+    ToolsMissing { path: PathBuf, source: std::io::Error },
     #[error("no preset has the name {name:?}")]
     NoSuchPreset { name: String },
     #[error("the audit trail is broken: {problem}")]
@@ -189,18 +192,6 @@ pub(crate) enum CliError {
 impl From<RestoreError> for CliError {
     fn from(error: RestoreError) -> Self {
         Self::Restore(Box::new(error))
-    }
-}
-
-impl From<BenchError> for CliError {
-    fn from(error: BenchError) -> Self {
-        Self::Bench(Box::new(error))
-    }
-}
-
-impl From<ChaosError> for CliError {
-    fn from(error: ChaosError) -> Self {
-        Self::Chaos(Box::new(error))
     }
 }
 
@@ -307,6 +298,7 @@ impl CliError {
             Self::ChaosUnproven { .. } => &codes::CHAOS_UNPROVEN,
             Self::Chaos(_) | Self::ChaosPanicked => &codes::CHAOS_FAILED,
             Self::Scenario(_) | Self::NoSuchPreset { .. } => &codes::SCENARIO_WRONG,
+            Self::ToolsMissing { .. } => &codes::TOOLS_MISSING,
             Self::AuditBroken { .. } => &codes::AUDIT_BROKEN,
             Self::AuditUnreadable { .. } => &codes::AUDIT_UNREADABLE,
             Self::ReportIncomplete { .. } => &codes::REPORT_INCOMPLETE,

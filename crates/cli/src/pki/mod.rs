@@ -19,7 +19,7 @@ use std::io;
 use std::path::PathBuf;
 
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum PkiError {
+pub enum PkiError {
     #[error(transparent)]
     Identity(#[from] IdentityError),
     #[error("{0:?} is not a node ID: use the number in node_id of its node.toml")]

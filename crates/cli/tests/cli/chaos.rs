@@ -3,6 +3,7 @@
 use crate::support::Scratch;
 use interlock_checker::signbytes::write::vote;
 use interlock_checker::{Begin, Bytes, Clock, Event, FORMAT, Floors, History, Key, Scheme, Signed, stamp};
+use std::process::Command;
 
 /// A history in which the guard cluster approved nothing, so each signature in it is a violation.
 fn history(signatures: &[Vec<u8>], floors: Floors) -> String {
@@ -97,4 +98,33 @@ fn a_run_that_makes_no_sense_starts_nothing_and_leaves_nothing() {
     let ended = scratch.run("chaos run --preset smoke --report old");
     assert!(ended.code == 2 && ended.stderr.contains("not empty"), "{ended:?}");
     assert_eq!(scratch.names("old"), ["report.html"]);
+}
+
+#[test]
+fn the_program_beside_the_keys_contains_no_test_equipment() {
+    let contains = |program: &str, name: &str| {
+        let found =
+            Command::new("grep").args(["--quiet", "--text", "--fixed-strings", name, program]).status();
+        found.unwrap().success()
+    };
+    for name in ["interlock_bench", "interlock_checker", "interlock_testkit", "fuser"] {
+        // A symbol has the name of its crate behind the length of that name.
+        let symbol = format!("{}{name}", name.len());
+        assert!(contains(env!("CARGO_BIN_EXE_interlock-chaos"), &symbol), "{symbol} proves nothing");
+        assert!(!contains(env!("CARGO_BIN_EXE_interlock"), &symbol), "interlock contains {name}");
+    }
+}
+
+#[test]
+fn without_the_second_program_the_error_names_it_and_help_still_works() {
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let alone = directory.path().join("interlock");
+    std::fs::hard_link(env!("CARGO_BIN_EXE_interlock"), &alone).unwrap();
+    let run = |arguments: &[&str]| Command::new(&alone).args(arguments).output().unwrap();
+    let ended = run(&["chaos", "presets"]);
+    let stderr = String::from_utf8(ended.stderr).unwrap();
+    assert_eq!(ended.status.code(), Some(5), "{stderr}");
+    let expected = format!("error IL-0140: cannot start {}-chaos: ", alone.display());
+    assert!(stderr.starts_with(&expected), "{stderr}");
+    assert!(run(&["bench", "approve", "--help"]).status.success());
 }

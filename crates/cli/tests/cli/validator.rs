@@ -6,6 +6,7 @@ use interlock_privval::{
     Address, BlockId, Connection, Listener, Message, PartSetHeader, SignVoteRequest, SignedMsgType,
     Timestamp, Vote,
 };
+use interlock_testkit::files::{public_key_text, validator_key_file};
 use interlock_toychain::SigningKey;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
@@ -99,20 +100,10 @@ impl Validator {
 /// A key pair in a file as CometBFT writes it; returns its public part.
 pub(crate) fn write_key(scratch: &Scratch, name: &str, seed: u8) -> String {
     let signing = SigningKey::from_bytes(&[seed; 32]);
-    let base64 = |bytes: &[u8]| {
-        use base64::Engine as _;
-        base64::engine::general_purpose::STANDARD.encode(bytes)
-    };
-    let public = base64(signing.verifying_key().as_bytes());
-    let file = serde_json::json!({
-        "address": interlock_privval::PeerId::of(&signing.verifying_key()).to_string().to_uppercase(),
-        "pub_key": {"type": "tendermint/PubKeyEd25519", "value": public},
-        "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": base64(&signing.to_keypair_bytes())},
-    });
-    scratch.write(name, &file.to_string());
+    scratch.write(name, &validator_key_file(&signing));
     let owner_only = std::fs::Permissions::from_mode(0o600);
     std::fs::set_permissions(scratch.path(name), owner_only).unwrap();
-    public
+    public_key_text(&signing)
 }
 
 /// Writes `<signer>.toml` for a signer of the key `val` in `key.json` that serves this validator.

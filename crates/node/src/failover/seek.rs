@@ -8,6 +8,7 @@ use crate::config::Failover;
 use crate::failover::detector::View;
 use crate::leadership::TransferError;
 use crate::raft::RegionAsker;
+use crate::sessions::KEYS_AT_ONCE;
 use crate::sessions::Sessions;
 use interlock_store::StateHandle;
 use openraft::async_runtime::WatchReceiver as _;
@@ -19,8 +20,6 @@ use tracing::warn;
 const ASK_AGAIN: Duration = Duration::from_secs(10);
 /// Longer pause after a transfer of leadership, or an attempt, because the whole cluster waits during a transfer.
 const GIVE_AGAIN: Duration = Duration::from_secs(60);
-/// Number of keys that are counted at once. Approvals wait in that time.
-const KEYS_AT_ONCE: usize = 1_000;
 
 /// Counts the keys that this node has signers for.
 pub(crate) struct Hearing {

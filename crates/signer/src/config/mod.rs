@@ -152,7 +152,6 @@ impl KeyConfig {
     pub fn key_file(&self) -> Option<&Path> {
         match &self.place {
             KeyPlace::File(KeyFile(path)) => Some(path),
-            #[allow(unreachable_patterns, reason = "until there is another store")]
             _ => None,
         }
     }

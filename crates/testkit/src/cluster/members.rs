@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{Cluster, ClusterError, LEADER_TIMEOUT, files, format_node, guard_node, unknown};
+use super::{Cluster, ClusterError, LEADER_TIMEOUT, guard_node};
+use crate::files::{Member, file_error, guard_sections};
 use crate::process::Process;
 use crate::wait::{Seen, wait_until};
 
@@ -14,29 +15,31 @@ impl Cluster {
     /// Formats another node, which can join later. Adds it to the configurations of the operator and the signers.
     /// Running signers must be restarted to use it.
     pub fn format_joiner(&mut self, id: u64) -> Result<(), ClusterError> {
-        let Self { program, directory, .. } = &*self;
-        let member = files::member(id)?;
-        let certificate = self.pki().issue(program, "node", &id.to_string())?;
-        let config = files::write_node(directory, &[], &member, &certificate)?;
-        format_node(program, &config, &["--join", "--cluster-id", &self.cluster_id])?;
-        let node = guard_node(program, &directory.join("logs"), &member, &config)?;
-        files::append_guard(&self.operator_config, &member)?;
-        for signer in self.signers.values() {
-            files::append_guard(&signer.config, &member)?;
+        let member = Member::on_free_ports(id)?;
+        let config = self.files.write_node(&member, &self.data_dir(id), &[], "")?;
+        self.files.format_joiner(&config, &self.cluster_id)?;
+        self.nodes.insert(id, guard_node(&self.files, member, &config));
+        let signers = self.signers.values().map(|signer| signer.config.clone());
+        for config in signers.chain([self.files.operator_config()]) {
+            let text = std::fs::read_to_string(&config).map_err(file_error(&config))?;
+            self.files.write(config, &(text + &guard_sections(&[member])))?;
         }
-        self.nodes.insert(id, node);
         Ok(())
     }
 
     /// The addresses of a guard node, as options of `cluster add` and `cluster replace`.
     pub fn addresses(&self, id: u64) -> Result<[String; 4], ClusterError> {
-        let node = self.nodes.get(&id).ok_or_else(|| unknown("guard node", &id.to_string()))?;
-        let clients = node.client_address.to_string();
-        Ok(["--peer-address".to_owned(), node.peer_address.clone(), "--client-address".to_owned(), clients])
+        let Member { peers, clients, .. } = self.member(id)?;
+        Ok([
+            "--peer-address".to_owned(),
+            peers.to_string(),
+            "--client-address".to_owned(),
+            clients.to_string(),
+        ])
     }
 
     pub fn data_dir(&self, id: u64) -> PathBuf {
-        self.directory.join(format!("guard-{id}/data"))
+        self.files.data_dir(id)
     }
 
     /// The running process of a guard node, to inject other faults.
@@ -71,7 +74,7 @@ impl Cluster {
 
     /// Sets the program for operators' commands from now on.
     pub fn operate_with(&mut self, program: &Path) {
-        program.clone_into(&mut self.program);
+        program.clone_into(&mut self.files.program);
     }
 
     /// Waits until a guard node ends without an order. Returns its exit code and the end of its log.

@@ -2,7 +2,9 @@
 
 use std::process::Command;
 
-use super::{Cluster, ClusterError, KEY_NAME, file_error, free_address, unknown};
+use super::{Cluster, ClusterError, KEY_NAME, unknown};
+use crate::files::file_error;
+use crate::ports::free_port;
 use crate::process::run_to_end;
 
 impl Cluster {
@@ -13,23 +15,24 @@ impl Cluster {
         for name in helpers {
             let section =
                 format!("[[key]]\nname = {KEY_NAME:?}\nchain_id = {:?}\nkey_file = ''\n", key.chain_id);
-            self.configure_signer(name, &section)?;
+            self.configure_signer(name, &self.members(), &section)?;
         }
-        let shares = self.directory.join("shares");
-        let mut split = Command::new(&self.program);
+        let shares = self.files.home.join("shares");
+        let mut split = Command::new(&self.files.program);
         split
             .args(["key-file", "split", "--threshold", &threshold.to_string(), "--key-file"])
             .arg(&key.key_file);
         split.arg("--out").arg(&shares).args(self.priority.iter().flat_map(|name| ["--signer", name]));
         run_to_end(&mut split)?;
-        let addresses = self.priority.iter().map(|_| free_address()).collect::<Result<Vec<_>, _>>()?;
+        let ports = self.priority.iter().map(|_| free_port()).collect::<Result<Vec<_>, _>>()?;
         for name in &self.priority {
             let (config, share) = (&self.signer(name)?.config, shares.join(name).join("share.json"));
             let store = format!("[key.store]\nkind = \"share\"\nfile = {share:?}\nthreshold = {threshold}");
             let whole = std::fs::read_to_string(config).map_err(file_error(config))?;
             let lines = whole.lines().map(|line| if line.starts_with("key_file") { &store } else { line });
             let mut text = lines.collect::<Vec<_>>().join("\n");
-            for (other, address) in self.priority.iter().zip(&addresses) {
+            for (other, port) in self.priority.iter().zip(&ports) {
+                let address = format!("127.0.0.1:{port}");
                 text += &match other == name {
                     true => format!("\n[listen]\ncosigners = {address:?}\n"),
                     false => format!("\n[[cosigner]]\nname = {other:?}\naddress = {address:?}\n"),

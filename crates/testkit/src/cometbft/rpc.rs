@@ -90,10 +90,6 @@ impl Rpc {
         })
     }
 
-    pub fn peer_count(&self) -> Result<u64, RpcError> {
-        Ok(json::number(&self.ask("/net_info")?, "/n_peers")?)
-    }
-
     /// The canonical commit of `height`, with one entry per validator. An error if a later height has not made it final
     /// yet.
     pub fn commit(&self, height: u64) -> Result<Vec<CommitVote>, RpcError> {
@@ -115,16 +111,6 @@ impl Rpc {
         }
         let items = json::array(&result, "/block/evidence/evidence")?;
         Ok(items.iter().map(Value::to_string).collect())
-    }
-
-    /// Sends a transaction to the node, and returns when it is in the mempool. `transaction` must be plain ASCII.
-    pub fn send_transaction(&self, transaction: &str) -> Result<(), RpcError> {
-        let path = format!("/broadcast_tx_sync?tx=%22{transaction}%22");
-        let result = self.ask(&path)?;
-        match json::number(&result, "/code")? {
-            0 => Ok(()),
-            _ => Err(RpcError::Refused { address: self.address, path, error: result.to_string() }),
-        }
     }
 
     fn ask(&self, path: &str) -> Result<Value, RpcError> {

@@ -5,13 +5,11 @@ use super::keys::ValidatorKeys;
 use super::messages::Duties;
 use super::{SIGNER, SLOTS, median};
 use crate::Outcome;
-use crate::guard::Guard;
+use crate::guard::{Guard, certificate};
 use interlock_client::{
-    ApproveOutcome, CallLimits, Channels, Guard as Approver, KeySelector, LeaderClient, Repeat, TlsFiles,
-    get_key,
+    ApproveOutcome, CallLimits, Channels, Guard as Approver, KeySelector, LeaderClient, Repeat, get_key,
 };
 use interlock_core::{ChainIdentity, Epoch, Incarnation, KeyId, PublicKey};
-use std::path::Path;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -19,15 +17,8 @@ use tokio::time::Instant;
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// The time until all attestations of a slot are approved, each asked for by itself and all at once.
-pub(super) async fn measure(
-    home: &Path,
-    guard: &Guard,
-    duties: &Duties<'_>,
-    keys: &ValidatorKeys,
-) -> Outcome<Duration> {
-    let file = |name: &str| home.join("pki").join(name);
-    let (cert, key) = (file(&format!("signer-{SIGNER}.pem")), file(&format!("signer-{SIGNER}.key")));
-    let tls = TlsFiles { ca: file("ca.pem"), cert, key }.load()?;
+pub(super) async fn measure(guard: &Guard, duties: &Duties<'_>, keys: &ValidatorKeys) -> Outcome<Duration> {
+    let tls = certificate(&guard.files, "signer", SIGNER)?.load()?;
     let leader = LeaderClient::new(Channels::new(&guard.bench.endpoints, &tls)?);
     let chain = ChainIdentity::Ethereum { genesis_validators_root: duties.genesis_validators_root() };
     let id = |key: usize| {

@@ -11,7 +11,7 @@ mod messages;
 mod postgres;
 mod signing;
 
-use crate::guard::{Guard, issue};
+use crate::guard::Guard;
 use crate::options::{Format, Options};
 use crate::site::Site;
 use crate::slow_sync::Syncs;
@@ -25,7 +25,6 @@ use keys::ValidatorKeys;
 use load::Connections;
 use messages::Duties;
 use serde_json::{Value, json};
-use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -64,7 +63,7 @@ pub(crate) async fn run(options: &Options) -> Outcome<()> {
     report["looks"] = looks::measure(&operator, &guard.http)?;
     drop(signer);
     say("approvals without requests and signatures");
-    let approvals = approvals::measure(home, &guard, &duties, &keys).await?;
+    let approvals = approvals::measure(&guard, &duties, &keys).await?;
     report["approvals_alone_ms"] = ms(approvals);
     drop(guard);
     say("the same statements as Web3Signer's to PostgreSQL");
@@ -143,29 +142,13 @@ async fn attestations(
 struct Operator<'a> {
     program: &'a Path,
     home: &'a Path,
-    /// The sections of all guard nodes.
-    guards: String,
+    guard: &'a Guard,
     config: PathBuf,
 }
 
 impl<'a> Operator<'a> {
-    fn new(program: &'a Path, home: &'a Path, guard: &Guard) -> Outcome<Self> {
-        let mut guards = String::new();
-        for endpoint in &guard.bench.endpoints {
-            write!(guards, "\n[[guard]]\nid = {}\naddress = {:?}\n", endpoint.id, endpoint.address)?;
-        }
-        let mut operator = Self { program, home, guards, config: home.join("operator.toml") };
-        operator.config = operator.write("operator", "", "")?;
-        Ok(operator)
-    }
-
-    /// The configuration of a program with a certificate of this role.
-    fn write(&self, role: &str, before: &str, after: &str) -> Outcome<PathBuf> {
-        let tls = issue(self.program, &self.home.join("pki"), role, SIGNER)?;
-        let tls = format!("\n[tls]\nca = {:?}\ncert = {:?}\nkey = {:?}\n", tls.ca, tls.cert, tls.key);
-        let path = self.home.join(format!("{role}.toml"));
-        std::fs::write(&path, format!("{before}{tls}{}{after}", self.guards))?;
-        Ok(path)
+    fn new(program: &'a Path, home: &'a Path, guard: &'a Guard) -> Outcome<Self> {
+        Ok(Self { program, home, guard, config: guard.files.write_operator(SIGNER, &guard.members)? })
     }
 
     /// Runs a command to its end; what it answered, and how long it took.
@@ -214,12 +197,12 @@ impl Signer {
         std::fs::create_dir(&folder)?;
         std::fs::write(folder.join("keys.yaml"), keys.configuration()?)?;
         let address = SocketAddr::from(([127, 0, 0, 1], free_port()?));
-        let state = operator.home.join("signer");
         let ethereum = format!(
             "\n[ethereum]\nnetwork = {:?}\nlisten = \"{address}\"\nkey_configurations = {folder:?}\n",
             messages::NETWORK
         );
-        let config = operator.write("signer", &format!("state_dir = {state:?}\n"), &ethereum)?;
+        let Guard { files, members, .. } = operator.guard;
+        let config = files.write_signer((SIGNER, SIGNER), &files.state_dir(SIGNER), members, &ethereum)?;
         let since = Instant::now();
         run_to_end(Command::new(operator.program).args(["signer", "enroll", "--config"]).arg(&config))?;
         let enrolled_in = since.elapsed();

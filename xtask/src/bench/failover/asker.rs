@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use interlock_lab::Host;
 use interlock_privval::{Address, Connection, Listener, Message, PingRequest, SignVoteRequest};
+use interlock_testkit::lab::Host;
 use interlock_toychain::SigningKey;
 use tokio::sync::watch;
 

@@ -6,13 +6,14 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use interlock_privval::{Address, Connection, Listener, Message, SignVoteRequest};
+use interlock_testkit::files::{Member, public_key_text};
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
 use interlock_toychain::SigningKey;
 
 use super::chain::{CHAIN_ID, Chain, Step};
-use super::files::{Files, Member, public_key_text};
+use super::files::Files;
 use crate::Outcome;
 
 const NODES: u64 = 3;
@@ -33,8 +34,7 @@ pub(super) struct Times(Vec<Duration>);
 /// Three loopback addresses that depend on the process ID, so that simultaneous runs use different ones.
 pub(super) fn members() -> Outcome<Vec<Member>> {
     let [.., high, low] = std::process::id().to_be_bytes();
-    let member =
-        |id: u64| Ok(Member { id, address: Ipv4Addr::new(127, high.max(1), low, u8::try_from(id)?) });
+    let member = |id: u64| Ok(Member::on_host(id, Ipv4Addr::new(127, high.max(1), low, u8::try_from(id)?)));
     (1..=NODES).map(member).collect()
 }
 

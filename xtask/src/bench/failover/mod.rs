@@ -27,7 +27,7 @@ mod world;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use interlock_lab::{Standing, stand_in_own_user_namespace, standing};
+use interlock_testkit::lab::{Standing, stand_in_own_user_namespace, standing};
 use interlock_testkit::program;
 
 use crate::{Format, Outcome, workspace_root};

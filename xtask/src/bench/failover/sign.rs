@@ -69,7 +69,7 @@ async fn measure(
     let [key, own_key] = KEY_SEEDS.map(|seed| SigningKey::from_bytes(&seed));
     let files = Files::create(program, home, members()?)?;
     let _nodes = start_nodes(program, &files)?;
-    add_key(program, &files.operator()?, SIGNER, (KEY_NAME, &key))?;
+    add_key(program, &files.operator_config(), SIGNER, (KEY_NAME, &key))?;
     let listener = listen().await?;
     let _signer = start_signer(program, &files, &key, &listener)?;
     let mut guarded = Validator::accept(&listener, &key, 0).await?;
@@ -92,7 +92,7 @@ async fn measure(
 }
 
 fn start_signer(program: &Path, files: &Files, key: &SigningKey, listener: &Listener) -> Outcome<Process> {
-    let config = files.signer_of(SIGNER, key, &listener.local_address().to_string())?;
+    let config = files.signer(SIGNER, key, &listener.local_address().to_string())?;
     run_to_end(Command::new(program).args(["signer", "enroll", "--config"]).arg(&config))?;
     let spec = ProcessSpec::new(SIGNER, program, files.log(SIGNER));
     Ok(spec.argument("signer").argument("start").argument("--config").argument(config).start()?)

@@ -8,9 +8,10 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use interlock_lab::{HostPlan, Lab};
 use interlock_privval::Address;
+use interlock_testkit::files::{Member, public_key_text};
 use interlock_testkit::history::{TapFollower, conflicts};
+use interlock_testkit::lab::{HostPlan, Lab};
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::signbytes::Kind;
 use interlock_testkit::wait::{Seen, wait_until};
@@ -18,7 +19,7 @@ use interlock_toychain::SigningKey;
 
 use super::asker::{Asker, Work};
 use super::chain::{Chain, Position};
-use super::files::{Files, KEY_NAME, Member, VALIDATOR_PORT, public_key_text};
+use super::files::{Files, KEY_NAME, VALIDATOR_PORT};
 use super::signatures::Answers;
 use super::status;
 use crate::Outcome;
@@ -122,8 +123,7 @@ impl World {
     /// Creates the network and starts everything, with all files under `home`.
     pub(super) fn start(program: &Path, home: &Path, rtt: Duration, window_heights: u64) -> Outcome<Self> {
         let lab = network(rtt)?;
-        let member =
-            |(id, host, _): &(u64, &str, &str)| Ok(Member { id: *id, address: lab.host(host)?.address() });
+        let member = |(id, host, _): &(u64, &str, &str)| Ok(Member::on_host(*id, lab.host(host)?.address()));
         let files = Files::create(program, home, NODES.iter().map(member).collect::<Outcome<_>>()?)?;
         let key = SigningKey::from_bytes(&KEY_SEED);
         let mut nodes = Vec::new();
@@ -144,7 +144,7 @@ impl World {
             taps: SIGNERS.iter().map(|(name, _)| files.tap(name)).collect(),
             answers,
             program: program.to_owned(),
-            operator_config: files.operator()?,
+            operator_config: files.operator_config(),
             rtt,
             mended_at: Instant::now(),
             lab,
@@ -186,7 +186,7 @@ impl World {
     fn start_signers(&mut self, files: &Files, key: &SigningKey) -> Outcome<()> {
         let chain = Chain::begin(&key.verifying_key());
         for (index, (name, _)) in SIGNERS.into_iter().enumerate() {
-            let config = files.signer(name, key)?;
+            let config = files.signer(name, key, &format!("tcp://127.0.0.1:{VALIDATOR_PORT}"))?;
             let host = self.lab.host(name)?.clone();
             let address = Address::Tcp { peer_id: None, host: "127.0.0.1".to_owned(), port: VALIDATOR_PORT };
             let (chain, answers) = (chain.clone(), Arc::clone(&self.answers));

@@ -1,8 +1,6 @@
 //! Fake guard nodes, a validator node and signers, in one process.
 #![allow(dead_code, unreachable_pub, clippy::unwrap_used)]
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::{Signature, SigningKey, Verifier as _};
 use interlock_client::fake_guard::{FakeGuard, Inner, PATIENCE};
 use interlock_core::{Incarnation, KeyId};
@@ -12,7 +10,7 @@ use interlock_privval::{
 };
 use interlock_proto::Role;
 use interlock_signer::{Signer, SignerConfig, enroll};
-use sha2::{Digest as _, Sha256};
+use interlock_testkit::files::validator_key_file;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -119,13 +117,7 @@ impl Rig {
 }
 
 pub fn write_key_file(path: &Path, key: &SigningKey, mode: u32) {
-    let public = key.verifying_key().to_bytes();
-    let text = serde_json::json!({
-        "address": hex::encode_upper(&Sha256::digest(public)[..20]),
-        "pub_key": {"type": "tendermint/PubKeyEd25519", "value": STANDARD.encode(public)},
-        "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": STANDARD.encode(key.to_keypair_bytes())},
-    });
-    std::fs::write(path, text.to_string()).unwrap();
+    std::fs::write(path, validator_key_file(key)).unwrap();
     std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
 }
 

@@ -15,13 +15,15 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use interlock_privval::Listener;
+use interlock_testkit::files::key_sections;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::program::{self, Profile};
 use interlock_toychain::SigningKey;
 use serde::Serialize;
 use tokio::time::{Instant, MissedTickBehavior};
 
-use super::files::{Files, key_section};
+use super::chain::CHAIN_ID;
+use super::files::Files;
 use super::loopback::{Times, Validator, add_key, listen, members, start_nodes};
 use crate::{Format, Outcome, workspace_root};
 use softhsm::Token;
@@ -127,7 +129,7 @@ pub(in crate::bench) fn run(options: &Options) -> Outcome<()> {
 async fn measure(program: &Path, home: &Path, options: &Options) -> Outcome<Report> {
     let files = Files::create(program, home, members()?)?;
     let _nodes = start_nodes(program, &files)?;
-    let operator = files.operator()?;
+    let operator = files.operator_config();
     let mut seeds = 1..=u8::MAX;
     let mut key = || SigningKey::from_bytes(&[seeds.next().unwrap_or_default(); 32]);
 
@@ -177,10 +179,10 @@ async fn start_signer(
         let name = format!("{signer}-{}", validators.len());
         add_key(program, operator, signer, (&name, &key))?;
         let listener = listen().await?;
-        sections += &key_section((&name, &place), (&name, &listener.local_address().to_string()));
+        sections += &key_sections((&name, CHAIN_ID), &place, (&name, &listener.local_address().to_string()));
         validators.push((listener, key));
     }
-    let config = files.signer_with(signer, &sections)?;
+    let config = files.signer_beside(None, signer, &sections)?;
     run_to_end(Command::new(program).args(["signer", "enroll", "--config"]).arg(&config))?;
     let spec = ProcessSpec::new(signer, program, files.log(signer));
     let started = spec.argument("signer").argument("start").argument("--config").argument(config).start()?;

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use interlock_testkit::files::public_key_text;
 use interlock_toychain::{Signer as _, SigningKey};
 use serde_json::{Value, json};
 
-use super::super::files::public_key_text;
 use crate::Outcome;
 
 /// How often a hanging request checks whether it must still hang.

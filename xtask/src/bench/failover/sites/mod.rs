@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use interlock_lab::{HostPlan, Lab};
 use interlock_privval::Address;
+use interlock_testkit::lab::{HostPlan, Lab};
 use interlock_testkit::wait::{Seen, wait_until};
 use interlock_toychain::SigningKey;
 

@@ -4,15 +4,16 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use interlock_lab::Lab;
+use interlock_testkit::files::{Member, key_sections, public_key_text, validator_key_file};
 use interlock_testkit::horcrux::{self, HorcruxPlan};
 use interlock_testkit::json;
+use interlock_testkit::lab::Lab;
 use interlock_testkit::process::{ProcessSpec, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
 use interlock_toychain::SigningKey;
 
 use super::super::chain::CHAIN_ID;
-use super::super::files::{Files, KEY_NAME, Member, key_file, key_section, public_key_text};
+use super::super::files::{Files, KEY_NAME};
 use super::super::status;
 use super::super::world::Station;
 use super::{PATIENCE, SITES};
@@ -67,12 +68,12 @@ impl Product {
             Installed { product: self.clone(), manager: PathBuf::new(), stations: Vec::new() };
         let plain_key = |directory: &Path| -> Outcome<PathBuf> {
             std::fs::create_dir_all(directory)?;
-            std::fs::write(directory.join("key.json"), key_file(key))?;
+            std::fs::write(directory.join("key.json"), validator_key_file(key))?;
             Ok(directory.join("key.json"))
         };
         match self {
             Self::Interlock(program) | Self::InterlockSplit(program) => {
-                let member = |(id, site)| Ok(Member { id, address: lab.host(site)?.address() });
+                let member = |(id, site)| Ok(Member::on_host(id, lab.host(site)?.address()));
                 let files =
                     Files::create(program, home, (1..).zip(SITES).map(member).collect::<Outcome<_>>()?)?;
                 installed.start_guard_nodes(lab, (program, &files), rtt)?;
@@ -141,7 +142,7 @@ impl Installed {
         (program, files): (&Path, &Files),
         rtt: Duration,
     ) -> Outcome<()> {
-        self.manager = files.operator()?;
+        self.manager = files.operator_config();
         for (site, config) in files.nodes(rtt)?.into_iter().enumerate() {
             let name = format!("guard-{}", site + 1);
             let spec = ProcessSpec::new(&name, program, files.log(&name));
@@ -185,7 +186,7 @@ impl Installed {
                 }
             }
             text += &match nodes.get(site) {
-                Some(node) => key_section((KEY_NAME, &place), (SITES[site], node)),
+                Some(node) => key_sections((KEY_NAME, CHAIN_ID), &place, (SITES[site], node)),
                 None => format!("\n[[key]]\nname = {KEY_NAME:?}\nchain_id = {CHAIN_ID:?}\n{place}\n"),
             };
             let config = files.signer_beside(Some(id), name, &text)?;

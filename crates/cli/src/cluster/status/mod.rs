@@ -1,0 +1,443 @@
+//! `interlock cluster status`: combines the answers of all nodes, and shows whether a majority confirms them.
+
+pub(crate) mod keys;
+
+use crate::automation::{self, AutomationView};
+use crate::cluster::args::ClusterStatusArgs;
+use crate::error::CliError;
+use crate::key::view::PositionView;
+use crate::operator::connect;
+use crate::output::{self, table};
+use interlock_client::{NodeReport, OperatorClient, OperatorError};
+use interlock_proto::v1;
+use interlock_tls::{Expiry, Of, unix_seconds};
+use keys::KeyStatus;
+use serde::Serialize;
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant, SystemTime};
+
+/// Far longer than an old leader needs to notice that it no longer leads.
+const ELECTION: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ClusterView {
+    pub(crate) cluster_id: String,
+    /// A majority of the voters follows the leader now. If false, the guard cluster approves nothing, or this answer is
+    /// incomplete.
+    confirmed: bool,
+    /// Null: the nodes had no contact with a leader lately.
+    pub(crate) leader: Option<u64>,
+    term: u64,
+    pub(crate) nodes: Vec<NodeView>,
+    /// As the leader reports it. Without a leader: as the node with the newest term reports it.
+    automation: Option<AutomationView>,
+    /// The connected signers, as the leader reports them. If it does not answer: as the node with the newest
+    /// information does.
+    pub(crate) signers: Vec<SignerView>,
+    /// Signers that are registered for a key, but not connected to that node.
+    pub(crate) disconnected_signers: Vec<DisconnectedView>,
+    /// The keys as the leader knows them. Null: no leader answered.
+    pub(crate) keys: Option<Vec<KeyStatus>>,
+    /// There are more keys than could be read in a second.
+    pub(crate) more_keys: bool,
+    #[serde(skip)]
+    quorum: Quorum,
+}
+
+/// How many of the voters follow the leader.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Quorum {
+    /// Nodes that lead at the same time. If there are several, these are two clusters.
+    leaders: Vec<u64>,
+    /// The leader, if there was contact with it lately.
+    leader: Option<u64>,
+    /// A majority of the voters follows it.
+    confirmed: bool,
+    /// Voters that answered this command.
+    answered: usize,
+    voters: usize,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct NodeView {
+    pub(crate) id: u64,
+    node_id: u64,
+    address: String,
+    pub(crate) reachable: bool,
+    role: Option<String>,
+    /// Whether voters have accepted its data, so that it takes part in consensus. False in the first moments after its
+    /// start. Null: the node does not report it.
+    pub(crate) admitted: Option<bool>,
+    term: Option<u64>,
+    last_log_index: Option<u64>,
+    applied_index: Option<u64>,
+    /// Its region, if its configuration has one.
+    region: Option<String>,
+    /// The certificates of the node and of its CA.
+    certificates: Vec<CertificateView>,
+    /// Why the node does not use its certificate files. Null: it uses them.
+    pub(crate) certificate_problem: Option<String>,
+}
+
+#[derive(Debug, Serialize)]
+struct CertificateView {
+    owner: String,
+    /// Seconds since 1970.
+    expires_at: i64,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct SignerView {
+    pub(crate) signer: String,
+    silent_ms: u64,
+    pub(crate) keys: Vec<SignerKeyView>,
+    region: Option<String>,
+    /// When its certificate expires, in seconds since 1970. Null: it is not reported.
+    certificate_expires_at: Option<i64>,
+    /// Reasons why this signer can never get a lease.
+    pub(crate) problems: Vec<String>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct SignerKeyView {
+    pub(crate) key_id: String,
+    pub(crate) fit: bool,
+    pub(crate) node_connected: bool,
+    asked: Option<PositionView>,
+    pub(crate) signed: Option<PositionView>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct DisconnectedView {
+    pub(crate) signer: String,
+    /// Number of keys that it is registered for.
+    key_count: u64,
+    /// Some of these keys.
+    key_ids: Vec<String>,
+}
+
+pub(crate) async fn status(args: &ClusterStatusArgs) -> Result<(), CliError> {
+    let view = ask(&connect(&args.operator)?, Duration::from_secs(args.wait)).await?;
+    output::show(args.output, &view, draw)?;
+    view.confirm()
+}
+
+/// Asks all nodes, and the leader for the keys. Waits up to `wait` until a majority confirms the answer.
+pub(crate) async fn ask(client: &OperatorClient, wait: Duration) -> Result<ClusterView, CliError> {
+    let until = Instant::now() + wait;
+    let mut reports = client.node_status().await;
+    while !is_confirmed(&reports) && Instant::now() < until {
+        tokio::time::sleep(ELECTION).await;
+        reports = client.node_status().await;
+    }
+    if leaders(&reports).len() > 1 {
+        // During an election, the old and the new leader can both answer as leader. So ask again when it is over.
+        tokio::time::sleep(ELECTION).await;
+        reports = client.node_status().await;
+    }
+    for report in &reports {
+        match &report.status {
+            Ok(_) => {}
+            Err(OperatorError::Unavailable { message }) => output::note(message),
+            Err(error) => output::note(&format!("guard node {}: {error}", report.node_id)),
+        }
+    }
+    let mut view = read(reports)?;
+    if view.confirmed {
+        let found = keys::read(client, &view.signers).await;
+        (view.keys, view.more_keys) = (found.keys, found.more);
+    }
+    Ok(view)
+}
+
+impl ClusterView {
+    /// The leader, and how many nodes answer.
+    pub(crate) fn summary(&self) -> String {
+        let leader = self.leader.map_or_else(|| "no node leads".to_owned(), |id| format!("node {id} leads"));
+        let answered = self.nodes.iter().filter(|node| node.reachable).count();
+        format!("{leader}; {answered} of {} configured nodes answer", self.nodes.len())
+    }
+
+    /// An error if no majority confirms this view.
+    pub(crate) fn confirm(&self) -> Result<(), CliError> {
+        let problem = self.quorum.to_string();
+        match self.confirmed {
+            true => Ok(()),
+            false if self.quorum.leaders.len() > 1 => Err(CliError::SplitCluster { problem }),
+            false => Err(CliError::Unconfirmed { problem }),
+        }
+    }
+}
+
+fn is_confirmed(reports: &[NodeReport]) -> bool {
+    let answers: Vec<_> = reports.iter().filter_map(|report| report.status.as_ref().ok()).collect();
+    let newest = answers.iter().max_by_key(|answer| newness(answer));
+    newest.is_some_and(|newest| quorum(newest, &answers, leaders(reports)).confirmed)
+}
+
+/// Whether a majority confirms the state of the guard cluster. Returns a summary for people.
+pub(crate) async fn standing(client: &OperatorClient) -> Result<String, CliError> {
+    let view = read(client.node_status().await)?;
+    view.confirm()?;
+    Ok(view.summary())
+}
+
+/// The nodes that lead and that a majority of their voters follows.
+fn leaders(reports: &[NodeReport]) -> Vec<u64> {
+    let answers = reports.iter().filter_map(|report| report.status.as_ref().ok());
+    let leads =
+        |answer: &&v1::NodeStatusResponse| answer.role == "leader" && answer.leader_heard == Some(true);
+    answers.filter(leads).map(|answer| answer.node_id).collect()
+}
+
+/// Combines the answers of all nodes. If they belong to two clusters, that is an error.
+pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
+    let answers = || reports.iter().filter_map(|report| report.status.as_ref().ok());
+    let Some(first) = answers().next() else {
+        return Err(nobody_answered(reports));
+    };
+    if let Some(other) = answers().find(|answer| answer.cluster_id != first.cluster_id) {
+        let problem = format!(
+            "node {} belongs to cluster {}, node {} to cluster {}: these are two guard clusters",
+            first.node_id,
+            hex::encode(&first.cluster_id),
+            other.node_id,
+            hex::encode(&other.cluster_id)
+        );
+        return Err(CliError::SplitCluster { problem });
+    }
+    let newest = answers().max_by_key(|answer| newness(answer)).unwrap_or(first);
+    let quorum = quorum(newest, &answers().collect::<Vec<_>>(), leaders(&reports));
+    let hears = answers().find(|answer| Some(answer.node_id) == quorum.leader).unwrap_or(newest);
+    Ok(ClusterView {
+        cluster_id: interlock_proto::cluster_id(&first.cluster_id)?.to_string(),
+        confirmed: quorum.confirmed,
+        leader: quorum.leader,
+        term: newest.term,
+        automation: AutomationView::read(newest.automation.as_ref()),
+        signers: hears.signers.iter().map(read_signer).collect::<Result<_, _>>()?,
+        disconnected_signers: hears.disconnected_signers.iter().map(read_disconnected).collect(),
+        nodes: reports.iter().map(read_node).collect(),
+        keys: None,
+        more_keys: false,
+        quorum,
+    })
+}
+
+/// Orders answers by how new their information is. After a partition, an old leader can still report itself as leader.
+/// So answers of nodes with contact to their leader come first, and then the newest term decides.
+fn newness(answer: &v1::NodeStatusResponse) -> (bool, u64, bool) {
+    let hears_leader = answer.leader.is_some() && answer.leader_heard != Some(false);
+    (hears_leader, answer.term, answer.role == "leader")
+}
+
+fn quorum(newest: &v1::NodeStatusResponse, answers: &[&v1::NodeStatusResponse], leaders: Vec<u64>) -> Quorum {
+    let voters: BTreeSet<u64> =
+        newest.members.iter().filter(|member| member.voter).map(|member| member.node_id).collect();
+    let leader = newest.leader.filter(|_| newest.leader_heard != Some(false));
+    let mut followers: BTreeSet<u64> = BTreeSet::new();
+    for answer in answers.iter().filter(|answer| answer.term == newest.term && answer.leader == leader) {
+        match answer.leader_heard {
+            // The leader reports contact only while a majority answers it. So all voters count.
+            Some(true) if Some(answer.node_id) == leader => followers.extend(&voters),
+            Some(true) => followers.extend([Some(answer.node_id), leader].into_iter().flatten()),
+            // An older release does not report whether the leader still runs.
+            None => drop(followers.insert(answer.node_id)),
+            Some(false) => {}
+        }
+    }
+    let behind_leader = followers.intersection(&voters).count();
+    Quorum {
+        leader,
+        confirmed: leaders.len() <= 1 && leader.is_some() && behind_leader > voters.len() / 2,
+        answered: answers.iter().filter(|answer| voters.contains(&answer.node_id)).count(),
+        voters: voters.len(),
+        leaders,
+    }
+}
+
+impl std::fmt::Display for Quorum {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { answered, voters, leaders, .. } = self;
+        if leaders.len() > 1 {
+            let leaders = leaders.iter().map(u64::to_string).collect::<Vec<_>>().join(" and ");
+            return write!(
+                f,
+                "nodes {leaders} lead at the same time: these are two guard clusters with one ID"
+            );
+        }
+        match self.leader {
+            None => write!(f, "no leader: the guard cluster approves nothing")?,
+            Some(leader) => write!(f, "no majority of the voters confirms that node {leader} leads")?,
+        }
+        write!(f, " ({answered} of {voters} voters answered)")
+    }
+}
+
+fn read_disconnected(signer: &v1::DisconnectedSigner) -> DisconnectedView {
+    DisconnectedView {
+        signer: signer.signer.clone(),
+        key_count: signer.key_count,
+        key_ids: signer.key_ids.iter().map(hex::encode).collect(),
+    }
+}
+
+fn nobody_answered(reports: Vec<NodeReport>) -> CliError {
+    let refusal = reports.into_iter().filter_map(|report| report.status.err()).next();
+    CliError::Operator(
+        refusal.unwrap_or_else(|| OperatorError::Unavailable { message: "no node is configured".to_owned() }),
+    )
+}
+
+fn read_node(report: &NodeReport) -> NodeView {
+    let answer = report.status.as_ref().ok();
+    NodeView {
+        id: report.node_id,
+        node_id: report.node_id,
+        address: report.address.clone(),
+        reachable: answer.is_some(),
+        role: answer.map(|answer| answer.role.clone()),
+        admitted: answer.and_then(|answer| answer.admitted),
+        term: answer.map(|answer| answer.term),
+        last_log_index: answer.map(|answer| answer.last_log_index),
+        applied_index: answer.map(|answer| answer.applied_index),
+        region: answer.and_then(|answer| said(&answer.region)),
+        certificates: answer
+            .map(|answer| answer.certificates.iter().map(read_certificate).collect())
+            .unwrap_or_default(),
+        certificate_problem: answer.and_then(|answer| said(&answer.certificate_problem)),
+    }
+}
+
+fn read_certificate(certificate: &v1::CertificateStatus) -> CertificateView {
+    CertificateView { owner: certificate.owner.clone(), expires_at: certificate.expires_at }
+}
+
+/// Warnings about the certificates of a node, one line each.
+pub(crate) fn certificate_warnings(node: &NodeView) -> Vec<String> {
+    let now = unix_seconds(SystemTime::now());
+    let warning = |certificate: &CertificateView| {
+        let of = if certificate.owner == "node" { Of::Own } else { Of::Authority };
+        Expiry { of, at_unix_seconds: certificate.expires_at }.warning(now)
+    };
+    let warnings = node.certificates.iter().filter_map(warning);
+    let problem =
+        node.certificate_problem.iter().map(|problem| format!("new certificates not used: {problem}"));
+    warnings.chain(problem).map(|text| format!("node {}: {text}", node.id)).collect()
+}
+
+fn read_signer(signer: &v1::SignerStatus) -> Result<SignerView, CliError> {
+    let read_key = |key: &v1::KeyHealth| -> Result<_, CliError> {
+        Ok(SignerKeyView {
+            key_id: interlock_proto::key_id(&key.key_id)?.to_string(),
+            fit: key.fit,
+            node_connected: key.node_connected,
+            asked: key.asked.as_ref().map(PositionView::read).transpose()?,
+            signed: key.signed.as_ref().map(PositionView::read).transpose()?,
+        })
+    };
+    Ok(SignerView {
+        signer: signer.signer.clone(),
+        silent_ms: signer.silent_ms,
+        keys: signer.keys.iter().map(read_key).collect::<Result<_, _>>()?,
+        region: said(&signer.region),
+        certificate_expires_at: signer.certificate_expires_at,
+        problems: signer.problems.clone(),
+    })
+}
+
+impl SignerView {
+    pub(crate) fn certificate_warning(&self) -> Option<String> {
+        let end = Expiry { of: Of::Own, at_unix_seconds: self.certificate_expires_at? };
+        end.warning(unix_seconds(SystemTime::now()))
+    }
+}
+
+/// `None` for an empty text.
+fn said(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
+}
+
+fn draw(view: &ClusterView) -> String {
+    let leader = view.leader.map_or_else(|| "none".to_owned(), |id| format!("node {id}"));
+    let mut text = String::new();
+    if !view.confirmed {
+        text += &format!("UNCONFIRMED: {}\n", view.quorum);
+    }
+    text += &format!("cluster {}, leader {leader}, term {}\n", view.cluster_id, view.term);
+    if let Some(why) = view.automation.as_ref().and_then(|automation| automation.paused.as_deref()) {
+        text += &format!("automatic failover is {}\n", automation::text(Some(why), None));
+    }
+    text.push('\n');
+    let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
+    text += &table(
+        ["NODE", "ADDRESS", "REACHABLE", "ROLE", "TERM", "LAST LOG", "APPLIED", "REGION"],
+        view.nodes.iter().map(|node| {
+            [
+                node.id.to_string(),
+                node.address.clone(),
+                yes_no(node.reachable),
+                role(node),
+                number(node.term),
+                number(node.last_log_index),
+                number(node.applied_index),
+                node.region.clone().unwrap_or_else(|| "-".to_owned()),
+            ]
+        }),
+    );
+    text.push('\n');
+    let rows = view.signers.iter().flat_map(|signer| signer.keys.iter().map(move |key| (signer, key)));
+    let position = |value: Option<PositionView>| value.map_or_else(|| "-".to_owned(), |p| p.to_string());
+    let connected = rows.map(|(signer, key)| {
+        [
+            signer.signer.clone(),
+            short(&key.key_id),
+            yes_no(key.fit),
+            yes_no(key.node_connected),
+            position(key.signed),
+            signer.silent_ms.to_string(),
+            signer.region.clone().unwrap_or_else(|| "-".to_owned()),
+        ]
+    });
+    let disconnected = view.disconnected_signers.iter().map(|signer| {
+        let keys = match (signer.key_count, signer.key_ids.first()) {
+            (1, Some(key)) => short(key),
+            (count, _) => format!("{count} keys"),
+        };
+        let [none, nothing, never, nowhere] = std::array::from_fn(|_| "-".to_owned());
+        [signer.signer.clone(), keys, "not connected".to_owned(), none, nothing, never, nowhere]
+    });
+    text += &table(
+        ["SIGNER", "KEY", "FIT", "NODE CONNECTED", "SIGNED", "SILENT MS", "REGION"],
+        connected.chain(disconnected),
+    );
+    text.push('\n');
+    text += &keys::draw(view.keys.as_deref(), view.more_keys);
+    for warning in view.nodes.iter().flat_map(certificate_warnings) {
+        text += &format!("\n{warning}\n");
+    }
+    for signer in &view.signers {
+        if let Some(warning) = signer.certificate_warning() {
+            text += &format!("\nsigner {}: {warning}\n", signer.signer);
+        }
+        text.extend(signer.problems.iter().map(|problem| format!("\nsigner {}: {problem}\n", signer.signer)));
+    }
+    text
+}
+
+/// The start of a key ID, long enough to tell keys apart.
+fn short(key_id: &str) -> String {
+    key_id.chars().take(12).collect()
+}
+
+fn role(node: &NodeView) -> String {
+    let role = node.role.as_deref().unwrap_or("-");
+    if node.admitted == Some(false) { format!("{role}, not admitted yet") } else { role.to_owned() }
+}
+
+fn yes_no(value: bool) -> String {
+    if value { "yes" } else { "no" }.to_owned()
+}
+
+#[cfg(test)]
+mod tests;

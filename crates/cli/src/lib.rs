@@ -1,0 +1,113 @@
+//! The program `interlock`: reads arguments and configuration, calls the crates that do the work, and reports the
+//! result.
+//!
+//! This crate must not contain rules, protocols or durable state.
+
+mod agent;
+mod args;
+mod audit;
+mod automation;
+mod backup;
+mod cluster;
+mod config;
+mod confirm;
+mod demo;
+#[cfg(test)]
+mod docs_tests;
+mod doctor;
+mod drill;
+mod error;
+mod events;
+mod explain;
+mod failover;
+mod input_file;
+mod key;
+mod key_file;
+mod logging;
+mod manual;
+mod new_files;
+mod node;
+mod operator;
+mod output;
+mod pki;
+mod plan;
+mod restore;
+mod setup;
+mod shutdown;
+mod signer;
+mod signing_history;
+mod status;
+pub mod tools;
+mod web3signer;
+
+use args::{Cli, Command};
+use clap::Parser as _;
+use config::check::ConfigCommand;
+use error::{CliError, report};
+use node::args::NodeCommand;
+use std::process::ExitCode;
+use std::time::Duration;
+use tokio::runtime::{Builder, Runtime};
+
+/// How long the runtime waits at the end for files that are being written. If the disk no longer answers, the process
+/// would otherwise never end, and the service manager would not start a new one.
+const END_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The program `interlock`.
+pub fn main() -> ExitCode {
+    main_with(run)
+}
+
+/// Reads the command line, runs the command, and reports its error.
+fn main_with(run: impl AsyncFnOnce(Command) -> Result<(), CliError>) -> ExitCode {
+    let form = report::form(std::env::args_os());
+    let cli = match Cli::try_parse() {
+        Ok(cli) => cli,
+        Err(error) => return report::usage(&error, form),
+    };
+    let runtime = runtime(&cli.command).expect("the system gives threads and file descriptors");
+    let exit = match runtime.block_on(run(cli.command)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => report::error(&error, form),
+    };
+    runtime.shutdown_timeout(END_TIMEOUT);
+    exit
+}
+
+/// A guard node answers its peers and signers on one thread. Long work runs on other threads.
+fn runtime(command: &Command) -> std::io::Result<Runtime> {
+    match command {
+        Command::Node(NodeCommand::Start(_)) => Builder::new_current_thread().enable_all().build(),
+        _ => Runtime::new(),
+    }
+}
+
+async fn run(command: Command) -> Result<(), CliError> {
+    match command {
+        Command::Setup(args) => setup::run(&args),
+        Command::Status(args) => status::run(&args).await,
+        Command::Pki(command) => pki::run(&command),
+        Command::Node(command) => node::run(&command).await,
+        Command::Signer(command) => signer::run(&command).await,
+        Command::Web3signer(args) => web3signer::run(&args).await,
+        Command::Agent(command) => agent::run(&command).await,
+        Command::Key(command) => key::run(&command).await,
+        Command::KeyFile(command) => key_file::run(&command).await,
+        Command::Failover(args) => failover::run(&args).await,
+        Command::Automation(command) => automation::run(&command).await,
+        Command::Drill(args) => drill::run(&args).await,
+        Command::Events(args) => events::run(&args).await,
+        Command::Cluster(command) => cluster::run(&command).await,
+        Command::Audit(command) => audit::run(&command).await,
+        Command::Backup(command) => backup::run(&command).await,
+        Command::Restore(args) => restore::run(&args).await,
+        Command::Doctor(args) => doctor::run(&args).await,
+        Command::Config(ConfigCommand::Check(args)) => config::check::run(&args),
+        Command::Plan(args) => plan::run(&args),
+        Command::Bench(_) | Command::Chaos(_) => Err(tools::start()),
+        Command::Explain(args) => explain::run(&args),
+        Command::Demo(args) => demo::run(&args).await,
+        Command::Completions(args) => manual::completions(&args),
+        Command::Man(args) => manual::man(&args),
+    }
+}

@@ -1,0 +1,94 @@
+//! Arguments of `interlock chaos`.
+
+use crate::output::OutputFormat;
+use clap::{ArgGroup, Args, Subcommand};
+use std::path::PathBuf;
+use std::time::Duration;
+
+#[derive(Debug, Subcommand)]
+pub enum ChaosCommand {
+    /// Start a cluster, signers and validators on this machine, inject faults, and check the result
+    Run(ChaosRunArgs),
+    /// List the included scenarios
+    Presets(ChaosPresetsArgs),
+    /// Check a recorded history again
+    Check(ChaosCheckArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(group(ArgGroup::new("story").required(true).args(["scenario", "preset"])))]
+#[command(
+    after_help = "It affects only the processes that it starts, in their own namespaces and directory.\n\
+Exit codes: 0 safe and live, 10 unsafe, 11 not live, 12 inconclusive, 2 wrong usage or scenario, 5 the run failed."
+)]
+pub struct ChaosRunArgs {
+    /// Scenario file; docs/chaos.md has every field
+    #[arg(long, value_name = "FILE")]
+    pub scenario: Option<PathBuf>,
+    /// Name of an included scenario
+    #[arg(long, value_name = "NAME")]
+    pub preset: Option<String>,
+    /// How long faults are injected: 90s, 10m, 1h
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = read_time)]
+    pub duration: Duration,
+    /// Seed of the fault schedule; without it, a new one, which is shown
+    #[arg(long, value_name = "NUMBER")]
+    pub seed: Option<u64>,
+    /// Directory for report.html, junit.xml, result.json and history.jsonl; must be empty or new
+    #[arg(long, value_name = "DIR")]
+    pub report: PathBuf,
+    /// Keep logs and state of all processes even after a good run
+    #[arg(long)]
+    pub keep: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    pub output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub struct ChaosPresetsArgs {
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    pub output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub struct ChaosCheckArgs {
+    /// History, as docs/spec/history.md describes it
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    pub output: OutputFormat,
+}
+
+/// `90s`, `10m`, `1h`: a whole number with its unit, from a second to a week.
+fn read_time(text: &str) -> Result<Duration, String> {
+    let wrong = || "give a whole number with a unit: 90s, 10m, 1h".to_owned();
+    let (number, unit) = text.split_at_checked(text.len().saturating_sub(1)).ok_or_else(wrong)?;
+    let unit_s: u64 = match unit {
+        "s" => 1,
+        "m" => 60,
+        "h" => 3_600,
+        _ => return Err(wrong()),
+    };
+    let number: u64 = number.parse().map_err(|_| wrong())?;
+    match number.checked_mul(unit_s) {
+        Some(seconds @ 1..=604_800) => Ok(Duration::from_secs(seconds)),
+        _ => Err("give a time from one second to one week".to_owned()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_have_a_unit_and_an_end() {
+        let seconds = |text| read_time(text).map(|time| time.as_secs()).ok();
+        assert_eq!([seconds("90s"), seconds("10m"), seconds("1h")], [Some(90), Some(600), Some(3_600)]);
+        for wrong in ["", "s", "90", "0s", "-5s", "1.5m", "5 s", "9é", "200h", "99999999999999999999s"] {
+            assert_eq!(seconds(wrong), None, "{wrong:?}");
+        }
+    }
+}

@@ -1,0 +1,69 @@
+//! The commands `bench` and `chaos`. They run in the program `interlock-chaos`, so that the program beside the keys
+//! contains no test equipment. Both programs read the same command line.
+//!
+//! The public items here are all that `interlock-chaos` uses of this crate.
+
+pub mod bench_args;
+pub mod chaos_args;
+
+pub use crate::error::CliError;
+pub use crate::operator::{OperatorArgs, OperatorConfig, argument, connect};
+pub use crate::output::{OutputFormat, data, note, show, table};
+
+use crate::args::Command;
+use bench_args::BenchCommand;
+use chaos_args::ChaosCommand;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+const TOOLS: &str = "interlock-chaos";
+/// Tells `interlock-chaos` which program to test, because an operator may have renamed it.
+const PRODUCT_VARIABLE: &str = "INTERLOCK_CHAOS_PROGRAM";
+
+/// The program `interlock-chaos`.
+pub fn main(
+    bench: impl AsyncFnOnce(&BenchCommand) -> Result<(), CliError>,
+    chaos: impl FnOnce(&ChaosCommand) -> Result<(), CliError>,
+) -> ExitCode {
+    crate::main_with(async |command| match command {
+        Command::Bench(command) => bench(&command).await,
+        Command::Chaos(command) => chaos(&command),
+        _ => Err(CliError::Argument {
+            argument: "command",
+            value: std::env::args_os().nth(1).unwrap_or_default().to_string_lossy().into_owned(),
+            problem: format!("{TOOLS} has only `bench` and `chaos`; run `interlock`"),
+        }),
+    })
+}
+
+/// The program `interlock`, as `interlock-chaos` finds it.
+pub fn product() -> std::io::Result<PathBuf> {
+    match std::env::var_os(PRODUCT_VARIABLE) {
+        Some(program) => Ok(program.into()),
+        None => Ok(std::env::current_exe()?.with_file_name("interlock")),
+    }
+}
+
+pub fn operator_config(args: &OperatorArgs) -> Result<OperatorConfig, CliError> {
+    Ok(crate::operator::operator_config(args)?.1)
+}
+
+/// The ID in the configuration of a guard node.
+pub fn node_id(config: &Path) -> Result<u64, CliError> {
+    Ok(crate::node::read(config)?.1.node_id)
+}
+
+/// Replaces this process by `interlock-chaos`. Returns only if that fails.
+///
+/// It does not search `PATH`: the program there may belong to another release.
+pub(crate) fn start() -> CliError {
+    let product = match std::env::current_exe() {
+        Ok(product) => product,
+        Err(source) => return CliError::ToolsMissing { path: TOOLS.into(), source },
+    };
+    let path = product.with_file_name(TOOLS);
+    let mut command = std::process::Command::new(&path);
+    let source = command.args(std::env::args_os().skip(1)).env(PRODUCT_VARIABLE, product).exec();
+    CliError::ToolsMissing { path, source }
+}

@@ -1,0 +1,178 @@
+//! Formats a post for its receiver. This file is pure.
+//!
+//! Invariant: names and reasons from operators stay plain text. They can neither format a message nor notify people.
+
+mod pagerduty;
+mod slack;
+mod telegram;
+
+use super::message::{Message, Post};
+use super::queue::QueuedPost;
+use crate::config::{ChatId, Receiver};
+use interlock_telemetry::post::PostError;
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+/// Longest part of a receiver's answer in the log, in characters.
+const SAID_MAX: usize = 200;
+
+/// PagerDuty takes about 120 events a minute, and does not say how long to wait.
+const PAGERDUTY_PAUSE: Duration = Duration::from_secs(30);
+
+impl Receiver {
+    /// Largest number of messages in one post. The others wait for the next one.
+    pub(super) fn messages_max(&self) -> usize {
+        match self {
+            Self::Json => 100,
+            Self::Slack | Self::PagerDuty(_) | Self::Telegram(..) => 1_000,
+        }
+    }
+
+    /// The requests for one post. PagerDuty gets one for each message, so that an alarm can go first.
+    pub(super) fn queued_posts(&self, post: &Post, now: Instant) -> Vec<QueuedPost> {
+        let of = |post: &Post| {
+            let bodies = self.bodies(post).into_iter();
+            bodies.map(|body| QueuedPost::new(body, &post.messages, now)).collect::<Vec<_>>()
+        };
+        let Self::PagerDuty(_) = self else { return of(post) };
+        let part = |messages, more, caught_up| Post { messages, more, caught_up, ..post.clone() };
+        let mut queued_posts: Vec<QueuedPost> =
+            post.messages.iter().flat_map(|message| of(&part(vec![message.clone()], 0, false))).collect();
+        queued_posts.extend(of(&part(Vec::new(), post.more, post.caught_up)));
+        queued_posts
+    }
+
+    /// The requests for one post, in this order.
+    pub(super) fn bodies(&self, post: &Post) -> Vec<Vec<u8>> {
+        let bodies = match self {
+            Self::Json => return serde_json::to_vec(post).into_iter().collect(),
+            Self::Slack => vec![slack::body(post)],
+            Self::PagerDuty(key) => pagerduty::bodies(post, key),
+            Self::Telegram(chat, _) => vec![telegram::body(post, chat)],
+        };
+        bodies.into_iter().map(|body| body.to_string().into_bytes()).collect()
+    }
+
+    /// The reason for a refusal, from the receiver's answer, without secrets. `None`: there is no reason, or the kind
+    /// of receiver is unknown.
+    pub(super) fn reason(&self, answer: &str) -> Option<String> {
+        let secret = match self {
+            Self::Json => return None,
+            Self::Slack => None,
+            Self::PagerDuty(token) | Self::Telegram(_, token) => Some(token.secret()),
+        };
+        let said = match serde_json::from_str::<Value>(answer) {
+            Ok(answer) => {
+                let errors = answer["errors"].as_array().into_iter().flatten();
+                let parts = [&answer["description"], &answer["message"]].into_iter().chain(errors);
+                parts.filter_map(Value::as_str).collect::<Vec<_>>().join(": ")
+            }
+            Err(_) => answer.to_owned(),
+        };
+        let said = one_line(&said, SAID_MAX);
+        (!said.is_empty() && secret.is_none_or(|secret| !said.contains(secret))).then_some(said)
+    }
+
+    /// The failure with the reason of the receiver, as one line without secrets.
+    pub(super) fn why(&self, error: &PostError) -> String {
+        let reason = match error {
+            PostError::Refused { body, .. } => self.reason(body),
+            PostError::Http(_) => None,
+        };
+        reason.map_or_else(|| error.to_string(), |reason| format!("{error}: {reason}"))
+    }
+
+    /// The pause that the receiver needs after this answer, if it has no HTTP header for it.
+    pub(super) fn retry_after(&self, status: u16, answer: &str) -> Option<Duration> {
+        match self {
+            Self::Json | Self::Slack => None,
+            Self::PagerDuty(_) => (status == 429).then_some(PAGERDUTY_PAUSE),
+            Self::Telegram(..) => parameter(answer, "retry_after")?.as_u64().map(Duration::from_secs),
+        }
+    }
+
+    /// A Telegram group gets a new ID when it becomes a supergroup. Returns whether the answer has one.
+    pub(super) fn follow(&mut self, answer: &str) -> bool {
+        let Self::Telegram(chat, _) = self else { return false };
+        let moved = parameter(answer, "migrate_to_chat_id").and_then(|id| id.as_i64()).map(ChatId::Number);
+        match moved.filter(|moved| moved != chat) {
+            Some(moved) => {
+                *chat = moved;
+                true
+            }
+            None => false,
+        }
+    }
+
+    /// The present chat, for the log.
+    pub(super) fn chat(&self) -> Option<String> {
+        let Self::Telegram(chat, _) = self else { return None };
+        Some(json!(chat).to_string())
+    }
+
+    /// Sends a waiting request to the present chat.
+    pub(super) fn address(&self, body: &mut Vec<u8>) {
+        if let Self::Telegram(chat, _) = self
+            && let Ok(mut request) = serde_json::from_slice::<Value>(body)
+        {
+            request["chat_id"] = json!(chat);
+            *body = request.to_string().into_bytes();
+        }
+    }
+}
+
+/// A parameter in an error of Telegram.
+fn parameter(answer: &str, name: &str) -> Option<Value> {
+    let mut answer: Value = serde_json::from_str(answer).ok()?;
+    Some(answer.get_mut("parameters")?.get_mut(name)?.take())
+}
+
+fn title(message: &Message) -> String {
+    let what = match message.kind {
+        "alarm" => "Alarm",
+        "alarm_over" => "Alarm over",
+        "automation_paused" => "Automatic failover paused",
+        "automation_resumed" => "Automatic failover resumed",
+        "key_frozen" => "Key frozen",
+        "key_unfrozen" => "Key unfrozen",
+        "test" => "Test",
+        other => other,
+    };
+    match &message.key {
+        Some(key) => format!("{what}: {key}"),
+        None if message.kind == "test" => what.to_owned(),
+        None => format!("{what}: all keys"),
+    }
+}
+
+/// Converts a post to a text of at most `max` characters, before `line` adds its markup. Messages that do not fit are
+/// counted.
+fn digest(post: &Post, max: usize, line: impl Fn(&str, &str) -> String) -> String {
+    let (mut text, mut length, mut left) = (String::new(), 0, post.messages.len() + post.more);
+    for message in &post.messages {
+        let (title, said) = (title(message), one_line(&message.text, max / 4));
+        length += title.encode_utf16().count() + said.encode_utf16().count() + 3;
+        if length > max {
+            break;
+        }
+        text += &line(&title, &said);
+        text.push('\n');
+        left -= 1;
+    }
+    if left > 0 {
+        text += &format!("{left} more: see `interlock events`\n");
+    }
+    text + &format!("Interlock cluster {}, guard node {}", post.cluster, post.node)
+}
+
+/// Returns at most `max` characters, without line ends and other control characters.
+fn one_line(text: &str, max: usize) -> String {
+    let mut line: String = text.chars().map(|c| if c.is_control() { ' ' } else { c }).take(max).collect();
+    if text.chars().nth(max).is_some() {
+        line.push('…');
+    }
+    line.trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests;
