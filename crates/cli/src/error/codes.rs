@@ -79,7 +79,7 @@ codes! {
     44 NOT_PERMITTED Refused "use an operator certificate for changes, and an operator or viewer certificate to read";
     45 ANSWER_UNREADABLE Failed "compare `interlock --version` here and on the guard nodes";
     46 NOT_POSSIBLE Refused "nothing was changed; fix the cause above, then retry";
-    50 DEMO_FAILED Failed "retry on an idle machine with a release build; if it fails again, report the complete output";
+    50 DEMO_FAILED Failed "retry on an idle machine; if it fails again, report the complete output";
     51 OUTPUT_FAILED Failed "the command may have succeeded; check with `interlock key show` or `interlock cluster status`";
     60 AUDIT_BROKEN Failed "keep the data directory for analysis, and verify the audit trail of another node";
     61 AUDIT_UNREADABLE Usage "point --data-dir at the data_dir of a guard node, and run as the user of the node";
