@@ -73,6 +73,6 @@ impl ChainAsker {
 
 /// Returns `None` for a kind of alarm that only a later release knows.
 fn heard_alarm(alarm: &proto::LeaderAlarm) -> Option<HeardAlarm> {
-    let (key, kind) = (key_id(&alarm.key_id).ok()?, AlarmKind::labelled(&alarm.kind)?);
+    let (key, kind) = (key_id(&alarm.key_id).ok()?, AlarmKind::from_label(&alarm.kind)?);
     Some(HeardAlarm { key, kind, raised_at_ms: alarm.raised_at_ms })
 }

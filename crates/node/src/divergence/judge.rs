@@ -58,8 +58,8 @@ impl Values<'_> {
         if self.reports.values().any(|value| self.has_majority(*value)) {
             return Judgement::Contradicted;
         }
-        let all_spoke = self.configs.iter().flatten().all(|id| self.of(id).is_some());
-        if all_spoke { Judgement::NoMajority } else { Judgement::Undecided }
+        let all_answered = self.configs.iter().flatten().all(|id| self.of(id).is_some());
+        if all_answered { Judgement::NoMajority } else { Judgement::Undecided }
     }
 }
 

@@ -101,7 +101,7 @@ struct Round {
 #[derive(Default)]
 struct Progress {
     /// The log index that this node had applied at the last comparison.
-    stood_at: Option<u64>,
+    applied_before: Option<u64>,
     undecided_rounds: u32,
     rounds_since_alarm: Option<u32>,
 }
@@ -162,8 +162,8 @@ impl Progress {
 impl Comparison {
     /// Asks all other members once. Returns the rounds to judge.
     async fn compare(&mut self, progress: &mut Progress) -> Vec<Round> {
-        let (round, newest) = self.next_round(progress.stood_at);
-        progress.stood_at = newest;
+        let (round, newest) = self.next_round(progress.applied_before);
+        progress.applied_before = newest;
         let mut rounds = Vec::new();
         if let Some(mut round) = round {
             round.reports = self.ask_all(&round).await;
@@ -178,10 +178,10 @@ impl Comparison {
     }
 
     /// Returns what to compare now, and the log index that this node has applied.
-    fn next_round(&self, stood_at: Option<u64>) -> (Option<Round>, Option<u64>) {
+    fn next_round(&self, applied_before: Option<u64>) -> (Option<Round>, Option<u64>) {
         self.state.read(|applied| {
             let newest = applied.chains.newest().map(|(log_index, _)| log_index);
-            let round = stood_at.and_then(|log_index| {
+            let round = applied_before.and_then(|log_index| {
                 let chain = applied.chains.at(log_index)?;
                 let membership = applied.membership.clone();
                 Some(Round { log_index, chain, membership, reports: BTreeMap::new() })
@@ -222,6 +222,8 @@ impl Comparison {
         futures::future::join_all(asked).await.into_iter().flatten().collect()
     }
 
+    /// Call this when a majority has the same state. If the state was unconfirmed, it removes that mark from the disk,
+    /// and the node serves again.
     async fn confirmed(&mut self) {
         if self.mark.doubt().is_none() {
             return;
@@ -242,13 +244,13 @@ impl Comparison {
     async fn stop(
         self,
         finding: String,
-        leave: impl FnOnce(&DivergenceMark, &str) -> Result<(), DiskError> + Send + 'static,
+        write_mark: impl FnOnce(&DivergenceMark, &str) -> Result<(), DiskError> + Send + 'static,
     ) -> String {
         error!(alarm = "state-divergence", %finding, "this node stops");
         // Set the text first. Then the store refuses everything, and its callers can read why.
         let _first = self.finding.text.set(finding.clone());
         let (mark, text) = (self.mark, finding.clone());
-        match interlock_host::blocking(move || leave(&mark, &text)).await {
+        match interlock_host::blocking(move || write_mark(&mark, &text)).await {
             Ok(Ok(())) => info!("divergence written to disk"),
             Ok(Err(error)) => error!(%error, "divergence not written to disk: do not start this node again"),
             Err(error) => error!(%error, "divergence not written to disk: do not start this node again"),

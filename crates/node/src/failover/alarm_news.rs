@@ -36,14 +36,14 @@ struct ReportedAlarm {
 #[derive(Debug, Default)]
 pub(crate) struct AlarmNews {
     reported: BTreeMap<(KeyId, AlarmKind), ReportedAlarm>,
-    terms: u64,
+    step_downs: u64,
 }
 
 impl AlarmNews {
     /// Returns the alarms that were raised, changed or ended since the last look. `only` selects one key.
     pub(crate) fn look(&mut self, raised: &Alarms, only: Option<KeyId>) -> Vec<News> {
-        let terms = raised.terms();
-        if std::mem::replace(&mut self.terms, terms) != terms {
+        let step_downs = raised.step_downs();
+        if std::mem::replace(&mut self.step_downs, step_downs) != step_downs {
             // Another node was the leader in between. This node does not know how these alarms ended.
             self.reported.clear();
         }
@@ -68,8 +68,8 @@ impl AlarmNews {
         let ended = raised.ended();
         news.extend(over.into_iter().map(|((key, kind), reported)| {
             let ReportedAlarm { since, name, text, raised_at_ms, inherited } = reported;
-            let is_it = |ended: &&Ended| (ended.key, ended.kind, ended.alarm.since) == (key, kind, since);
-            let ended_at_ms = ended.iter().rev().find(is_it).and_then(|ended| ended.ended_at_ms);
+            let is_match = |ended: &&Ended| (ended.key, ended.kind, ended.alarm.since) == (key, kind, since);
+            let ended_at_ms = ended.iter().rev().find(is_match).and_then(|ended| ended.ended_at_ms);
             News { key, kind, name, text, over: true, raised_at_ms, ended_at_ms, inherited }
         }));
         news

@@ -36,7 +36,7 @@ impl AlarmKind {
     ];
 
     /// The kind with this label. `None`: only a later release knows it.
-    pub(crate) fn labelled(label: &str) -> Option<Self> {
+    pub(crate) fn from_label(label: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|kind| kind.label() == label)
     }
 
@@ -86,11 +86,12 @@ pub(crate) struct Ended {
 #[derive(Debug, Default)]
 struct Inner {
     alarms: BTreeMap<(KeyId, AlarmKind), Alarm>,
-    untold: u64,
+    /// How often an alarm was not kept, because there were already [`ALARMS_MAX`].
+    not_kept: u64,
     /// The newest is last.
     ended: VecDeque<Ended>,
     /// How often this node stopped being the leader.
-    terms: u64,
+    step_downs: u64,
     leads: bool,
     /// The alarms of the leader, while this node is not the leader.
     heard: Vec<HeardAlarm>,
@@ -123,7 +124,7 @@ impl Alarms {
             return news;
         }
         if inner.alarms.len() >= ALARMS_MAX {
-            inner.untold += 1;
+            inner.not_kept += 1;
             return false;
         }
         let (name, raised_at_ms) = (name.clone(), unix_ms());
@@ -185,12 +186,12 @@ impl Alarms {
         let heard = self.of_leader().unwrap_or_default();
         let mut inner = self.inner();
         let ended = std::mem::take(&mut inner.ended);
-        *inner = Inner { terms: inner.terms + 1, ended, heard, ..Inner::default() };
+        *inner = Inner { step_downs: inner.step_downs + 1, ended, heard, ..Inner::default() };
     }
 
     /// This number changes when this node stops being the leader. If an alarm disappears then, it may not have ended.
-    pub(crate) fn terms(&self) -> u64 {
-        self.inner().terms
+    pub(crate) fn step_downs(&self) -> u64 {
+        self.inner().step_downs
     }
 
     /// The newest alarms that ended while this node was the leader, in the order of their ends.
@@ -202,7 +203,7 @@ impl Alarms {
     pub(crate) fn list(&self) -> (Vec<(KeyId, AlarmKind, Alarm)>, u64) {
         let inner = self.inner();
         let list = inner.alarms.iter().map(|((key, kind), alarm)| (*key, *kind, alarm.clone())).collect();
-        (list, inner.untold)
+        (list, inner.not_kept)
     }
 }
 
@@ -257,7 +258,7 @@ mod tests {
     fn alarms_are_bounded_and_the_rest_is_counted() {
         let alarms = Alarms::default();
         let told = (0..1010).filter(|key| raise(&alarms, *key, "x")).count();
-        let (list, untold) = alarms.list();
-        assert_eq!((told, list.len(), untold), (1000, 1000, 10));
+        let (list, not_kept) = alarms.list();
+        assert_eq!((told, list.len(), not_kept), (1000, 1000, 10));
     }
 }

@@ -16,8 +16,10 @@ const ROUND: Duration = Duration::from_secs(10);
 pub(crate) struct Attention {
     due: BTreeSet<(Instant, KeyId)>,
     at: HashMap<KeyId, Instant>,
+    /// All keys of the present round.
     round: Vec<KeyId>,
     round_began: Option<Instant>,
+    /// How many keys of `round` were checked.
     looked_at: usize,
 }
 
@@ -39,6 +41,7 @@ impl Attention {
         (self.round, self.round_began, self.looked_at) = (keys, Some(now), 0);
     }
 
+    /// Starts a round in which all these keys are due now.
     pub(crate) fn look_at_all(&mut self, keys: Vec<KeyId>, now: Instant) {
         // If the machine has run for less than a round, such an early time does not exist. Then this is a normal round.
         self.begin_round(keys, now.checked_sub(ROUND).unwrap_or(now));

@@ -30,7 +30,7 @@ impl<'a> View<'a> {
         let ready = record.signers.iter().enumerate().filter_map(|(place, signer)| {
             let (holder, session) = self.ready_process(key, record, signer, unsigned)?;
             let lost = history.is_some_and(|history| history.was_lost_by(self.settings, signer, self.now));
-            Some(((lost, self.region_place(session), place), holder))
+            Some(((lost, self.region_rank(session), place), holder))
         });
         ready.min_by_key(|(order, _)| *order).map(|(_, holder)| holder.clone())
     }
@@ -45,7 +45,8 @@ impl<'a> View<'a> {
             && others.into_iter().any(is_ready)
     }
 
-    fn region_place(&self, session: &Session) -> usize {
+    /// The index of the session's region in `region_order`. Other regions come last.
+    fn region_rank(&self, session: &Session) -> usize {
         let order = &self.settings.region_order;
         order.iter().position(|region| *region == session.region).unwrap_or(order.len())
     }
@@ -75,7 +76,7 @@ impl<'a> View<'a> {
     }
 
     /// Whether any reachable process can sign for the key, including the holder.
-    pub(super) fn hears(&self, key: KeyId, record: &KeyRecord) -> bool {
+    pub(super) fn any_can_sign(&self, key: KeyId, record: &KeyRecord) -> bool {
         let can_sign =
             |session: &Session| session.keys.get(&key).is_some_and(|health| is_ready(health, record));
         record.signers.iter().any(|signer| self.processes(signer).any(|(_, session)| can_sign(session)))

@@ -56,7 +56,7 @@ impl Cause {
     }
 
     /// The holder has no process left that could recover.
-    pub(crate) fn is_final(self) -> bool {
+    pub(crate) fn holder_ended(self) -> bool {
         matches!(self, Self::NoHolder | Self::SessionClosed | Self::NoSigner)
     }
 

@@ -30,12 +30,12 @@ pub(crate) enum Decision {
 
 /// A decision, and when it can change without new messages. `None`: it changes only with new messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Judged {
+pub(crate) struct Judgement {
     pub(crate) decision: Decision,
     pub(crate) again_at: Option<Instant>,
 }
 
-impl Judged {
+impl Judgement {
     fn keep(again_at: Option<Instant>) -> Self {
         Self { decision: Decision::Keep, again_at }
     }
@@ -77,6 +77,7 @@ struct Signals {
 }
 
 impl Signals {
+    /// Adds a signal that began at `since`. After `long_enough_ms` it becomes the problem, if there is none yet.
     fn lasts(&mut self, cause: Cause, since: Option<Instant>, long_enough_ms: u64) {
         let (Some(since), None) = (since, self.trouble) else { return };
         let due = since + Duration::from_millis(long_enough_ms);
@@ -96,41 +97,41 @@ impl Signals {
 }
 
 impl<'a> View<'a> {
-    pub(crate) fn decide(&self, key: KeyId, record: &KeyRecord, memory: Memory<'_>) -> Judged {
+    pub(crate) fn decide(&self, key: KeyId, record: &KeyRecord, memory: Memory<'_>) -> Judgement {
         if !matches!(record.state, KeyState::Active) {
-            return Judged::keep(None);
+            return Judgement::keep(None);
         }
         if record.policy.shared {
             return self.decide_shared(key, record);
         }
         let (cause, since) = match self.health(key, record, memory) {
-            Health::Well { again_at } => return Judged::keep(again_at),
+            Health::Well { again_at } => return Judgement::keep(again_at),
             Health::Trouble { cause, since } => (cause, since),
         };
         let unsigned = memory.unsigned.filter(|_| cause == Cause::Stalled);
         let Some(to) = self.choose(key, record, memory.history, unsigned) else {
-            return Judged { decision: Decision::NoCandidate { cause }, again_at: None };
+            return Judgement { decision: Decision::NoCandidate { cause }, again_at: None };
         };
         let until = self.backoff(record, &to, memory.history, cause).or_else(|| self.wait_for_first(memory));
         match until {
-            Some(until) => Judged { decision: Decision::Wait { cause, until }, again_at: Some(until) },
-            None => Judged { decision: Decision::Move { to, cause, since }, again_at: None },
+            Some(until) => Judgement { decision: Decision::Wait { cause, until }, again_at: Some(until) },
+            None => Judgement { decision: Decision::Move { to, cause, since }, again_at: None },
         }
     }
 
     /// A shared key has no lease that could move. The only possible problem is that none of its signers can sign.
     /// Before the first approval, that is no problem, because the signers may not have been started yet.
-    fn decide_shared(&self, key: KeyId, record: &KeyRecord) -> Judged {
-        if record.unused.is_some() || self.hears(key, record) {
-            return Judged::keep(None);
+    fn decide_shared(&self, key: KeyId, record: &KeyRecord) -> Judgement {
+        if record.unused.is_some() || self.any_can_sign(key, record) {
+            return Judgement::keep(None);
         }
         let mut signals = Signals { now: self.now, trouble: None, again_at: None };
         let gone_since = self.no_signer_since(key, record).max(self.watching_since);
         signals.lasts(Cause::NoSigner, Some(gone_since), self.settings.heartbeat_timeout_ms);
         match signals.health() {
-            Health::Well { again_at } => Judged::keep(again_at),
+            Health::Well { again_at } => Judgement::keep(again_at),
             Health::Trouble { cause, .. } => {
-                Judged { decision: Decision::NoCandidate { cause }, again_at: None }
+                Judgement { decision: Decision::NoCandidate { cause }, again_at: None }
             }
         }
     }
@@ -145,7 +146,7 @@ impl<'a> View<'a> {
         cause: Cause,
     ) -> Option<Instant> {
         let restarted = record.holder.as_ref().is_some_and(|holder| holder.signer == to.signer);
-        history.filter(|_| !restarted && !cause.is_final())?.wait_until(self.settings, cause, self.now)
+        history.filter(|_| !restarted && !cause.holder_ended())?.wait_until(self.settings, cause, self.now)
     }
 
     /// The time until which a new key waits for its first signer. `None`: it does not wait.

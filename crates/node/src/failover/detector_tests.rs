@@ -60,18 +60,19 @@ fn a_lost_validator_node_moves_the_lease_after_its_grace() {
 #[test]
 fn a_key_is_heard_of_while_somebody_connected_could_sign_with_it() {
     let (world, record) = (World::new(), record(Some(holder("alpha", 1)), Some(9)));
-    let hears = |at_ms| world.sessions.read(|sessions| world.view(sessions, at_ms).hears(KEY, &record));
-    assert!(!hears(0));
+    let can_sign =
+        |at_ms| world.sessions.read(|sessions| world.view(sessions, at_ms).any_can_sign(KEY, &record));
+    assert!(!can_sign(0));
     world.connect(&holder("alpha", 1), 0, report(Some(9)));
-    assert!(hears(499), "the holder itself");
-    assert!(!hears(500), "silent");
+    assert!(can_sign(499), "the holder itself");
+    assert!(!can_sign(500), "silent");
     world.connect(&holder("alpha", 2), 500, KeyReport { fit: false, ..report(Some(9)) });
     world.connect(&holder("gamma", 1), 500, report(Some(9)));
-    assert!(!hears(501), "not fit, and not registered");
+    assert!(!can_sign(501), "not fit, and not registered");
     world.connect(&holder("beta", 1), 500, report(Some(9)));
-    assert!(hears(501), "a standby");
+    assert!(can_sign(501), "a standby");
     world.sessions.closed(&holder("beta", 1), 1, world.at(502));
-    assert!(!hears(503), "gone");
+    assert!(!can_sign(503), "gone");
 }
 
 #[test]

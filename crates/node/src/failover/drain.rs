@@ -63,6 +63,7 @@ impl HolderAnswer {
 struct OperatorMove {
     by: String,
     to: Holder,
+    /// The holder that was asked to drain, its lease epoch, and the channel for its answer.
     asked: Option<(Holder, Epoch, watch::Sender<HolderAnswer>)>,
 }
 
@@ -182,7 +183,7 @@ impl Moving {
     ) -> Drained {
         let Some(heard) = self.ask(holder, epoch) else { return Drained::Gone };
         tokio::select! {
-            drained = last_answer(heard) => drained,
+            drained = wait_for_answer(heard) => drained,
             () = gave_back => Drained::GaveBack,
             () = tokio::time::sleep(DRAIN) => Drained::TimedOut,
         }
@@ -205,7 +206,7 @@ impl Drop for Moving {
     }
 }
 
-async fn last_answer(mut heard: watch::Receiver<HolderAnswer>) -> Drained {
+async fn wait_for_answer(mut heard: watch::Receiver<HolderAnswer>) -> Drained {
     let answer = heard.wait_for(|answer| answer.drained().is_some()).await;
     // The sender exists until the planned failover ends, which is after this wait.
     answer.ok().and_then(|answer| answer.drained()).unwrap_or(Drained::Gone)

@@ -107,7 +107,7 @@ impl Running {
             self.failed_moves = FailedMoves::default();
         }
         let driver = &self.driver;
-        let seen = LookInput {
+        let input = LookInput {
             sessions: &driver.sessions,
             state: &driver.state,
             drains: &driver.drains,
@@ -117,7 +117,7 @@ impl Running {
             hears_majority: driver.hears_majority(),
             is_complete,
         };
-        let Decisions { checked, transfer_leadership, seek_signers } = self.detector.look(&seen, now).await;
+        let Decisions { checked, transfer_leadership, seek_signers } = self.detector.look(&input, now).await;
         if transfer_leadership {
             self.transfer_leadership();
         }
@@ -231,7 +231,7 @@ impl Running {
         let (proposer, events) = (self.driver.proposer.clone(), self.events.clone());
         let findings = Arc::clone(&self.driver.findings);
         tokio::spawn(async move {
-            freeze_if_true(&raft, &state, &proposer, &findings, &reported).await;
+            freeze_if_unapproved(&raft, &state, &proposer, &findings, &reported).await;
             // This fails only if the driver has ended.
             let _ = events.send(Event::ReportChecked(reported.key));
         });
@@ -261,7 +261,7 @@ impl Running {
             Event::ReportChecked(key) => self.detector.health.answered(key, now + READ_TIMEOUT),
             Event::LeadershipNotMoved(why) => {
                 warn!(why, "the leadership did not move: continuing with failovers");
-                self.detector.cannot_yield(now);
+                self.detector.transfer_failed(now);
             }
         }
     }
@@ -273,7 +273,9 @@ fn not_tried() -> ProposeError {
     ProposeError::NotCommitted { leader: None, message }
 }
 
-async fn freeze_if_true(
+/// Checks a report again after a linearizable read. If the signature had no approval, raises an alarm and freezes
+/// the key.
+async fn freeze_if_unapproved(
     raft: &Raft,
     state: &StateHandle,
     proposer: &Proposer,

@@ -110,29 +110,29 @@ impl Detector {
     }
 
     /// No other node can become the leader, so there is no reason to wait.
-    pub(super) fn cannot_yield(&mut self, now: Instant) {
-        self.suspicion.cannot_yield(now, &self.settings);
+    pub(super) fn transfer_failed(&mut self, now: Instant) {
+        self.suspicion.transfer_failed(now, &self.settings);
     }
 
     /// Does one look. Between many keys it yields to other tasks, but it waits for nothing else.
-    pub(super) async fn look<S: ReadState>(&mut self, seen: &LookInput<'_, S>, now: Instant) -> Decisions {
+    pub(super) async fn look<S: ReadState>(&mut self, input: &LookInput<'_, S>, now: Instant) -> Decisions {
         let timeout = Duration::from_millis(self.settings.heartbeat_timeout_ms);
-        let news = seen.sessions.take_news(now, timeout);
+        let news = input.sessions.take_news(now, timeout);
         if now.saturating_duration_since(self.forgot_at) >= FORGET_EVERY {
             self.forgot_at = now;
             self.health.forget(&self.settings, now);
             self.blocked_moves.forget_old(now);
         }
-        let Some(watching_since) = self.watch.look(seen.is_leader, now) else {
-            self.stop_checking(seen.alarms);
+        let Some(watching_since) = self.watch.look(input.is_leader, now) else {
+            self.stop_checking(input.alarms);
             return Decisions::default();
         };
-        let all_keys = || seen.state.read_state(|state| state.keys().map(|(key, _)| key).collect());
+        let all_keys = || input.state.read_state(|state| state.keys().map(|(key, _)| key).collect());
         if self.leading_since.is_none() {
-            let name = |key| seen.state.read_state(|state| Some(state.key(key)?.name.clone()));
-            seen.alarms.inherit(name, now);
+            let name = |key| input.state.read_state(|state| Some(state.key(key)?.name.clone()));
+            input.alarms.inherit(name, now);
         }
-        if self.leading_since.is_none() || !seen.is_complete {
+        if self.leading_since.is_none() || !input.is_complete {
             self.leading_since.get_or_insert(now);
             self.health.attention.look_at_all(all_keys(), now);
         } else if self.health.attention.round_is_over(now) {
@@ -142,32 +142,32 @@ impl Detector {
             self.health.attention.look_at(key, now);
             give_way(number).await;
         }
-        if !seen.hears_majority {
+        if !input.hears_majority {
             self.health.hears_no_majority(now);
         }
-        let mut checked = self.check_due_keys(seen, watching_since, now).await;
-        checked.ended_alarms.iter().for_each(|(key, kind)| seen.alarms.clear(*key, *kind));
-        self.end_inherited(seen, now);
-        let transfer_leadership = self.must_transfer_leadership(seen.sessions, &mut checked, now);
+        let mut checked = self.check_due_keys(input, watching_since, now).await;
+        checked.ended_alarms.iter().for_each(|(key, kind)| input.alarms.clear(*key, *kind));
+        self.end_inherited(input, now);
+        let transfer_leadership = self.must_transfer_leadership(input.sessions, &mut checked, now);
         // Do this before paused keys are removed. A pause keeps leases in place, not the leadership.
         let seek_signers = checked.stuck_keys.iter().any(|stuck| stuck.cause.has_no_process());
-        self.remove_blocked(seen, &mut checked, now).await;
-        checked.reported.retain(|reported| self.health.wait_for(reported.key));
+        self.remove_blocked(input, &mut checked, now).await;
+        checked.reported.retain(|reported| self.health.mark_in_flight(reported.key));
         for lease_move in &checked.lease_moves {
-            self.health.wait_for(lease_move.key);
+            self.health.mark_in_flight(lease_move.key);
         }
         Decisions { checked, transfer_leadership, seek_signers }
     }
 
     /// Ends inherited alarms, if this leader had enough time to find the same problem and did not find it.
-    fn end_inherited<S: ReadState>(&self, seen: &LookInput<'_, S>, now: Instant) {
+    fn end_inherited<S: ReadState>(&self, input: &LookInput<'_, S>, now: Instant) {
         let wait = self.settings.longest_wait() * 2;
-        for (key, kind, since) in seen.alarms.inherited() {
+        for (key, kind, since) in input.alarms.inherited() {
             let led = now.saturating_duration_since(since);
             let is_over =
                 |state: &State| state.key(key).is_none_or(|record| led > time_to_find(record, kind, wait));
-            if seen.state.read_state(is_over) {
-                seen.alarms.clear(key, kind);
+            if input.state.read_state(is_over) {
+                input.alarms.clear(key, kind);
             }
         }
     }
@@ -185,7 +185,7 @@ impl Detector {
     /// Checks the keys that have changed, or whose time limit has ended.
     async fn check_due_keys<S: ReadState>(
         &mut self,
-        seen: &LookInput<'_, S>,
+        input: &LookInput<'_, S>,
         watching_since: Instant,
         now: Instant,
     ) -> CheckedKeys {
@@ -196,13 +196,13 @@ impl Detector {
             if taken == 0 {
                 return all;
             }
-            seen.drains.skip_moving(&mut keys, &mut self.health.attention, now);
+            input.drains.skip_moving(&mut keys, &mut self.health.attention, now);
             let (settings, health) = (&self.settings, &mut self.health);
-            let checked = seen.sessions.read(|sessions| {
+            let checked = input.sessions.read(|sessions| {
                 let view = View { sessions, settings, now, watching_since };
-                seen.state.read_state(|state| health.look(&view, state, &keys))
+                input.state.read_state(|state| health.look(&view, state, &keys))
             });
-            self.paused.looked_at(seen.alarms, &keys, &checked);
+            self.paused.clear_resolved(input.alarms, &keys, &checked);
             all.add(checked);
             if taken == KEYS_AT_ONCE {
                 tokio::task::yield_now().await;
@@ -238,19 +238,19 @@ impl Detector {
     /// lease has not expired.
     async fn remove_blocked<S: ReadState>(
         &mut self,
-        seen: &LookInput<'_, S>,
+        input: &LookInput<'_, S>,
         checked: &mut CheckedKeys,
         now: Instant,
     ) {
         for (number, lease_move) in std::mem::take(&mut checked.lease_moves).into_iter().enumerate() {
-            let may_move = self.may_move(seen, lease_move.key, lease_move.cause, now);
+            let may_move = self.may_move(input, lease_move.key, lease_move.cause, now);
             checked.lease_moves.extend(may_move.then_some(lease_move));
             give_way(number).await;
         }
         for (number, stuck) in std::mem::take(&mut checked.stuck_keys).into_iter().enumerate() {
             // A shared key has no lease, so a pause does not matter.
             let needs_alarm =
-                stuck.cause == Cause::NoSigner || self.may_move(seen, stuck.key, stuck.cause, now);
+                stuck.cause == Cause::NoSigner || self.may_move(input, stuck.key, stuck.cause, now);
             checked.stuck_keys.extend(needs_alarm.then_some(stuck));
             give_way(number).await;
         }
@@ -259,26 +259,26 @@ impl Detector {
     /// Whether the lease of this key may move now.
     fn may_move<S: ReadState>(
         &mut self,
-        seen: &LookInput<'_, S>,
+        input: &LookInput<'_, S>,
         key: KeyId,
         cause: Cause,
         now: Instant,
     ) -> bool {
-        let with_pause = seen.state.read_state(|state| {
+        let with_pause = input.state.read_state(|state| {
             let record = state.key(key)?.clone();
             let for_all_keys = state.book().settings().automation_paused();
             let paused = record.automation_paused.as_ref().or(for_all_keys).cloned();
             Some((record, paused))
         });
-        let (blocked_moves, identity) = (&mut self.blocked_moves, seen.identity);
+        let (blocked_moves, identity) = (&mut self.blocked_moves, input.identity);
         let blocked = with_pause.filter(|(record, paused)| {
             blocked_moves.blocks((key, record), paused.clone(), identity, (cause, now))
         });
         match blocked.as_ref().zip(blocked_moves.pause(key)) {
             Some(((record, _), why)) => {
-                self.paused.raise(seen.alarms, (key, &record.name), (cause, why), now);
+                self.paused.raise(input.alarms, (key, &record.name), (cause, why), now);
             }
-            None => self.paused.clear(seen.alarms, key),
+            None => self.paused.clear(input.alarms, key),
         }
         if blocked.is_some() {
             self.health.attention.look_at(key, now + BLOCKED_AGAIN);
@@ -344,7 +344,7 @@ mod tests {
         let mut detector = Detector::new(Failover::default(), start);
         let hear = |at_ms| sessions.heard(&alpha, 1, &[KeyReport { key, ..report(None) }], at(at_ms));
         let mut moves = |is_leader, at_ms| {
-            let seen = LookInput {
+            let input = LookInput {
                 sessions: &sessions,
                 state: &state,
                 drains: &drains,
@@ -357,7 +357,7 @@ mod tests {
             if at_ms == 2_000 {
                 detector.health.answered(key, at(at_ms));
             }
-            let decided = detector.look(&seen, at(at_ms)).now_or_never();
+            let decided = detector.look(&input, at(at_ms)).now_or_never();
             decided.expect("a look at one key waits for nobody").checked.lease_moves.len()
         };
         sessions.open(&alpha, 1, "", start).unwrap();

@@ -26,7 +26,7 @@ impl FailedMoves {
         TICK * 2_u32.pow(self.count.saturating_sub(1).min(6))
     }
 
-    /// Stores a result. Returns true if a failure was logged within the last minute.
+    /// Stores a result. Returns true if it is a failure, and an earlier one was logged within the last minute.
     pub(super) fn note(&mut self, failed: bool, now: Instant) -> bool {
         if !failed {
             *self = Self::default();

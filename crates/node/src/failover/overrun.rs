@@ -30,7 +30,7 @@ pub(crate) struct Freeze {
 
 /// Whether the cluster never allowed a signature at this position. Then it is above the approvals, the floor and the
 /// reserved window.
-pub(crate) fn is_beyond(record: &KeyRecord, signed: Position) -> bool {
+pub(crate) fn is_unapproved(record: &KeyRecord, signed: Position) -> bool {
     let Some(watermark) = record.watermark.cometbft() else { return false };
     signed.height > watermark.floor_height
         && record.window_height.is_none_or(|up_to| signed.height > up_to)
@@ -50,7 +50,7 @@ pub(crate) fn reported_signature(
 ) -> Option<ReportedSignature> {
     let processes = record.signers.iter().flat_map(|signer| of_signer(view.sessions, signer));
     let signed = processes.filter_map(|(by, session)| Some((by, session.keys.get(&key)?.signed?)));
-    let beyond = signed.filter(|(_, signed)| is_beyond(record, *signed));
+    let beyond = signed.filter(|(_, signed)| is_unapproved(record, *signed));
     beyond.max_by_key(|(_, signed)| *signed).map(|(by, signed)| ReportedSignature {
         key,
         by: by.clone(),
@@ -58,7 +58,8 @@ pub(crate) fn reported_signature(
     })
 }
 
-/// Compares a report with a record that is new enough. `up_to_date` returns whether `record` will be.
+/// Waits for `up_to_date`, then reads the record and compares the report with it. If `up_to_date` returns false, the
+/// record may be outdated, so nothing is frozen.
 pub(crate) async fn confirm(
     reported: &ReportedSignature,
     cluster: ClusterId,
@@ -73,8 +74,8 @@ pub(crate) async fn confirm(
 
 /// Returns what follows from a report. The record must be up to date.
 pub(super) fn judge(reported: &ReportedSignature, cluster: ClusterId, record: &KeyRecord) -> Option<Freeze> {
-    let stands = is_running(record) && record.is_registered(&reported.by.signer);
-    (stands && is_beyond(record, reported.signed)).then(|| freeze(reported, cluster, record))
+    let report_counts = is_running(record) && record.is_registered(&reported.by.signer);
+    (report_counts && is_unapproved(record, reported.signed)).then(|| freeze(reported, cluster, record))
 }
 
 fn freeze(reported: &ReportedSignature, cluster: ClusterId, record: &KeyRecord) -> Freeze {

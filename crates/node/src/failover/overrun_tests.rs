@@ -20,18 +20,18 @@ async fn confirmed(
 #[test]
 fn only_what_is_neither_approved_nor_excluded_nor_in_the_window_is_beyond() {
     let mut record = record(Some(holder("alpha", 1)), Some(9));
-    assert!(!is_beyond(&record, position(9)));
-    assert!(is_beyond(&record, position(10)));
+    assert!(!is_unapproved(&record, position(9)));
+    assert!(is_unapproved(&record, position(10)));
     let later_in_the_height = Position { round: 1, ..position(9) };
-    assert!(is_beyond(&record, later_in_the_height));
+    assert!(is_unapproved(&record, later_in_the_height));
     record.window_height = Some(12);
-    assert!(!is_beyond(&record, position(12)));
-    assert!(is_beyond(&record, position(13)));
+    assert!(!is_unapproved(&record, position(12)));
+    assert!(is_unapproved(&record, position(13)));
     record.window_height = None;
     let Watermark::Cometbft(watermark) = &mut record.watermark else { panic!("another protocol") };
     watermark.floor_height = 20;
-    assert!(!is_beyond(&record, position(20)));
-    assert!(is_beyond(&record, position(21)));
+    assert!(!is_unapproved(&record, position(20)));
+    assert!(is_unapproved(&record, position(21)));
 }
 
 #[tokio::test]
@@ -48,7 +48,7 @@ async fn a_true_claim_freezes_and_names_both_positions() {
 async fn a_view_that_lags_behind_freezes_nothing() {
     let applied = RefCell::new(record(Some(holder("alpha", 1)), Some(9)));
     let reported = claim_of("alpha", 10);
-    assert!(is_beyond(&applied.borrow(), reported.signed), "as this node sees it now");
+    assert!(is_unapproved(&applied.borrow(), reported.signed), "as this node sees it now");
     let catches_up = async {
         applied.replace(record(Some(holder("alpha", 1)), Some(10)));
         true

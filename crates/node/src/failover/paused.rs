@@ -33,7 +33,7 @@ impl Paused {
     }
 
     /// Ends the alarms of checked keys whose leases need not move.
-    pub(super) fn looked_at(&mut self, alarms: &Alarms, keys: &[KeyId], checked: &CheckedKeys) {
+    pub(super) fn clear_resolved(&mut self, alarms: &Alarms, keys: &[KeyId], checked: &CheckedKeys) {
         if self.0.is_empty() {
             return;
         }

@@ -19,7 +19,7 @@ use tracing::warn;
 /// Pause after no better node was found. Then the signers are probably dead.
 const ASK_AGAIN: Duration = Duration::from_secs(10);
 /// Longer pause after a transfer of leadership, or an attempt, because the whole cluster waits during a transfer.
-const GIVE_AGAIN: Duration = Duration::from_secs(60);
+const TRANSFER_AGAIN: Duration = Duration::from_secs(60);
 
 /// Counts the keys that this node has signers for.
 pub(crate) struct Hearing {
@@ -42,7 +42,7 @@ impl Hearing {
                 let view = View { sessions, settings: &self.settings, now, watching_since: now };
                 self.state.read(|applied| {
                     let some = applied.state.keys_after(after).take(KEYS_AT_ONCE);
-                    some.inspect(|(key, record)| heard += u64::from(view.hears(*key, record)))
+                    some.inspect(|(key, record)| heard += u64::from(view.any_can_sign(*key, record)))
                         .last()
                         .map(|(key, _)| key)
                 })
@@ -68,7 +68,7 @@ impl Seeker {
     /// new search is useful.
     pub(super) async fn seek(&self) {
         let pause = Duration::from_millis(self.hearing.settings.heartbeat_timeout_ms);
-        let Some(to) = lasting(pause, || self.who_hears_more()).await else {
+        let Some(to) = confirm(pause, || self.find_better_node()).await else {
             return tokio::time::sleep(ASK_AGAIN).await;
         };
         warn!(to, "moving the leadership to a node that more signers can reach");
@@ -76,31 +76,31 @@ impl Seeker {
         if let Err(error) = &moved {
             warn!(to, %error, "leadership not moved");
         }
-        let cost_something = matches!(moved, Ok(_) | Err(TransferError::NotTaken { .. }));
-        tokio::time::sleep(if cost_something { GIVE_AGAIN } else { ASK_AGAIN }).await;
+        let delayed_cluster = matches!(moved, Ok(_) | Err(TransferError::NotTaken { .. }));
+        tokio::time::sleep(if delayed_cluster { TRANSFER_AGAIN } else { ASK_AGAIN }).await;
     }
 
-    async fn who_hears_more(&self) -> Option<u64> {
+    async fn find_better_node(&self) -> Option<u64> {
         let cluster = &self.cluster;
         let mut most = self.hearing.keys().await;
-        let mut hears_most = None;
+        let mut best_node = None;
         let members = cluster.raft.metrics().borrow_watched().membership_config.membership().clone();
         for voter in cluster.leadership.candidates() {
             let Some(node) = members.get_node(&voter.node_id) else { continue };
             if let Ok(heard) = self.asker.heard_keys(voter.node_id, node).await
                 && heard > most
             {
-                (most, hears_most) = (heard, Some(voter.node_id));
+                (most, best_node) = (heard, Some(voter.node_id));
             }
         }
-        hears_most
+        best_node
     }
 }
 
 /// Returns the second result of `ask`, if it finds a node twice. There is a pause before each call. After the first
 /// pause, a dead signer is unreachable from every node. After the second one, a signer that has just started is
 /// connected to distant nodes too, not only to the nearest one.
-async fn lasting<F>(pause: Duration, ask: impl Fn() -> F) -> Option<u64>
+async fn confirm<F>(pause: Duration, ask: impl Fn() -> F) -> Option<u64>
 where
     F: Future<Output = Option<u64>>,
 {
@@ -117,7 +117,7 @@ mod tests {
 
     async fn found(answers: [Option<u64>; 2]) -> Option<u64> {
         let left = Mutex::new(answers.into_iter());
-        lasting(Duration::from_millis(500), || std::future::ready(left.lock().unwrap().next().unwrap())).await
+        confirm(Duration::from_millis(500), || std::future::ready(left.lock().unwrap().next().unwrap())).await
     }
 
     /// Bug: at each start of a cluster, leadership moved to the node that is nearest to the first signer.

@@ -145,7 +145,7 @@ enum GrantedAbove {
 
 impl KeyMemory {
     /// Stores what prevents signatures or failovers now. When that ends, unsigned positions are counted from the start.
-    fn take_note_of(&mut self, hindrance: Option<Hindrance>, now: Instant) {
+    fn set_hindrance(&mut self, hindrance: Option<Hindrance>, now: Instant) {
         let before = std::mem::replace(&mut self.hindrance, hindrance);
         if before.is_some() && before != hindrance {
             self.unsigned = None;
@@ -222,7 +222,7 @@ impl SignerHealth {
         if granted_above.is_some() && signed(view, key, record) > granted_above {
             memory.granted_above = GrantedAbove::NotSeen;
         }
-        memory.take_note_of(Hindrance::of(state, record), view.now);
+        memory.set_hindrance(Hindrance::of(state, record), view.now);
         let since = self.without_majority_at.map_or(view.watching_since, |at| at.max(view.watching_since));
         let blame = Blame { granted_above, since, unfrozen_at: memory.unfrozen_at };
         memory.unsigned = unsigned(view, key, record, memory.unsigned.take(), &blame);
@@ -265,7 +265,8 @@ impl SignerHealth {
     }
 
     /// Call this when a command for a key is proposed. The key is not checked again until [`Self::answered`].
-    pub(crate) fn wait_for(&mut self, key: KeyId) -> bool {
+    /// Returns false if a command for it is already in flight.
+    pub(crate) fn mark_in_flight(&mut self, key: KeyId) -> bool {
         self.in_flight.insert(key)
     }
 

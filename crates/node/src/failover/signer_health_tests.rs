@@ -115,8 +115,8 @@ fn nothing_is_decided_about_a_key_while_a_command_about_it_is_on_its_way() {
     node.hear(&holder("alpha", 1), 0, report(None));
     let key = node.key;
     assert_eq!(node.look(1).lease_moves.len(), 1);
-    assert!(node.health.wait_for(key));
-    assert!(!node.health.wait_for(key), "one at a time");
+    assert!(node.health.mark_in_flight(key));
+    assert!(!node.health.mark_in_flight(key), "one at a time");
     assert_eq!(node.look(2).lease_moves.len(), 0);
     node.health.answered(key, node.world.at(3));
     assert_eq!(node.look(3).lease_moves.len(), 1);

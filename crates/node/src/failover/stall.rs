@@ -71,19 +71,19 @@ pub(crate) fn unsigned(
     // A Tezos key without a floor can sign level 0, which is never requested.
     let floor_height = record.watermark.floor_height().unwrap_or(0);
     let signed = signed(view, key, record);
-    let is_due = |position: Position| {
+    let must_be_signed = |position: Position| {
         let settled = signed.max(blame.granted_above);
         Some(position) > settled && position.height > floor_height && is_in_reach(position, record)
     };
     let still = before.filter(|unsigned| {
         unsigned.epoch == record.epoch
             && unsigned.since >= blame.since
-            && is_due(unsigned.position)
+            && must_be_signed(unsigned.position)
             && health(view, key, &unsigned.by).is_some_and(|health| unsigned.is_asked_by(health, record))
     });
     still.or_else(|| {
         let (by, position) = asked(view, key, record, blame)
-            .filter(|(_, position)| is_due(*position))
+            .filter(|(_, position)| must_be_signed(*position))
             .min_by_key(|(_, at)| *at)?;
         Some(Unsigned { position, since: view.now, by: by.clone(), epoch: record.epoch })
     })

@@ -7,7 +7,7 @@ use crate::config::Failover;
 use crate::sessions::Table;
 use std::time::{Duration, Instant};
 
-/// For this long after such a decision, the leader replaces holders without asking again.
+/// Shortest time between two suspicions. After its wait, the leader replaces holders until this time is over.
 const SUSPECT_AGAIN: Duration = Duration::from_secs(30);
 
 /// Whether more than half of the sessions were lost together. A session counts as lost after half of its timeout,
@@ -78,7 +78,7 @@ impl Suspicion {
     }
 
     /// No other node can become the leader, so there is no reason to wait.
-    pub(crate) fn cannot_yield(&mut self, now: Instant, settings: &Failover) {
+    pub(crate) fn transfer_failed(&mut self, now: Instant, settings: &Failover) {
         self.suspected_at = now.checked_sub(Duration::from_millis(settings.suspicion_ms));
     }
 }

@@ -103,7 +103,7 @@ fn who_has_just_been_elected_or_cannot_yield_judges() {
     let off = Failover { suspicion_ms: 0, ..Failover::default() };
     assert_eq!(respond(&mut suspicion, &off, 0, 10_100), Response::ReplaceHolders, "turned off");
     assert_eq!(respond(&mut suspicion, &world.settings, 0, 10_100), Response::TransferLeadership);
-    suspicion.cannot_yield(world.at(10_110), &world.settings);
+    suspicion.transfer_failed(world.at(10_110), &world.settings);
     assert_eq!(
         respond(&mut suspicion, &world.settings, 0, 10_120),
         Response::ReplaceHolders,

@@ -2,7 +2,7 @@
 
 use super::backoff::History;
 use super::cause::Cause;
-use super::detector::{Decision, Judged, Memory, View};
+use super::detector::{Decision, Judgement, Memory, View};
 use super::stall::{Blame, Unsigned, unsigned};
 use crate::config::Failover;
 use crate::sessions::{KeyReport, Sessions, Table};
@@ -139,7 +139,7 @@ impl World {
         self.judge(at_ms, record).decision.into()
     }
 
-    pub(crate) fn judge(&self, at_ms: u64, record: &KeyRecord) -> Judged {
+    pub(crate) fn judge(&self, at_ms: u64, record: &KeyRecord) -> Judgement {
         self.sessions.read(|sessions| {
             let (history, unsigned) = (self.history.as_ref(), self.unsigned.as_ref());
             let memory = Memory { history, unsigned, ..Memory::default() };

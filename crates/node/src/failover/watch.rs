@@ -9,31 +9,31 @@ use std::time::{Duration, Instant};
 /// Pause before something is looked at again that may change without a message.
 pub(crate) const TICK: Duration = Duration::from_millis(20);
 /// Longest pause between two looks of a leader with connected signers. It looks earlier if something changes or a time
-/// limit ends. A pause of the process can hide in this one, so it must be short.
+/// limit ends. It must be short, because a stop of the process during this pause is not noticed.
 const LEADER_PAUSE: Duration = Duration::from_millis(100);
 /// Longest pause between two looks of another node. It only reads what was applied, before the channel is full.
 const OTHER_PAUSE: Duration = Duration::from_millis(500);
 /// If a look is later than planned by more than this, the process itself was stopped for a while.
 const STALL: Duration = Duration::from_millis(250);
 /// Shortest time between two restarts of the observation.
-const EXCUSE_AGAIN: Duration = Duration::from_secs(10);
+const RESTART_AGAIN: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct Watch {
     since: Option<Instant>,
     /// The latest time for the next look.
     planned: Instant,
-    excused_at: Option<Instant>,
+    restarted_at: Option<Instant>,
 }
 
 impl Watch {
     pub(crate) fn new(now: Instant) -> Self {
-        Self { since: None, planned: now, excused_at: None }
+        Self { since: None, planned: now, restarted_at: None }
     }
 
     /// Plans the next look, if nothing happens before. `due`: when the next time limit ends.
-    pub(crate) fn plan(&mut self, last_look: Instant, hears_signers: bool, due: Option<Instant>) -> Instant {
-        let latest = last_look + if hears_signers { LEADER_PAUSE } else { OTHER_PAUSE };
+    pub(crate) fn plan(&mut self, last_look: Instant, has_signers: bool, due: Option<Instant>) -> Instant {
+        let latest = last_look + if has_signers { LEADER_PAUSE } else { OTHER_PAUSE };
         self.planned = due.map_or(latest, |due| due.min(latest));
         self.planned
     }
@@ -46,9 +46,10 @@ impl Watch {
             self.since = None;
             return None;
         }
-        let may_excuse = self.excused_at.is_none_or(|at| now.saturating_duration_since(at) >= EXCUSE_AGAIN);
-        if paused && may_excuse {
-            self.excused_at = Some(now);
+        let may_restart =
+            self.restarted_at.is_none_or(|at| now.saturating_duration_since(at) >= RESTART_AGAIN);
+        if paused && may_restart {
+            self.restarted_at = Some(now);
             self.since = Some(now);
         }
         Some(*self.since.get_or_insert(now))
@@ -63,11 +64,11 @@ mod tests {
     fn without_news_the_next_look_is_at_the_next_time_limit() {
         let start = Instant::now();
         let (soon, late) = (start + Duration::from_millis(3), start + Duration::from_secs(1));
-        for (hears_signers, latest) in [(true, LEADER_PAUSE), (false, OTHER_PAUSE)] {
+        for (has_signers, latest) in [(true, LEADER_PAUSE), (false, OTHER_PAUSE)] {
             let mut watch = Watch::new(start);
-            assert_eq!(watch.plan(start, hears_signers, Some(soon)), soon);
-            assert_eq!(watch.plan(start, hears_signers, Some(late)), start + latest);
-            assert_eq!(watch.plan(start, hears_signers, None), start + latest);
+            assert_eq!(watch.plan(start, has_signers, Some(soon)), soon);
+            assert_eq!(watch.plan(start, has_signers, Some(late)), start + latest);
+            assert_eq!(watch.plan(start, has_signers, None), start + latest);
         }
     }
 

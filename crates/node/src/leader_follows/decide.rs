@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 /// Another region is clearly better if it has at least this many times as many holders. If two regions have similar
 /// numbers, the leader stays, so leadership does not alternate between them.
-const CLEARLY: usize = 2;
+const BETTER_FACTOR: usize = 2;
 
 /// What the leader knows at one look.
 #[derive(Debug, Clone)]
@@ -33,26 +33,26 @@ pub(crate) struct View {
 pub(crate) struct Memory {
     settings: LeaderFollows,
     /// The better region, and since when it has been better without any new lease.
-    wish: Option<(String, Instant)>,
+    better: Option<(String, Instant)>,
     epochs: u128,
     tried_at: Option<Instant>,
 }
 
 impl Memory {
     pub(crate) fn new(settings: LeaderFollows) -> Self {
-        Self { settings, wish: None, epochs: 0, tried_at: None }
+        Self { settings, better: None, epochs: 0, tried_at: None }
     }
 
     /// Returns the voter that should lead instead of this node, if its region has been better for long enough.
     pub(crate) fn look(&mut self, view: &View) -> Option<u64> {
         let moved = std::mem::replace(&mut self.epochs, view.epochs) != view.epochs;
         let Some((to, region)) = better(view) else {
-            self.wish = None;
+            self.better = None;
             return None;
         };
-        let same = self.wish.as_ref().filter(|(wished, _)| wished == region && !moved && !view.unsettled);
+        let same = self.better.as_ref().filter(|(before, _)| before == region && !moved && !view.unsettled);
         let (agrees, since) = (same.is_some(), same.map_or(view.now, |(_, since)| *since));
-        self.wish = Some((region.to_owned(), since));
+        self.better = Some((region.to_owned(), since));
         let lasted =
             |since: Instant, ms: u64| view.now.saturating_duration_since(since) >= Duration::from_millis(ms);
         let quiet = self.settings.quiet_ms;
@@ -63,15 +63,15 @@ impl Memory {
         (is_stable && is_quiet && !view.unsettled).then_some(to)
     }
 
-    /// No other region has a voter.
+    /// Call this if no other region has a voter. It forgets the better region.
     pub(crate) fn no_choice(&mut self) {
-        self.wish = None;
+        self.better = None;
     }
 
     /// Leadership was transferred, or the transfer failed.
     pub(crate) fn tried(&mut self, now: Instant) {
         self.tried_at = Some(now);
-        self.wish = None;
+        self.better = None;
     }
 }
 
@@ -90,7 +90,7 @@ fn better(view: &View) -> Option<(u64, &str)> {
         .filter(|(_, region)| !region.is_empty())
         .max_by_key(|(_, region)| count(region))?;
     let there = count(region);
-    let clearly = there > all / 2 && there >= count(&view.region).saturating_mul(CLEARLY);
+    let clearly = there > all / 2 && there >= count(&view.region).saturating_mul(BETTER_FACTOR);
     (clearly && *region != view.region).then_some((*to, region))
 }
 

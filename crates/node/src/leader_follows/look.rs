@@ -66,12 +66,12 @@ pub(crate) async fn run(follower: Follower) -> String {
         }
         let view = follower.view(since, &regions).await;
         let Some(to) = memory.look(&view) else { continue };
-        let hears_less = follower.hears_less(to).await;
-        if hears_less && since.elapsed() < SIGNERS_ARRIVE {
+        let reaches_fewer = follower.reaches_fewer(to).await;
+        if reaches_fewer && since.elapsed() < SIGNERS_ARRIVE {
             continue;
         }
         memory.tried(view.now);
-        if hears_less {
+        if reaches_fewer {
             warn!(to, "leadership not moved: fewer signers can reach the node near the holders");
             continue;
         }
@@ -107,7 +107,7 @@ impl Follower {
 
     /// Whether the other voter has sessions for fewer keys. Then leadership would soon come back (see
     /// `failover::seek`).
-    async fn hears_less(&self, to: u64) -> bool {
+    async fn reaches_fewer(&self, to: u64) -> bool {
         let voters = self.other_voters();
         let Some((_, node)) = voters.iter().find(|(id, _)| *id == to) else { return false };
         // An older release does not count its keys. Such a voter may still become the leader.
@@ -125,7 +125,7 @@ impl Follower {
 
     /// Returns how many keys each process holds, and the sum of all lease epochs. It reads in parts, because `apply`
     /// must wait for each read.
-    async fn held(&self) -> (HashMap<Holder, usize>, u128) {
+    async fn count_leases(&self) -> (HashMap<Holder, usize>, u128) {
         let (mut held, mut epochs, mut after) = (HashMap::new(), 0_u128, None);
         loop {
             after = self.cluster.state.read(|applied| {
@@ -151,7 +151,7 @@ impl Follower {
 
     async fn view(&self, leading_since: Instant, regions: &Regions) -> View {
         let region_of = |id: u64| regions.get(&id).map_or_else(String::new, |(region, _)| region.clone());
-        let (held, epochs) = self.held().await;
+        let (held, epochs) = self.count_leases().await;
         let candidates = self.cluster.leadership.candidates();
         let (now, silent) =
             (Instant::now(), Duration::from_millis(self.hearing.settings.heartbeat_timeout_ms));

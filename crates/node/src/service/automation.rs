@@ -52,7 +52,7 @@ pub(super) fn attested(
 
 /// Refuses a failover while the holder of an identity lease may still run. The proposer enforces this. This check only
 /// gives an earlier answer that programs can read.
-pub(super) fn not_run_out(
+pub(super) fn refuse_if_unexpired(
     shared: &Shared,
     key: KeyId,
     record: &KeyRecord,

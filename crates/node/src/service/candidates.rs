@@ -39,9 +39,9 @@ pub(super) fn holds_already(
         record.holder.as_ref().filter(|holder| Some(holder.signer.as_str()) == request.to.as_deref())?;
     shared.sessions.read(|sessions| {
         let choice = Choice { view: view(shared, sessions), key, record, force: request.force };
-        let is_heard = choice.view.processes(&holder.signer).any(|(process, _)| process == holder);
+        let is_reachable = choice.view.processes(&holder.signer).any(|(process, _)| process == holder);
         let is_forced_on = request.force && choice.connected(&holder.signer).is_some();
-        (is_heard && !is_forced_on).then(|| holder.clone())
+        (is_reachable && !is_forced_on).then(|| holder.clone())
     })
 }
 
@@ -50,7 +50,7 @@ fn view<'a>(shared: &'a Shared, sessions: &'a Table) -> View<'a> {
     View { sessions, settings, now: Instant::now(), watching_since }
 }
 
-/// Whether the chosen signer can still take the lease.
+/// Fails if the chosen process no longer has an open session.
 pub(super) fn check_still_there(
     shared: &Shared,
     key: KeyId,

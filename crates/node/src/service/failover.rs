@@ -21,7 +21,7 @@ pub(super) async fn failover(
     let reason = operator::reason(who, &request.reason)?;
     let selector = v1::get_key_request::Selector::Name(request.name.clone());
     let lookup = v1::GetKeyRequest { selector: Some(selector) };
-    let (key, record) = match as_expected(shared, request, &lookup) {
+    let (key, record) = match find_if_expected(shared, request, &lookup) {
         Some(found) => found,
         None => operator::find_key(shared, &lookup).await?,
     };
@@ -35,7 +35,7 @@ pub(super) async fn failover(
     }
     let grounds = automation::attested(who, request, &record)?;
     let to = candidates::choose(shared, request, key, &record)?;
-    if let Some(refused) = automation::not_run_out(shared, key, &record, grounds.as_ref()) {
+    if let Some(refused) = automation::refuse_if_unexpired(shared, key, &record, grounds.as_ref()) {
         return Ok(answer(refused, record.holder.as_ref(), None));
     }
     // A fenced holder cannot finish its height, so there is no drain.
@@ -71,7 +71,7 @@ pub(super) async fn failover(
 
 /// Returns the key as this leader has applied it, if that is what the operator expects. This saves a round trip to a
 /// majority. It is safe, because the failover contains the lease epoch and is refused if that has changed.
-fn as_expected(
+fn find_if_expected(
     shared: &Shared,
     request: &v1::FailoverRequest,
     lookup: &v1::GetKeyRequest,
@@ -120,7 +120,7 @@ async fn drain(
     holder: &Holder,
 ) -> (Drained, Duration) {
     let started = Instant::now();
-    let drained = if is_heard(shared, holder) {
+    let drained = if is_reachable(shared, holder) {
         moving.drain(holder, record.epoch, given_back(shared, key, holder)).await
     } else {
         Drained::Gone
@@ -130,7 +130,7 @@ async fn drain(
 }
 
 /// Whether the holder is reachable.
-fn is_heard(shared: &Shared, holder: &Holder) -> bool {
+fn is_reachable(shared: &Shared, holder: &Holder) -> bool {
     let patience = Duration::from_millis(shared.settings.heartbeat_timeout_ms);
     shared.sessions.read(|sessions| {
         let session = sessions.get(holder).filter(|session| session.closed_at.is_none());

@@ -83,7 +83,7 @@ impl KeyChange for v1::LiftQuarantineRequest {
 }
 
 /// Changes that contain only a reason.
-pub(super) fn of_state(
+pub(super) fn state_change(
     request: &v1::FreezeKeyRequest,
     who: &Identity,
     cluster: ClusterId,

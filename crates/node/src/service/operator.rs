@@ -42,10 +42,10 @@ impl OperatorService {
         self.propose(request.get_ref().parse(&who, self.shared.local.cluster)?).await
     }
 
-    /// Returns the command that adds a key. If the key is known and the request has no greatest jump, the key keeps its
+    /// Returns the command that adds a key. If the key is known and `max_jump_heights` is not given, the key keeps its
     /// value, because the default may have changed. Data about a removal is left out if the rules in force do not know
     /// it. Data about an old cluster is left out if there is none.
-    fn addition(&self, request: &v1::AddKeyRequest, who: &Identity) -> Result<Command, Status> {
+    fn add_key_command(&self, request: &v1::AddKeyRequest, who: &Identity) -> Result<Command, Status> {
         let mut command = request.parse(who, self.shared.local.cluster)?;
         let Action::AddKey(add) = &mut command.action else { return Ok(command) };
         self.shared.state.read(|applied| {
@@ -62,7 +62,7 @@ impl OperatorService {
 
     /// Returns the command that changes the settings of a key. Clients from before shared keys send all settings that
     /// they know. That must not remove the signers of a shared key.
-    fn settings(&self, request: &v1::SetPolicyRequest, who: &Identity) -> Result<Command, Status> {
+    fn set_policy_command(&self, request: &v1::SetPolicyRequest, who: &Identity) -> Result<Command, Status> {
         let mut command = request.parse(who, self.shared.local.cluster)?;
         let key = command.key;
         let is_shared =
@@ -82,7 +82,7 @@ impl OperatorService {
         action: fn(u64, Reason) -> Action,
     ) -> Result<Response<v1::ChangeResponse>, Status> {
         let who = caller(&request, CHANGE)?;
-        self.propose(keys::of_state(request.get_ref(), &who, self.shared.local.cluster, action)?).await
+        self.propose(keys::state_change(request.get_ref(), &who, self.shared.local.cluster, action)?).await
     }
 
     async fn change_states(
@@ -91,7 +91,7 @@ impl OperatorService {
         action: fn(u64, Reason) -> Action,
     ) -> Result<Response<v1::ChangesResponse>, Status> {
         let (who, cluster) = (caller(&request, CHANGE)?, self.shared.local.cluster);
-        let command = |key: &v1::FreezeKeyRequest| keys::of_state(key, &who, cluster, action);
+        let command = |key: &v1::FreezeKeyRequest| keys::state_change(key, &who, cluster, action);
         let commands = many::parse(&request.get_ref().keys, command)?;
         many::propose(&self.shared, commands).await.map(Response::new)
     }
@@ -158,7 +158,7 @@ impl Operator for OperatorService {
         request: Request<v1::AddKeyRequest>,
     ) -> Result<Response<v1::ChangeResponse>, Status> {
         let who = caller(&request, CHANGE)?;
-        self.propose(self.addition(request.get_ref(), &who)?).await
+        self.propose(self.add_key_command(request.get_ref(), &who)?).await
     }
 
     async fn add_keys(
@@ -167,7 +167,7 @@ impl Operator for OperatorService {
     ) -> Result<Response<v1::ChangesResponse>, Status> {
         let who = caller(&request, CHANGE)?;
         let v1::AddKeysRequest { keys, shared } = request.into_inner();
-        let mut commands = many::parse(&keys, |add| self.addition(add, &who))?;
+        let mut commands = many::parse(&keys, |add| self.add_key_command(add, &who))?;
         if shared {
             commands.iter_mut().for_each(many::share);
         }
@@ -314,7 +314,7 @@ impl Operator for OperatorService {
         request: Request<v1::SetPolicyRequest>,
     ) -> Result<Response<v1::ChangeResponse>, Status> {
         let who = caller(&request, CHANGE)?;
-        self.propose(self.settings(request.get_ref(), &who)?).await
+        self.propose(self.set_policy_command(request.get_ref(), &who)?).await
     }
 
     async fn set_signers(

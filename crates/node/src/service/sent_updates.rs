@@ -1,8 +1,8 @@
 //! Stores what a session has sent to its signer about each key, and finds what has changed.
 //!
 //! Each node checks each applied approval for each session, so this must be fast. It skips log entries that changed
-//! nothing, without reading a key record, and compares data without copying it. Invariant: no change is skipped of a
-//! lease, of a key's state or reserved window, or of approved and signed positions on CometBFT.
+//! nothing, without reading a key record, and compares data without copying it. Invariant: it never skips a change of
+//! a lease, of a key's state or reserved window, or of approved and signed positions on CometBFT.
 
 use interlock_core::cometbft::{LastApproved, Position};
 use interlock_core::{Action, Epoch, Holder, Intent, KeyId, KeyRecord, KeyState, Verdict};
@@ -49,7 +49,7 @@ impl KeySummary {
     }
 
     /// Whether this summary still matches the record.
-    fn is_still(&self, record: &KeyRecord) -> bool {
+    fn still_matches(&self, record: &KeyRecord) -> bool {
         self.holder == record.holder
             && self.epoch == record.epoch
             && self.active == is_active(record)
@@ -103,7 +103,7 @@ impl SentUpdates {
     pub(super) fn may_be_news(&self, key: KeyId, record: &KeyRecord, own: &Holder) -> bool {
         let of_another = record.holder.as_ref().is_some_and(|holder| holder != own);
         match self.0.get(&key) {
-            Some(Some(sent)) => of_another || sent.signed.is_some() || !sent.is_still(record),
+            Some(Some(sent)) => of_another || sent.signed.is_some() || !sent.still_matches(record),
             Some(None) => true,
             None => false,
         }

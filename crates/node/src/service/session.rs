@@ -59,9 +59,9 @@ pub(super) async fn serve(
     let applied = shared.state.subscribe();
     let key_updates =
         KeyUpdates::new(shared.state.clone(), Arc::clone(&shared.sessions), holder.clone(), keys);
-    let beside_since = None;
+    let overlap_since = None;
     let session =
-        Session { shared, holder, region, stream, beside_since, events, asked, key_updates, _named: named };
+        Session { shared, holder, region, stream, overlap_since, events, asked, key_updates, _named: named };
     tokio::spawn(session.run(requests, applied));
     Ok(out)
 }
@@ -112,7 +112,7 @@ struct Session {
     region: String,
     stream: u64,
     /// Since when another stream of the same process is also in use.
-    beside_since: Option<Instant>,
+    overlap_since: Option<Instant>,
     events: EventSender<v1::SessionEvent>,
     asked: broadcast::Receiver<Arc<DrainRequest>>,
     key_updates: KeyUpdates,
@@ -264,11 +264,11 @@ impl Session {
     fn check_alone(&mut self, now: Instant) -> Result<(), String> {
         let is_alone = self.shared.sessions.is_only_stream(&self.holder, self.stream, &self.region, now);
         if is_alone.map_err(|error| error.to_string())? {
-            self.beside_since = None;
+            self.overlap_since = None;
             return Ok(());
         }
-        let beside_since = *self.beside_since.get_or_insert(now);
-        if now.saturating_duration_since(beside_since) < LATE_MAX {
+        let overlap_since = *self.overlap_since.get_or_insert(now);
+        if now.saturating_duration_since(overlap_since) < LATE_MAX {
             Ok(())
         } else {
             Err(self.warn_of_other_stream())

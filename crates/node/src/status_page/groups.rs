@@ -87,7 +87,7 @@ impl Groups {
     }
 
     /// Whether groups are more useful than a list of this many keys.
-    pub(super) fn are_telling(&self, keys: usize) -> bool {
+    pub(super) fn are_useful(&self, keys: usize) -> bool {
         self.len() * KEYS_PER_GROUP <= keys
     }
 
@@ -125,9 +125,9 @@ mod tests {
         for _ in 0..19 {
             groups.add(Group::of(&alpha, &[]), &alpha);
         }
-        assert!(groups.are_telling(19));
+        assert!(groups.are_useful(19));
         groups.add(Group::of(&beta, &[Trouble::HolderSilent]), &beta);
-        assert!(groups.are_telling(20) && !groups.are_telling(19));
+        assert!(groups.are_useful(20) && !groups.are_useful(19));
         let rows = groups.rows(0, 9);
         let told: Vec<_> = rows.iter().map(|row| (row.keys, row.holder.as_deref(), row.height)).collect();
         assert_eq!(told, [(1, Some("beta"), 7), (19, Some("alpha"), 5)]);

@@ -8,7 +8,7 @@ use interlock_telemetry::metrics::{Kind, Page};
 use std::collections::{BTreeMap, HashMap};
 
 /// A key with its own series.
-struct Listed {
+struct ListedKey {
     key: KeyId,
     name: String,
     height: u64,
@@ -28,7 +28,7 @@ pub(super) struct Keys {
     unheld: u64,
     shared: u64,
     windows: u64,
-    listed: Vec<Listed>,
+    listed: Vec<ListedKey>,
     unlisted: u64,
     unlisted_height: u64,
 }
@@ -63,6 +63,7 @@ impl Keys {
         }
     }
 
+    /// Counts a key. Unless it is retired, the key gets its own series while there is room.
     fn take(&mut self, key: KeyId, record: &KeyRecord, listed_max: usize) {
         self.count(record);
         if matches!(record.state, KeyState::Retired { .. }) {
@@ -71,7 +72,7 @@ impl Keys {
         }
         if self.listed.len() < listed_max {
             let (name, height) = (record.name.to_string(), record.watermark.height());
-            self.listed.push(Listed { key, name, height, epoch: record.epoch.0, heights: None });
+            self.listed.push(ListedKey { key, name, height, epoch: record.epoch.0, heights: None });
         } else {
             self.unlisted += 1;
             self.unlisted_height = self.unlisted_height.max(record.watermark.height());

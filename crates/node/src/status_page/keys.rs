@@ -209,7 +209,7 @@ async fn sorted(mut scan: Scan, is_open: bool) -> Scan {
 impl Scan {
     /// Whether the page shows groups instead of keys.
     fn is_grouped(&self) -> bool {
-        self.matching > PAGE_KEYS && self.groups.are_telling(self.matching)
+        self.matching > PAGE_KEYS && self.groups.are_useful(self.matching)
     }
 
     /// Counts a key. `group`: its group, if the key matches the filter.

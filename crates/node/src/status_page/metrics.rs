@@ -237,8 +237,8 @@ impl Scraped {
         for (cause, durations) in &counts {
             page.histogram(&[("cause", cause.label())], durations);
         }
-        let (alarms, untold) = self.shared.findings.alarms.list();
-        let alarms = alarms.len() as u64 + untold;
+        let (alarms, not_kept) = self.shared.findings.alarms.list();
+        let alarms = alarms.len() as u64 + not_kept;
         page.single(
             "interlock_alarms",
             Kind::Gauge,

@@ -16,8 +16,8 @@ use openraft::async_runtime::WatchReceiver;
 use serde::Serialize;
 use std::time::{Instant, SystemTime};
 
-const MOVES_TOLD: usize = 50;
-const CHANGES_TOLD: usize = 30;
+const MOVES_LISTED: usize = 50;
+const CHANGES_LISTED: usize = 30;
 const ALARMS_LISTED: usize = 100;
 const SIGNERS_LISTED: usize = 200;
 
@@ -131,8 +131,8 @@ pub(crate) async fn overview(
         keys: Keys { total: scan.total, states: scan.states },
         alarms,
         more_alarms,
-        moves: history.moves(MOVES_TOLD),
-        changes: history.changes(CHANGES_TOLD),
+        moves: history.moves(MOVES_LISTED),
+        changes: history.changes(CHANGES_LISTED),
         refusals: history.refusals(),
         told_from_log_index,
         lost_some,
@@ -185,8 +185,8 @@ fn alarms(shared: &Shared, leads: bool) -> (Option<Vec<Alarm>>, u64) {
     if !leads {
         return (None, 0);
     }
-    let (alarms, untold) = shared.findings.alarms.list();
-    let more = (alarms.len().saturating_sub(ALARMS_LISTED)) as u64 + untold;
+    let (alarms, not_kept) = shared.findings.alarms.list();
+    let more = (alarms.len().saturating_sub(ALARMS_LISTED)) as u64 + not_kept;
     let listed = alarms.into_iter().take(ALARMS_LISTED).map(|(_, _, alarm)| Alarm {
         key: alarm.name.to_string(),
         text: alarm.text,

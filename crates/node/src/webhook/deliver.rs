@@ -62,7 +62,7 @@ impl Delivery {
         for post in self.receiver.queued_posts(post, Instant::now()) {
             for dropped in self.queue.add(post) {
                 self.metrics.dropped.add_one();
-                self.lose(&dropped, "too many messages wait for the webhook");
+                self.count_lost_alarm(&dropped, "too many messages wait for the webhook");
             }
         }
     }
@@ -84,7 +84,7 @@ impl Delivery {
         let (reason, wanted, moved) = match &error {
             PostError::Refused { status, retry_after, body } => {
                 let wanted = retry_after.or_else(|| self.receiver.retry_after(status.as_u16(), body));
-                (self.receiver.reason(body), wanted, self.receiver.follow(body))
+                (self.receiver.reason(body), wanted, self.receiver.update_chat(body))
             }
             PostError::Http(_) => (None, None, false),
         };
@@ -92,7 +92,7 @@ impl Delivery {
         if moved {
             // The chat has another ID now, in all posts.
             self.queue.failed((at, post), Instant::now());
-            self.queue.bodies().for_each(|body| self.receiver.address(body));
+            self.queue.bodies().for_each(|body| self.receiver.readdress(body));
             let chat_id = self.receiver.chat();
             warn!(webhook = %self.poster, chat_id, "the chat has a new ID: change chat_id in node.toml");
             return None;
@@ -100,7 +100,7 @@ impl Delivery {
         if !error.may_pass() {
             warn!(webhook = %self.poster, %error, reason, "webhook message rejected; dropped");
             self.metrics.given_up.add_one();
-            self.lose(&post, &why);
+            self.count_lost_alarm(&post, &why);
             return None;
         }
         let pause = self.first_pause.saturating_mul(1 << self.failed.min(16)).min(PAUSE_MAX);
@@ -111,13 +111,13 @@ impl Delivery {
         if let Some(lost) = self.queue.failed((at, post), Instant::now()) {
             warn!(webhook = %self.poster, %error, reason, "webhook unreachable; message dropped");
             self.metrics.given_up.add_one();
-            self.lose(&lost, &why);
+            self.count_lost_alarm(&lost, &why);
         }
         self.metrics.alarms.wait(self.queue.late_alarms(), Some(&why));
         Some(pause)
     }
 
-    fn lose(&self, post: &QueuedPost, why: &str) {
+    fn count_lost_alarm(&self, post: &QueuedPost, why: &str) {
         if post.is_alarm() {
             self.metrics.alarms.lose(why, Instant::now());
         }

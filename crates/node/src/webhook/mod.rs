@@ -75,10 +75,10 @@ pub(crate) async fn run(hook: Hook) -> String {
     let first_pause = Duration::from_millis(settings.retry_first_ms);
     let messages_max = connection.1.messages_max();
     let delivering = deliver::run(connection, waiting, first_pause, Arc::clone(&metrics));
-    let telling = AlarmPoster::new(cluster, findings, posts, metrics, messages_max).run();
+    let posting = AlarmPoster::new(cluster, findings, posts, metrics, messages_max).run();
     // Both end only with the node.
     tokio::select! {
-        result = telling => result,
+        result = posting => result,
         () = delivering => "webhook stopped".to_owned(),
     }
 }
@@ -96,7 +96,7 @@ struct AlarmPoster {
     unsent: UnsentAlarms,
     /// Largest number of messages in one post. The others wait for the next one.
     messages_max: usize,
-    numbered: u64,
+    last_number: u64,
 }
 
 impl AlarmPoster {
@@ -118,7 +118,7 @@ impl AlarmPoster {
             chain: None,
             unsent: UnsentAlarms::default(),
             messages_max,
-            numbered: 0,
+            last_number: 0,
         }
     }
 
@@ -185,7 +185,7 @@ impl AlarmPoster {
     async fn look(&mut self) {
         let now = Instant::now();
         if !self.cluster.raft.is_leader() {
-            self.unsent.forget_told(self.cluster.present_leader().await.is_some(), now);
+            self.unsent.forget_sent(self.cluster.present_leader().await.is_some(), now);
             return;
         }
         let news = self.alarms.look(&self.findings.alarms, None);
@@ -201,8 +201,8 @@ impl AlarmPoster {
             return;
         }
         for message in &mut post.messages {
-            self.numbered += 1;
-            message.id = format!("{node}-{run:016x}-{}", self.numbered);
+            self.last_number += 1;
+            message.id = format!("{node}-{run:016x}-{}", self.last_number);
         }
         if self.posts.try_send(post).is_err() {
             self.metrics.dropped.add_one();

@@ -40,7 +40,7 @@ impl QueuedPost {
         self.urgency == Urgency::Alarm
     }
 
-    /// A post that failed again and again gives way to others. The receiver may refuse only this one.
+    /// The lowest rank goes first. Each failure raises it, because the receiver may reject only this post.
     fn rank(&self) -> u32 {
         let behind = match self.urgency {
             Urgency::Alarm => 0,
@@ -67,7 +67,7 @@ impl Queue {
         dropped
     }
 
-    /// Takes the post that goes next. Give it back with [`Self::failed`] if it was not delivered.
+    /// Takes the next post, with its index. Give it back with [`Self::failed`] if it was not delivered.
     pub(super) fn take(&mut self) -> Option<(usize, QueuedPost)> {
         let (mut before, mut next) = (HashSet::new(), None);
         for (at, post) in self.0.iter().enumerate() {

@@ -37,9 +37,9 @@ pub async fn test_webhook(config: &NodeConfig) -> Result<String, TestWebhookErro
     for mut body in receiver.bodies(&post) {
         let mut sent = poster.post_json(body.clone()).await;
         if let Err(PostError::Refused { body: answer, .. }) = &sent
-            && receiver.follow(answer)
+            && receiver.update_chat(answer)
         {
-            receiver.address(&mut body);
+            receiver.readdress(&mut body);
             sent = poster.post_json(body).await;
         }
         sent.map_err(|error| TestWebhookError::NotDelivered {

@@ -6,9 +6,9 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 /// A working leader has reported a change after this time.
-const TOLD_WITHIN: Duration = Duration::from_secs(30);
+const SENT_WITHIN: Duration = Duration::from_secs(30);
 /// Messages that may wait. If there are more, the oldest are left out and counted.
-const UNTOLD_MAX: usize = 10_000;
+const UNSENT_MAX: usize = 10_000;
 
 /// The oldest is first, so the end of an alarm is never sent before its start.
 #[derive(Debug, Default)]
@@ -23,7 +23,7 @@ pub(super) struct UnsentAlarms {
 impl UnsentAlarms {
     pub(super) fn add(&mut self, messages: Vec<Message>, now: Instant) {
         self.waiting.extend(messages.into_iter().map(|message| (now, message)));
-        let beyond = self.waiting.len().saturating_sub(UNTOLD_MAX);
+        let beyond = self.waiting.len().saturating_sub(UNSENT_MAX);
         self.waiting.drain(..beyond);
         self.more += beyond;
     }
@@ -46,9 +46,9 @@ impl UnsentAlarms {
 
     /// Removes messages that another leader has sent. `is_led`: there is another leader. Without a leader, nothing was
     /// sent, so the messages stay. Alarms are always removed, because the next leader finds them itself.
-    pub(super) fn forget_told(&mut self, is_led: bool, now: Instant) {
+    pub(super) fn forget_sent(&mut self, is_led: bool, now: Instant) {
         self.waiting.retain(|(at, message)| {
-            message.alarm.is_none() && (!is_led || now.saturating_duration_since(*at) < TOLD_WITHIN)
+            message.alarm.is_none() && (!is_led || now.saturating_duration_since(*at) < SENT_WITHIN)
         });
         if is_led {
             self.more = 0;
@@ -78,10 +78,10 @@ mod tests {
         let at = |seconds| start + Duration::from_secs(seconds);
         unsent.add(vec![message("old".to_owned())], at(0));
         unsent.add(vec![message("new".to_owned())], at(20));
-        unsent.forget_told(false, at(1000));
-        unsent.forget_told(true, at(29));
+        unsent.forget_sent(false, at(1000));
+        unsent.forget_sent(true, at(29));
         assert_eq!(unsent.waiting.len(), 2);
-        unsent.forget_told(true, at(30));
+        unsent.forget_sent(true, at(30));
         assert_eq!(take(&mut unsent, 9).0, ["new"]);
         assert_eq!(take(&mut unsent, 9).0.len(), 0, "once");
     }
@@ -95,17 +95,17 @@ mod tests {
         unsent.add(vec![alarm.clone()], now);
         assert_eq!(take(&mut unsent, 2).0, ["alarm", "2"]);
         unsent.add(vec![alarm], now);
-        unsent.forget_told(true, now);
+        unsent.forget_sent(true, now);
         assert_eq!(take(&mut unsent, 2).0, ["3"], "the next leader tells of its own alarms");
     }
 
     #[test]
     fn messages_are_bounded_on_the_leader_too_and_the_newest_stay() {
         let (mut unsent, now) = (UnsentAlarms::default(), Instant::now());
-        unsent.add((0..=UNTOLD_MAX).map(|number| message(number.to_string())).collect(), now);
+        unsent.add((0..=UNSENT_MAX).map(|number| message(number.to_string())).collect(), now);
         assert_eq!(take(&mut unsent, 1), (vec!["1".to_owned()], 1, false));
-        let (texts, more, caught_up) = take(&mut unsent, UNTOLD_MAX);
-        assert_eq!((texts.len(), more, caught_up), (UNTOLD_MAX - 1, 0, true));
+        let (texts, more, caught_up) = take(&mut unsent, UNSENT_MAX);
+        assert_eq!((texts.len(), more, caught_up), (UNSENT_MAX - 1, 0, true));
         unsent.add(vec![message("next".to_owned())], now);
         assert_eq!(take(&mut unsent, 1), (vec!["next".to_owned()], 0, false), "said once");
     }

@@ -131,14 +131,14 @@ impl EventStreamer {
         let (mut alarms, mut certificates) = (AlarmNews::default(), alarms::CertificateWarnings::default());
         let mut ticks = tokio::time::interval(ALARMS_EVERY);
         if !follow {
-            self.tell_ended(None, start.log_index).await?;
-            return self.tell_alarms(&mut alarms, &mut certificates).await;
+            self.send_ended(None, start.log_index).await?;
+            return self.send_alarms(&mut alarms, &mut certificates).await;
         }
         loop {
             let entry = tokio::select! {
                 entry = applied.recv() => entry,
                 _ = ticks.tick() => {
-                    self.tell_alarms(&mut alarms, &mut certificates).await?;
+                    self.send_alarms(&mut alarms, &mut certificates).await?;
                     continue;
                 }
             };
@@ -156,7 +156,7 @@ impl EventStreamer {
     }
 
     /// Sends alarms that changed since the last check.
-    async fn tell_alarms(
+    async fn send_alarms(
         &mut self,
         alarms: &mut AlarmNews,
         certificates: &mut alarms::CertificateWarnings,
@@ -170,7 +170,7 @@ impl EventStreamer {
     }
 
     /// Sends the alarms that ended before this time. `None`: sends all of them.
-    async fn tell_ended(&mut self, before_ms: Option<u64>, log_index: u64) -> Result<(), StreamEnd> {
+    async fn send_ended(&mut self, before_ms: Option<u64>, log_index: u64) -> Result<(), StreamEnd> {
         let is_due = |alarm: &v1::Event| before_ms.is_none_or(|before| alarm.ended_at_ms <= Some(before));
         while let Some(alarm) = self.ended.pop_front() {
             if !is_due(&alarm) {
@@ -240,12 +240,12 @@ impl EventStreamer {
     }
 
     /// Sends the records of one page. Returns whether the end of the history is reached.
-    async fn page(&mut self, page: &AuditPage, stands_at: u64) -> Result<bool, StreamEnd> {
+    async fn page(&mut self, page: &AuditPage, last_index: u64) -> Result<bool, StreamEnd> {
         for damage in &page.damage {
             self.send(gap(page.next.log_index, format!("cannot read the audit trail: {damage}"))).await?;
         }
         for stored in &page.records {
-            if stored.record.at.log_index > stands_at {
+            if stored.record.at.log_index > last_index {
                 return Ok(true);
             }
             let events = self.thread.record(stored, &self.names());
@@ -272,7 +272,7 @@ impl EventStreamer {
 
     async fn send(&mut self, event: v1::Event) -> Result<(), StreamEnd> {
         if event.applied_at_ms.is_some() {
-            self.tell_ended(event.applied_at_ms, event.log_index).await?;
+            self.send_ended(event.applied_at_ms, event.log_index).await?;
         }
         self.send_one(event).await
     }

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use std::time::{Duration, Instant};
 
 /// Longest part of a receiver's answer in the log, in characters.
-const SAID_MAX: usize = 200;
+const REASON_MAX: usize = 200;
 
 /// PagerDuty takes about 120 events a minute, and does not say how long to wait.
 const PAGERDUTY_PAUSE: Duration = Duration::from_secs(30);
@@ -69,7 +69,7 @@ impl Receiver {
             }
             Err(_) => answer.to_owned(),
         };
-        let said = one_line(&said, SAID_MAX);
+        let said = one_line(&said, REASON_MAX);
         (!said.is_empty() && secret.is_none_or(|secret| !said.contains(secret))).then_some(said)
     }
 
@@ -91,8 +91,9 @@ impl Receiver {
         }
     }
 
-    /// A Telegram group gets a new ID when it becomes a supergroup. Returns whether the answer has one.
-    pub(super) fn follow(&mut self, answer: &str) -> bool {
+    /// Takes a new chat ID from the answer, and returns whether there was one. A Telegram group gets a new ID when it
+    /// becomes a supergroup.
+    pub(super) fn update_chat(&mut self, answer: &str) -> bool {
         let Self::Telegram(chat, _) = self else { return false };
         let moved = parameter(answer, "migrate_to_chat_id").and_then(|id| id.as_i64()).map(ChatId::Number);
         match moved.filter(|moved| moved != chat) {
@@ -110,8 +111,8 @@ impl Receiver {
         Some(json!(chat).to_string())
     }
 
-    /// Sends a waiting request to the present chat.
-    pub(super) fn address(&self, body: &mut Vec<u8>) {
+    /// Writes the ID of the present chat into a waiting request.
+    pub(super) fn readdress(&self, body: &mut Vec<u8>) {
         if let Self::Telegram(chat, _) = self
             && let Ok(mut request) = serde_json::from_slice::<Value>(body)
         {

@@ -114,13 +114,13 @@ fn a_chat_that_has_moved_gets_what_waits() {
     let mut body = receiver.bodies(&post(vec![message("alarm", Some("no_candidate"), "x")])).remove(0);
     let answer =
         r#"{"ok":false,"description":"Bad Request","parameters":{"migrate_to_chat_id":-1001234567890}}"#;
-    assert!(receiver.follow(answer));
-    assert!(!receiver.follow(answer), "it writes there already");
-    receiver.address(&mut body);
+    assert!(receiver.update_chat(answer));
+    assert!(!receiver.update_chat(answer), "it writes there already");
+    receiver.readdress(&mut body);
     let body: Value = serde_json::from_slice(&body).unwrap();
     assert_eq!(body["chat_id"], -1_001_234_567_890_i64);
     assert!(body["text"].as_str().unwrap().contains("Alarm: val"));
-    assert!(!Receiver::Slack.follow(answer));
+    assert!(!Receiver::Slack.update_chat(answer));
 }
 
 #[test]
