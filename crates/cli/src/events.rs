@@ -35,9 +35,9 @@ pub(crate) struct EventsArgs {
 }
 
 /// With `--follow`: how long to look for another node after a connection is lost. Longer than a restart takes.
-const LOST_PATIENCE: Duration = Duration::from_secs(60);
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Pause between two attempts to connect.
-const LOST_PAUSE: Duration = Duration::from_millis(300);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(300);
 
 /// An event in JSON. Programs rely on the names.
 #[derive(Debug, Serialize)]
@@ -82,11 +82,11 @@ pub(crate) async fn run(args: &EventsArgs) -> Result<(), CliError> {
             since = None;
         }
         let since = *since.get_or_insert_with(Instant::now);
-        if since.elapsed() >= LOST_PATIENCE {
+        if since.elapsed() >= RECONNECT_TIMEOUT {
             let after = shown.last.map_or(0, |(log_index, _)| log_index);
             return Err(CliError::EventsLost { after, problem: lost });
         }
-        tokio::time::sleep(LOST_PAUSE).await;
+        tokio::time::sleep(RECONNECT_PAUSE).await;
     }
 }
 
@@ -165,17 +165,17 @@ fn kind_name(kind: EventKind) -> &'static str {
 
 impl<'a> EventView<'a> {
     fn read(event: &'a v1::Event) -> Self {
-        let said = |text: &'a str| (!text.is_empty()).then_some(text);
+        let non_empty = |text: &'a str| (!text.is_empty()).then_some(text);
         let signer = |holder: &'a Option<v1::Holder>| holder.as_ref().map(|holder| holder.signer.as_str());
         Self {
             kind: kind_name(event.kind()),
             log_index: event.log_index,
             item: event.item,
-            key: said(&event.key_name),
-            key_name: said(&event.key_name),
+            key: non_empty(&event.key_name),
+            key_name: non_empty(&event.key_name),
             key_id: (!event.key_id.is_empty()).then(|| hex::encode(&event.key_id)),
             rule: (event.rule > 0).then_some(event.rule),
-            rule_name: said(&event.rule_name),
+            rule_name: non_empty(&event.rule_name),
             text: &event.text,
             applied_at_ms: event.applied_at_ms,
             holder: signer(&event.holder),

@@ -83,7 +83,7 @@ async fn tail(args: &AuditTailArgs) -> Result<(), CliError> {
     };
     let records = client.audit_tail(Some(node), args.limit, key).await?;
     print_source(&client, node).await;
-    let mut from = records.last().map_or(BEGINNING, after);
+    let mut from = records.last().map_or(BEGINNING, place_after);
     let with_header = true;
     show(args.output, records, with_header)?;
     if !args.follow {
@@ -127,19 +127,19 @@ async fn print_source(client: &OperatorClient, node: u64) {
     output::note(&format!("from node {node}; its index: {index}"));
 }
 
-fn after(record: &v1::AuditRecord) -> LogPosition {
+fn place_after(record: &v1::AuditRecord) -> LogPosition {
     LogPosition { log_index: record.log_index, item: record.item.saturating_add(1) }
 }
 
 fn show(format: OutputFormat, records: Vec<v1::AuditRecord>, with_header: bool) -> Result<(), CliError> {
     let views: Vec<RecordView> = records.into_iter().map(RecordView::read).collect();
     match format {
-        OutputFormat::Json => lines(&views),
+        OutputFormat::Json => print_json_lines(&views),
         OutputFormat::Table => output::data(&draw(&views, with_header)),
     }
 }
 
-fn lines(views: &[RecordView]) -> Result<(), CliError> {
+fn print_json_lines(views: &[RecordView]) -> Result<(), CliError> {
     let mut text = String::new();
     for view in views {
         text += &serde_json::to_string(view).expect("our results have text keys, which JSON can hold");
@@ -154,10 +154,10 @@ async fn export(args: &AuditExportArgs) -> Result<(), CliError> {
     loop {
         let page = source.page(from, None).await?;
         let views: Vec<RecordView> = page.records.into_iter().map(RecordView::read).collect();
-        lines(&views)?;
+        print_json_lines(&views)?;
         damage.extend(page.damage);
         if page.end {
-            return readable(&damage);
+            return require_undamaged(&damage);
         }
         from = page.next;
     }
@@ -184,10 +184,10 @@ async fn verify(args: &AuditVerifyArgs) -> Result<(), CliError> {
         );
         return Err(CliError::AuditBroken { problem });
     }
-    readable(&damage)
+    require_undamaged(&damage)
 }
 
-fn readable(damage: &[String]) -> Result<(), CliError> {
+fn require_undamaged(damage: &[String]) -> Result<(), CliError> {
     match damage {
         [] => Ok(()),
         [first, ..] => {

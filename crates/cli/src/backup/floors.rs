@@ -56,10 +56,10 @@ impl FloorFlags {
     pub(crate) async fn gather(&self, state: &State, saved_at: Option<u64>) -> Result<Evidence, CliError> {
         let mut found = Evidence::default();
         for path in &self.watermarks {
-            watermarks(&mut found, path)?;
+            add_watermarks(&mut found, path)?;
         }
         if let Some(file) = &self.claims {
-            claims(&mut found, file)?;
+            add_claims(&mut found, file)?;
         }
         for url in &self.comet_rpc {
             let unknown = |problem| CliError::ChainHead { url: url.clone(), problem };
@@ -68,7 +68,7 @@ impl FloorFlags {
             found.push(FloorSource::Head { chain_id, height }, from);
         }
         for text in &self.chain_heights {
-            let (chain_id, height) = pair("--chain-height", text)?;
+            let (chain_id, height) = parse_pair("--chain-height", text)?;
             let from = format!("{chain_id} was stated at height {height}, with a margin of {MARGIN_HEIGHTS}");
             found.push(FloorSource::Head { chain_id: chain_id.to_owned(), height }, from);
         }
@@ -87,7 +87,7 @@ impl FloorFlags {
 
     fn epoch(&self, found: &mut Evidence, text: &str) -> Result<(), CliError> {
         const FLAG: &str = "--chain-epoch";
-        let (name, epoch) = pair(FLAG, text)?;
+        let (name, epoch) = parse_pair(FLAG, text)?;
         if Network::named(name).is_some() {
             return Err(wrong_argument(FLAG, text, "this network is built in: use --clock"));
         }
@@ -112,7 +112,7 @@ impl FloorFlags {
 }
 
 /// Parses `NAME=NUMBER`.
-fn pair<'a>(flag: &'static str, text: &'a str) -> Result<(&'a str, u64), CliError> {
+fn parse_pair<'a>(flag: &'static str, text: &'a str) -> Result<(&'a str, u64), CliError> {
     let wrong = || wrong_argument(flag, text, "use CHAIN=NUMBER, such as cosmoshub-4=21000000");
     let (name, number) = text.rsplit_once('=').filter(|(name, _)| !name.is_empty()).ok_or_else(wrong)?;
     Ok((name, number.parse().map_err(|_| wrong())?))
@@ -148,7 +148,7 @@ fn clock(found: &mut Evidence, state: &State, saved_at: Option<u64>, now: u64) -
     Ok(())
 }
 
-fn watermarks(found: &mut Evidence, path: &Path) -> Result<(), CliError> {
+fn add_watermarks(found: &mut Evidence, path: &Path) -> Result<(), CliError> {
     for watermark in read_watermarks(&RealDisk, path).map_err(|error| wrong(path, &error))? {
         let FoundWatermark { file, key, signer, claim, .. } = watermark;
         let whose = signer.as_ref().map_or_else(|| file.display().to_string(), ToString::to_string);
@@ -159,7 +159,7 @@ fn watermarks(found: &mut Evidence, path: &Path) -> Result<(), CliError> {
     Ok(())
 }
 
-fn claims(found: &mut Evidence, file: &Path) -> Result<(), CliError> {
+fn add_claims(found: &mut Evidence, file: &Path) -> Result<(), CliError> {
     let text = read_text(file, CLAIMS_BYTES_MAX).map_err(|error| wrong(file, &error))?;
     let before = found.sources.len();
     for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {

@@ -58,8 +58,8 @@ fn a_clock_that_is_behind_is_refused() {
 
 #[test]
 fn a_chain_is_stated_with_its_number() {
-    assert_eq!(pair("--chain-height", "a=b=7").unwrap(), ("a=b", 7));
+    assert_eq!(parse_pair("--chain-height", "a=b=7").unwrap(), ("a=b", 7));
     for wrong in ["7", "=7", "a=", "a=-1", "a=x"] {
-        assert!(pair("--chain-height", wrong).is_err(), "{wrong}");
+        assert!(parse_pair("--chain-height", wrong).is_err(), "{wrong}");
     }
 }

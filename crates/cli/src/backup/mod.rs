@@ -173,7 +173,7 @@ struct RestoredKeyView {
 impl RestoredView {
     pub(crate) fn of(restored: &Restored) -> Result<Self, CliError> {
         let view = |(key, record)| {
-            let reach_height_before = reached(&restored.before, key);
+            let reach_height_before = reach_height_in(&restored.before, key);
             Ok(RestoredKeyView {
                 reach_height_before,
                 key: KeyView::read(&interlock_proto::key_to_wire(key, record))?,
@@ -187,7 +187,7 @@ impl RestoredView {
     }
 }
 
-fn reached(state: &State, key: KeyId) -> u64 {
+fn reach_height_in(state: &State, key: KeyId) -> u64 {
     state.key(key).map_or(0, KeyRecord::reach_height)
 }
 

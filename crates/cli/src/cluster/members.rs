@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 /// Pause between two checks of a node that catches up.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// How often a note shows the progress.
-const TELL_EVERY: Duration = Duration::from_secs(5);
+const NOTE_EVERY: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Serialize)]
 struct MembersView {
@@ -76,7 +76,7 @@ async fn change(goal: Goal, node_id: u64, args: &ChangeArgs) -> Result<(), CliEr
     let client = connect(&args.operator)?;
     let stage = steps(&client, &goal, node_id, args).await?;
     let members = read(client.members().await?)?;
-    note_even(&members);
+    warn_if_even_voters(&members);
     output::show(args.output, &ChangeView { stage, members }, |view| {
         format!("{}\n\n{}", view.stage, draw(&view.members))
     })
@@ -105,7 +105,7 @@ async fn steps(
         if Instant::now() >= deadline {
             return Err(CliError::NotCaughtUp { node_id, behind, seconds: args.timeout });
         }
-        if last_noted.is_none_or(|last_noted| last_noted.elapsed() >= TELL_EVERY) {
+        if last_noted.is_none_or(|last_noted| last_noted.elapsed() >= NOTE_EVERY) {
             output::note(&format!("{}: {}", stage_text(stage), behind_text(behind)));
             last_noted = Some(Instant::now());
         }
@@ -150,7 +150,7 @@ fn stage_text(stage: v1::ChangeStage) -> &'static str {
 }
 
 /// Warns about an even number of voters: it tolerates no more failures than one voter less.
-fn note_even(view: &MembersView) {
+fn warn_if_even_voters(view: &MembersView) {
     let voters = view.members.iter().filter(|member| member.role == "voter").count();
     if let Some(text) = even_voters_warning(voters) {
         output::note(&text);

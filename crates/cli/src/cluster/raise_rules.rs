@@ -17,7 +17,7 @@ struct RulesView {
 }
 
 /// Raises the version by one step. New guard nodes start one after the other, and every voter must answer.
-async fn raise_until(operator: &OperatorClient, until: Instant) -> Result<Rules, OperatorError> {
+async fn raise_with_retries(operator: &OperatorClient, until: Instant) -> Result<Rules, OperatorError> {
     loop {
         match operator.raise_rules().await {
             Err(error) if Instant::now() < until && !matches!(error, OperatorError::NotAuthorised { .. }) => {
@@ -31,7 +31,7 @@ async fn raise_until(operator: &OperatorClient, until: Instant) -> Result<Rules,
 pub(crate) async fn raise(args: &ClusterRaiseRulesArgs) -> Result<(), CliError> {
     let operator = connect(&args.operator)?;
     let until = Instant::now() + Duration::from_secs(args.wait);
-    let mut rules = raise_until(&operator, until).await?;
+    let mut rules = raise_with_retries(&operator, until).await?;
     let mut already = rules.already;
     let mut is_done = !args.newest;
     while !is_done {
@@ -39,7 +39,7 @@ pub(crate) async fn raise(args: &ClusterRaiseRulesArgs) -> Result<(), CliError> 
         if !rules.already {
             output::note(&format!("raised the rule version to {}", rules.version));
         }
-        let next = raise_until(&operator, until).await?;
+        let next = raise_with_retries(&operator, until).await?;
         already &= next.already;
         // If another operator raised the version at the same moment, `already` does not mean the newest version.
         is_done = next.version == rules.version;

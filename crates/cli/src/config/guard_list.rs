@@ -26,15 +26,15 @@ pub(crate) async fn follow(path: PathBuf, channels: Channels) {
     let Ok(mut hangup) = signal(SignalKind::hangup()) else { return };
     let mut changes = ChangeFilter::default();
     loop {
-        let asked = tokio::select! {
+        let is_sighup = tokio::select! {
             _ = ticks.tick() => false,
             _ = hangup.recv() => true,
         };
         let file = path.clone();
         // Read on another thread, because the disk of the file may hang.
         let Ok(found) = tokio::task::spawn_blocking(move || read(&file)).await else { continue };
-        let Some(news) = changes.news(found, asked) else { continue };
-        let followed = news.and_then(|guards| channels.follow(&guards).map_err(|error| error.to_string()));
+        let Some(change) = changes.new_change(found, is_sighup) else { continue };
+        let followed = change.and_then(|guards| channels.follow(&guards).map_err(|error| error.to_string()));
         if let Err(problem) = followed {
             // Filters and searches of operators contain this target.
             tracing::error!(target: "interlock::guard_list", "[[guard]] sections not reloaded, the old addresses stay: {problem}");
@@ -58,8 +58,8 @@ struct ChangeFilter {
 impl ChangeFilter {
     /// Returns each change once. A file that is being written may end after any section. So a change counts only if a
     /// second read finds the same, or if SIGHUP asked for this read.
-    fn news(&mut self, found: ReadGuards, asked: bool) -> Option<ReadGuards> {
-        let is_settled = asked || self.last.as_ref() == Some(&found);
+    fn new_change(&mut self, found: ReadGuards, is_sighup: bool) -> Option<ReadGuards> {
+        let is_settled = is_sighup || self.last.as_ref() == Some(&found);
         self.last = Some(found.clone());
         if !is_settled || self.last_reported.as_ref() == Some(&found) {
             return None;
@@ -79,16 +79,16 @@ mod tests {
             Ok((1..=count).map(|id| GuardEndpoint { id, address: format!("10.0.0.{id}:7401") }).collect())
         };
         let mut changes = ChangeFilter::default();
-        assert_eq!(changes.news(guards(3), false), None);
-        assert_eq!(changes.news(guards(3), false), Some(guards(3)));
-        assert_eq!(changes.news(guards(3), true), None, "it is known");
-        assert_eq!(changes.news(guards(1), false), None, "half of the file is written");
-        assert_eq!(changes.news(guards(4), false), None);
-        assert_eq!(changes.news(guards(4), false), Some(guards(4)));
+        assert_eq!(changes.new_change(guards(3), false), None);
+        assert_eq!(changes.new_change(guards(3), false), Some(guards(3)));
+        assert_eq!(changes.new_change(guards(3), true), None, "it is known");
+        assert_eq!(changes.new_change(guards(1), false), None, "half of the file is written");
+        assert_eq!(changes.new_change(guards(4), false), None);
+        assert_eq!(changes.new_change(guards(4), false), Some(guards(4)));
         let damaged: ReadGuards = Err("line 3".to_owned());
-        assert_eq!(changes.news(damaged.clone(), true), Some(damaged.clone()));
-        assert_eq!(changes.news(damaged, true), None, "it is told once");
-        assert_eq!(changes.news(guards(4), true), Some(guards(4)));
+        assert_eq!(changes.new_change(damaged.clone(), true), Some(damaged.clone()));
+        assert_eq!(changes.new_change(damaged, true), None, "it is told once");
+        assert_eq!(changes.new_change(guards(4), true), Some(guards(4)));
     }
 
     #[test]

@@ -8,7 +8,7 @@ pub(crate) mod location;
 #[cfg(test)]
 mod settings_tests;
 
-use crate::error::classify::{may_pass, read_code};
+use crate::error::classify::{may_be_temporary, read_code};
 use crate::error::codes::{self, Code};
 use interlock_tls::credentials;
 use location::VARIABLE;
@@ -105,7 +105,7 @@ impl ConfigFile {
         match std::fs::metadata(directory()) {
             Ok(found) if found.is_dir() => Ok(()),
             Ok(_) => Err(ConfigError::NotADirectory { path: path(), field, directory: directory() }),
-            Err(source) if may_pass(&source) => {
+            Err(source) if may_be_temporary(&source) => {
                 Err(ConfigError::FileMissing { path: path(), field, file: directory(), source })
             }
             Err(_) => Err(ConfigError::DirectoryMissing { path: path(), field, directory: directory() }),

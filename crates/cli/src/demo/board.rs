@@ -39,7 +39,7 @@ impl Board {
         }
     }
 
-    pub(super) fn take_in(&mut self, event: &Event) {
+    pub(super) fn record(&mut self, event: &Event) {
         match event {
             Event::HeightStarted { height } => self.height = *height,
             Event::HeightSigned { .. } => self.signed += 1,

@@ -69,7 +69,7 @@ impl Children {
     }
 
     /// Fails if a process has ended although the demo did not end it.
-    pub(super) fn must_run(&mut self, files: &Files) -> Result<(), DemoError> {
+    pub(super) fn require_running(&mut self, files: &Files) -> Result<(), DemoError> {
         for (name, child) in &mut self.running {
             let status = child.try_wait().map_err(|source| DemoError::Kill { name: name.clone(), source })?;
             if let Some(status) = status {

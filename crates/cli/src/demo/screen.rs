@@ -25,7 +25,7 @@ pub(super) trait Status {
 /// Clones share the screen.
 pub(super) struct Screen<S> {
     board: Arc<Mutex<S>>,
-    shown: Arc<Mutex<Shown>>,
+    shown: Arc<Mutex<ScreenState>>,
 }
 
 impl<S> Clone for Screen<S> {
@@ -34,8 +34,8 @@ impl<S> Clone for Screen<S> {
     }
 }
 
-struct Shown {
-    live: bool,
+struct ScreenState {
+    is_terminal: bool,
     started_at: Instant,
     /// The lines about all events so far.
     story: Vec<String>,
@@ -45,11 +45,11 @@ struct Shown {
 
 impl<S: Status> Screen<S> {
     pub(super) fn new(board: S) -> Self {
-        let live = std::io::stderr().is_terminal();
-        if live {
+        let is_terminal = std::io::stderr().is_terminal();
+        if is_terminal {
             print(HIDE_CURSOR_AND_WRAPPING);
         }
-        let shown = Shown { live, started_at: Instant::now(), story: Vec::new(), lines: 0 };
+        let shown = ScreenState { is_terminal, started_at: Instant::now(), story: Vec::new(), lines: 0 };
         Self { board: Arc::new(Mutex::new(board)), shown: Arc::new(Mutex::new(shown)) }
     }
 
@@ -65,7 +65,7 @@ impl<S: Status> Screen<S> {
             shown.story.extend(lines.iter().cloned());
             lines
         };
-        if self.shown().live {
+        if self.shown().is_terminal {
             self.draw();
         } else {
             print(&(lines.join("\n") + "\n"));
@@ -74,7 +74,7 @@ impl<S: Status> Screen<S> {
 
     /// Shows the present state again. Only a terminal is redrawn.
     pub(super) fn tick(&self) {
-        if self.shown().live {
+        if self.shown().is_terminal {
             self.draw();
         }
     }
@@ -94,14 +94,14 @@ impl<S: Status> Screen<S> {
         print(&text);
     }
 
-    fn shown(&self) -> MutexGuard<'_, Shown> {
+    fn shown(&self) -> MutexGuard<'_, ScreenState> {
         self.shown.lock().expect("no thread panics while it draws")
     }
 }
 
-impl Drop for Shown {
+impl Drop for ScreenState {
     fn drop(&mut self) {
-        if self.live {
+        if self.is_terminal {
             print(SHOW_CURSOR_AND_WRAPPING);
         }
     }
@@ -128,15 +128,15 @@ fn timed(seconds: f64, text: &str) -> Vec<String> {
     let indent = text.len() - text.trim_start().len();
     let mut lines = Vec::new();
     let mut line = format!("{seconds:5.1} s  {:indent$}", "");
-    let mut begins = true;
+    let mut at_line_start = true;
     for word in text.split_whitespace() {
-        if !begins && line.chars().count() + 1 + word.chars().count() > COLUMNS {
+        if !at_line_start && line.chars().count() + 1 + word.chars().count() > COLUMNS {
             lines.push(std::mem::replace(&mut line, " ".repeat(TIME_COLUMNS + indent)));
-            begins = true;
+            at_line_start = true;
         }
-        line += if begins { "" } else { " " };
+        line += if at_line_start { "" } else { " " };
         line += word;
-        begins = false;
+        at_line_start = false;
     }
     lines.push(line);
     lines

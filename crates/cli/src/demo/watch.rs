@@ -21,7 +21,7 @@ pub(super) fn start(screen: &Screen<Board>, chain: &Chain, operator: &OperatorCl
     tasks.spawn(async move {
         loop {
             match events.recv().await {
-                Ok(event) => on.board().take_in(&event),
+                Ok(event) => on.board().record(&event),
                 // Some events were missed, so numbers on the screen may be too low. The result is not affected: it
                 // comes from the ledger of the chain.
                 Err(RecvError::Lagged(_)) => {}

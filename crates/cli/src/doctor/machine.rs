@@ -30,21 +30,21 @@ pub(super) struct Process {
 
 /// The parts to check: the given ones, or all that can be found.
 pub(super) fn parts(args: &DoctorArgs) -> Result<Vec<Part>, CliError> {
-    let running = running();
+    let running = running_parts();
     let given = [&args.node, &args.signer, &args.agent, &args.operator];
     let named = KINDS.into_iter().zip(given);
     let named: Vec<(ConfigKind, &PathBuf)> =
         named.flat_map(|(kind, files)| files.iter().map(move |file| (kind, file))).collect();
     if !named.is_empty() {
         let part = |(kind, file): (ConfigKind, &PathBuf)| {
-            let process = running.iter().find(|part| part.kind == kind && is_same(&part.file, file));
+            let process = running.iter().find(|part| part.kind == kind && is_same_file(&part.file, file));
             Part { kind, file: file.clone(), process: process.and_then(|part| part.process.clone()) }
         };
         return Ok(named.into_iter().map(part).collect());
     }
     let mut parts = running;
     for (kind, file) in KINDS.into_iter().filter_map(|kind| Some((kind, kind.present()?))) {
-        if !parts.iter().any(|part| part.kind == kind && is_same(&part.file, &file)) {
+        if !parts.iter().any(|part| part.kind == kind && is_same_file(&part.file, &file)) {
             parts.push(Part { kind, file, process: None });
         }
     }
@@ -60,12 +60,12 @@ pub(super) fn parts(args: &DoctorArgs) -> Result<Vec<Part>, CliError> {
     Ok(parts)
 }
 
-fn is_same(one: &Path, other: &Path) -> bool {
+fn is_same_file(one: &Path, other: &Path) -> bool {
     one == other || one.canonicalize().is_ok_and(|one| other.canonicalize().is_ok_and(|other| one == other))
 }
 
 /// The services of this program that run on this machine.
-fn running() -> Vec<Part> {
+fn running_parts() -> Vec<Part> {
     let Ok(entries) = std::fs::read_dir("/proc") else { return Vec::new() };
     let ids = entries.flatten().filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok());
     ids.filter_map(|id| {
@@ -75,7 +75,7 @@ fn running() -> Vec<Part> {
             let environment = words(&std::fs::read(home.join("environ")).ok()?);
             environment.iter().find_map(|set| set.strip_prefix("INTERLOCK_CONFIG=").map(PathBuf::from))
         };
-        let (kind, named, web3signer) = service(&line)?;
+        let (kind, named, web3signer) = parse_service(&line)?;
         let directory = std::fs::read_link(home.join("cwd")).ok();
         let file =
             named.or_else(variable).unwrap_or_else(|| Path::new("/etc/interlock").join(kind.file_name()));
@@ -92,10 +92,11 @@ fn words(bytes: &[u8]) -> Vec<String> {
     words.map(|word| OsStr::from_bytes(word).to_string_lossy().into_owned()).collect()
 }
 
+/// The kind of service, its configuration file if one is named, and the options of `interlock web3signer`.
 type Service = (ConfigKind, Option<PathBuf>, Option<Vec<String>>);
 
 /// The service that a command line starts, with its configuration file. `None`: another program or command.
-fn service(words: &[String]) -> Option<Service> {
+fn parse_service(words: &[String]) -> Option<Service> {
     let (program, rest) = words.split_first()?;
     if Path::new(program).file_name()? != PROGRAM {
         return None;
@@ -126,7 +127,7 @@ mod tests {
     fn a_service_is_known_by_its_command_line() {
         let found = |line: &str| {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
-            service(&words)
+            parse_service(&words)
                 .map(|(kind, file, options)| (kind, file, options.map_or(0, |options| options.len())))
         };
         let file = |name: &str| Some(PathBuf::from(name));

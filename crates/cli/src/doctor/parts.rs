@@ -3,7 +3,7 @@
 use super::DoctorArgs;
 use super::finding::Finding;
 use super::machine::{Part, Process};
-use crate::cluster::status::standing;
+use crate::cluster::status::confirmed_summary;
 use crate::config::ConfigFile;
 use crate::config::location::ConfigKind;
 use crate::error::CliError;
@@ -147,7 +147,7 @@ async fn check_operator(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
     let mut findings = vec![Finding::good(OPERATOR, CONFIGURATION, &about, summary)];
     findings.extend(expiries(OPERATOR, &config.tls));
     if !args.offline {
-        let asked = async { standing(&operator::connect(&named)?).await };
+        let asked = async { confirmed_summary(&operator::connect(&named)?).await };
         findings.push(match asked.await {
             Ok(summary) => Finding::good(OPERATOR, GUARD, about, summary),
             Err(error) => Finding::error(OPERATOR, GUARD, about, &error),
@@ -196,7 +196,7 @@ async fn check_process(
     };
     let mut findings = vec![Finding::good(part, PROCESS, process.id, "it runs")];
     if let Some(address) = health {
-        findings.push(match ask(address).await {
+        findings.push(match check_health(address).await {
             Ok(()) => Finding::good(part, HEALTH, address, "ready"),
             Err(problem) => {
                 let fix = "see the log of the service, and `interlock cluster status`";
@@ -208,7 +208,7 @@ async fn check_process(
 }
 
 /// Reads the health page of a service on this machine. The error is the page, or the reason why there is none.
-async fn ask(address: SocketAddr) -> Result<(), String> {
+async fn check_health(address: SocketAddr) -> Result<(), String> {
     let host = match address.ip() {
         IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),

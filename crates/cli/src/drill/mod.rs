@@ -14,7 +14,7 @@ use interlock_proto::v1::DrainOutcome;
 use interlock_proto::{Identity, Role, v1};
 use serde::Serialize;
 use std::time::{Duration, Instant};
-use watch::{Seen, Watcher};
+use watch::{Timing, Watcher};
 
 /// How long to retry the failover back: the first signer must learn of the new height before it can take the lease.
 const BACK_PATIENCE: Duration = Duration::from_secs(10);
@@ -81,7 +81,7 @@ pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
     let client = connect(&args.operator)?;
     client.seek_leader().await;
     let key = read_key(&client, &args.name).await?;
-    let home = home(&key)?;
+    let home = first_holder(&key)?;
     let drill = Drill { args, client: &client, key: &key };
     let there = drill.fail_over_once(&home, args.to.clone(), epoch_of(&key)?).await?;
     let (standby, epoch) = (there.to.clone(), there.epoch);
@@ -100,7 +100,7 @@ pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
 }
 
 /// The signer that holds the lease before the drill.
-fn home(key: &v1::Key) -> Result<String, CliError> {
+fn first_holder(key: &v1::Key) -> Result<String, CliError> {
     let holder = key.lease.as_ref().and_then(|lease| lease.holder.as_ref());
     holder.map(|holder| holder.signer.clone()).ok_or_else(|| {
         let message = format!("no signer holds the lease of {}, so the drill cannot start", key.name);
@@ -175,10 +175,10 @@ impl Drill<'_> {
 }
 
 impl OneFailoverView {
-    fn read(from: &str, moved: &Moved, seen: Result<Seen, String>, waited: bool) -> Self {
+    fn read(from: &str, moved: &Moved, seen: Result<Timing, String>, waited: bool) -> Self {
         let (seen, unread) = match seen {
             Ok(seen) => (seen, None),
-            Err(error) => (Seen::default(), Some(error)),
+            Err(error) => (Timing::default(), Some(error)),
         };
         let to = moved.holder.signer.to_string();
         let missed = match (seen.last_height, seen.first_height) {

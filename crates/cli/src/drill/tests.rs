@@ -17,7 +17,7 @@ fn moved(drain: DrainOutcome) -> Moved {
 }
 
 fn leg(drain: DrainOutcome, last: Option<u64>, first: Option<u64>, waited: bool) -> OneFailoverView {
-    let seen = Seen { last_height: last, first_height: first, first_approval_ms: first.map(|_| 7) };
+    let seen = Timing { last_height: last, first_height: first, first_approval_ms: first.map(|_| 7) };
     OneFailoverView::read("alpha", &moved(drain), Ok(seen), waited)
 }
 

@@ -15,7 +15,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 /// What the audit trail shows about one failover.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub(crate) struct Timing {
     /// Newest height that was approved before the grant; `None`: none was.
     pub(crate) last_height: Option<u64>,
     /// Height of the first approval, or of the first reserved window, after the grant; `None`: none was seen.
@@ -57,9 +57,9 @@ impl<'a> Watcher<'a> {
         holder: &Holder,
         epoch: Epoch,
         patience: Duration,
-    ) -> Result<Seen, String> {
+    ) -> Result<Timing, String> {
         let deadline = Instant::now() + patience;
-        let mut trail = Trail { holder, epoch, granted_at_ms: None, granted: false, seen: Seen::default() };
+        let mut trail = Trail { holder, epoch, granted_at_ms: None, granted: false, seen: Timing::default() };
         trail.seen.last_height = self.last_height;
         let mut request = v1::AuditPageRequest {
             from_log_index: self.from_log_index,
@@ -90,7 +90,7 @@ struct Trail<'a> {
     epoch: Epoch,
     granted: bool,
     granted_at_ms: Option<u64>,
-    seen: Seen,
+    seen: Timing,
 }
 
 impl Trail<'_> {

@@ -22,7 +22,7 @@ use std::io::{self, ErrorKind};
 /// Whether a file that cannot be read may become readable without a change by an operator, for example when its volume
 /// returns. A file that is missing, forbidden to this user or of another kind stays unreadable. An error without a
 /// number of the operating system is about the content.
-pub(crate) fn may_pass(error: &io::Error) -> bool {
+pub(crate) fn may_be_temporary(error: &io::Error) -> bool {
     use ErrorKind::{IsADirectory, NotADirectory, NotFound, PermissionDenied};
     let lasts = matches!(error.kind(), NotFound | NotADirectory | IsADirectory | PermissionDenied);
     error.raw_os_error().is_some() && !lasts
@@ -30,11 +30,11 @@ pub(crate) fn may_pass(error: &io::Error) -> bool {
 
 /// The code of a file that cannot be read. `lasting` is the code if the file stays unreadable.
 pub(crate) fn read_code(error: &io::Error, lasting: &'static Code) -> &'static Code {
-    if may_pass(error) { &codes::READ_FAILED } else { lasting }
+    if may_be_temporary(error) { &codes::READ_FAILED } else { lasting }
 }
 
-/// Files that do not match may be half copied. That is temporary. The certificate of another owner, or a key that other
-/// users can read, is a lasting error.
+/// Separates temporary errors from lasting ones. Temporary: files that do not match, because they may be half copied.
+/// Lasting: the certificate of another owner, or a key that other users can read.
 fn tls_code(error: &TlsError) -> &'static Code {
     match error {
         TlsError::Permissions { .. } => &codes::PRIVATE_KEY_OPEN,
@@ -336,9 +336,9 @@ mod tests {
     #[test]
     fn only_what_the_system_says_and_nobody_has_to_correct_may_pass() {
         let lasting = [Errno::NOENT, Errno::ACCESS, Errno::PERM, Errno::NOTDIR, Errno::ISDIR];
-        assert!(!lasting.map(io::Error::from).iter().any(may_pass));
-        assert!([Errno::IO, Errno::STALE, Errno::NOTCONN].map(io::Error::from).iter().all(may_pass));
-        assert!(!may_pass(&io::Error::new(ErrorKind::InvalidData, "no UTF-8")));
-        assert!(!may_pass(&io::Error::other("it has too many bytes")));
+        assert!(!lasting.map(io::Error::from).iter().any(may_be_temporary));
+        assert!([Errno::IO, Errno::STALE, Errno::NOTCONN].map(io::Error::from).iter().all(may_be_temporary));
+        assert!(!may_be_temporary(&io::Error::new(ErrorKind::InvalidData, "no UTF-8")));
+        assert!(!may_be_temporary(&io::Error::other("it has too many bytes")));
     }
 }

@@ -17,11 +17,11 @@ use std::io::{self, ErrorKind};
 /// The error of a `start` command, with the exit code that tells systemd whether to restart the service.
 pub(crate) fn at_start(error: impl Into<CliError>) -> CliError {
     let error = error.into();
-    let ends_it = matches!(error.code().exit, Exit::Usage | Exit::Refused);
-    if ends_it && may_pass(&error) { CliError::NotReady(Box::new(error)) } else { error }
+    let prevents_restart = matches!(error.code().exit, Exit::Usage | Exit::Refused);
+    if prevents_restart && may_be_temporary(&error) { CliError::NotReady(Box::new(error)) } else { error }
 }
 
-fn may_pass(error: &CliError) -> bool {
+fn may_be_temporary(error: &CliError) -> bool {
     match error {
         CliError::Config(error) => config(error),
         CliError::Node(error) => node(error),
@@ -32,8 +32,8 @@ fn may_pass(error: &CliError) -> bool {
     }
 }
 
-/// A file may be unreadable only for a short time: a mount point without its disk is often closed, and a copied file
-/// may get its owner after the copy.
+/// Whether the file is missing or forbidden. A forbidden file may become readable soon: a mount point without its disk
+/// is often closed, and a copied file may get its owner after the copy.
 fn is_absent(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::PermissionDenied)
 }

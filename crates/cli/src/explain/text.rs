@@ -100,7 +100,7 @@ fn words(markdown: &str) -> String {
     while let Some((before, name, target, after)) = link(rest) {
         text.push_str(before);
         text.push_str(name);
-        let followed = followed(target);
+        let followed = target_text(target);
         if !followed.is_empty() && followed != name && !name.contains(&followed) {
             text.push_str(&format!(" ({followed})"));
         }
@@ -117,7 +117,7 @@ fn link(text: &str) -> Option<(&str, &str, &str, &str)> {
     Some((&text[..start], &text[start + 1..middle], &text[middle + 2..end], &text[end + 1..]))
 }
 
-fn followed(target: &str) -> String {
+fn target_text(target: &str) -> String {
     if target.contains("://") {
         return target.to_owned();
     }

@@ -25,7 +25,7 @@ use std::path::Path;
 const BLS_PUBLIC_KEY_BYTES: usize = 48;
 /// Hex digits of a genesis validators root.
 const ROOT_DIGITS: usize = 64;
-/// A typed height that is further below the chain can be a mistake, so it needs a confirmation.
+/// A typed height more than this far below the chain can be a mistake, so it needs a confirmation.
 const NEAR_HEIGHTS: u64 = 1_000;
 const NEVER_SIGNED: &str = "it never signed";
 
@@ -53,7 +53,7 @@ pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
     let subject = subject(args)?;
     let request = request(args, &subject)?;
     let reach = reach_text(&subject.claim);
-    let seen = match &args.comet_rpc {
+    let is_checked = match &args.comet_rpc {
         Some(url) => compare_with_chain(args, &subject, url).await?,
         None => subject.read,
     };
@@ -66,7 +66,7 @@ pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
     if let Some(unknown) = &unknown {
         output::note(unknown);
     }
-    if !seen || unknown.is_some() {
+    if !is_checked || unknown.is_some() {
         args.confirm.confirm(&format!(
             "Add key {} with signers {}: {reach}. You cannot undo this.",
             args.name,
@@ -80,14 +80,14 @@ pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
         .await
         .is_some_and(|key| matches!(KeyState::of(&key), KeyState::Quarantined { .. }))
     {
-        output::note(&quarantined(&args.name, args.old_cluster.covers_old_cluster));
+        output::note(&quarantine_advice(&args.name, args.old_cluster.covers_old_cluster));
     }
     let view = ChangeView::of(Some(&args.name), &change);
     output::show(args.output, &view, |view| format!("{}\n", view.key_id))
 }
 
 /// What an operator must do with a key that was added after a restore (R39).
-fn quarantined(name: &str, covers_old_cluster: bool) -> String {
+fn quarantine_advice(name: &str, covers_old_cluster: bool) -> String {
     if covers_old_cluster {
         return format!(
             "{name} is quarantined: fence the old signers, then run `interlock key lift-quarantine {name} --attestation TEXT`"
@@ -222,7 +222,7 @@ fn of_validator(args: &KeyAddArgs, validator: &Validator, path: &Path) -> Result
     output::note(&describe(validator));
     let (key, chain_id) = (validator.public_key.as_bytes().to_vec(), validator.chain_id.to_string());
     let read = validator.last_signed.is_some() && args.claim.is_empty();
-    let claim = raised(args, validator.last_signed.as_ref(), &key, &chain_id, path)?;
+    let claim = combined_claim(args, validator.last_signed.as_ref(), &key, &chain_id, path)?;
     Ok(Subject { chain_id, public_key: key, claim, read })
 }
 
@@ -232,7 +232,7 @@ fn of_state_files(args: &KeyAddArgs) -> Result<Subject, CliError> {
     let chain_id = parse_chain(args)?;
     let files = args.state.iter().map(|path| StateFile::recognize(path)).collect::<Result<Vec<_>, _>>()?;
     let last = newest(&files, &key)?;
-    let claim = raised(args, last.as_ref(), &key, &chain_id, files[0].path())?;
+    let claim = combined_claim(args, last.as_ref(), &key, &chain_id, files[0].path())?;
     Ok(Subject { chain_id, public_key: key, claim, read: false })
 }
 
@@ -254,16 +254,16 @@ fn of_tezos_files(args: &KeyAddArgs) -> Result<Subject, CliError> {
     }
     let mut found = tezos_files::read(&args.state, chain, &key.address())?;
     if !args.claim.is_empty()
-        && let Claim::Tezos(said) = claim(Protocol::Tezos, &args.claim)?
+        && let Claim::Tezos(typed) = claim(Protocol::Tezos, &args.claim)?
     {
-        found.floor_level = found.floor_level.max(said.floor_level);
+        found.floor_level = found.floor_level.max(typed.floor_level);
     }
     let public_key = key.as_bytes().to_vec();
     Ok(Subject { chain_id, public_key, claim: Claim::Tezos(found), read: false })
 }
 
 /// Combines the last signature that was read with the claim from the flags. The flags can only raise it.
-fn raised(
+fn combined_claim(
     args: &KeyAddArgs,
     last: Option<&LastSigned>,
     public_key: &[u8],
@@ -272,7 +272,7 @@ fn raised(
 ) -> Result<Claim, CliError> {
     let mut found = last.map_or(CometbftClaim::floor(0), |last| claim_of(last, public_key, chain_id));
     if !args.claim.is_empty()
-        && let Claim::Cometbft(said) = claim(Protocol::Cometbft, &args.claim)?
+        && let Claim::Cometbft(typed) = claim(Protocol::Cometbft, &args.claim)?
     {
         if args.claim.never_signed && last.is_some() {
             return Err(wrong_argument(
@@ -281,7 +281,7 @@ fn raised(
                 "the state file of the validator has a signature",
             ));
         }
-        found.floor_height = found.floor_height.max(said.floor_height);
+        found.floor_height = found.floor_height.max(typed.floor_height);
     }
     if reach(&found) == 0 && !args.claim.never_signed {
         return Err(height_zero(&path.display().to_string()));

@@ -40,7 +40,8 @@ pub(crate) async fn unfreeze(args: &KeyReasonArgs) -> Result<(), CliError> {
     changed(args.output, &args.name, &state_after(&client, &args.name).await, &change)
 }
 
-/// A CometBFT node never repeats a refused vote. If its chain needs the key, the chain waits for this vote.
+/// Advises a restart of the validator node. A CometBFT node never repeats a refused vote. If its chain needs the key,
+/// the chain waits for this vote.
 pub(crate) fn note_halted_chain(key: &v1::Key) {
     if key.protocol == "cometbft" {
         output::note(

@@ -4,7 +4,7 @@
 
 use crate::error::CliError;
 use crate::input_file;
-use crate::key::lift_quarantine::recent_blocks::{CometAddress, Presence, see_absent};
+use crate::key::lift_quarantine::recent_blocks::{CometAddress, Presence, check_absent};
 use crate::output::{self, OutputFormat};
 use clap::{ArgGroup, Args};
 use interlock_core::PublicKey;
@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 /// A vote for the first new block may have been on its way when the validator stopped.
-const ON_ITS_WAY: u64 = 1;
+const IN_FLIGHT_BLOCKS: u64 = 1;
 /// Blocks that must not have a signature of the key.
 const BLOCKS: u64 = 2;
 /// Far above any key file.
@@ -75,11 +75,14 @@ pub(crate) async fn check_stopped(args: &KeyCheckStoppedArgs) -> Result<(), CliE
     }
     let Head { chain_id, height: before } = status.head;
     output::note(&format!("{chain_id} is at height {before}; waiting for new blocks"));
-    if !grows(&node, before + ON_ITS_WAY + BLOCKS, Duration::from_secs(args.wait)).await.map_err(unclear)? {
+    if !wait_for_height(&node, before + IN_FLIGHT_BLOCKS + BLOCKS, Duration::from_secs(args.wait))
+        .await
+        .map_err(unclear)?
+    {
         let voting_power = voting_power(&node, before, address).await.map_err(unclear)?;
-        return Err(unclear(stands_still(args.wait, voting_power)));
+        return Err(unclear(no_blocks_text(args.wait, voting_power)));
     }
-    let heights = see_absent(&node, &chain_id, address, BLOCKS).await.map_err(|presence| match presence {
+    let heights = check_absent(&node, &chain_id, address, BLOCKS).await.map_err(|presence| match presence {
         Presence::Signed { height } => {
             CliError::StillSigns { name: "the validator".to_owned(), height, address: address.to_string() }
         }
@@ -110,7 +113,7 @@ fn key_in(path: &Path) -> Result<PublicKey, CliError> {
 }
 
 /// Waits until the chain has reached a height. False: it took too long.
-async fn grows(node: &CometNode, height: u64, wait: Duration) -> Result<bool, String> {
+async fn wait_for_height(node: &CometNode, height: u64, wait: Duration) -> Result<bool, String> {
     let until = Instant::now() + wait;
     loop {
         if node.status().await?.head.height >= height {
@@ -143,8 +146,9 @@ async fn voting_power(node: &CometNode, height: u64, address: CometAddress) -> R
     Ok((own, all))
 }
 
-/// No new blocks prove nothing, because this node may have lost its chain. But an operator can know that it has not.
-fn stands_still(seconds: u64, (own, all): (u64, u64)) -> String {
+/// The text for a chain without new blocks. That is no proof: this node may be disconnected from its chain. Only an
+/// operator can know that it is connected.
+fn no_blocks_text(seconds: u64, (own, all): (u64, u64)) -> String {
     let still = format!("no new blocks within {seconds} s");
     if u128::from(own) * 3 < u128::from(all) || all == 0 {
         return format!("{still}: wait until the chain continues, or ask another node");
@@ -161,10 +165,10 @@ mod tests {
 
     #[test]
     fn a_chain_that_needs_the_key_is_told_apart() {
-        assert!(stands_still(60, (10, 10)).contains("has 10 of 10 voting power"));
-        assert!(stands_still(60, (34, 100)).contains("stands still without it"));
+        assert!(no_blocks_text(60, (10, 10)).contains("has 10 of 10 voting power"));
+        assert!(no_blocks_text(60, (34, 100)).contains("stands still without it"));
         for other in [(33, 100), (0, 0), (0, 7)] {
-            assert!(stands_still(60, other).ends_with("ask another node"));
+            assert!(no_blocks_text(60, other).ends_with("ask another node"));
         }
     }
 }

@@ -34,7 +34,8 @@ pub(crate) fn describe(validator: &Validator) -> String {
     )
 }
 
-/// A new key has height 0. But a node also writes height 0 if it starts after its key was moved away.
+/// The error for height 0 without `--never-signed`. A new key has height 0. But a node also writes height 0 if it
+/// starts after its key was moved away.
 pub(crate) fn height_zero(about: &str) -> CliError {
     CliError::ClaimMissing {
         problem: format!(

@@ -65,7 +65,7 @@ fn source(args: &KeyImportArgs) -> Result<Option<HistorySource<'_>>, CliError> {
         (_, Some(path), _) => named(StateForm::Tmkms, path)?,
         (.., Some(path)) => HistorySource::Interchange(path, read_interchange(path)?),
         (None, None, None) if args.state.is_empty() => return Ok(None),
-        (None, None, None) if args.state.iter().all(|path| tezos_files::is_one(path)) => {
+        (None, None, None) if args.state.iter().all(|path| tezos_files::is_tezos_path(path)) => {
             HistorySource::Tezos(&args.state)
         }
         (None, None, None) => {
@@ -168,7 +168,8 @@ pub(crate) async fn export(args: &KeyExportArgs) -> Result<(), CliError> {
     output::data(&write_state_file(form, last))
 }
 
-/// Another signer starts from such a file. So the key must not sign here after the file was written.
+/// Fails unless the key stays stopped. Another signer starts from the exported file, so the key must not sign here
+/// after the export.
 fn check_out_of_use(key: &v1::Key) -> Result<(), CliError> {
     let state = KeyState::of(key);
     if state.stays_stopped() {

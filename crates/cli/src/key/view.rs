@@ -243,7 +243,7 @@ impl KeyView {
         self.troubles.iter().flatten().any(|trouble| trouble.kind == kind)
     }
 
-    /// An active key without a holder does not sign, but the committed state does not show this.
+    /// The state, with a warning if an active key cannot sign, as without a holder. The committed state lacks this.
     pub(crate) fn state_short(&self) -> String {
         let outage = if self.is_active() && self.cannot_sign() { ", CANNOT SIGN" } else { "" };
         format!("{}{outage}", self.state)

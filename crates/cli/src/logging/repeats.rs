@@ -25,7 +25,7 @@ pub(crate) const SUMMARIES: &str = "interlock::repeated";
 
 /// A line that was logged, and its repeats since then.
 #[derive(Debug)]
-struct Seen {
+struct LoggedLine {
     level: Level,
     /// The end of the interval.
     until: Instant,
@@ -44,7 +44,7 @@ enum Summary {
 
 /// The lines of the last interval.
 #[derive(Debug, Default)]
-struct Lines(HashMap<String, Seen>);
+struct Lines(HashMap<String, LoggedLine>);
 
 impl Lines {
     /// Whether a line is logged now.
@@ -54,7 +54,7 @@ impl Lines {
             return false;
         }
         if self.0.len() < LINES_MAX {
-            self.0.insert(line, Seen { level, until: now + INTERVAL, repeats: 0, before: 0 });
+            self.0.insert(line, LoggedLine { level, until: now + INTERVAL, repeats: 0, before: 0 });
         }
         true
     }
@@ -89,7 +89,7 @@ impl Lines {
 struct Shared {
     lines: Mutex<Lines>,
     /// Wakes the thread when a new line is remembered.
-    begun: Condvar,
+    line_added: Condvar,
 }
 
 impl Shared {
@@ -103,23 +103,23 @@ impl Shared {
         let mut lines = self.lines();
         loop {
             lines = match lines.next_due() {
-                None => self.begun.wait(lines).unwrap_or_else(PoisonError::into_inner),
+                None => self.line_added.wait(lines).unwrap_or_else(PoisonError::into_inner),
                 Some(due) => {
                     let pause = due.saturating_duration_since(Instant::now());
-                    self.begun.wait_timeout(lines, pause).unwrap_or_else(PoisonError::into_inner).0
+                    self.line_added.wait_timeout(lines, pause).unwrap_or_else(PoisonError::into_inner).0
                 }
             };
             let due = lines.due(Instant::now());
             if !due.is_empty() {
                 drop(lines);
-                due.into_iter().for_each(tell);
+                due.into_iter().for_each(log_summary);
                 lines = self.lines();
             }
         }
     }
 }
 
-fn tell((level, line, summary): (Level, String, Summary)) {
+fn log_summary((level, line, summary): (Level, String, Summary)) {
     let quoted = &line[..line.floor_char_boundary(QUOTED_MAX)];
     let cut = if quoted.len() < line.len() { " …" } else { "" };
     let seconds = INTERVAL.as_secs();
@@ -165,7 +165,7 @@ impl<L> WithoutRepeats<L> {
         }
         let is_new = self.shared.lines().is_new(*metadata.level(), line.0, Instant::now());
         if is_new {
-            self.shared.begun.notify_one();
+            self.shared.line_added.notify_one();
         }
         is_new
     }
@@ -248,9 +248,9 @@ mod tests {
             }
             let (now, later) = (Instant::now(), INTERVAL + Duration::from_secs(1));
             assert!(shared.lines().due(now).is_empty());
-            shared.lines().due(now + later).into_iter().for_each(tell);
+            shared.lines().due(now + later).into_iter().for_each(log_summary);
             tracing::warn!(target: "dead", node = 3, "no heartbeat");
-            shared.lines().due(now + later * 2).into_iter().for_each(tell);
+            shared.lines().due(now + later * 2).into_iter().for_each(log_summary);
             tracing::warn!(target: "dead", node = 2, "no heartbeat");
         });
         let text = String::from_utf8(log.0.lock().unwrap().clone()).unwrap();

@@ -53,7 +53,7 @@ fn format(args: &NodeFormatArgs) -> Result<(), CliError> {
     {
         return Err(file.wrong(format!("cluster_id is {configured}, --cluster-id is {asked}")).into());
     }
-    let made = |cluster: ClusterId| {
+    let show_formatted = |cluster: ClusterId| {
         let view = FormattedView {
             cluster_id: cluster.to_string(),
             node_id: config.node_id,
@@ -67,14 +67,14 @@ fn format(args: &NodeFormatArgs) -> Result<(), CliError> {
         interlock_node::format_to_join(&config, cluster)?;
         output::note(&format!("formatted node {} in {}", config.node_id, config.data_dir.display()));
         output::note("start it, then add it with `interlock cluster add` or `replace`");
-        return made(cluster);
+        return show_formatted(cluster);
     }
     let cluster = interlock_node::format(&config, asked.or(configured))?;
     output::note(&format!("formatted node {} in {}", config.node_id, config.data_dir.display()));
     if asked.or(configured).is_none() {
         output::note("format the other members with --cluster-id and the ID below");
     }
-    made(cluster)
+    show_formatted(cluster)
 }
 
 async fn start(args: &NodeStartArgs) -> Result<(), CliError> {

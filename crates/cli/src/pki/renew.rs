@@ -83,7 +83,7 @@ pub(crate) fn is_revoked(directory: &Path, serial: &str) -> Result<bool, CliErro
 }
 
 pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
-    let serials = which(args)?;
+    let serials = serials_to_revoke(args)?;
     let path = args.dir.join("ca.pem");
     let bundle = read_file(&path)?;
     let authorities = certificates_in(bundle.as_bytes())
@@ -95,21 +95,21 @@ pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
         .map_err(|reason| PkiError::Unreadable { path: path.clone(), reason })?;
     let known: BTreeSet<String> = revoked.iter().map(|entry| entry.serial.clone()).collect();
     let now = OffsetDateTime::now_utc();
-    let news: Vec<RevokedSerial> = serials
+    let additions: Vec<RevokedSerial> = serials
         .difference(&known)
         .map(|serial| RevokedSerial { serial: serial.clone(), at_unix_seconds: now.unix_timestamp() })
         .collect();
     let view = RevokedView {
-        revoked: news.iter().map(|entry| entry.serial.clone()).collect(),
+        revoked: additions.iter().map(|entry| entry.serial.clone()).collect(),
         already: serials.intersection(&known).cloned().collect(),
         list: path.display().to_string(),
     };
-    if news.is_empty() {
+    if additions.is_empty() {
         output::note("already revoked: nothing changed");
         return output::show(args.output, &view, |_| String::new());
     }
-    let count = news.len();
-    revoked.extend(news);
+    let count = additions.len();
+    revoked.extend(additions);
     let list = sign_list(&args.dir, &revoked, number + 1, now)?;
     let text = without_lists(&bundle) + &list;
     replace_all(&args.dir, &[NewFile { path: path.clone(), mode: 0o644, text: &text }])
@@ -123,7 +123,7 @@ pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
 }
 
 /// The serial numbers to revoke.
-fn which(args: &PkiRevokeArgs) -> Result<BTreeSet<String>, PkiError> {
+fn serials_to_revoke(args: &PkiRevokeArgs) -> Result<BTreeSet<String>, PkiError> {
     if let Some(path) = &args.cert {
         let found = first_in(path, read_file(path)?.as_bytes())?;
         if found.is_authority {

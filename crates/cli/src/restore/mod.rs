@@ -59,7 +59,7 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     let Before { state, view: before } = read(args, &config).await?;
     let evidence = args.floors.gather(&state, before.saved_at_unix_seconds).await?;
     let survey = Survey::of(&state, &evidence)?;
-    let configuration = to_change(&config);
+    let configuration = required_changes(&config);
     let view = |cluster_id, next_steps| RestoreView {
         from: &before,
         covered: survey.uncovered() == 0,
@@ -116,7 +116,7 @@ async fn read(args: &RestoreArgs, config: &NodeConfig) -> Result<Before, CliErro
 }
 
 /// What the operator must change in the configuration of the new node. Otherwise the restore would refuse it.
-fn to_change(config: &NodeConfig) -> Vec<String> {
+fn required_changes(config: &NodeConfig) -> Vec<String> {
     let mut changes = Vec::new();
     if config.cluster_id.is_some() {
         changes.push("remove cluster_id: the new cluster gets a new ID".to_owned());

@@ -137,7 +137,7 @@ fn start_service(directory: &Path, file: &Path, config: &NodeConfig) -> Vec<Stri
 
 /// A guard node that joins the first one.
 #[derive(Debug, PartialEq, Eq)]
-struct Other {
+struct JoiningNode {
     id: u64,
     /// This ID was not used before, so it needs a new certificate.
     is_new: bool,
@@ -145,10 +145,10 @@ struct Other {
     client_address: String,
 }
 
-/// The `node.toml` of `interlock setup` names the old cluster and its members. With these values, the node would create
-/// a second cluster.
-fn join(cluster: ClusterId, other: &Other, is_packaged: bool) -> [Step; 2] {
-    let Other { id, is_new, peer_address, client_address } = other;
+/// The steps that add one guard node. They first remove the old cluster and its members from the `node.toml` of
+/// `interlock setup`. With these values, the node would create a second cluster.
+fn join(cluster: ClusterId, other: &JoiningNode, is_packaged: bool) -> [Step; 2] {
+    let JoiningNode { id, is_new, peer_address, client_address } = other;
     let certificate = if *is_new {
         format!(
             "node_id = {id} in its node.toml, and a new certificate (`interlock pki issue --role node --name {id}`)"
@@ -195,12 +195,12 @@ fn stop_again(key: &KeyRow) -> String {
 
 /// The other nodes, in the order in which to add them: those of the configuration, or two placeholders. Each added node
 /// needs a higher ID than all nodes before it. So a node with a lower ID than the first node gets a new one.
-fn others(config: &NodeConfig) -> Vec<Other> {
+fn others(config: &NodeConfig) -> Vec<JoiningNode> {
     let me = config.node_id;
     let mut members: Vec<_> = config.member.iter().filter(|member| member.id != me).collect();
     members.sort_by_key(|member| (member.id < me, member.id));
     if members.is_empty() {
-        let placeholder = |id| Other {
+        let placeholder = |id| JoiningNode {
             id,
             is_new: true,
             peer_address: "HOST:7400".to_owned(),
@@ -212,7 +212,7 @@ fn others(config: &NodeConfig) -> Vec<Other> {
     let other = |member: &interlock_node::config::Member| {
         let is_new = member.id < me;
         highest += u64::from(is_new);
-        Other {
+        JoiningNode {
             id: if is_new { highest } else { member.id },
             is_new,
             peer_address: member.peer_address.clone(),

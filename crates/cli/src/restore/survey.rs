@@ -79,7 +79,7 @@ impl Survey {
             {
                 let (known, known_from) =
                     unknown.entry(*key).or_insert_with(|| (claim.clone(), from.clone()));
-                let both = together(known, claim);
+                let both = combine(known, claim);
                 if both != *known {
                     *known_from = if both == *claim { from.clone() } else { format!("{known_from}; {from}") };
                     *known = both;
@@ -272,7 +272,7 @@ fn claimed(claim: &Claim) -> (u64, String) {
 
 /// Combines what two signers signed with one key. One may have signed the newest block, and the other the newest
 /// attestation.
-fn together(one: &Claim, other: &Claim) -> Claim {
+fn combine(one: &Claim, other: &Claim) -> Claim {
     let (Claim::Ethereum(ours), Claim::Ethereum(theirs)) = (one, other) else {
         return if claimed(one).0 < claimed(other).0 { other } else { one }.clone();
     };
@@ -295,7 +295,7 @@ fn missing(record: &KeyRecord, silent_signers: &[SignerId]) -> Vec<String> {
         ChainIdentity::Tezos(_) => vec![format!("--chain-height {chain}=LEVEL")],
         ChainIdentity::Generic(_) => vec![format!("--chain-height {chain}=HEIGHT")],
     };
-    // Agents have no local watermark. If those of all signers are here, they end too early.
+    // Suggest `--watermark` only if one is missing: if all are given, they end too early. Agents have none.
     if record.policy.lease_ttl_ms.is_none() && !silent_signers.is_empty() {
         let silent: Vec<&str> = silent_signers.iter().map(SignerId::as_str).collect();
         options.push(format!("--watermark STATE_DIR of {}", silent.join(" and of ")));

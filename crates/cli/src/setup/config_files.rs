@@ -17,7 +17,7 @@ const COSIGNER_PORT: u16 = 7405;
 /// Up to this round trip, the default timing of a guard node is right.
 const DEFAULT_TIMING_RTT_MS: u64 = 30;
 /// Up to this round trip, the default timing of a signer is right.
-const DEFAULT_PATIENCE_RTT_MS: u64 = 100;
+const DEFAULT_SIGNER_TIMING_RTT_MS: u64 = 100;
 
 /// `node.toml` of one guard node.
 pub(super) fn node(
@@ -88,7 +88,7 @@ pub(super) fn signer(
     text += "\n[listen]\nhttp = \"127.0.0.1:7404\"    # health and metrics, for this machine\n";
     text += cosigners;
     text += &guard_list(guards);
-    text + keys + &patience(longest_rtt_ms)
+    text + keys + &signer_timing(longest_rtt_ms)
 }
 
 /// The `[[key]]` section of a validator that signed with its own key file until now.
@@ -153,8 +153,8 @@ fn timing(longest_rtt_ms: u64) -> String {
 
 /// Calculates the timing of a signer. An approval takes two round trips: from the signer to the leader, and from the
 /// leader to a majority. With a shorter timeout, the signer would never get an approval.
-fn patience(longest_rtt_ms: u64) -> String {
-    if longest_rtt_ms <= DEFAULT_PATIENCE_RTT_MS {
+fn signer_timing(longest_rtt_ms: u64) -> String {
+    if longest_rtt_ms <= DEFAULT_SIGNER_TIMING_RTT_MS {
         return String::new();
     }
     let attempt_ms = longest_rtt_ms * 4;
@@ -182,7 +182,7 @@ mod tests {
         {
             assert!(far.contains(line), "{far}");
         }
-        assert_eq!(patience(100), "");
-        assert!(patience(500).contains("attempt_timeout_ms = 2000\nanswer_deadline_ms = 4000"));
+        assert_eq!(signer_timing(100), "");
+        assert!(signer_timing(500).contains("attempt_timeout_ms = 2000\nanswer_deadline_ms = 4000"));
     }
 }

@@ -84,7 +84,7 @@ impl Yubihsm {
     pub(super) fn store(&self, chain_id: &str, name: &str) -> Option<Store> {
         let mut keys = self.keys.iter().filter(|key| key.kind != "account");
         let key = keys.find(|key| key.chain_ids.iter().any(|id| id == chain_id))?.key;
-        let mut remarks = vec![secret("password", name, self.auth.password_file.as_deref())];
+        let mut remarks = vec![secret_remark("password", name, self.auth.password_file.as_deref())];
         let addr = self.adapter.addr.as_deref().unwrap_or_else(|| {
             let usb = "run yubihsm-connector on each signer that has a YubiHSM 2: the Interlock packages do not use USB directly";
             remarks.push(usb.to_owned());
@@ -157,14 +157,14 @@ impl CosmosKey {
             }
             (_, _, file) => {
                 line("pin_file", quoted(&format!("{name}.pin")));
-                secret("PIN", name, file.as_deref())
+                secret_remark("PIN", name, file.as_deref())
             }
         };
         Some(Store { table, remarks: vec![remark] })
     }
 }
 
-fn secret(what: &str, name: &str, file: Option<&str>) -> String {
+fn secret_remark(what: &str, name: &str, file: Option<&str>) -> String {
     let end = what.to_lowercase();
     let place = format!("/etc/interlock/{name}.{end} on each signer, with mode 0600");
     match file {

@@ -50,7 +50,7 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
     }
     let draft = draft_of(&args.dir);
     let made = make(&draft, &shares, args.valid_days)
-        .and_then(|()| fs::rename(&draft, &args.dir).map_err(|source| unwritten(&args.dir, source)));
+        .and_then(|()| fs::rename(&draft, &args.dir).map_err(|source| write_error(&args.dir, source)));
     if let Err(error) = made {
         // If this fails, the draft remains. Its name shows what it is, and the next attempt uses another name.
         let _best_effort = fs::remove_dir_all(&draft);
@@ -236,7 +236,7 @@ fn make(directory: &Path, shares: &[Share], valid_days: u32) -> Result<(), CliEr
         .map_err(PkiError::from)?;
         // The owner's directory has the key now. Fewer copies are harder to steal.
         let copy = certificate.with_extension("key");
-        fs::remove_file(&copy).map_err(|source| unwritten(&copy, source))?;
+        fs::remove_file(&copy).map_err(|source| write_error(&copy, source))?;
     }
     Ok(())
 }
@@ -250,7 +250,7 @@ fn read(path: &Path) -> Result<String, CliError> {
     fs::read_to_string(path).map_err(|source| PkiError::Read { path: path.to_owned(), source }.into())
 }
 
-fn unwritten(path: &Path, source: std::io::Error) -> CliError {
+fn write_error(path: &Path, source: std::io::Error) -> CliError {
     PkiError::Directory { path: path.to_owned(), source }.into()
 }
 

@@ -16,7 +16,7 @@ const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 const OF_SIGNATORY: &str = "watermark_v2";
 
 /// Whether an operator means files of these signers. State files of CometBFT have other names.
-pub(crate) fn is_one(path: &Path) -> bool {
+pub(crate) fn is_tezos_path(path: &Path) -> bool {
     path.is_dir()
         || path.file_name().and_then(|name| name.to_str()).and_then(WatermarkFile::of_name).is_some()
 }

@@ -67,7 +67,7 @@ fn configuration(options: &Options) -> Result<(PathBuf, SignerConfig), CliError>
     let path = ConfigKind::Signer.path(named.as_deref()).map_err(at_start)?;
     let (file, mut config) = ConfigFile::read::<SignerConfig>(&path).map_err(at_start)?;
     config.resolve_paths(file.directory());
-    take_over(options, &mut config)?;
+    apply_options(options, &mut config)?;
     crate::signer::check_files(&file, &config).map_err(at_start)?;
     Ok((path, config))
 }
@@ -87,7 +87,7 @@ fn address(
 }
 
 /// Copies the options into the configuration. Relative paths start in the working directory, as in Web3Signer.
-fn take_over(options: &Options, config: &mut SignerConfig) -> Result<(), CliError> {
+fn apply_options(options: &Options, config: &mut SignerConfig) -> Result<(), CliError> {
     let path = |name| options.get(name).map(PathBuf::from);
     let usual = ["localhost", "127.0.0.1"];
     let base = config.ethereum.take().unwrap_or_default();
@@ -149,7 +149,7 @@ mod tests {
         let taken = |line: &str| {
             let mut config: SignerConfig = toml::from_str(text).unwrap();
             let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            take_over(&Options::read(&arguments)?, &mut config).map(|()| config)
+            apply_options(&Options::read(&arguments)?, &mut config).map(|()| config)
         };
         let config = taken("eth2").unwrap();
         let usual = EthereumConfig {

@@ -9,7 +9,7 @@ pub(super) struct PeriodChain {
     /// The check since the period began. It includes the records after the period.
     running: Option<ChainCheck>,
     /// The check up to the newest record of the period. Set when a later record comes.
-    settled: Option<ChainCheck>,
+    until_period_end: Option<ChainCheck>,
 }
 
 impl PeriodChain {
@@ -26,15 +26,15 @@ impl PeriodChain {
             return;
         };
         if is_inside {
-            self.settled = None;
-        } else if self.settled.is_none() {
-            self.settled = Some(running.clone());
+            self.until_period_end = None;
+        } else if self.until_period_end.is_none() {
+            self.until_period_end = Some(running.clone());
         }
         running.add(&stored);
     }
 
     /// The result; `None`: the period has no record.
     pub(super) fn finish(self) -> Option<ChainReport> {
-        self.settled.or(self.running).map(ChainCheck::finish)
+        self.until_period_end.or(self.running).map(ChainCheck::finish)
     }
 }

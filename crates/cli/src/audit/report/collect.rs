@@ -92,7 +92,7 @@ pub(super) struct Collector {
     /// Place and time of the oldest record, and whether the cluster began with it.
     oldest: Option<(LogPosition, Option<u64>, bool)>,
     newest_ms: Option<u64>,
-    has_later: bool,
+    has_later_record: bool,
 }
 
 impl Collector {
@@ -118,7 +118,7 @@ impl Collector {
             chain: PeriodChain::default(),
             oldest: None,
             newest_ms: None,
-            has_later: false,
+            has_later_record: false,
         }
     }
 
@@ -134,7 +134,7 @@ impl Collector {
         // A record without a time gets the time of the record before it. If there is none, the record is listed,
         // because it may belong to the period.
         let is_inside = self.newest_ms.is_none_or(|ms| self.period.contains(ms));
-        self.has_later |= self.newest_ms.is_some_and(|ms| ms >= self.period.to_ms);
+        self.has_later_record |= self.newest_ms.is_some_and(|ms| ms >= self.period.to_ms);
         if is_inside {
             self.found.records += 1;
             self.found.newest = Some((record.at, record.chain));
@@ -169,7 +169,7 @@ impl Collector {
                 }
             }
             Entry::Refusal(rule) => *self.refusals.entry(rule).or_default() += 1,
-            Entry::Daily => {}
+            Entry::Routine => {}
         }
     }
 
@@ -226,7 +226,7 @@ impl Collector {
         }
         if to_ms > end.now_ms {
             missing.push(format!("the period has not ended; the records end at {}", rfc3339(end.now_ms)));
-        } else if !self.has_later && !end.is_current {
+        } else if !self.has_later_record && !end.is_current {
             let when = self.newest_ms.map_or_else(|| "unknown".to_owned(), rfc3339);
             missing.push(format!("newer records than the last one here (time: {when}) may exist"));
         }

@@ -20,7 +20,7 @@ pub(super) enum Entry {
     },
     Refusal(Rule),
     /// Approvals, and commands that changed nothing.
-    Daily,
+    Routine,
 }
 
 /// A change of a key, or of the cluster.
@@ -59,10 +59,10 @@ impl Entry {
             (Verdict::Denied(_), _) => Self::Refusal(verdict.rule()),
             (Verdict::Granted(grant), action) => {
                 let from = grant.previous.as_ref().map(|previous| previous.signer.to_string());
-                Self::Move(moved(action, from, grant.holder.signer.to_string(), grant.epoch.0))
+                Self::Move(lease_move(action, from, grant.holder.signer.to_string(), grant.epoch.0))
             }
             (Verdict::Changed { .. } | Verdict::RulesRaised { .. }, action) => {
-                change(action).map_or(Self::Daily, Self::Change)
+                change(action).map_or(Self::Routine, Self::Change)
             }
             (
                 Verdict::Approved(_)
@@ -70,23 +70,23 @@ impl Entry {
                 | Verdict::Released { .. }
                 | Verdict::AlreadyDone { .. },
                 _,
-            ) => Self::Daily,
+            ) => Self::Routine,
         }
     }
 }
 
-fn moved(action: &Action, from: Option<String>, to: String, epoch: u64) -> Move {
+fn lease_move(action: &Action, from: Option<String>, to: String, epoch: u64) -> Move {
     let Action::Handover { reason, grounds, .. } = action else {
         return Move { cause: "free", from, to, epoch, by: None, reason: None, fenced: None };
     };
-    let (by, text) = signed_reason(reason);
+    let (by, text) = split_author(reason);
     let cause = match &by {
         Some(by) if by == AUTOMATIC => "automatic",
         _ if text.to_lowercase().contains(DRILL) => "drill",
         _ => "operator",
     };
     let fenced = match grounds {
-        Some(Grounds::Fenced(attestation)) => Some(signed_reason(attestation).1),
+        Some(Grounds::Fenced(attestation)) => Some(split_author(attestation).1),
         Some(Grounds::Automatic) | None => None,
     };
     Move { cause, from, to, epoch, by, reason: Some(text), fenced }
@@ -95,7 +95,7 @@ fn moved(action: &Action, from: Option<String>, to: String, epoch: u64) -> Move 
 fn change(action: &Action) -> Option<Change> {
     let unsigned = |kind, detail| Change { kind, by: None, reason: None, detail };
     let signed = |kind, reason: &Reason, detail| {
-        let (by, reason) = signed_reason(reason);
+        let (by, reason) = split_author(reason);
         Change { kind, by, reason: Some(reason), detail }
     };
     let names = |signers: &[SignerId]| {
@@ -132,7 +132,7 @@ fn change(action: &Action) -> Option<Change> {
 
 /// Splits a reason. Guard nodes put the owner of the certificate before the text, or `automatic` if the reason is their
 /// own.
-fn signed_reason(reason: &Reason) -> (Option<String>, String) {
+fn split_author(reason: &Reason) -> (Option<String>, String) {
     let is_identity = |by: &str| {
         let Some((role, name)) = by.split_once(' ') else { return false };
         role.parse::<Role>().is_ok_and(|role| Identity::new(name, role).is_ok())

@@ -8,7 +8,7 @@ mod period;
 mod view;
 
 use super::args::AuditReportArgs;
-use super::readable;
+use super::require_undamaged;
 use super::source::{BEGINNING, Source};
 use crate::error::CliError;
 use crate::output;
@@ -58,7 +58,7 @@ pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
     if let Some(problem) = problem {
         return Err(CliError::AuditBroken { problem });
     }
-    readable(&damage)?;
+    require_undamaged(&damage)?;
     if missing.is_empty() { Ok(()) } else { Err(CliError::ReportIncomplete { missing: missing.join("; ") }) }
 }
 

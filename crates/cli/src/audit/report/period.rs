@@ -23,8 +23,8 @@ impl Period {
     /// # Errors
     /// Names the end that is not a time, or that is before the start.
     pub(super) fn parse(from: &str, to: &str) -> Result<Self, CliError> {
-        let from_ms = instant("--from", from)?;
-        let to_ms = instant("--to", to)? + if is_date(to) { DAY_MS } else { 0 };
+        let from_ms = parse_time_ms("--from", from)?;
+        let to_ms = parse_time_ms("--to", to)? + if is_date(to) { DAY_MS } else { 0 };
         if to_ms <= from_ms {
             let problem = format!(
                 "the period ends before it starts ({}); give a --to that is later than --from",
@@ -44,7 +44,7 @@ fn is_date(text: &str) -> bool {
     text.replace(|character: char| character.is_ascii_digit(), "0") == DATE_SHAPE
 }
 
-fn instant(argument: &'static str, text: &str) -> Result<u64, CliError> {
+fn parse_time_ms(argument: &'static str, text: &str) -> Result<u64, CliError> {
     let whole = if is_date(text) { format!("{text}T00:00:00Z") } else { text.to_owned() };
     let wrong = |problem: &str| {
         wrong_argument(

@@ -15,7 +15,7 @@ use std::path::Path;
 use std::process::exit;
 
 /// How many violations the terminal shows. The report has all.
-const VIOLATIONS_TOLD: usize = 5;
+const VIOLATIONS_SHOWN: usize = 5;
 /// The exit code if a signal ended the program in the namespaces.
 const FAILED: i32 = 5;
 
@@ -28,7 +28,7 @@ struct PresetView {
 
 pub(crate) fn run(command: &ChaosCommand) -> Result<(), CliError> {
     match command {
-        ChaosCommand::Run(args) => play(args),
+        ChaosCommand::Run(args) => run_scenario(args),
         ChaosCommand::Presets(args) => presets(args),
         ChaosCommand::Check(args) => check(args),
     }
@@ -43,7 +43,7 @@ fn presets(args: &ChaosPresetsArgs) -> Result<(), CliError> {
     })
 }
 
-fn play(args: &ChaosRunArgs) -> Result<(), CliError> {
+fn run_scenario(args: &ChaosRunArgs) -> Result<(), CliError> {
     let scenario = scenario(args)?;
     check_directory(&args.report)?;
     let seed = match args.seed {
@@ -62,7 +62,7 @@ fn play(args: &ChaosRunArgs) -> Result<(), CliError> {
 }
 
 fn enter_and_run(args: &ChaosRunArgs, scenario: &Scenario, seed: u64) -> Result<Outcome, ChaosError> {
-    if let Entered::Ended(status) = interlock_chaos::enter(&again(args, seed))? {
+    if let Entered::Ended(status) = interlock_chaos::enter(&arguments_with_seed(args, seed))? {
         // The program in the namespaces has already reported everything.
         exit(status.code().unwrap_or(FAILED));
     }
@@ -77,7 +77,7 @@ fn enter_and_run(args: &ChaosRunArgs, scenario: &Scenario, seed: u64) -> Result<
 }
 
 /// The same command, with the chosen seed.
-fn again(args: &ChaosRunArgs, seed: u64) -> Vec<OsString> {
+fn arguments_with_seed(args: &ChaosRunArgs, seed: u64) -> Vec<OsString> {
     let mut arguments = ["chaos", "run"].map(OsString::from).to_vec();
     arguments.extend(args.seed.is_none().then(|| format!("--seed={seed}").into()));
     arguments.extend(std::env::args_os().skip(3));
@@ -128,10 +128,10 @@ fn draw(outcome: &Outcome, directory: &Path) -> String {
         "{}: {verdict}\nseed {}: {struck} faults, {} signatures, {} failovers, {} refusals\n",
         outcome.scenario, outcome.seed, totals.signatures, totals.failovers, totals.refusals
     );
-    for violation in outcome.violations.iter().take(VIOLATIONS_TOLD) {
+    for violation in outcome.violations.iter().take(VIOLATIONS_SHOWN) {
         text += &format!("- {}\n", violation.text);
     }
-    if let Some(more) = outcome.violations.len().checked_sub(VIOLATIONS_TOLD).filter(|more| *more > 0) {
+    if let Some(more) = outcome.violations.len().checked_sub(VIOLATIONS_SHOWN).filter(|more| *more > 0) {
         text += &format!("- and {more} more\n");
     }
     for NotPossible { kind, reason } in &outcome.not_possible {
@@ -162,12 +162,12 @@ fn check(args: &ChaosCheckArgs) -> Result<(), CliError> {
         (Some(first), ..) => Err(CliError::ChaosUnsafe { first }),
         (None, Some(first), _) => Err(CliError::ChaosNotLive { first }),
         (None, None, Some(first)) => Err(CliError::ChaosUnproven { first }),
-        (None, None, None) => good(&report),
+        (None, None, None) => require_good(&report),
     }
 }
 
 /// Fails if the report counts violations that are not in its list.
-fn good(report: &Report) -> Result<(), CliError> {
+fn require_good(report: &Report) -> Result<(), CliError> {
     if report.is_good() {
         return Ok(());
     }

@@ -10,7 +10,7 @@ use serde::Serialize;
 use std::time::Duration;
 
 /// How long this command reads keys. `interlock key list` reads all of them.
-const READING: Duration = Duration::from_secs(1);
+const READ_TIME_MAX: Duration = Duration::from_secs(1);
 /// Most keys in the table.
 const ROWS_MAX: usize = 20;
 
@@ -33,7 +33,7 @@ pub(super) struct Keys {
 /// Reads the keys from the leader. If it does not answer, a note gives the reason.
 pub(super) async fn read(client: &OperatorClient, signers: &[SignerView]) -> Keys {
     let listed = async {
-        let listed = client.list_keys_within(READING).await?;
+        let listed = client.list_keys_within(READ_TIME_MAX).await?;
         let keys = listed.keys.iter().map(|key| KeyStatus::of(key, signers));
         Ok::<_, CliError>(Keys { keys: Some(keys.collect::<Result<_, _>>()?), more: listed.more })
     };

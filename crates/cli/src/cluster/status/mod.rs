@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
 
 /// Far longer than an old leader needs to notice that it no longer leads.
-const ELECTION: Duration = Duration::from_secs(1);
+const ELECTION_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Serialize)]
 pub(crate) struct ClusterView {
@@ -127,12 +127,12 @@ pub(crate) async fn ask(client: &OperatorClient, wait: Duration) -> Result<Clust
     let until = Instant::now() + wait;
     let mut reports = client.node_status().await;
     while !is_confirmed(&reports) && Instant::now() < until {
-        tokio::time::sleep(ELECTION).await;
+        tokio::time::sleep(ELECTION_WAIT).await;
         reports = client.node_status().await;
     }
     if leaders(&reports).len() > 1 {
         // During an election, the old and the new leader can both answer as leader. So ask again when it is over.
-        tokio::time::sleep(ELECTION).await;
+        tokio::time::sleep(ELECTION_WAIT).await;
         reports = client.node_status().await;
     }
     for report in &reports {
@@ -176,7 +176,7 @@ fn is_confirmed(reports: &[NodeReport]) -> bool {
 }
 
 /// Whether a majority confirms the state of the guard cluster. Returns a summary for people.
-pub(crate) async fn standing(client: &OperatorClient) -> Result<String, CliError> {
+pub(crate) async fn confirmed_summary(client: &OperatorClient) -> Result<String, CliError> {
     let view = read(client.node_status().await)?;
     view.confirm()?;
     Ok(view.summary())
@@ -194,7 +194,7 @@ fn leaders(reports: &[NodeReport]) -> Vec<u64> {
 pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
     let answers = || reports.iter().filter_map(|report| report.status.as_ref().ok());
     let Some(first) = answers().next() else {
-        return Err(nobody_answered(reports));
+        return Err(no_answer_error(reports));
     };
     if let Some(other) = answers().find(|answer| answer.cluster_id != first.cluster_id) {
         let problem = format!(
@@ -208,15 +208,15 @@ pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
     }
     let newest = answers().max_by_key(|answer| newness(answer)).unwrap_or(first);
     let quorum = quorum(newest, &answers().collect::<Vec<_>>(), leaders(&reports));
-    let hears = answers().find(|answer| Some(answer.node_id) == quorum.leader).unwrap_or(newest);
+    let best_informed = answers().find(|answer| Some(answer.node_id) == quorum.leader).unwrap_or(newest);
     Ok(ClusterView {
         cluster_id: interlock_proto::cluster_id(&first.cluster_id)?.to_string(),
         confirmed: quorum.confirmed,
         leader: quorum.leader,
         term: newest.term,
         automation: AutomationView::read(newest.automation.as_ref()),
-        signers: hears.signers.iter().map(read_signer).collect::<Result<_, _>>()?,
-        disconnected_signers: hears.disconnected_signers.iter().map(read_disconnected).collect(),
+        signers: best_informed.signers.iter().map(read_signer).collect::<Result<_, _>>()?,
+        disconnected_signers: best_informed.disconnected_signers.iter().map(read_disconnected).collect(),
         nodes: reports.iter().map(read_node).collect(),
         keys: None,
         more_keys: false,
@@ -227,8 +227,8 @@ pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
 /// Orders answers by how new their information is. After a partition, an old leader can still report itself as leader.
 /// So answers of nodes with contact to their leader come first, and then the newest term decides.
 fn newness(answer: &v1::NodeStatusResponse) -> (bool, u64, bool) {
-    let hears_leader = answer.leader.is_some() && answer.leader_heard != Some(false);
-    (hears_leader, answer.term, answer.role == "leader")
+    let has_leader = answer.leader.is_some() && answer.leader_heard != Some(false);
+    (has_leader, answer.term, answer.role == "leader")
 }
 
 fn quorum(newest: &v1::NodeStatusResponse, answers: &[&v1::NodeStatusResponse], leaders: Vec<u64>) -> Quorum {
@@ -246,10 +246,10 @@ fn quorum(newest: &v1::NodeStatusResponse, answers: &[&v1::NodeStatusResponse], 
             Some(false) => {}
         }
     }
-    let behind_leader = followers.intersection(&voters).count();
+    let following_voters = followers.intersection(&voters).count();
     Quorum {
         leader,
-        confirmed: leaders.len() <= 1 && leader.is_some() && behind_leader > voters.len() / 2,
+        confirmed: leaders.len() <= 1 && leader.is_some() && following_voters > voters.len() / 2,
         answered: answers.iter().filter(|answer| voters.contains(&answer.node_id)).count(),
         voters: voters.len(),
         leaders,
@@ -282,7 +282,7 @@ fn read_disconnected(signer: &v1::DisconnectedSigner) -> DisconnectedView {
     }
 }
 
-fn nobody_answered(reports: Vec<NodeReport>) -> CliError {
+fn no_answer_error(reports: Vec<NodeReport>) -> CliError {
     let refusal = reports.into_iter().filter_map(|report| report.status.err()).next();
     CliError::Operator(
         refusal.unwrap_or_else(|| OperatorError::Unavailable { message: "no node is configured".to_owned() }),
@@ -301,11 +301,11 @@ fn read_node(report: &NodeReport) -> NodeView {
         term: answer.map(|answer| answer.term),
         last_log_index: answer.map(|answer| answer.last_log_index),
         applied_index: answer.map(|answer| answer.applied_index),
-        region: answer.and_then(|answer| said(&answer.region)),
+        region: answer.and_then(|answer| non_empty(&answer.region)),
         certificates: answer
             .map(|answer| answer.certificates.iter().map(read_certificate).collect())
             .unwrap_or_default(),
-        certificate_problem: answer.and_then(|answer| said(&answer.certificate_problem)),
+        certificate_problem: answer.and_then(|answer| non_empty(&answer.certificate_problem)),
     }
 }
 
@@ -340,7 +340,7 @@ fn read_signer(signer: &v1::SignerStatus) -> Result<SignerView, CliError> {
         signer: signer.signer.clone(),
         silent_ms: signer.silent_ms,
         keys: signer.keys.iter().map(read_key).collect::<Result<_, _>>()?,
-        region: said(&signer.region),
+        region: non_empty(&signer.region),
         certificate_expires_at: signer.certificate_expires_at,
         problems: signer.problems.clone(),
     })
@@ -354,7 +354,7 @@ impl SignerView {
 }
 
 /// `None` for an empty text.
-fn said(text: &str) -> Option<String> {
+fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 

@@ -128,7 +128,7 @@ impl Story {
         let leader = loop {
             match leader_of(&operator).await {
                 Some(leader) => break leader,
-                None => self.look_again("the guard nodes have a leader", deadline).await?,
+                None => self.wait_to_retry("the guard nodes have a leader", deadline).await?,
             }
         };
         // A new cluster starts with the oldest rule version. A newer one needs an answer of every node.
@@ -137,7 +137,7 @@ impl Story {
                 Ok(rules) if rules.already => break,
                 Ok(_) => {}
                 Err(error) if Instant::now() > deadline => return Err(error.into()),
-                Err(_) => self.look_again("the guard nodes allow the newest rules", deadline).await?,
+                Err(_) => self.wait_to_retry("the guard nodes allow the newest rules", deadline).await?,
             }
         }
         self.files.write("keys.txt", &self.clients.public_keys())?;
@@ -172,7 +172,7 @@ impl Story {
         self.children.start(&self.files, &name, &["signer", "start", "--config", &config])?;
         let deadline = Instant::now() + STEP_TIMEOUT;
         while !self.clients.is_served(signer).await {
-            self.look_again("the signer answers", deadline).await?;
+            self.wait_to_retry("the signer answers", deadline).await?;
         }
         Ok(())
     }
@@ -216,7 +216,7 @@ impl Story {
     async fn epochs(&mut self, count: usize, heads: [u8; 2]) -> Result<Epoch, DemoError> {
         let mut sum = Epoch::default();
         for _ in 0..count {
-            self.children.must_run(&self.files)?;
+            self.children.require_running(&self.files)?;
             let epoch = self.clients.attest(heads).await?;
             {
                 let mut board = self.screen.board();
@@ -236,8 +236,8 @@ impl Story {
         Ok(sum)
     }
 
-    async fn look_again(&mut self, step: &'static str, deadline: Instant) -> Result<(), DemoError> {
-        self.children.must_run(&self.files)?;
+    async fn wait_to_retry(&mut self, step: &'static str, deadline: Instant) -> Result<(), DemoError> {
+        self.children.require_running(&self.files)?;
         if Instant::now() > deadline {
             let seen = "nothing".to_owned();
             return Err(DemoError::Late { step, waited_ms: STEP_TIMEOUT.as_millis(), seen });

@@ -101,7 +101,7 @@ impl Story {
     /// The steps with faults.
     async fn faults(&mut self) -> Result<(), DemoError> {
         self.keep_running(Duration::from_millis(2_000)).await?;
-        self.tempt_holder().await?;
+        self.try_double_sign_on_holder().await?;
         self.keep_running(Duration::from_millis(500)).await?;
         let killed = self.kill_holder().await?;
         self.keep_running(Duration::from_millis(1_500)).await?;
@@ -109,14 +109,14 @@ impl Story {
         self.wait_for_health(SIGNERS[killed]).await?;
         self.screen.say(&format!("restarted {}; it is the standby now", SIGNERS[killed]));
         self.kill_leader().await?;
-        self.hand_over(SIGNERS[killed]).await?;
+        self.planned_failover(SIGNERS[killed]).await?;
         self.keep_running(Duration::from_millis(800)).await?;
-        self.tempt_successor().await?;
+        self.try_double_sign_after_failover().await?;
         self.keep_running(Duration::from_millis(500)).await
     }
 
     /// Asks the holder to sign against its own vote. Its local watermark prevents that.
-    async fn tempt_holder(&mut self) -> Result<(), DemoError> {
+    async fn try_double_sign_on_holder(&mut self) -> Result<(), DemoError> {
         let node = self.holder().await?;
         self.request_double_sign(node).await.map(drop)
     }
@@ -184,7 +184,7 @@ impl Story {
     }
 
     /// A planned failover, as `interlock failover val --to SIGNER` does it.
-    async fn hand_over(&mut self, to: &str) -> Result<(), DemoError> {
+    async fn planned_failover(&mut self, to: &str) -> Result<(), DemoError> {
         let node = self.holder().await?;
         self.screen.say(&format!("interlock failover {KEY_NAME} --to {to} --reason \"back to the primary\""));
         let asked_at = Instant::now();
@@ -201,7 +201,7 @@ impl Story {
 
     /// Moves the lease between two heights. Then asks the new holder to sign against the last vote of the old one. Its
     /// local watermark does not contain that vote, but the guard cluster does.
-    async fn tempt_successor(&mut self) -> Result<(), DemoError> {
+    async fn try_double_sign_after_failover(&mut self) -> Result<(), DemoError> {
         let node = self.holder().await?;
         let is_running = |other: &usize| self.children.is_running(&format!("signer-{}", SIGNERS[*other]));
         let successor = (0..SIGNERS.len()).filter(|other| *other != node).find(is_running);
@@ -245,7 +245,7 @@ impl Story {
     async fn keep_running(&mut self, duration: Duration) -> Result<(), DemoError> {
         let end = Instant::now() + duration;
         while Instant::now() < end {
-            self.children.must_run(&self.world.files)?;
+            self.children.require_running(&self.world.files)?;
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
         Ok(())
@@ -263,7 +263,7 @@ impl Story {
     async fn wait_for_holder(&mut self) -> Result<(), DemoError> {
         let deadline = Instant::now() + STEP_TIMEOUT;
         while self.holder().await.is_err() {
-            self.look_again("a signer holds the lease", deadline).await?;
+            self.wait_to_retry("a signer holds the lease", deadline).await?;
         }
         Ok(())
     }
@@ -274,7 +274,7 @@ impl Story {
             if let Some(leader) = leader_of(&self.operator).await.filter(|leader| Some(*leader) != not) {
                 return Ok(leader);
             }
-            self.look_again("the guard nodes have a leader", deadline).await?;
+            self.wait_to_retry("the guard nodes have a leader", deadline).await?;
         }
     }
 
@@ -289,12 +289,12 @@ impl Story {
             if signer.is_some_and(|signer| signer.keys.iter().any(|key| key.fit && key.node_connected)) {
                 return Ok(());
             }
-            self.look_again("the signer is healthy again", deadline).await?;
+            self.wait_to_retry("the signer is healthy again", deadline).await?;
         }
     }
 
-    async fn look_again(&mut self, step: &'static str, deadline: Instant) -> Result<(), DemoError> {
-        self.children.must_run(&self.world.files)?;
+    async fn wait_to_retry(&mut self, step: &'static str, deadline: Instant) -> Result<(), DemoError> {
+        self.children.require_running(&self.world.files)?;
         if Instant::now() > deadline {
             return Err(self.late(step));
         }

@@ -13,12 +13,12 @@ impl Story {
             self.wait_for_health(name).await?;
         }
         self.keep_running(Duration::from_millis(2_000)).await?;
-        self.tempt_holder().await?;
+        self.try_double_sign_on_holder().await?;
         let killed = self.kill_machine().await?;
         self.keep_running(Duration::from_millis(1_000)).await?;
         self.steal_share(SIGNERS[killed]).await?;
         self.keep_running(Duration::from_millis(1_000)).await?;
-        self.tempt_successor().await?;
+        self.try_double_sign_after_failover().await?;
         self.keep_running(Duration::from_millis(500)).await
     }
 

@@ -46,7 +46,7 @@ pub(crate) fn of_file(file: &Path) -> Result<BTreeSet<PublicKey>, CliError> {
             format!("line {line} is not a public key of {PUBLIC_KEY_BYTES} bytes in hex digits: {FORMS}")
         }),
     };
-    found(keys.map_err(|problem| wrong(file, &problem))?, file)
+    require_keys(keys.map_err(|problem| wrong(file, &problem))?, file)
 }
 
 /// Adds all keys of a JSON file. `false`: something in it is not a key.
@@ -92,10 +92,10 @@ pub(crate) fn of_keystores(folder: &Path) -> Result<BTreeSet<PublicKey>, CliErro
     if left_out.len() > LEFT_OUT_SHOWN {
         output::note(&format!("left out: {} more files", left_out.len() - LEFT_OUT_SHOWN));
     }
-    found(keys, folder)
+    require_keys(keys, folder)
 }
 
-fn found(keys: BTreeSet<PublicKey>, place: &Path) -> Result<BTreeSet<PublicKey>, CliError> {
+fn require_keys(keys: BTreeSet<PublicKey>, place: &Path) -> Result<BTreeSet<PublicKey>, CliError> {
     if keys.is_empty() { Err(wrong(place, &"it contains no public key")) } else { Ok(keys) }
 }
 

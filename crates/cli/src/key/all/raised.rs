@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 /// Keys that are checked at the same time. A guard node answers 16 such requests of one operator at once.
-const TOGETHER: usize = 8;
+const CONCURRENT_KEYS: usize = 8;
 /// Audit records of each key that are usually enough: an import, the freeze, and the last attestation before it.
 const RECORDS: u32 = 8;
 /// Audit records that are requested if those were not enough, for example after many refused requests.
@@ -26,7 +26,7 @@ pub(super) async fn split_raised(
     client: &OperatorClient,
     keys: Vec<v1::Key>,
 ) -> Result<(Vec<v1::Key>, Vec<v1::Key>), CliError> {
-    let places = Arc::new(Semaphore::new(TOGETHER));
+    let places = Arc::new(Semaphore::new(CONCURRENT_KEYS));
     let mut questions = JoinSet::new();
     for (at, key) in keys.into_iter().enumerate() {
         let (client, places) = (client.clone(), Arc::clone(&places));

@@ -7,7 +7,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 /// Keys that are changed at the same time. A guard node answers 16 calls of one operator at once.
-const TOGETHER: usize = 8;
+const CONCURRENT_KEYS: usize = 8;
 /// The reason in the audit trail.
 const REASON: &str = "key add-all: more signers";
 
@@ -22,7 +22,7 @@ pub(super) async fn add_signers(
     keys: Vec<v1::Key>,
     signers: &[String],
 ) -> (Vec<String>, Changes) {
-    let places = Arc::new(Semaphore::new(TOGETHER));
+    let places = Arc::new(Semaphore::new(CONCURRENT_KEYS));
     let mut calls = JoinSet::new();
     for key in keys {
         let request = request(&key, signers);

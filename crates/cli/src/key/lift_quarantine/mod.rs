@@ -14,7 +14,7 @@ use interlock_client::KeyState;
 use interlock_core::Reason;
 use interlock_proto::v1;
 use interlock_signer::comet_rpc::CometNode;
-use recent_blocks::{CometAddress, Presence, see_absent};
+use recent_blocks::{CometAddress, Presence, check_absent};
 use std::ops::RangeInclusive;
 
 pub(crate) async fn lift_quarantine(args: &KeyLiftArgs) -> Result<(), CliError> {
@@ -82,7 +82,7 @@ async fn absence(
     let address = CometAddress::of(&key.public_key).ok_or_else(|| CliError::Answer {
         problem: format!("a public key of {} bytes has no address on its chain", key.public_key.len()),
     })?;
-    see_absent(node, &key.chain_id, address, blocks).await.map_err(|presence| match presence {
+    check_absent(node, &key.chain_id, address, blocks).await.map_err(|presence| match presence {
         Presence::Signed { height } => {
             CliError::StillSigns { name: key.name.clone(), height, address: address.to_string() }
         }

@@ -61,17 +61,17 @@ const PATIENCE: Duration = Duration::from_secs(180);
 
 /// Checks that the newest `blocks` blocks have no signature of `address`. `blocks` must be at least 1. Returns their
 /// heights.
-pub(crate) async fn see_absent(
+pub(crate) async fn check_absent(
     node: &CometNode,
     chain_id: &str,
     address: CometAddress,
     blocks: u64,
 ) -> Result<RangeInclusive<u64>, Presence> {
-    let seen = timeout(PATIENCE, see(node, chain_id, address, blocks)).await;
+    let seen = timeout(PATIENCE, check_blocks(node, chain_id, address, blocks)).await;
     seen.unwrap_or_else(|_| Err(format!("not finished within {PATIENCE:?}: use a smaller --blocks").into()))
 }
 
-async fn see(
+async fn check_blocks(
     node: &CometNode,
     chain_id: &str,
     address: CometAddress,

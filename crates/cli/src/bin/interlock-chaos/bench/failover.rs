@@ -10,7 +10,7 @@ use interlock_cli::tools::bench_args::BenchFailoverArgs;
 use std::time::Duration;
 
 /// How long the approvals of the other keys are measured: first alone, then again from the moment when the holder ends.
-const LOOK: Duration = Duration::from_secs(2);
+const MEASURE_FOR: Duration = Duration::from_secs(2);
 /// How long the other keys sign before the first measurement.
 const WARM_UP: Duration = Duration::from_secs(1);
 
@@ -76,8 +76,8 @@ impl Run<'_> {
             Some(others) => self.cluster.approvers(others, others.len(), connections)?,
             None => Vec::new(),
         };
-        let (others, alone) = ask(others, Phase { warm_up: WARM_UP, measure: LOOK }).await?;
-        let meanwhile = Phase { warm_up: Duration::ZERO, measure: LOOK };
+        let (others, alone) = ask(others, Phase { warm_up: WARM_UP, measure: MEASURE_FOR }).await?;
+        let meanwhile = Phase { warm_up: Duration::ZERO, measure: MEASURE_FOR };
         let (moved, asked) =
             tokio::join!(fail_over(&self.standby, keys, &process, connections), ask(others, meanwhile));
         let (others, meanwhile) = asked?;

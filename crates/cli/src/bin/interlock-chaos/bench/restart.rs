@@ -32,7 +32,7 @@ pub(crate) async fn run(args: &BenchRestartArgs) -> Result<(), Failure> {
     for _ in 0..args.rounds {
         let started = Instant::now();
         let mut child = start(&args.node_config)?;
-        let served = serves(&operator, node_id, &mut child).await;
+        let served = wait_until_up(&operator, node_id, &mut child).await;
         let took = started.elapsed();
         // Kill the node, as a crash would. The next start finds the data in that state.
         child.kill().await.map_err(|error| restart_failed(error.to_string()))?;
@@ -60,7 +60,7 @@ async fn report(operator: &OperatorClient, node_id: u64) -> Result<NodeReport, F
     report.ok_or_else(|| restart_failed(format!("node {node_id} is not in --config")))
 }
 
-async fn serves(operator: &OperatorClient, node_id: u64, child: &mut Child) -> Result<(), Failure> {
+async fn wait_until_up(operator: &OperatorClient, node_id: u64, child: &mut Child) -> Result<(), Failure> {
     let deadline = Instant::now() + START_TIMEOUT;
     loop {
         if report(operator, node_id).await?.status.is_ok_and(|status| status.leader.is_some()) {
