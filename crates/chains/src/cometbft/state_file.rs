@@ -131,13 +131,13 @@ struct Fields {
     signature: Option<String>,
     #[serde(default, rename = "signbytes")]
     sign_bytes: Option<String>,
-    /// Of tmkms.
+    /// Only tmkms writes this.
     #[serde(default, deserialize_with = "is_there")]
     block_id: bool,
     /// Only Horcrux writes this, with or without a value. Its older releases call it the ephemeral one.
     #[serde(default, alias = "ephemeral_public", deserialize_with = "is_there")]
     nonce_public: bool,
-    /// The same.
+    /// Only Horcrux writes this, too.
     #[serde(default, deserialize_with = "is_there")]
     vote_ext_signature: bool,
 }
@@ -208,8 +208,8 @@ pub fn read_last_signed(form: StateForm, text: &str) -> Result<Option<LastSigned
 /// tmkms also writes the round as a string, but stores no signature.
 fn is_of_horcrux(fields: &Fields) -> bool {
     let signed = fields.signature.is_some() || fields.sign_bytes.is_some();
-    let own = fields.nonce_public || fields.vote_ext_signature;
-    fields.round.is_string() && !fields.block_id && (own || signed)
+    let has_own_fields = fields.nonce_public || fields.vote_ext_signature;
+    fields.round.is_string() && !fields.block_id && (has_own_fields || signed)
 }
 
 fn parse_height(text: &str) -> Result<u64, StateFileError> {
@@ -260,8 +260,8 @@ fn position(
 pub fn write_state_file(form: StateForm, last: Option<Position>) -> String {
     let step = match (form, last.map(|last| last.step)) {
         (_, None) => 0,
-        (StateForm::Cometbft, Some(step)) => 1 + offset(step),
-        (StateForm::Tmkms, Some(step)) => offset(step),
+        (StateForm::Cometbft, Some(step)) => 1 + step_index(step),
+        (StateForm::Tmkms, Some(step)) => step_index(step),
     };
     let (height, round) = last.map_or((0, 0), |last| (last.height, last.round));
     match form {
@@ -275,7 +275,7 @@ pub fn write_state_file(form: StateForm, last: Option<Position>) -> String {
     }
 }
 
-fn offset(step: Step) -> i64 {
+fn step_index(step: Step) -> i64 {
     match step {
         Step::Proposal => 0,
         Step::Prevote => 1,

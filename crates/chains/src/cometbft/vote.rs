@@ -43,15 +43,15 @@ pub fn parse_sign_vote(
         let what = if step == Step::Prevote { "prevote" } else { "precommit for nil" };
         return Err(RequestError::UnexpectedExtension { what, extension_len: vote.extension.len() });
     }
-    let payload = check::sha256(&sign_bytes_at(chain_id, &vote, ZERO));
+    let payload = check::sha256(&sign_bytes_at(chain_id, &vote, ZERO_TIME));
     let timestamp = time::to_core(timestamp);
     let intent = CometbftIntent { position, block, payload, timestamp, node: node.clone() };
     let with_extension = vote.needs_extension_signature() && !request.skip_extension_signing;
     Ok(VoteToSign { chain_id: chain_id.clone(), vote, with_extension, intent })
 }
 
-/// Replaces the timestamp where it must not matter.
-const ZERO: Timestamp = Timestamp { seconds: 0, nanos: 0 };
+/// Replaces the timestamp in the payload, so that votes that differ only in time have the same payload.
+const ZERO_TIME: Timestamp = Timestamp { seconds: 0, nanos: 0 };
 
 fn step_of(msg_type: i32) -> Result<Step, RequestError> {
     match SignedMsgType::try_from(msg_type) {

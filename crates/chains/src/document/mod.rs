@@ -97,7 +97,7 @@ pub fn json<T: DeserializeOwned>(text: &str) -> Result<T, JsonError> {
 }
 
 impl JsonError {
-    /// A field that is absent where the parser itself lets it be.
+    /// The error for a required field that the parser treats as optional.
     pub(crate) fn missing(field: &str) -> Self {
         Self { problem: Problem::Missing { field: field.to_owned() }, found: None }
     }

@@ -10,7 +10,7 @@ const BUFFER_BYTES: usize = 64 * 1024;
 
 pub(crate) type StreamParser<'a> = serde_json::Deserializer<IoRead<BufReader<Utf8<'a>>>>;
 
-/// Reads JSON. `read` notes the names of the outermost fields, by which an error says what the file is instead.
+/// Reads JSON. `read` must collect the names of the outermost fields. An error uses them to name the type of the file.
 pub(crate) fn json_stream<T>(
     mut source: impl Read,
     read: impl FnOnce(&mut StreamParser<'_>, &mut BTreeSet<String>) -> Result<T, serde_json::Error>,
@@ -28,14 +28,14 @@ pub(crate) fn json_stream<T>(
     })
 }
 
-/// Makes a unit of UTF-16.
-type Unit = fn([u8; 2]) -> u16;
+/// Converts two bytes to a UTF-16 code unit, in the byte order of the file.
+type DecodeUnit = fn([u8; 2]) -> u16;
 
 /// A text as UTF-8, whatever it was saved as.
 pub(crate) struct Utf8<'a> {
     source: BufReader<io::Chain<io::Cursor<Vec<u8>>, &'a mut dyn Read>>,
     /// `None`: the text is UTF-8.
-    unit: Option<Unit>,
+    unit: Option<DecodeUnit>,
     /// The rest of a character that did not fit into a buffer.
     rest: Vec<u8>,
     /// Whether nothing but white space was read so far.
@@ -46,7 +46,7 @@ impl<'a> Utf8<'a> {
     fn begin(source: &'a mut dyn Read, is_blank: &'a Cell<bool>) -> io::Result<Self> {
         let mut first = Vec::new();
         Read::take(&mut *source, 3).read_to_end(&mut first)?;
-        let (mark, unit): (usize, Option<Unit>) = match first[..] {
+        let (mark, unit): (usize, Option<DecodeUnit>) = match first[..] {
             [0xff, 0xfe, ..] => (2, Some(u16::from_le_bytes)),
             [0xfe, 0xff, ..] => (2, Some(u16::from_be_bytes)),
             [(1..), 0, ..] => (0, Some(u16::from_le_bytes)),
@@ -59,7 +59,7 @@ impl<'a> Utf8<'a> {
         Ok(Self { source, unit, rest: Vec::new(), is_blank })
     }
 
-    fn next_unit(&mut self, unit: Unit) -> io::Result<Option<u16>> {
+    fn next_unit(&mut self, unit: DecodeUnit) -> io::Result<Option<u16>> {
         let mut bytes = Read::by_ref(&mut self.source).bytes();
         match (bytes.next().transpose()?, bytes.next().transpose()?) {
             (Some(one), Some(two)) => Ok(Some(unit([one, two]))),
@@ -68,11 +68,11 @@ impl<'a> Utf8<'a> {
         }
     }
 
-    /// One character of UTF-16, at the end none.
-    fn read_character(&mut self, unit: Unit) -> io::Result<()> {
+    /// Appends the next UTF-16 character to `rest`, as UTF-8. At the end of the text, it appends nothing.
+    fn read_character(&mut self, unit: DecodeUnit) -> io::Result<()> {
         let Some(first) = self.next_unit(unit)? else { return Ok(()) };
-        let is_half = (0xd800..0xdc00).contains(&first);
-        let second = if is_half { self.next_unit(unit)? } else { None };
+        let is_high_surrogate = (0xd800..0xdc00).contains(&first);
+        let second = if is_high_surrogate { self.next_unit(unit)? } else { None };
         for character in char::decode_utf16([Some(first), second].into_iter().flatten()) {
             let character = character.map_err(|_| io::Error::other(NoText))?;
             self.rest.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());

@@ -70,11 +70,11 @@ impl MessageToSign {
             let (asked, ours) = (format_chain_id(*asked), format_chain_id(chain));
             return Err(MessageError::OtherChain { asked, ours });
         }
-        let place = match kind {
-            Kind::Block => of_block(bytes),
-            Kind::Preattestation | Kind::Attestation => of_vote(kind, bytes),
+        let parsed = match kind {
+            Kind::Block => parse_block(bytes),
+            Kind::Preattestation | Kind::Attestation => parse_vote(kind, bytes),
         };
-        let (level, round) = place.map_err(malformed)?;
+        let (level, round) = parsed.map_err(malformed)?;
         Ok(Self { position: Position { kind, level, round }, bytes: bytes.to_vec() })
     }
 
@@ -102,7 +102,7 @@ fn number(bytes: &[u8], at: usize) -> Option<u32> {
 
 /// Level and round of a block. The data after the fitness depends on the protocol of the chain and changes with it, so
 /// it is not read. The payload covers it.
-fn of_block(bytes: &[u8]) -> Result<(u32, u32), &'static str> {
+fn parse_block(bytes: &[u8]) -> Result<(u32, u32), &'static str> {
     let level = number(bytes, 5).ok_or("it has no level")?;
     let length = number(bytes, FITNESS).ok_or("it has no fitness")? as usize;
     let rest = &bytes[FITNESS + 4..];
@@ -131,7 +131,7 @@ fn of_block(bytes: &[u8]) -> Result<(u32, u32), &'static str> {
 
 /// Level and round of a preattestation or an attestation. Bakers with a tz4 key leave out the slot, because such votes
 /// are aggregated.
-fn of_vote(kind: Kind, bytes: &[u8]) -> Result<(u32, u32), &'static str> {
+fn parse_vote(kind: Kind, bytes: &[u8]) -> Result<(u32, u32), &'static str> {
     let (slot_bytes, has_dal) = match (kind, bytes.get(VOTE_CONTENTS)) {
         (Kind::Preattestation, Some(20)) | (Kind::Attestation, Some(21)) => (2, false),
         (Kind::Attestation, Some(23)) => (2, true),

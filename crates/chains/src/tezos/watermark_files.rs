@@ -1,7 +1,7 @@
 //! Watermark files of `octez-signer` and Signatory, which say what a baking key signed.
 //!
 //! Octez has one file for each kind of message, and only its name says which kind. Signatory has one file for each
-//! chain, and only its name says which chain. Invariant: a kind that no file is about is unknown, never unsigned.
+//! chain, and only its name says which chain. Invariant: without a file, a kind counts as unknown, never as unsigned.
 
 use super::{Address, format_chain_id};
 use crate::document::{self, JsonError};

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 /// Attempts to read the journal. A running signer may be writing it.
-const READS: usize = 5;
+const READ_ATTEMPTS: usize = 5;
 const PAUSE: Duration = Duration::from_millis(50);
 /// The subject of findings about all keys together.
 const KEYS: &str = "keys";
@@ -85,7 +85,7 @@ pub(super) async fn look(
 async fn journal(config: &SignerConfig, findings: &mut Vec<Finding>) -> Option<(Owner, Marks)> {
     let path = journal_path(&config.state_dir);
     let mut read = read_file(&RealDisk, &path);
-    for _ in 1..READS {
+    for _ in 1..READ_ATTEMPTS {
         if !matches!(read, Err(MarksError::Journal(JournalError::Damaged { .. }))) {
             break;
         }

@@ -28,7 +28,7 @@ pub(super) fn look(home: &Path, config: &SignerConfig, keys: &[OwnKey], findings
     };
     findings.push(listens(home, &node.signer_address, config));
     findings.push(double_sign_check(home, node.double_sign_check_height));
-    key_left(&node, keys, findings);
+    look_at_key_file(&node, keys, findings);
     findings.push(chain_id(&node, keys));
 }
 
@@ -48,7 +48,7 @@ fn listens(home: &Path, laddr: &str, config: &SignerConfig) -> Finding {
             let fix = "copy the peer ID from the check noise, unless another signer serves this node";
             Finding::wrong(LISTENS, about, message, fix)
         }
-        Ok(address) if nodes().any(|node| is_same(&address, &node.address)) => {
+        Ok(address) if nodes().any(|node| is_same_endpoint(&address, &node.address)) => {
             Finding::good(LISTENS, about, format!("priv_validator_laddr is {laddr}"))
         }
         Ok(_) => {
@@ -69,7 +69,7 @@ fn listens(home: &Path, laddr: &str, config: &SignerConfig) -> Finding {
 }
 
 /// Node and signer may have different names for the same address, so only the port is compared.
-fn is_same(listens: &Address, dialled: &Address) -> bool {
+fn is_same_endpoint(listens: &Address, dialled: &Address) -> bool {
     match (listens, dialled) {
         (Address::Tcp { port: listens, .. }, Address::Tcp { port: dialled, .. }) => listens == dialled,
         (Address::Noise { port: listens, .. }, Address::Noise { port: dialled, .. }) => listens == dialled,
@@ -90,7 +90,7 @@ fn double_sign_check(home: &Path, height: i64) -> Finding {
 }
 
 /// Checks whether the node still has the key, and whether it signed something that this signer does not know.
-fn key_left(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding>) {
+fn look_at_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding>) {
     let about = node.key_file.display();
     let found = match public_half(&node.key_file) {
         Ok(found) => found,

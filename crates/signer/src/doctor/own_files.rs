@@ -4,7 +4,7 @@ use crate::config::{KeyConfig, SignerConfig};
 use crate::doctor::{Finding, OwnKey, OwnWatermark};
 use crate::key::{Key, KeyError, Token};
 use crate::run::noise_key;
-use crate::run::{StartError, WARN_BEFORE, ends, open_key};
+use crate::run::{StartError, WARN_BEFORE, expiry_text, open_key};
 use crate::watermark::{WatermarkError, find_renamed, path_of, read_record};
 use interlock_core::KeyId;
 use interlock_disk::RealDisk;
@@ -90,7 +90,7 @@ pub(super) fn look_at_key(config: &SignerConfig, key: &KeyConfig, findings: &mut
     }
 }
 
-/// Credentials of a key store that end stop the key later.
+/// Warns if the credentials of a key store expire soon, because the key then stops signing.
 fn look_at_credentials(key: &KeyConfig, findings: &mut Vec<Finding>) {
     let fix = "replace the credentials as docs/operating/key-stores.md shows";
     if let Some(warning) = key.place.fields().warning() {
@@ -101,7 +101,7 @@ fn look_at_credentials(key: &KeyConfig, findings: &mut Vec<Finding>) {
     let token = std::thread::scope(|scope| scope.spawn(|| place.fields().token(false)).join()).ok().flatten();
     match token {
         Some(Ok(Token { ends_in: Some(left), .. })) if left < WARN_BEFORE => {
-            findings.push(Finding::warning(KEY_STORE, &key.name, ends(left), fix));
+            findings.push(Finding::warning(KEY_STORE, &key.name, expiry_text(left), fix));
         }
         Some(Err(error)) => {
             let message = format!("it is unknown when the token ends: {error}");

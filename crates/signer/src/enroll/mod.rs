@@ -26,7 +26,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Time limit for the answer of the guard cluster.
-const PATIENCE: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for the answer of one guard node.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -113,7 +113,7 @@ pub async fn enroll_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Vec<Enr
     let all = open_all(disk, config)?;
     let mut pinned = all.iter().find_map(|local| Some(local.watermark.as_ref()?.cluster()));
     let is_new =
-        |local: &Local<'_>| local.watermark.is_none() || local.taken_over.is_some() || local.lacks_shares;
+        |local: &LocalKey<'_>| local.watermark.is_none() || local.taken_over.is_some() || local.lacks_shares;
     if !all.iter().any(is_new) {
         let key = config.keys[0].name.clone();
         let path = path_of(&config.state_dir, &key);
@@ -165,7 +165,7 @@ impl Enrolling {
     }
 }
 
-/// One signer process serves one cluster.
+/// Checks that the key is in the `pinned` cluster: a signer serves only one. The first key sets `pinned`.
 fn one_cluster(pinned: &mut Option<ClusterId>, enrolled: &Enrolled) -> Result<(), EnrollError> {
     let (pinned, answered) = (*pinned.get_or_insert(enrolled.cluster), enrolled.cluster);
     let key = || enrolled.key.clone();
@@ -186,7 +186,7 @@ pub(crate) fn make_state_dir(disk: &dyn Disk, state_dir: &Path) -> Result<(), Di
 }
 
 /// A configured key, with its local watermark.
-struct Local<'a> {
+struct LocalKey<'a> {
     section: &'a KeyConfig,
     ours: Key,
     /// `None`: it was never enrolled here.
@@ -199,7 +199,7 @@ struct Local<'a> {
 
 /// Opens every configured key. Two sections for one key are an error. If a section was renamed, its watermark gets the
 /// new name.
-fn open_all<'a>(disk: &dyn Disk, config: &'a SignerConfig) -> Result<Vec<Local<'a>>, EnrollError> {
+fn open_all<'a>(disk: &dyn Disk, config: &'a SignerConfig) -> Result<Vec<LocalKey<'a>>, EnrollError> {
     let (mut sections, mut all) = (Sections::default(), Vec::new());
     for section in &config.keys {
         let (ours, opened) = open(disk, config, section, None)?;
@@ -219,7 +219,7 @@ fn open_all<'a>(disk: &dyn Disk, config: &'a SignerConfig) -> Result<Vec<Local<'
             Err(WatermarkError::Missing { .. }) => true,
             opened => opened.map(|_| false)?,
         };
-        Ok(Local { section, ours, watermark, taken_over, lacks_shares })
+        Ok(LocalKey { section, ours, watermark, taken_over, lacks_shares })
     };
     all.into_iter().map(local).collect()
 }
@@ -229,6 +229,7 @@ fn missing(config: &SignerConfig, key: &KeyName) -> WatermarkError {
     WatermarkError::Missing { key: key.clone(), path: path_of(&config.state_dir, key) }
 }
 
+/// Reads the key from the guard cluster, and returns what [`new_watermark`] makes of it. Writes nothing.
 pub(crate) async fn ask(
     leader: &LeaderClient,
     key: &KeyConfig,
@@ -242,7 +243,7 @@ pub(crate) async fn ask(
 /// Reads the key, as a majority of the guard cluster knows it.
 async fn read(leader: &LeaderClient, key: &KeyConfig) -> Result<(ClusterId, v1::Key), EnrollError> {
     let limits = CallLimits {
-        deadline: Instant::now() + PATIENCE,
+        deadline: Instant::now() + READ_TIMEOUT,
         attempt_timeout: ATTEMPT_TIMEOUT,
         repeat: Repeat::Always,
     };

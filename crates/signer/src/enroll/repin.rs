@@ -7,7 +7,7 @@
 //! Other signers do not know what this one signed. If the new cluster knows less about a key than this signer, the key
 //! stays pinned to the old cluster, until an operator has imported its signing history into the new one.
 
-use super::{EnrollError, Enrolled, Enrolling, Local, missing, new_watermark, one_cluster, open_all, read};
+use super::{EnrollError, Enrolled, Enrolling, LocalKey, missing, new_watermark, one_cluster, open_all, read};
 use crate::config::SignerConfig;
 use crate::watermark::{Excess, NewWatermark, Watermark};
 use interlock_chains::cometbft::{StateForm, write_state_file};
@@ -40,10 +40,10 @@ pub async fn repin(config: &SignerConfig) -> Result<Repinned, EnrollError> {
 pub async fn repin_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Repinned, EnrollError> {
     let Enrolling { signer, leader, _lock } = Enrolling::begin(disk, config, |_, _| Ok(()))?;
     // Check everything before the first file is changed.
-    let (mut found, mut refused, mut pinned, mut without) = (Vec::new(), Vec::new(), None, None);
-    for Local { section, ours, watermark, taken_over, .. } in open_all(disk, config)? {
+    let (mut found, mut refused, mut pinned, mut unenrolled) = (Vec::new(), Vec::new(), None, None);
+    for LocalKey { section, ours, watermark, taken_over, .. } in open_all(disk, config)? {
         let Some(watermark) = watermark else {
-            without.get_or_insert(&section.name);
+            unenrolled.get_or_insert(&section.name);
             continue;
         };
         let asked = read(&leader, section).await.and_then(|(cluster, wire)| {
@@ -55,13 +55,13 @@ pub async fn repin_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Repinned
             Ok(Some((new_watermark, enrolled))) => {
                 found.push((watermark, new_watermark, Enrolled { taken_over, ..enrolled }));
             }
-            Err(error) => refused.push(of_one_key(error)?),
+            Err(error) => refused.push(key_error_or_abort(error)?),
         }
     }
     if found.is_empty() && refused.is_empty() {
-        return Err(match (pinned, without) {
+        return Err(match (pinned, unenrolled) {
             (Some(cluster), _) => EnrollError::AlreadyPinned { cluster },
-            (None, without) => missing(config, without.unwrap_or(&config.keys[0].name)).into(),
+            (None, unenrolled) => missing(config, unenrolled.unwrap_or(&config.keys[0].name)).into(),
         });
     }
     let mut enrolled = Vec::new();
@@ -72,24 +72,24 @@ pub async fn repin_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Repinned
     Ok(Repinned { enrolled, refused })
 }
 
-type Asked = (NewWatermark, Enrolled);
+type NewPin = (NewWatermark, Enrolled);
 
 /// Returns what to pin. `None`: the key trusts this cluster already.
 fn check(
     pinned: &mut Option<ClusterId>,
     watermark: &Watermark,
-    (new_watermark, enrolled): Asked,
+    (new_watermark, enrolled): NewPin,
     is_retired: bool,
-) -> Result<Option<Asked>, EnrollError> {
+) -> Result<Option<NewPin>, EnrollError> {
     one_cluster(pinned, &enrolled)?;
     if watermark.cluster() == enrolled.cluster {
         return Ok(None);
     }
     // No signer signs with a retired key again, and its watermark in the guard cluster cannot be raised.
-    let asked_by_kind = new_watermark.by_kind;
+    let by_kind = new_watermark.by_kind;
     match watermark.excess(&new_watermark).filter(|_| !is_retired) {
         None => Ok(Some((new_watermark, enrolled))),
-        Some(excess) => Err(knows_less(&enrolled, excess, asked_by_kind)),
+        Some(excess) => Err(knows_less(&enrolled, excess, by_kind)),
     }
 }
 
@@ -118,7 +118,7 @@ fn knows_less(guard: &Enrolled, excess: Excess, by_kind: bool) -> EnrollError {
 }
 
 /// Returns an error that affects only one key, in words for this command. Any other error ends the command.
-fn of_one_key(error: EnrollError) -> Result<EnrollError, EnrollError> {
+fn key_error_or_abort(error: EnrollError) -> Result<EnrollError, EnrollError> {
     match error {
         EnrollError::Guard { key, source: GetKeyError::Refused { message, .. } } => {
             Ok(EnrollError::NotInCluster { key, message })

@@ -48,12 +48,12 @@ impl Absent {
         self.keys.difference(&self.idle).copied().collect()
     }
 
-    /// Returns whether this changes the keys that this signer should have.
-    pub(super) fn checked(&mut self, Checked { unneeded, idle, .. }: Checked) -> bool {
+    /// Stores what the guard cluster said. Returns whether this changes the keys that this signer should have.
+    pub(super) fn apply(&mut self, Findings { unneeded, idle, .. }: Findings) -> bool {
         self.idle = idle;
-        let is_news = !unneeded.is_empty();
+        let has_changed = !unneeded.is_empty();
         self.give_up(unneeded);
-        is_news
+        has_changed
     }
 
     /// This signer need not have these keys any more.
@@ -66,7 +66,7 @@ impl Absent {
 }
 
 /// What the guard cluster says about absent keys.
-pub(super) struct Checked {
+pub(super) struct Findings {
     /// Keys that this signer need not have.
     pub(super) unneeded: Vec<KeyId>,
     pub(super) idle: BTreeSet<KeyId>,
@@ -80,22 +80,22 @@ pub(super) async fn check(
     signer: &SignerId,
     network: &Network,
     keys: Vec<KeyId>,
-) -> Checked {
-    let mut checked = Checked { unneeded: Vec::new(), idle: BTreeSet::new(), missing: Vec::new() };
+) -> Findings {
+    let mut findings = Findings { unneeded: Vec::new(), idle: BTreeSet::new(), missing: Vec::new() };
     for (key, found) in read(leader, signer, keys).await {
         match found {
-            Ok(guarded) if guarded.state == KeyState::Retired => checked.unneeded.push(key),
+            Ok(guarded) if guarded.state == KeyState::Retired => findings.unneeded.push(key),
             Ok(guarded) if is_idle(network, &guarded.newest, SystemTime::now()) => {
-                checked.idle.insert(key);
+                findings.idle.insert(key);
             }
-            Ok(guarded) if guarded.state == KeyState::Active => checked.missing.push(guarded.name),
+            Ok(guarded) if guarded.state == KeyState::Active => findings.missing.push(guarded.name),
             // It may become active again.
             Ok(_) => {}
-            Err(error) if error.is_silent() => checked.missing.push(key.to_string()),
-            Err(_) => checked.unneeded.push(key),
+            Err(error) if error.is_unanswered() => findings.missing.push(key.to_string()),
+            Err(_) => findings.unneeded.push(key),
         }
     }
-    checked
+    findings
 }
 
 /// Whether no signer used the key for a long time. If the time of the network is unknown, it may be in use.
@@ -130,9 +130,9 @@ mod tests {
         };
         compare(&mut absent);
         assert_eq!(absent.used(), [used, idle, gone], "nothing is known about them");
-        let checked =
-            Checked { unneeded: vec![gone], idle: BTreeSet::from([idle]), missing: vec!["used".to_owned()] };
-        assert!(absent.checked(checked));
+        let findings =
+            Findings { unneeded: vec![gone], idle: BTreeSet::from([idle]), missing: vec!["used".to_owned()] };
+        assert!(absent.apply(findings));
         compare(&mut absent);
         assert_eq!((absent.keys(), absent.used()), (vec![used, idle], vec![used]));
     }

@@ -135,7 +135,7 @@ fn without_refused(
     let (mut others, mut refused) = (Answers::new(), Vec::new());
     for (key, found) in found {
         match found.and_then(|guarded| check_known(marks.get(&key), guarded)) {
-            Err(reason) if !reason.is_silent() && (repin || marks.contains_key(&key)) => {
+            Err(reason) if !reason.is_unanswered() && (repin || marks.contains_key(&key)) => {
                 refused.extend(keys.get(&key).map(|key| RefusedKey { public_key: key.clone(), reason }));
             }
             checked => drop(others.insert(key, checked)),
@@ -179,8 +179,9 @@ pub async fn enroll_ethereum_again(config: &SignerConfig) -> Result<EnrolledKeys
         read(&leader, &signer, unused).await.into_iter().partition(|(_, found)| found.is_ok());
     let mut guarded = all_guarded(found, &keys)?;
     guarded.retain(|key, guarded| guarded.was_removed && marks.get(key) != Some(&guarded.newest));
-    let is_away = |found: &Result<Guarded, NotGuarded>| found.as_ref().is_err_and(NotGuarded::is_silent);
-    if guarded.is_empty() || others.values().any(is_away) {
+    let has_no_answer =
+        |found: &Result<Guarded, NotGuarded>| found.as_ref().is_err_and(NotGuarded::is_unanswered);
+    if guarded.is_empty() || others.values().any(has_no_answer) {
         all_guarded(others, &keys)?;
     }
     if guarded.is_empty() {

@@ -13,11 +13,11 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// Longest time to read one key.
-const PATIENCE: Duration = Duration::from_secs(10);
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longest wait for one guard node.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Keys that are read at the same time.
-const TOGETHER: usize = 64;
+const PARALLEL_READS: usize = 64;
 
 /// A key as a majority of the guard cluster knows it.
 #[derive(Debug, Clone)]
@@ -52,7 +52,7 @@ pub enum NotGuarded {
 
 impl NotGuarded {
     /// Whether the guard cluster did not answer, so that nothing is known about the key.
-    pub(crate) fn is_silent(&self) -> bool {
+    pub(crate) fn is_unanswered(&self) -> bool {
         matches!(self, Self::NoAnswer(GetKeyError::Unavailable { .. } | GetKeyError::Malformed(_)))
     }
 }
@@ -98,15 +98,15 @@ pub(crate) async fn read(
     signer: &SignerId,
     keys: Vec<KeyId>,
 ) -> BTreeMap<KeyId, Result<Guarded, NotGuarded>> {
-    let places = Arc::new(Semaphore::new(TOGETHER));
+    let limit = Arc::new(Semaphore::new(PARALLEL_READS));
     // If no node answers for one key, thousands of others must not wait as long.
     let unreachable = Arc::new(OnceLock::new());
-    let mut questions = JoinSet::new();
+    let mut reads = JoinSet::new();
     for key in keys {
         let (leader, signer) = (leader.clone(), signer.clone());
-        let (places, unreachable) = (Arc::clone(&places), Arc::clone(&unreachable));
-        questions.spawn(async move {
-            let _place = places.acquire_owned().await;
+        let (limit, unreachable) = (Arc::clone(&limit), Arc::clone(&unreachable));
+        reads.spawn(async move {
+            let _held = limit.acquire_owned().await;
             if let Some(error) = unreachable.get() {
                 return (key, Err(NotGuarded::NoAnswer(GetKeyError::clone(error))));
             }
@@ -117,11 +117,11 @@ pub(crate) async fn read(
             (key, found)
         });
     }
-    questions.join_all().await.into_iter().collect()
+    reads.join_all().await.into_iter().collect()
 }
 
 async fn read_one(leader: &LeaderClient, signer: &SignerId, key: KeyId) -> Result<Guarded, NotGuarded> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + READ_TIMEOUT;
     let limits = CallLimits { deadline, attempt_timeout: ATTEMPT_TIMEOUT, repeat: Repeat::Always };
     let read = get_key(leader, &KeySelector::Id(key), limits).await;
     let (cluster, wire) = read.map_err(|error| match error {

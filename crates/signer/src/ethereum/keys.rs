@@ -55,7 +55,7 @@ pub(crate) struct Keys {
     key_map: RwLock<Arc<KeyMap>>,
     /// Marks of every key that was ever enrolled.
     marks: Lock<BTreeMap<KeyId, Arc<Mutex<EthereumRecord>>>>,
-    /// Marks of keys that the cluster did not know, or knew less of, when this signer began to trust it.
+    /// Marks of keys that do not sign: when this signer pinned the cluster, it did not know them, or knew less of them.
     left_out: Lock<Marks>,
     failures: Lock<usize>,
     absent: Lock<Absent>,
@@ -75,9 +75,9 @@ pub(crate) struct Change {
     _held: OwnedMutexGuard<()>,
 }
 
-fn guard<T>(lock: &Lock<T>) -> MutexGuard<'_, T> {
+fn lock<T>(mutex: &Lock<T>) -> MutexGuard<'_, T> {
     // A panic leaves no change half done.
-    lock.lock().unwrap_or_else(PoisonError::into_inner)
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What all keys share.
@@ -128,7 +128,7 @@ impl Keys {
             }
         }
         if unknown > 0 {
-            *guard(&keys.failures) += unknown;
+            *lock(&keys.failures) += unknown;
             tracing::error!(
                 "{unknown} keys are not enrolled and do not sign: stop this signer and run `interlock signer enroll`, or reload its keys"
             );
@@ -144,7 +144,7 @@ impl Keys {
     /// Returns the key with its marks. If it has no marks, returns the secret.
     fn enrolled(&self, secret: ValidatorKey) -> Result<Arc<LoadedKey>, Box<ValidatorKey>> {
         let id = self.id(&secret.public_key.to_core());
-        let Some(newest) = guard(&self.marks).get(&id).cloned() else { return Err(Box::new(secret)) };
+        let Some(newest) = lock(&self.marks).get(&id).cloned() else { return Err(Box::new(secret)) };
         let key = Key::of_validator(secret.secret, secret.public_key, &self.chain);
         Ok(Arc::new(LoadedKey { shared: Arc::new(SharedKey { key, newest }), keystore: secret.keystore }))
     }
@@ -152,7 +152,7 @@ impl Keys {
     fn install(&self, key_map: KeyMap) {
         let here: BTreeSet<KeyId> = key_map.values().map(|key| key.shared.key.id()).collect();
         let absent = {
-            let (marks, mut absent) = (guard(&self.marks), guard(&self.absent));
+            let (marks, mut absent) = (lock(&self.marks), lock(&self.absent));
             absent.compare(marks.keys().copied(), &here);
             absent.keys()
         };
@@ -162,7 +162,7 @@ impl Keys {
 
     /// The client of these validators has disabled them, so this signer need not have them.
     fn give_up(&self, disabled: &BTreeSet<PublicKey>) {
-        guard(&self.absent).give_up(disabled.iter().map(|key| self.id(key)));
+        lock(&self.absent).give_up(disabled.iter().map(|key| self.id(key)));
     }
 
     /// Checks absent keys at the start, and then from time to time.
@@ -178,13 +178,13 @@ impl Keys {
     /// Asks the guard cluster which of the enrolled keys without a private key this signer should have. Returns how
     /// many of them should sign now.
     async fn check_absent(&self, _: &Change) -> usize {
-        let asked = guard(&self.absent).keys();
+        let asked = lock(&self.absent).keys();
         if asked.is_empty() {
             return 0;
         }
-        let mut checked = absent::check(&self.leader, &self.signer, &self.path.network, asked).await;
-        let (missing, idle) = (std::mem::take(&mut checked.missing), checked.idle.len());
-        if guard(&self.absent).checked(checked) {
+        let mut findings = absent::check(&self.leader, &self.signer, &self.path.network, asked).await;
+        let (missing, idle) = (std::mem::take(&mut findings.missing), findings.idle.len());
+        if lock(&self.absent).apply(findings) {
             self.install(KeyMap::clone(&self.key_map()));
         }
         if let Some(example) = missing.first() {
@@ -208,7 +208,7 @@ impl Keys {
         // After an outage of a day, all keys look idle.
         let has_none = self.key_map().is_empty();
         let absent = {
-            let absent = guard(&self.absent);
+            let absent = lock(&self.absent);
             if has_none { absent.keys() } else { absent.used() }
         };
         absent.into_iter().filter(|key| self.standing.is_active(*key)).count()
@@ -220,11 +220,11 @@ impl Keys {
     }
 
     pub(crate) fn count(&self) -> LoadedCount {
-        LoadedCount { keys_loaded: self.key_map().len(), error_count: *guard(&self.failures) }
+        LoadedCount { keys_loaded: self.key_map().len(), error_count: *lock(&self.failures) }
     }
 
     pub(crate) fn reload_state(&self) -> Reload {
-        guard(&self.reload).clone()
+        lock(&self.reload).clone()
     }
 
     /// Waits until all earlier changes have ended.
@@ -245,7 +245,7 @@ impl Keys {
         };
         // There is no `await` from here on. Otherwise, a client that hangs up could leave the status `Running` forever.
         {
-            let mut reload = guard(&self.reload);
+            let mut reload = lock(&self.reload);
             if reload.status == ReloadStatus::Running {
                 return false;
             }
@@ -269,7 +269,7 @@ impl Keys {
             };
             tracing::info!(?status, keys = keys.key_map().len(), "keys reloaded");
             let ended_at = Some(interlock_client::unix_seconds(std::time::SystemTime::now()).unsigned_abs());
-            *guard(&keys.reload) = Reload { status, ended_at, error };
+            *lock(&keys.reload) = Reload { status, ended_at, error };
         });
         true
     }
@@ -280,7 +280,7 @@ impl Keys {
     /// elsewhere afterwards. But the signer is then unhealthy, unless the guard cluster knows that the key was removed.
     async fn load_again(&self, change: &Change) -> Result<(usize, usize), EthereumError> {
         let (loaded, folders) = load_all(&self.folders).await?;
-        for (before, now) in guard(&self.loaded_folders).iter().zip(&folders) {
+        for (before, now) in lock(&self.loaded_folders).iter().zip(&folders) {
             before.check_is_mounted(now)?;
         }
         let mut failures = loaded.failures.len();
@@ -312,8 +312,8 @@ impl Keys {
         }
         self.give_up(&loaded.disabled);
         self.install(key_map);
-        *guard(&self.failures) = failures;
-        *guard(&self.loaded_folders) = folders;
+        *lock(&self.failures) = failures;
+        *lock(&self.loaded_folders) = folders;
         Ok((failures, self.check_absent(change).await))
     }
 
@@ -331,7 +331,7 @@ impl Keys {
 
     /// A key that was left out signs again only when the guard cluster knows everything that was signed here.
     fn check_left_out(&self, key: KeyId, guarded: &EthereumRecord) -> Result<(), String> {
-        match guard(&self.left_out).get(&key) {
+        match lock(&self.left_out).get(&key) {
             Some(known) if !guarded.covers(&known.claim()) => Err(
                 "signed more here than the guard cluster knows: stop this signer and run `interlock signer enroll --repin`, which says how to tell it"
                     .to_owned(),
@@ -347,11 +347,11 @@ impl Keys {
         newest: EthereumRecord,
     ) -> Result<Arc<LoadedKey>, EthereumError> {
         let id = self.id(&secret.public_key.to_core());
-        let newest = guard(&self.left_out).get(&id).map_or(newest, |known| raised(known, &newest));
+        let newest = lock(&self.left_out).get(&id).map_or(newest, |known| raised(known, &newest));
         let written = self.path.enroll(&Marks::from([(id, newest)])).await;
         written.map_err(|refused| EthereumError::Lost { reason: refused.to_string() })?;
-        guard(&self.marks).entry(id).or_insert_with(|| Arc::new(Mutex::new(newest)));
-        guard(&self.left_out).remove(&id);
+        lock(&self.marks).entry(id).or_insert_with(|| Arc::new(Mutex::new(newest)));
+        lock(&self.left_out).remove(&id);
         self.enrolled(secret).map_err(|_| EthereumError::Task("a key lost its marks".to_owned()))
     }
 
@@ -399,7 +399,7 @@ impl Keys {
         interlock_host::blocking(store).await.map_err(|error| error.to_string())??;
         let mut key_map = KeyMap::clone(&self.key_map());
         let id = self.id(key);
-        guard(&self.absent).give_up([id]);
+        lock(&self.absent).give_up([id]);
         if let Some(removed) = key_map.remove(key) {
             self.install(key_map);
             drop(removed.shared.newest.lock().await);
@@ -409,10 +409,10 @@ impl Keys {
 
     /// The marks of a key that was ever enrolled.
     pub(crate) async fn newest(&self, key: &PublicKey) -> Option<EthereumRecord> {
-        if let Some(known) = guard(&self.left_out).get(&self.id(key)) {
+        if let Some(known) = lock(&self.left_out).get(&self.id(key)) {
             return Some(*known);
         }
-        let marks = guard(&self.marks).get(&self.id(key)).cloned()?;
+        let marks = lock(&self.marks).get(&self.id(key)).cloned()?;
         let newest = *marks.lock().await;
         Some(newest)
     }

@@ -22,7 +22,7 @@ type Progress<'a> = &'a (dyn Fn(usize, usize) + Sync);
 #[derive(Debug, Clone)]
 pub(super) struct LoadedFolder {
     path: PathBuf,
-    /// Device and number of the directory. `None`: it is no directory, but a cloud.
+    /// Device and inode of the directory. `None`: it has none, as for keys in a cloud.
     directory: Option<(u64, u64)>,
     keys: usize,
 }
@@ -50,7 +50,7 @@ impl LoadedFolder {
 pub(super) async fn load_all(
     folders: &[KeyFolder],
 ) -> Result<(LoadedKeys, Vec<LoadedFolder>), EthereumError> {
-    let loaded = each(folders, |folder, progress| folder.load(progress)).await?;
+    let loaded = read_each(folders, |folder, progress| folder.load(progress)).await?;
     let states = folders.iter().zip(&loaded).map(|(folder, loaded)| LoadedFolder::new(folder, loaded));
     let states = states.collect();
     let mut all = LoadedKeys::default();
@@ -71,7 +71,7 @@ pub(super) async fn load_all(
 pub(super) async fn public_keys(
     folders: &[KeyFolder],
 ) -> Result<(BTreeSet<PublicKey>, usize), EthereumError> {
-    let named = each(folders, |folder, progress| folder.public_keys(progress)).await?;
+    let named = read_each(folders, |folder, progress| folder.public_keys(progress)).await?;
     let (mut keys, mut failures, mut left_out) = (BTreeSet::new(), Vec::new(), Vec::new());
     for named in named {
         let NamedKeys { keys: found, failures: failed, left_out: others } = named;
@@ -83,7 +83,7 @@ pub(super) async fn public_keys(
     Ok((keys, failures.len()))
 }
 
-async fn each<T: Send + 'static>(
+async fn read_each<T: Send + 'static>(
     folders: &[KeyFolder],
     read: fn(&KeyFolder, Progress<'_>) -> io::Result<T>,
 ) -> Result<Vec<T>, EthereumError> {

@@ -2,7 +2,7 @@
 
 use super::guarded::Guarded;
 use super::keys::{Change, Keys, LoadedKey};
-use super::web3signer::{Answer, DeleteRequest, DeleteResult, ImportRequest, ImportResult, Listed};
+use super::web3signer::{Answer, DeleteRequest, DeleteResult, ImportRequest, ImportResult, ListedKey};
 use crate::key::{Hidden, Keystores, ValidatorKey};
 use crate::key::{add_keystore, has_other_configuration, is_managed, keystore_file, remove_keystore};
 use crate::watermark::validators::raised;
@@ -31,8 +31,8 @@ impl Manager {
         Self { keys, disk, folder, keystores: Arc::default() }
     }
 
-    pub(crate) fn listed(&self) -> Vec<Listed> {
-        let listed = |(key, of): (&PublicKey, &Arc<LoadedKey>)| Listed {
+    pub(crate) fn listed(&self) -> Vec<ListedKey> {
+        let listed = |(key, of): (&PublicKey, &Arc<LoadedKey>)| ListedKey {
             public_key: key.clone(),
             is_read_only: !self.manages(key, of),
         };

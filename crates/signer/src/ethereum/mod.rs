@@ -183,7 +183,7 @@ impl EthereumSigner {
         let path = Arc::new(SharedSigner {
             guard: Guard::new(leader.clone(), owner.cluster, me.incarnation, attempt),
             journal,
-            yields: ethereum.yields(),
+            yield_time: ethereum.yields(),
             bulk: Bulk::start().map_err(|error| EthereumError::Task(error.to_string()))?,
             lost: watch::channel(None).0,
             metrics: SignMetrics::default(),

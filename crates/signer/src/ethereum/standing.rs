@@ -22,11 +22,11 @@ pub(crate) struct Standing {
     identity: SessionIdentity,
     settings: SessionSettings,
     probe: (Duration, Duration),
-    now: Mutex<Option<Running>>,
+    running: Mutex<Option<OpenSessions>>,
 }
 
 #[derive(Debug)]
-struct Running {
+struct OpenSessions {
     sessions: Sessions,
     boards: Vec<KeyBoard>,
     /// Validator clients connect for single requests, so each key always counts as connected.
@@ -50,19 +50,19 @@ impl Standing {
             identity: SessionIdentity { cluster, incarnation, keys: Vec::new(), region },
             settings: session_settings(config),
             probe: (config.timing.probe_interval(), config.timing.probe_timeout()),
-            now: Mutex::new(None),
+            running: Mutex::new(None),
         }
     }
 
-    fn now(&self) -> MutexGuard<'_, Option<Running>> {
-        self.now.lock().unwrap_or_else(PoisonError::into_inner)
+    fn running(&self) -> MutexGuard<'_, Option<OpenSessions>> {
+        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// These keys sign from now on. Those that are `absent` should sign, but have no private key here.
     pub(crate) fn follow(&self, mut keys: Vec<KeyId>, absent: &[KeyId]) {
-        let mut now = self.now();
+        let mut running = self.running();
         // End the old sessions first, because a guard node accepts one session for each process.
-        *now = None;
+        *running = None;
         let here = keys.len();
         keys.extend(absent.iter().take(SESSION_KEYS_MAX.saturating_sub(here)));
         if keys.is_empty() {
@@ -82,22 +82,22 @@ impl Standing {
                 boards.iter().for_each(|board| board.set_disk_works(false));
             }
         }
-        *now = Some(Running { sessions, boards, _connected: connected, _probe: probing });
+        *running = Some(OpenSessions { sessions, boards, _connected: connected, _probe: probing });
     }
 
     /// Whether the guard cluster lets this key sign, as far as this process knows.
     pub(crate) fn is_active(&self, key: KeyId) -> bool {
-        let view = self.now().as_ref().and_then(|now| now.sessions.view(key));
+        let view = self.running().as_ref().and_then(|run| run.sessions.view(key));
         view.is_none_or(|view| view.borrow().as_ref().is_none_or(|view| view.active))
     }
 
     /// The guard nodes that have a session with this signer.
     pub(crate) fn sessions(&self) -> Option<GuardSessions> {
-        self.now().as_ref().map(|now| now.sessions.open())
+        self.running().as_ref().map(|run| run.sessions.open())
     }
 
     /// Whether the state directory is writable.
     pub(crate) fn disk_works(&self) -> bool {
-        self.now().as_ref().and_then(|now| now.boards.first().map(KeyBoard::is_disk_fit)).unwrap_or(true)
+        self.running().as_ref().and_then(|run| run.boards.first().map(KeyBoard::is_disk_fit)).unwrap_or(true)
     }
 }

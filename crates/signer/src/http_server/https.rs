@@ -69,7 +69,7 @@ impl HttpsFiles {
                 let fingerprints = known.as_deref().map(fingerprints).transpose()?.unwrap_or_default();
                 let authorities =
                     authorities.as_deref().map(|file| issued_by(file, &provider)).transpose()?;
-                config.with_client_cert_verifier(Arc::new(Certified { fingerprints, authorities, provider }))
+                config.with_client_cert_verifier(Arc::new(ClientAuth { fingerprints, authorities, provider }))
             }
         };
         let config = config.with_single_cert(chain, key).map_err(|error| failed(&self.certificate, error))?;
@@ -104,13 +104,13 @@ fn fingerprints(file: &Path) -> Result<BTreeSet<[u8; 32]>, HttpsError> {
 
 /// Accepts a client if the fingerprint of its certificate is known, or if a CA of `authorities` issued the certificate.
 #[derive(Debug)]
-struct Certified {
+struct ClientAuth {
     fingerprints: BTreeSet<[u8; 32]>,
     authorities: Option<Arc<dyn ClientCertVerifier>>,
     provider: Arc<CryptoProvider>,
 }
 
-impl ClientCertVerifier for Certified {
+impl ClientCertVerifier for ClientAuth {
     /// Names no CA if there are fingerprints. Otherwise, a client would only send a certificate from a CA that is named
     /// here.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {

@@ -1,4 +1,4 @@
-//! Connections, hosts and limits. All protocols have those of Web3Signer.
+//! Connections, hosts and limits. Every signing protocol gets the same ones as in Web3Signer.
 //!
 //! Invariant: the server checks the host of a request before anything else in it. Every wait for a client has a limit.
 
@@ -141,21 +141,21 @@ pub(crate) struct Server {
 
 impl Server {
     /// Answers requests until `stop` is true. Then completes the running requests.
-    pub(crate) async fn run(self, answers: Arc<impl Handler>, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(self, handler: Arc<impl Handler>, mut stop: watch::Receiver<bool>) {
         let Self { listener, https, hosts, origins, idle } = self;
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let free_slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let (hosts, origins) = (Arc::new(hosts), Arc::new(origins));
         let mut connections = JoinSet::new();
         loop {
             let next = async {
-                let place = Arc::clone(&places).acquire_owned().await;
-                (place, listener.accept().await)
+                let slot = Arc::clone(&free_slots).acquire_owned().await;
+                (slot, listener.accept().await)
             };
-            let (place, stream) = tokio::select! {
-                () = is_true(&mut stop) => break,
+            let (slot, stream) = tokio::select! {
+                () = stopped(&mut stop) => break,
                 Some(_) = connections.join_next() => continue,
-                (place, accepted) = next => match accepted {
-                    Ok((stream, _)) => (place, stream),
+                (slot, accepted) = next => match accepted {
+                    Ok((stream, _)) => (slot, stream),
                     Err(error) => {
                         tracing::warn!(%error, "cannot accept connections of validator clients");
                         sleep(ACCEPT_PAUSE).await;
@@ -164,14 +164,14 @@ impl Server {
                 },
             };
             let connection = Connection {
-                answers: Arc::clone(&answers),
+                handler: Arc::clone(&handler),
                 hosts: Arc::clone(&hosts),
                 origins: Arc::clone(&origins),
                 idle,
             };
             let (https, stop) = (https.clone(), stop.clone());
             connections.spawn(async move {
-                let _place = place;
+                let _slot = slot;
                 connection.open(stream, https, stop).await;
             });
         }
@@ -180,22 +180,22 @@ impl Server {
     }
 }
 
-/// Also returns when the sender of `stop` is gone.
-async fn is_true(stop: &mut watch::Receiver<bool>) {
+/// Waits until `stop` is true, or its sender is gone.
+async fn stopped(stop: &mut watch::Receiver<bool>) {
     let _ended = stop.wait_for(|stop| *stop).await.is_err();
 }
 
-struct Connection<A> {
-    answers: Arc<A>,
+struct Connection<H> {
+    handler: Arc<H>,
     hosts: Arc<Hosts>,
     origins: Arc<Origins>,
     idle: Duration,
 }
 
-impl<A: Handler> Connection<A> {
+impl<H: Handler> Connection<H> {
     async fn open(self, stream: Stream, https: Option<TlsAcceptor>, stop: watch::Receiver<bool>) {
         // An answer is one small write. It must not wait for the acknowledgement of an earlier write.
-        let _refused = stream.set_nodelay(true);
+        let _best_effort = stream.set_nodelay(true);
         let Some(https) = https else { return self.serve(stream, stop).await };
         match timeout(HANDSHAKE_TIMEOUT, https.accept(stream)).await {
             Ok(Ok(stream)) => self.serve(stream, stop).await,
@@ -217,7 +217,7 @@ impl<A: Handler> Connection<A> {
         let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
         let ended = tokio::select! {
             ended = connection.as_mut() => ended,
-            () = is_true(&mut stop) => {
+            () = stopped(&mut stop) => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
@@ -238,27 +238,27 @@ impl<A: Handler> Connection<A> {
     async fn answer(&self, request: Request<Incoming>) -> Reply {
         let (head, body) = request.into_parts();
         if !self.hosts.allow(&head.headers) {
-            return self.answers.reject(Rejected::Host);
+            return self.handler.reject(Rejected::Host);
         }
         if !self.origins.allow(&head.headers) {
-            return self.answers.reject(Rejected::Origin);
+            return self.handler.reject(Rejected::Origin);
         }
-        let wrong = |status, cause| self.answers.reject(Rejected::Body { status, cause });
-        let body = match timeout(self.idle, Limited::new(body, A::BODY_BYTES_MAX).collect()).await {
+        let reject = |status, cause| self.handler.reject(Rejected::Body { status, cause });
+        let body = match timeout(self.idle, Limited::new(body, H::BODY_BYTES_MAX).collect()).await {
             Ok(Ok(body)) => body.to_bytes(),
             Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => {
-                let cause = format!("the limit is {} bytes", A::BODY_BYTES_MAX);
-                return wrong(StatusCode::PAYLOAD_TOO_LARGE, cause);
+                let cause = format!("the limit is {} bytes", H::BODY_BYTES_MAX);
+                return reject(StatusCode::PAYLOAD_TOO_LARGE, cause);
             }
-            Ok(Err(error)) => return wrong(StatusCode::BAD_REQUEST, error.to_string()),
+            Ok(Err(error)) => return reject(StatusCode::BAD_REQUEST, error.to_string()),
             Err(_) => {
-                return wrong(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time".to_owned());
+                return reject(StatusCode::REQUEST_TIMEOUT, "the body did not arrive in time".to_owned());
             }
         };
         let accept = head.headers.get_all(ACCEPT).iter().filter_map(|accept| accept.to_str().ok());
         let accept = accept.collect::<Vec<_>>().join(",");
         let accept = (!accept.is_empty()).then_some(accept);
-        self.answers
+        self.handler
             .answer(HttpRequest {
                 method: head.method,
                 path: with_single_slashes(head.uri.path()),

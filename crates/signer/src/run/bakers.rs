@@ -17,12 +17,12 @@ pub(super) async fn open(config: &SignerConfig) -> Result<Option<BakerPort>, Sta
     port.map(Some).map_err(|PortError { address, source }| StartError::BakerPort { address, source })
 }
 
-/// Serves bakers on this port. Adds a task to the doors of each Tezos key, which ends with the last answer.
+/// Serves bakers on this port. Adds a task to the adapters of each Tezos key, which ends with the last answer.
 pub(super) fn serve(
     port: BakerPort,
     config: &SignerConfig,
     paths: &[Arc<LeasedSigner>],
-    doors: &mut [JoinSet<()>],
+    adapters: &mut [JoinSet<()>],
     stop: &watch::Receiver<bool>,
 ) -> Result<SocketAddr, StartError> {
     let Some(tezos) = &config.tezos else { return Ok(port.address()) };
@@ -31,16 +31,16 @@ pub(super) fn serve(
         list_known_keys: tezos.allow_list_known_keys,
         prove_possession: tezos.allow_to_prove_possession,
     };
-    let is_baking = |place: &usize| config.keys[*place].protocol == KeyProtocol::Tezos;
-    let places: Vec<usize> = (0..paths.len()).filter(is_baking).collect();
-    let api = Arc::new(BakerApi::new(places.iter().map(|place| &paths[*place]), permissions));
+    let is_baking = |at: &usize| config.keys[*at].protocol == KeyProtocol::Tezos;
+    let indexes: Vec<usize> = (0..paths.len()).filter(is_baking).collect();
+    let api = Arc::new(BakerApi::new(indexes.iter().map(|at| &paths[*at]), permissions));
     let (running, ended) = watch::channel(());
-    for (index, place) in places.iter().enumerate() {
-        doors[*place].spawn(until_answered(&api, index, ended.clone()));
+    for (index, at) in indexes.iter().enumerate() {
+        adapters[*at].spawn(until_answered(&api, index, ended.clone()));
     }
     let address = port.address();
-    if let Some(first) = places.first() {
-        doors[*first].spawn(port.serve(api, stop.clone(), running));
+    if let Some(first) = indexes.first() {
+        adapters[*first].spawn(port.serve(api, stop.clone(), running));
     }
     Ok(address)
 }

@@ -9,39 +9,39 @@ use interlock_core::KeyName;
 use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, sleep};
 
-/// From this time before the end on, the log has a warning each day. The alert uses the same time.
+/// If a token expires within this time, the log has a warning each day. The alert uses the same time.
 pub(crate) const WARN_BEFORE: Duration = Duration::from_secs(14 * DAY_SECONDS);
 const DAY_SECONDS: u64 = 86_400;
 /// After a failure, the token is looked at again after this time.
 const RETRY_AFTER: Duration = Duration::from_secs(60);
 
-/// What the log said last.
+/// What was logged last about the token, so that warnings do not repeat at each check.
 #[derive(Default)]
-struct Told {
-    end_at: Option<Instant>,
+struct TokenLog {
+    warned_at: Option<Instant>,
     problem: Option<String>,
 }
 
-/// Runs until its task is aborted, or ends if the key store has no token that ends.
+/// Renews the token until its task is aborted. Returns if the key store has no token that expires.
 pub(crate) async fn keep(name: KeyName, place: KeyPlace, board: KeyBoard) {
     if let Some(warning) = place.fields().warning() {
         tracing::warn!(key = %name, "{warning}");
     }
-    let mut told = Told::default();
+    let mut log = TokenLog::default();
     loop {
         let asked = place.clone();
         let found = interlock_host::blocking(move || asked.fields().token(true)).await;
         let Ok(Some(found)) = found else { return };
         let look_again = match found {
             Ok(token) => {
-                told.problem = None;
+                log.problem = None;
                 let at = token.ends_in.map(|left| SystemTime::now() + left);
                 board.token_expires(at.map(unix_seconds));
-                told.warn(&name, &token);
+                log.warn_of_expiry(&name, &token);
                 token.look_again
             }
             Err(error) => {
-                told.report(&name, &error);
+                log.report(&name, &error);
                 RETRY_AFTER
             }
         };
@@ -49,19 +49,19 @@ pub(crate) async fn keep(name: KeyName, place: KeyPlace, board: KeyBoard) {
     }
 }
 
-impl Told {
-    fn warn(&mut self, name: &KeyName, token: &Token) {
+impl TokenLog {
+    fn warn_of_expiry(&mut self, name: &KeyName, token: &Token) {
         let Some(left) = token.ends_in.filter(|left| *left < WARN_BEFORE) else {
-            self.end_at = None;
+            self.warned_at = None;
             return;
         };
-        if self.end_at.is_none_or(|at| at.elapsed() >= Duration::from_secs(DAY_SECONDS)) {
-            self.end_at = Some(Instant::now());
-            tracing::warn!(key = %name, "{}", ends(left));
+        if self.warned_at.is_none_or(|at| at.elapsed() >= Duration::from_secs(DAY_SECONDS)) {
+            self.warned_at = Some(Instant::now());
+            tracing::warn!(key = %name, "{}", expiry_text(left));
         }
     }
 
-    /// An unreachable server also fails to sign, and the log has that already.
+    /// Logs a failed renewal. An unreachable server gets only debug level: its failed signatures are in the log.
     fn report(&mut self, name: &KeyName, error: &StoreError) {
         let problem = error.to_string();
         match error {
@@ -76,7 +76,7 @@ impl Told {
 }
 
 /// The text for an operator.
-pub(crate) fn ends(left: Duration) -> String {
+pub(crate) fn expiry_text(left: Duration) -> String {
     let (count, unit) = match left.as_secs() {
         seconds @ DAY_SECONDS.. => (seconds / DAY_SECONDS, "day(s)"),
         seconds => (seconds / 3_600, "hour(s)"),

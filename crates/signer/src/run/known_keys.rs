@@ -14,7 +14,7 @@ use std::time::Instant;
 /// Far above any public key.
 const KEY_BYTES_MAX: u64 = 1_024;
 
-fn place_of(config: &SignerConfig, key: &KeyConfig) -> PathBuf {
+fn public_key_path(config: &SignerConfig, key: &KeyConfig) -> PathBuf {
     config.state_dir.join(format!("{}.public-key", key.name))
 }
 
@@ -26,7 +26,7 @@ pub(super) fn recall(
     key: &KeyConfig,
     until: Instant,
 ) -> Option<Known> {
-    let (noted, chain) = (read_all(disk, &place_of(config, key), KEY_BYTES_MAX).ok()?, key.chain());
+    let (noted, chain) = (read_all(disk, &public_key_path(config, key), KEY_BYTES_MAX).ok()?, key.chain());
     let noted = SchemeKey::of_chain(&chain, &noted)?;
     let watermark = read_record(disk, &path_of(&config.state_dir, &key.name)).ok()?;
     (KeyId::of(&chain, &noted.to_core()) == watermark.key).then_some(Known { public_key: noted, until })
@@ -34,7 +34,7 @@ pub(super) fn recall(
 
 /// Stores the public key of a key in a key store.
 pub(super) fn note(disk: &dyn Disk, config: &SignerConfig, key: &KeyConfig, public_key: &SchemeKey) {
-    let (path, bytes) = (place_of(config, key), public_key.as_bytes());
+    let (path, bytes) = (public_key_path(config, key), public_key.as_bytes());
     if read_all(disk, &path, KEY_BYTES_MAX).is_ok_and(|noted| noted == bytes) {
         return;
     }

@@ -10,7 +10,7 @@ mod page;
 mod share_commands;
 mod split_keys;
 
-pub(crate) use key_store_tokens::{WARN_BEFORE, ends, keep as keep_token};
+pub(crate) use key_store_tokens::{WARN_BEFORE, expiry_text, keep as keep_token};
 pub(crate) use open::{
     Sections, check_process, lock_state_dir, open, open_certificate, open_key, open_shares, open_token,
 };
@@ -59,7 +59,7 @@ pub struct Signer {
     paths: Vec<Arc<LeasedSigner>>,
     lost: Arc<watch::Sender<Option<WatermarkLost>>>,
     /// The connections to the validator nodes of each key, in the order of `paths`.
-    doors: Vec<JoinSet<()>>,
+    adapters: Vec<JoinSet<()>>,
     stop: watch::Sender<bool>,
     sessions: Sessions,
     channels: Channels,
@@ -100,8 +100,8 @@ impl Signer {
         tracing::info!(holder = %me, %cluster, keys = keys.len(), "signer starts");
         let bakers = bakers::open(config).await?;
         let running = assemble(config, &tls, keys, cluster, &me, tap, &lock)?;
-        let Assembled { sessions, channels, paths, lost } = running;
-        let mut background = in_background(&*disk, config, &sessions, &paths)?;
+        let SignerParts { sessions, channels, paths, lost } = running;
+        let mut background = start_background(&*disk, config, &sessions, &paths)?;
         let cosigning =
             split_keys::connect(config, &tls, &me.signer, &paths, shares, &lock, &mut background)?;
         if let Some(address) = config.listen.http {
@@ -112,8 +112,8 @@ impl Signer {
         }
         background.spawn(tls.keep_fresh(LOOK_EVERY));
         let (stop, stopped) = watch::channel(false);
-        let mut doors = open_doors(&*disk, config, &paths, &stopped)?;
-        let baker_address = bakers.map(|port| bakers::serve(port, config, &paths, &mut doors, &stopped));
+        let mut adapters = start_adapters(&*disk, config, &paths, &stopped)?;
+        let baker_address = bakers.map(|port| bakers::serve(port, config, &paths, &mut adapters, &stopped));
         let baker_address = baker_address.transpose()?;
         let config = config.clone();
         Ok(Self {
@@ -122,7 +122,7 @@ impl Signer {
             me,
             paths,
             lost,
-            doors,
+            adapters,
             stop,
             sessions,
             channels,
@@ -200,8 +200,8 @@ impl Signer {
     pub async fn shutdown(self) {
         tracing::info!(holder = %self.me, "signer shuts down");
         self.stop.send_replace(true);
-        let keys = self.paths.into_iter().zip(self.doors);
-        let mut leaving: JoinSet<()> = keys.map(|(path, doors)| leave(path, doors)).collect();
+        let keys = self.paths.into_iter().zip(self.adapters);
+        let mut leaving: JoinSet<()> = keys.map(|(path, adapters)| leave(path, adapters)).collect();
         while leaving.join_next().await.is_some() {}
         drop(self.sessions);
     }
@@ -209,14 +209,14 @@ impl Signer {
 
 /// Ends the work for one key. Keys do not wait for each other. The validator nodes of this key are disconnected, so the
 /// guard cluster would soon move its lease, and exclude the rest of its window.
-async fn leave(path: Arc<LeasedSigner>, mut doors: JoinSet<()>) {
-    let drained = timeout(DRAIN_TIMEOUT, async { while doors.join_next().await.is_some() {} }).await;
+async fn leave(path: Arc<LeasedSigner>, mut adapters: JoinSet<()>) {
+    let drained = timeout(DRAIN_TIMEOUT, async { while adapters.join_next().await.is_some() {} }).await;
     if drained.is_err() {
         tracing::warn!(key = %path.name, "request timeout at shutdown; connection dropped");
-        doors.shutdown().await;
+        adapters.shutdown().await;
     }
     if let Some(epoch) = path.lease() {
-        path.hand_back(epoch, Instant::now() + RELEASE_TIMEOUT).await;
+        path.give_back_at_exit(epoch, Instant::now() + RELEASE_TIMEOUT).await;
     }
 }
 
@@ -241,7 +241,7 @@ fn random<const N: usize>() -> Result<[u8; N], StartError> {
 /// to them again. The others are only read, because this process still writes to them. During such a write, a file may
 /// look damaged. At the next check it is whole again.
 fn is_startable(disk: &dyn Disk, config: &SignerConfig, paths: &[Arc<LeasedSigner>]) -> bool {
-    let is_whole = |(key, path): (&KeyConfig, &Arc<LeasedSigner>)| {
+    let would_open = |(key, path): (&KeyConfig, &Arc<LeasedSigner>)| {
         let public = match path.key.store_works() {
             // The key store is not opened a second time, because many devices allow only one connection.
             Some(works) if *works.borrow() => path.key.id(),
@@ -259,10 +259,10 @@ fn is_startable(disk: &dyn Disk, config: &SignerConfig, paths: &[Arc<LeasedSigne
             found.is_ok_and(|found| found.key == public)
         }
     };
-    config.keys.iter().zip(paths).all(is_whole) && config.tls.load().is_ok()
+    config.keys.iter().zip(paths).all(would_open) && config.tls.load().is_ok()
 }
 
-struct Assembled {
+struct SignerParts {
     sessions: Sessions,
     channels: Channels,
     paths: Vec<Arc<LeasedSigner>>,
@@ -277,7 +277,7 @@ fn assemble(
     me: &Holder,
     tap: Option<Arc<SignatureLog>>,
     state_lock: &Arc<DirectoryLock>,
-) -> Result<Assembled, StartError> {
+) -> Result<SignerParts, StartError> {
     let channels = Channels::new(&config.guards, tls)?;
     let leader = LeaderClient::new(channels.clone());
     let guard = Guard::new(leader.clone(), cluster, me.incarnation, config.timing.attempt_timeout());
@@ -312,11 +312,11 @@ fn assemble(
         })
     };
     let paths = keys.into_iter().zip(boards).map(path).collect();
-    Ok(Assembled { sessions, channels, paths, lost })
+    Ok(SignerParts { sessions, channels, paths, lost })
 }
 
 /// Starts the background tasks: drain orders, health of key stores, state of the chains, and the disk probe.
-fn in_background(
+fn start_background(
     disk: &dyn Disk,
     config: &SignerConfig,
     sessions: &Sessions,
@@ -325,7 +325,7 @@ fn in_background(
     let mut background = JoinSet::new();
     for (key, path) in config.keys.iter().zip(paths) {
         let orders = sessions.drain(path.key.id()).expect("every key given to the sessions can be drained");
-        background.spawn(Arc::clone(path).obey(orders));
+        background.spawn(Arc::clone(path).follow_drains(orders));
         if let Some(works) = path.key.store_works() {
             background.spawn(path.board.clone().follow_store(works));
             background.spawn(keep_token(path.name.clone(), key.place.clone(), path.board.clone()));
@@ -341,7 +341,7 @@ fn in_background(
     Ok(background)
 }
 
-fn open_doors(
+fn start_adapters(
     disk: &dyn Disk,
     config: &SignerConfig,
     paths: &[Arc<LeasedSigner>],
@@ -349,7 +349,7 @@ fn open_doors(
 ) -> Result<Vec<JoinSet<()>>, StartError> {
     let connection_key = Arc::new(noise_key::open(disk, config)?);
     let open = |(key, path): (&KeyConfig, &Arc<LeasedSigner>)| {
-        let door = |node: &NodeConfig| CometAdapter {
+        let adapter = |node: &NodeConfig| CometAdapter {
             path: Arc::clone(path),
             node: node.name.clone(),
             address: node.address.clone(),
@@ -357,7 +357,7 @@ fn open_doors(
             redial: Duration::from_millis(config.timing.redial_ms),
             stop: stop.clone(),
         };
-        key.nodes.iter().map(|node| door(node).run()).collect()
+        key.nodes.iter().map(|node| adapter(node).run()).collect()
     };
     Ok(config.keys.iter().zip(paths).map(open).collect())
 }

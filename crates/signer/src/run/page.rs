@@ -55,9 +55,9 @@ pub(crate) struct Site<K> {
 
 /// The IP address of the client.
 #[derive(Debug, Clone)]
-struct Visitor(IpAddr);
+struct ClientIp(IpAddr);
 
-impl Connected<IncomingStream<'_, Bounded>> for Visitor {
+impl Connected<IncomingStream<'_, Bounded>> for ClientIp {
     fn connect_info(stream: IncomingStream<'_, Bounded>) -> Self {
         Self(stream.remote_addr().ip())
     }
@@ -70,8 +70,8 @@ pub(crate) async fn serve(address: SocketAddr, site: Site<impl KeysPage>) {
         .route("/readyz", get(readyz))
         .route("/metrics", get(show_metrics))
         .with_state(Arc::new(site))
-        .into_make_service_with_connect_info::<Visitor>();
-    let mut complained = false;
+        .into_make_service_with_connect_info::<ClientIp>();
+    let mut has_logged = false;
     loop {
         match interlock_host::listen(address) {
             Ok(listener) => {
@@ -79,9 +79,9 @@ pub(crate) async fn serve(address: SocketAddr, site: Site<impl KeysPage>) {
                 let ended = axum::serve(Bounded::new(listener), router.clone()).await;
                 tracing::error!(%address, ?ended, "stopped serving health and metrics");
             }
-            Err(error) if complained => tracing::debug!(%address, "listen.http: {error}"),
+            Err(error) if has_logged => tracing::debug!(%address, "listen.http: {error}"),
             Err(error) => {
-                complained = true;
+                has_logged = true;
                 tracing::error!(%address, "listen.http: no health and metrics while the port is in use: {error}");
             }
         }
@@ -98,7 +98,7 @@ async fn readyz<K: KeysPage>(
 
 async fn show_metrics<K: KeysPage>(
     State(site): State<Arc<Site<K>>>,
-    ConnectInfo(Visitor(from)): ConnectInfo<Visitor>,
+    ConnectInfo(ClientIp(from)): ConnectInfo<ClientIp>,
     headers: HeaderMap,
 ) -> Response {
     match may_read(from, &headers, site.token.as_ref()) {

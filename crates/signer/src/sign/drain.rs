@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 /// A drain order in force.
 #[derive(Debug, Clone, Copy)]
-struct Obeyed {
+struct ActiveOrder {
     epoch: Epoch,
     until: Instant,
     /// The height is finished. New requests must wait.
@@ -33,7 +33,7 @@ pub(crate) struct Drain {
     asked: Option<Position>,
     signed: Option<Position>,
     in_progress: usize,
-    order: Option<Obeyed>,
+    order: Option<ActiveOrder>,
     /// This process never signs again under leases up to this one.
     left: Option<Epoch>,
 }
@@ -59,8 +59,8 @@ impl Drain {
             return;
         }
         let is_over = self.order.is_some_and(|before| before.epoch == epoch && before.is_over);
-        self.order = Some(Obeyed { epoch, until, is_over });
-        self.settle();
+        self.order = Some(ActiveOrder { epoch, until, is_over });
+        self.note_finished_height();
     }
 
     /// Registers a request of a node, under a lease that this process holds. `false`: the request must wait.
@@ -90,7 +90,7 @@ impl Drain {
         if self.epoch == Some(epoch) {
             self.signed = self.signed.max(signed);
         }
-        self.settle();
+        self.note_finished_height();
     }
 
     /// Lets no request pass under leases up to this one, permanently.
@@ -113,7 +113,7 @@ impl Drain {
         self.order.is_some()
     }
 
-    pub(crate) fn standing(&self) -> DrainState {
+    pub(crate) fn state(&self) -> DrainState {
         let drained = self.order.filter(|order| order.is_over && self.in_progress == 0);
         DrainState {
             held_back: self.held_back(),
@@ -126,7 +126,7 @@ impl Drain {
         self.left.max(self.order.filter(|order| order.is_over).map(|order| order.epoch))
     }
 
-    fn settle(&mut self) {
+    fn note_finished_height(&mut self) {
         let height_is_over = self.height_is_over();
         if let Some(order) = &mut self.order {
             let untouched = self.epoch != Some(order.epoch);

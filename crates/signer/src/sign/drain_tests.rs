@@ -42,7 +42,7 @@ impl World {
     }
 
     fn drained(&self) -> Option<Epoch> {
-        self.drain.standing().drained
+        self.drain.state().drained
     }
 }
 
@@ -127,7 +127,7 @@ fn an_order_about_another_lease_is_ignored() {
     world.sign(at(7, Precommit));
     for epoch in [Epoch(2), Epoch(4)] {
         world.order(epoch);
-        assert_eq!(world.drain.standing(), DrainState { held_back: None, drained: None, until: None });
+        assert_eq!(world.drain.state(), DrainState { held_back: None, drained: None, until: None });
     }
     let order = DrainOrder { epoch: E3, until: world.time(2_000) };
     world.drain.order(order, None, world.time(0));
@@ -141,7 +141,7 @@ fn an_order_ends_by_itself_and_signing_goes_on() {
     world.order(E3);
     assert!(!world.enter(at(8, Prevote), 1_999));
     assert!(world.enter(at(8, Prevote), 2_000));
-    assert_eq!(world.drain.standing(), DrainState { held_back: None, drained: None, until: None });
+    assert_eq!(world.drain.state(), DrainState { held_back: None, drained: None, until: None });
     world.drain.order(DrainOrder { epoch: E3, until: world.time(2_000) }, Some(E3), world.time(2_100));
     assert_eq!(world.drained(), None, "an order that has ended already");
 }

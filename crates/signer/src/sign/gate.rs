@@ -14,7 +14,7 @@ use tokio::time::Instant;
 #[derive(Debug)]
 pub(crate) struct DrainGate {
     drain: Mutex<Drain>,
-    standing: watch::Sender<DrainState>,
+    state: watch::Sender<DrainState>,
 }
 
 /// A request that passed the gate. Dropping it tells the gate that the request is answered.
@@ -28,8 +28,8 @@ pub(crate) struct InFlight {
 impl DrainGate {
     pub(crate) fn new() -> Self {
         let drain = Drain::default();
-        let standing = watch::channel(drain.standing()).0;
-        Self { drain: Mutex::new(drain), standing }
+        let state = watch::channel(drain.state()).0;
+        Self { drain: Mutex::new(drain), state }
     }
 
     fn drain(&self) -> MutexGuard<'_, Drain> {
@@ -41,21 +41,21 @@ impl DrainGate {
         let mut drain = self.drain();
         let changed = change(&mut drain);
         // Sent while the lock is held, so that an older state never overwrites a newer one.
-        let now = drain.standing();
-        self.standing.send_if_modified(|standing| {
-            let news = *standing != now;
-            *standing = now;
-            news
+        let now = drain.state();
+        self.state.send_if_modified(|state| {
+            let is_new = *state != now;
+            *state = now;
+            is_new
         });
         changed
     }
 
     /// The current state, and each change of it.
-    pub(crate) fn standing(&self) -> watch::Receiver<DrainState> {
-        self.standing.subscribe()
+    pub(crate) fn state(&self) -> watch::Receiver<DrainState> {
+        self.state.subscribe()
     }
 
-    /// Lets a request under this lease pass. `None`: wait until [`Self::standing`] changes, then try again.
+    /// Lets a request under this lease pass. `None`: wait until [`Self::state`] changes, then try again.
     pub(crate) fn enter(self: &Arc<Self>, asked: Position, epoch: Epoch) -> Option<InFlight> {
         let passes = self.change(|drain| drain.enter(asked, epoch, Instant::now()));
         passes.then(|| InFlight { gate: Arc::clone(self), epoch, signed: None })

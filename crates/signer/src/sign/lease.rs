@@ -41,13 +41,13 @@ impl LeaseWait<'_> {
     ) -> Result<Epoch, Refused> {
         let mut waiting = None;
         loop {
-            let standing = *gate.borrow_and_update();
-            let judged = self.judge(view.borrow_and_update().as_ref(), standing);
-            let (text, until) = match judged {
-                Judged::Held(epoch) => return Ok(epoch),
-                Judged::Refused(text) => return Err(Refused::NoLease { text, may_change: false }),
-                Judged::Wait(text) => (text, self.until),
-                Judged::Drained(text) => (text, self.drained_until),
+            let state = *gate.borrow_and_update();
+            let decision = self.decide(view.borrow_and_update().as_ref(), state);
+            let (text, until) = match decision {
+                Decision::Held(epoch) => return Ok(epoch),
+                Decision::Refused(text) => return Err(Refused::NoLease { text, may_change: false }),
+                Decision::Wait(text) => (text, self.until),
+                Decision::Drained(text) => (text, self.drained_until),
             };
             waiting.get_or_insert_with(|| self.board.waiting(self.asked));
             let changed = async {
@@ -67,43 +67,44 @@ impl LeaseWait<'_> {
         }
     }
 
-    fn judge(&self, view: Option<&KeyView>, standing: DrainState) -> Judged {
+    fn decide(&self, view: Option<&KeyView>, state: DrainState) -> Decision {
         let Some(view) = view else {
-            return Judged::Wait(format!("{}: the holder is unknown", Rule::HolderMatches));
+            return Decision::Wait(format!("{}: the holder is unknown", Rule::HolderMatches));
         };
         let not_holder = || {
             let (holder, epoch, asked) = (view.holder.clone(), view.epoch, self.me.clone());
             Denial::NotHolder { holder, epoch, asked }.to_string()
         };
         if view.holder.as_ref() == Some(self.me) {
-            if standing.held_back >= Some(view.epoch) {
+            if state.held_back >= Some(view.epoch) {
                 let rule = Rule::HolderMatches;
-                return Judged::Drained(format!("{rule}: the lease (lease epoch {}) is moving", view.epoch));
+                return Decision::Drained(format!("{rule}: the lease (lease epoch {}) is moving", view.epoch));
             }
             // The guard cluster refused this lease epoch, but the view still has it. A newer view will follow.
             return match self.after {
-                Some(refused) if view.epoch <= refused => Judged::Wait(not_holder()),
-                _ => Judged::Held(view.epoch),
+                Some(refused) if view.epoch <= refused => Decision::Wait(not_holder()),
+                _ => Decision::Held(view.epoch),
             };
         }
         if !view.active {
-            return Judged::Refused(format!("{}: the key is not active", Rule::KeyActive));
+            return Decision::Refused(format!("{}: the key is not active", Rule::KeyActive));
         }
         let is_predecessor = view.holder.as_ref().is_some_and(|holder| holder.signer == self.me.signer);
         let is_settled = |signed: Position| signed > self.asked || signed == self.asked && !is_predecessor;
         if let Some(signed) = view.signed.filter(|signed| is_settled(*signed)) {
-            return Judged::Refused(format!("{}, and signed {signed}", not_holder()));
+            return Decision::Refused(format!("{}, and signed {signed}", not_holder()));
         }
         match view.approved {
             Some(approved) if approved > self.asked => {
-                Judged::Refused(format!("{}, and reached {approved}", not_holder()))
+                Decision::Refused(format!("{}, and reached {approved}", not_holder()))
             }
-            _ => Judged::Wait(not_holder()),
+            _ => Decision::Wait(not_holder()),
         }
     }
 }
 
-enum Judged {
+/// What a request that waits for the lease does next.
+enum Decision {
     Held(Epoch),
     Refused(String),
     /// Refused with this text, if nothing changes before the time limit.

@@ -32,7 +32,7 @@ fn view(holder: &str, epoch: u64, approved: u64) -> Option<KeyView> {
 }
 
 fn open_gate() -> watch::Receiver<DrainState> {
-    watch::channel(Drain::default().standing()).1
+    watch::channel(Drain::default().state()).1
 }
 
 struct Waited {
@@ -64,7 +64,7 @@ async fn wait_on(
 
 async fn wait(view: watch::Receiver<Option<KeyView>>, after: Option<Epoch>) -> Result<Epoch, String> {
     // Keeps the sender, because the wait also ends when the sender is dropped.
-    let (_open, gate) = watch::channel(Drain::default().standing());
+    let (_open, gate) = watch::channel(Drain::default().state());
     wait_on(view, gate, after).await.result
 }
 
@@ -113,7 +113,7 @@ async fn the_holder_moving_on_ends_the_wait() {
 #[tokio::test(start_paused = true)]
 async fn the_holders_signature_ends_the_wait() {
     let (sender, receiver) = watch::channel(view("beta", 3, 10));
-    let (_open, gate) = watch::channel(Drain::default().standing());
+    let (_open, gate) = watch::channel(Drain::default().state());
     let waiting = tokio::spawn(wait_on(receiver, gate, None));
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(!waiting.is_finished());
@@ -150,7 +150,7 @@ async fn what_an_earlier_process_of_this_signer_signed_is_waited_for_and_nothing
 async fn the_wait_is_bounded_and_names_rule_and_holder() {
     let (_sender, receiver) = watch::channel(view("beta", 3, 9));
     let started = Instant::now();
-    let (_open, gate) = watch::channel(Drain::default().standing());
+    let (_open, gate) = watch::channel(Drain::default().state());
     let waited = wait_on(receiver, gate, None).await;
     let text = waited.result.unwrap_err();
     assert!(text.starts_with("R4 HolderMatches: beta/01010101 holds the lease (lease epoch 3)"), "{text}");
@@ -184,20 +184,20 @@ fn shut() -> (Drain, DrainState) {
     let mut drain = Drain::default();
     let order = DrainOrder { epoch: Epoch(3), until: Instant::now() + Duration::from_secs(2) };
     drain.order(order, Some(Epoch(3)), Instant::now());
-    let standing = drain.standing();
-    (drain, standing)
+    let state = drain.state();
+    (drain, state)
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_drained_holder_waits_until_the_drain_ends_and_longer_than_a_standby() {
     let (_view, receiver) = watch::channel(view("alpha", 3, 9));
-    let (mut drain, standing) = shut();
-    let (sender, gate) = watch::channel(standing);
+    let (mut drain, state) = shut();
+    let (sender, gate) = watch::channel(state);
     let waiting = tokio::spawn(wait_on(receiver, gate, None));
     tokio::time::sleep(Duration::from_millis(600)).await;
     assert!(!waiting.is_finished());
     drain.tick(Instant::now() + Duration::from_secs(5));
-    sender.send(drain.standing()).unwrap();
+    sender.send(drain.state()).unwrap();
     assert_eq!(waiting.await.unwrap().result, Ok(Epoch(3)));
 }
 
@@ -212,8 +212,8 @@ async fn a_request_that_a_drain_outlasts_is_refused_by_its_rule() {
 #[tokio::test(start_paused = true)]
 async fn a_drained_holder_that_gets_the_lease_anew_goes_on() {
     let (sender, receiver) = watch::channel(view("alpha", 3, 9));
-    let (_drain, standing) = shut();
-    let (_shut, gate) = watch::channel(standing);
+    let (_drain, state) = shut();
+    let (_shut, gate) = watch::channel(state);
     let waiting = tokio::spawn(wait_on(receiver, gate, None));
     tokio::time::sleep(Duration::from_millis(50)).await;
     assert!(!waiting.is_finished());

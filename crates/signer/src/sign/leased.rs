@@ -80,7 +80,7 @@ pub(crate) struct SignedReport {
     /// The signature, if this process made one.
     made: Option<HolderSignature>,
     /// The request itself is not reported yet.
-    is_fresh: bool,
+    is_unreported: bool,
 }
 
 impl SignedReport {
@@ -102,7 +102,7 @@ impl LeasedSigner {
         let since = Instant::now();
         let mark = Mark { position, payload: intent.payload() };
         let request = SignRequest { intent, mark, message };
-        let (found, is_fresh) = match self.sign_at_once(&request).await {
+        let (found, is_unreported) = match self.sign_at_once(&request).await {
             Some(found) => (found, true),
             None => {
                 self.board.asked(position);
@@ -111,7 +111,7 @@ impl LeasedSigner {
         };
         self.metrics.decided(position, &found, since.elapsed());
         let made = found.as_ref().ok().filter(|found| found.is_own).map(|found| found.signature.clone());
-        (found.map(|found| found.signature), SignedReport { asked: position, made, is_fresh })
+        (found.map(|found| found.signature), SignedReport { asked: position, made, is_unreported })
     }
 
     /// Whether the key was stopped when this refusal was made. An operator can let it sign again.
@@ -133,12 +133,12 @@ impl LeasedSigner {
     }
 
     /// Reports an answer to the guard cluster.
-    pub(crate) fn report_signed(&self, news: SignedReport) {
-        if news.is_fresh {
-            self.board.asked(news.asked);
+    pub(crate) fn report_signed(&self, report: SignedReport) {
+        if report.is_unreported {
+            self.board.asked(report.asked);
         }
-        tracing::debug!(key = %self.name, asked = %news.asked, signed = news.made.is_some(), "answered");
-        if let Some(made) = news.made {
+        tracing::debug!(key = %self.name, asked = %report.asked, signed = report.made.is_some(), "answered");
+        if let Some(made) = report.made {
             self.board.signed(made);
         }
     }
@@ -176,7 +176,7 @@ impl LeasedSigner {
         deadline: Instant,
     ) -> Result<SignatureFound, Refused> {
         let until = deadline.min(Instant::now() + Duration::from_millis(self.timing.hold_ms));
-        let (mut after, mut asked_anew) = (None, false);
+        let (mut after, mut has_retried) = (None, false);
         loop {
             let (me, position, board) = (&self.me, request.mark.position, &self.board);
             let wait = LeaseWait { me, asked: position, until, drained_until: deadline, after, board };
@@ -185,7 +185,7 @@ impl LeasedSigner {
                 // Checked before the wait: the same update can bring the holder's signature and end the wait with a
                 // refusal.
                 passed_on = self.pass_on(&request) => return passed_on,
-                waited = wait.run(self.view.clone(), self.gate.standing()) => waited,
+                waited = wait.run(self.view.clone(), self.gate.state()) => waited,
             };
             let epoch = waited?;
             let Some(mut passed) = self.gate.enter(position, epoch) else { continue };
@@ -202,8 +202,8 @@ impl LeasedSigner {
                 }
                 // The guard cluster has a window open for this process, but this process missed the answer to that
                 // reservation. The next attempt reserves the window again.
-                Err(Refused::Denied(refusal)) if refusal.is(Rule::WindowRespected) && !asked_anew => {
-                    asked_anew = true;
+                Err(Refused::Denied(refusal)) if refusal.is(Rule::WindowRespected) && !has_retried => {
+                    has_retried = true;
                 }
                 result => return result,
             }
@@ -292,7 +292,7 @@ impl LeasedSigner {
     /// Signs a message that needs no approval and belongs to no height. Only the holder of an active key signs it.
     /// Guard nodes report the lease to this process, so a disconnected signer learns of a failover later.
     pub(crate) async fn sign_as_holder(&self, harmless: &Harmless) -> Result<Vec<u8>, Refused> {
-        let held_back = self.gate.standing().borrow().held_back;
+        let held_back = self.gate.state().borrow().held_back;
         if self.held().is_none_or(|held| held_back >= Some(held.epoch)) {
             let rule = Rule::HolderMatches;
             let text = format!("{rule}: only the holder signs raw bytes, and this signer is not the holder");

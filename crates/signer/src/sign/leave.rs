@@ -24,16 +24,16 @@ impl LeasedSigner {
     }
 
     /// Carries out drain orders, until no more can come.
-    pub(crate) async fn obey(self: Arc<Self>, mut orders: watch::Receiver<Option<DrainOrder>>) {
-        let mut gate = self.gate.standing();
+    pub(crate) async fn follow_drains(self: Arc<Self>, mut orders: watch::Receiver<Option<DrainOrder>>) {
+        let mut gate = self.gate.state();
         loop {
-            let standing = *gate.borrow_and_update();
-            match standing.drained {
-                Some(epoch) => self.drained(epoch).await,
+            let state = *gate.borrow_and_update();
+            match state.drained {
+                Some(epoch) => self.finish_drain(epoch).await,
                 None => self.board.drained(None),
             }
             let ends = async {
-                match standing.until {
+                match state.until {
                     Some(until) => sleep_until(until).await,
                     None => std::future::pending().await,
                 }
@@ -61,7 +61,7 @@ impl LeasedSigner {
     /// Ends a drain, once the height is finished. Without a window, this signer only reports that, and the
     /// guard cluster moves the lease. With a window, such a move would exclude the heights that are left in it. So this
     /// signer returns the lease together with the closed window.
-    async fn drained(&self, epoch: Epoch) {
+    async fn finish_drain(&self, epoch: Epoch) {
         if !self.turn.lock().await.may_have_window(epoch) {
             self.board.drained(Some(epoch));
             return;
@@ -77,7 +77,7 @@ impl LeasedSigner {
     }
 
     /// Returns a lease because the process ends.
-    pub(crate) async fn hand_back(self: Arc<Self>, epoch: Epoch, deadline: Instant) {
+    pub(crate) async fn give_back_at_exit(self: Arc<Self>, epoch: Epoch, deadline: Instant) {
         if self.gate.has_left(epoch) {
             // A drain returns it already, and knows what was signed in the window.
             let mut view = self.view.clone();
@@ -128,7 +128,7 @@ impl LeasedSigner {
     /// Stops signing under this lease permanently, and returns the proof that the guard cluster needs.
     async fn close(&self, epoch: Epoch, deadline: Instant) -> Closed {
         let mut turn = Arc::clone(&self.turn).lock_owned().await;
-        self.settle(&mut turn, epoch, deadline).await;
+        self.recover_unknown_window(&mut turn, epoch, deadline).await;
         let closed = turn.window.close(epoch);
         self.gate.leave_for_good(epoch);
         if closed.had_window() {
@@ -143,7 +143,7 @@ impl LeasedSigner {
 
     /// After a reservation with an unknown outcome, the guard cluster may have a window open, and would exclude its
     /// heights. So this reserves the same window again, to return it unused.
-    async fn settle(&self, turn: &mut SigningState, epoch: Epoch, deadline: Instant) {
+    async fn recover_unknown_window(&self, turn: &mut SigningState, epoch: Epoch, deadline: Instant) {
         let unsettled = turn.unsettled.take().filter(|asked| asked.epoch == epoch);
         let Some(unsettled) = unsettled.filter(|_| turn.window.epoch() != Some(epoch)) else { return };
         match self.reserve(unsettled, deadline).await {

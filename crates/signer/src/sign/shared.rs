@@ -28,16 +28,16 @@ use tokio::time::{Instant, timeout_at};
 
 /// How long a request may take, for example while the guard cluster changes its leader. The client with the shortest
 /// timeout gives up after 3 s, and most clients never ask again.
-const HOLD: Duration = Duration::from_millis(2_500);
-/// The part of [`HOLD`] that is reserved for signing and answering.
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(2_500);
+/// The part of [`ANSWER_TIMEOUT`] that is reserved for signing and answering.
 const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 /// If an Ethereum epoch is at most this far above all known epochs, its mark is written while the guard cluster
 /// decides. `approve.rs` gives the reason.
 const NEAR_EPOCHS: u64 = 8;
-/// The specification advises to refuse what lies further ahead. One such signature excludes all duties until then.
+/// Messages further in the future are refused, as the specification advises. Signing one excludes all earlier duties.
 const AHEAD_MAX_S: u64 = 6 * 3600;
 /// Bulk requests pause this long while urgent requests run. Then both run side by side for the same time.
-const REST: Duration = Duration::from_millis(500);
+const BULK_PAUSE: Duration = Duration::from_millis(500);
 /// How often a paused thread checks whether the urgent requests have ended.
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
 /// Limit of the bulk requests that wait for a thread.
@@ -60,7 +60,7 @@ pub(crate) struct SharedSigner {
     pub(crate) journal: Journal,
     pub(crate) network: Network,
     /// This signer waits this long before it asks the guard cluster, so that the messages of other signers win.
-    pub(crate) yields: Duration,
+    pub(crate) yield_time: Duration,
     pub(crate) bulk: Bulk,
     /// Why this process signs nothing more.
     pub(crate) lost: watch::Sender<Option<String>>,
@@ -84,7 +84,7 @@ impl SharedSigner {
         key: &Arc<SharedKey>,
         message: SlashableMessage,
     ) -> Result<Vec<u8>, Refused> {
-        let deadline = Instant::now() + HOLD;
+        let deadline = Instant::now() + ANSWER_TIMEOUT;
         let _urgent = self.bulk.urgent();
         // Runs in a separate task, so that the update of the marks is never dropped halfway when a client disconnects.
         let work = Arc::clone(self).decide(Arc::clone(key), message, deadline - ANSWER_MARGIN);
@@ -104,8 +104,8 @@ impl SharedSigner {
         let Intent::Ethereum(asked) = message.intent() else {
             return Err(Refused::Internal("a message of another protocol".to_owned()));
         };
-        if !self.yields.is_zero() {
-            tokio::time::sleep(self.yields).await;
+        if !self.yield_time.is_zero() {
+            tokio::time::sleep(self.yield_time).await;
         }
         let newest = timeout_at(deadline, Arc::clone(&key.newest).lock_owned());
         let newest = newest.await.map_err(|_| Refused::Busy)?;
@@ -156,20 +156,21 @@ impl SharedSigner {
 
     /// Makes marks durable. After a failure, this process signs nothing more, and `lost` tells the program to end.
     pub(crate) async fn write(&self, marks: &Marks) -> Result<(), Refused> {
-        self.written(self.journal.write(marks)).await
+        self.await_disk(self.journal.write(marks)).await
     }
 
-    /// The same for the first marks of a key.
+    /// Like [`Self::write`], for the first marks of a key.
     pub(crate) async fn enroll(&self, marks: &Marks) -> Result<(), Refused> {
-        self.written(self.journal.enroll(None, marks, &KeyNotes::default())).await
+        self.await_disk(self.journal.enroll(None, marks, &KeyNotes::default())).await
     }
 
     /// Notes that this signer need not have a key any more. Its marks stay.
     pub(crate) async fn give_up(&self, key: KeyId) -> Result<(), Refused> {
-        self.written(self.journal.give_up(key)).await
+        self.await_disk(self.journal.give_up(key)).await
     }
 
-    async fn written(&self, write: impl Future<Output = Result<(), LocalRefusal>>) -> Result<(), Refused> {
+    /// Waits for a write of the journal, measures it, and reports a failure in `lost`.
+    async fn await_disk(&self, write: impl Future<Output = Result<(), LocalRefusal>>) -> Result<(), Refused> {
         let since = Instant::now();
         let written = write.await;
         self.metrics.watermark_written.observe(since.elapsed());
@@ -285,15 +286,15 @@ impl Bulk {
 
 async fn sign_bulk(received: Arc<Mutex<mpsc::Receiver<BulkRequest>>>, urgent: Arc<AtomicUsize>) {
     yield_to_others();
-    let mut beside_until = Instant::now();
+    let mut no_pause_until = Instant::now();
     loop {
         let request = received.lock().await.recv().await;
         let Some(BulkRequest { key, message, answer }) = request else { return };
         // A low priority is not enough: the system lets such a thread run for milliseconds while others are ready.
         let began = Instant::now();
-        while urgent.load(Ordering::Relaxed) > 0 && Instant::now() >= beside_until {
-            if began.elapsed() >= REST {
-                beside_until = Instant::now() + REST;
+        while urgent.load(Ordering::Relaxed) > 0 && Instant::now() >= no_pause_until {
+            if began.elapsed() >= BULK_PAUSE {
+                no_pause_until = Instant::now() + BULK_PAUSE;
             }
             rest(LOOK_AGAIN).await;
         }
@@ -358,9 +359,9 @@ mod tests {
         let urgent = bulk.urgent();
         let since = Instant::now();
         let signing = bulk.sign(Arc::clone(&key), Harmless::Ethereum(message));
-        let signed = timeout_at(since + 20 * REST, signing).await.expect("it goes on");
+        let signed = timeout_at(since + 20 * BULK_PAUSE, signing).await.expect("it goes on");
         assert_eq!(signed.unwrap().len(), 96);
-        assert!(since.elapsed() >= REST, "it rests, for as long as it may");
+        assert!(since.elapsed() >= BULK_PAUSE, "it rests, for as long as it may");
         drop(urgent);
         assert_eq!(bulk.urgent.load(Ordering::Relaxed), 0);
     }

@@ -30,6 +30,7 @@ pub(crate) struct HeldLease {
 #[derive(Debug, Default)]
 pub(crate) struct Extending(AtomicBool);
 
+/// A running extension of the window. Dropping it allows the next one.
 struct Extension(Arc<LeasedSigner>);
 
 impl Drop for Extension {
@@ -137,7 +138,7 @@ impl LeasedSigner {
 
     /// Like [`Self::begin_window`], for a window that stays open meanwhile: requests inside it do not wait for the
     /// disk.
-    async fn lengthen(self: &Arc<Self>, reservation: Reservation) {
+    async fn extend_window(self: &Arc<Self>, reservation: Reservation) {
         let mut turn = Arc::clone(&self.turn).lock_owned().await;
         if !turn.window.accepts(&reservation) {
             tracing::debug!(key = %self.name, "reserved window not extended: it was already closed");
@@ -158,7 +159,7 @@ impl LeasedSigner {
 async fn extend(extension: Extension, wanted: Wanted) {
     let path = &extension.0;
     match path.reserve(wanted, path.deadline()).await {
-        ReserveOutcome::Reserved(reservation) => path.lengthen(reservation).await,
+        ReserveOutcome::Reserved(reservation) => path.extend_window(reservation).await,
         ReserveOutcome::Denied { refusal, .. } if ends_the_window(refusal.rule) => {
             tracing::warn!(key = %path.name, epoch = %wanted.epoch, "reserved window ends: {refusal}");
             path.turn.lock().await.lose_window(wanted.epoch);

@@ -220,7 +220,7 @@ impl Interchange {
                 interchange_format_version: FORMAT_VERSION.to_owned(),
                 genesis_validators_root: prefixed(self.genesis_validators_root),
             },
-            data: self.records.iter().map(written).collect(),
+            data: self.records.iter().map(to_record).collect(),
         };
         match serde_json::to_string_pretty(&file) {
             Ok(text) => text,
@@ -229,7 +229,7 @@ impl Interchange {
     }
 }
 
-fn written(record: &SigningHistory) -> Record {
+fn to_record(record: &SigningHistory) -> Record {
     let block = |block: &BlockMark| Block {
         slot: block.slot.to_string(),
         signing_root: block.signing_root.map(prefixed),

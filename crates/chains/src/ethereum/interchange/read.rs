@@ -30,8 +30,8 @@ where
         File { names, records: Records { take: &mut *take, problem: &mut problem } }.deserialize(parser)
     });
     let metadata = match parsed.map_err(|reason| InterchangeError::Shape { reason })? {
-        Found::Reply(text) => return read(&mut text.as_bytes(), take),
-        Found::File(metadata) => metadata,
+        FileOrReply::Reply(text) => return read(&mut text.as_bytes(), take),
+        FileOrReply::File(metadata) => metadata,
     };
     if metadata.interchange_format_version != FORMAT_VERSION {
         return Err(InterchangeError::Version { found: metadata.interchange_format_version });
@@ -46,7 +46,7 @@ struct Metadata {
     genesis_validators_root: Text<[u8; 32]>,
 }
 
-enum Found {
+enum FileOrReply {
     File(Metadata),
     /// The answer of a key manager that deleted keys.
     Reply(String),
@@ -69,9 +69,9 @@ where
     B: Default + Extend<BlockMark>,
     A: Default + Extend<AttestationMark>,
 {
-    type Value = Found;
+    type Value = FileOrReply;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Found, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<FileOrReply, D::Error> {
         deserializer.deserialize_map(self)
     }
 }
@@ -81,13 +81,13 @@ where
     B: Default + Extend<BlockMark>,
     A: Default + Extend<AttestationMark>,
 {
-    type Value = Found;
+    type Value = FileOrReply;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an interchange file")
     }
 
-    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Found, M::Error> {
+    fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<FileOrReply, M::Error> {
         let Self { names, records } = self;
         let (mut metadata, mut data, mut reply) = (None, Some(records), None);
         while let Some(name) = map.next_key::<String>()? {
@@ -109,10 +109,10 @@ where
             }
         }
         match (metadata, reply) {
-            (None, Some(reply)) => Ok(Found::Reply(reply)),
+            (None, Some(reply)) => Ok(FileOrReply::Reply(reply)),
             (None, None) => Err(M::Error::missing_field("metadata")),
             (Some(_), _) if data.is_some() => Err(M::Error::missing_field("data")),
-            (Some(metadata), _) => Ok(Found::File(metadata)),
+            (Some(metadata), _) => Ok(FileOrReply::File(metadata)),
         }
     }
 }
@@ -155,7 +155,7 @@ where
     }
 }
 
-/// [`Record::check`] finds missing fields, because the answer of a key manager has other records.
+/// The fields are optional, because records in the answer of a key manager lack them. [`Record::check`] requires them.
 #[derive(Deserialize)]
 #[serde(bound = "B: Default + Extend<BlockMark>, A: Default + Extend<AttestationMark>")]
 struct Record<B, A> {
@@ -167,7 +167,7 @@ struct Record<B, A> {
     signed_attestations: Option<List<Attestation, A>>,
 }
 
-/// `null` does not count as a value.
+/// Reads a field that may be absent. `null` is an error.
 fn there<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
     T::deserialize(deserializer).map(Some)
 }

@@ -165,7 +165,7 @@ struct Message<'a> {
 }
 
 /// A message whose content was hashed.
-struct Hashed {
+struct MessageHash {
     root: Chunk,
     /// The value that determines the fork: a slot, an epoch or a version.
     moment: Option<Chunk>,
@@ -178,12 +178,12 @@ struct Hashed {
 struct Outline<'a> {
     #[serde(borrow)]
     version: Option<Cow<'a, str>>,
-    data: Option<Signed>,
+    data: Option<OutlineData>,
     aggregate: Option<Aggregate>,
 }
 
 #[derive(Deserialize)]
-struct Signed {
+struct OutlineData {
     aggregate: Option<Aggregate>,
 }
 
@@ -244,10 +244,10 @@ impl<'a> Message<'a> {
 
     /// Hashes the message as a value of this kind. The message is in the field of its form, or one level deeper, in
     /// `inner`.
-    fn hash(&self, inner: Option<&'static str>, kind: &'static Kind) -> Result<Hashed, RequestError> {
+    fn hash(&self, inner: Option<&'static str>, kind: &'static Kind) -> Result<MessageHash, RequestError> {
         let source = if self.form.danger == Danger::Attestation { SOURCE_EPOCH } else { &[] };
         let (root, [moment, source_epoch]) = self.leaves(inner, kind, [self.form.version.path(), source])?;
-        Ok(Hashed { root, moment, source_epoch })
+        Ok(MessageHash { root, moment, source_epoch })
     }
 
     /// Returns the root of the message, and the leaves of the wanted values.
@@ -300,7 +300,7 @@ impl<'a> Message<'a> {
 
     /// Most clients omit the version. As in Web3Signer, a version before Gloas has no effect, so it may be wrong.
     /// Committee bits distinguish Electra from earlier forks. The fork version distinguishes Gloas from Electra.
-    fn hash_aggregate(&self) -> Result<Hashed, RequestError> {
+    fn hash_aggregate(&self) -> Result<MessageHash, RequestError> {
         let Outline { version, data, aggregate } = self.outline()?;
         let inner = data.is_some().then_some("data");
         let name = version.as_deref().map(str::to_ascii_uppercase);
@@ -334,12 +334,12 @@ impl<'a> Message<'a> {
     }
 
     fn domain(&self, moment: Option<Chunk>) -> Result<Chunk, RequestError> {
-        let everywhere = Digest([0; 32]);
+        let any_chain = Digest([0; 32]);
         let (version, genesis_validators_root) = match self.form.version {
-            Version::Genesis => (self.network.genesis_version(), everywhere),
+            Version::Genesis => (self.network.genesis_version(), any_chain),
             Version::Stated(_) => {
                 let [a, b, c, d, ..] = self.found(moment)?;
-                (ForkVersion([a, b, c, d]), everywhere)
+                (ForkVersion([a, b, c, d]), any_chain)
             }
             Version::AtSlot(_) | Version::AtEpoch(_) | Version::OfExit(_) => {
                 let ForkInfo { fork, genesis_validators_root } = self.fork_info()?;

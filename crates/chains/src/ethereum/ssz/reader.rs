@@ -112,13 +112,13 @@ impl<const WANTED: usize> Value<'_, WANTED> {
         bytes: usize,
         limit: Limit,
     ) -> Result<Chunk, A::Error> {
-        let limit_of = limit.of(self.reader.sizes);
+        let max_len = limit.of(self.reader.sizes);
         let mut tree = Tree::new(limit.width(self.reader.sizes, 32 / bytes));
         let (mut count, mut leaf, mut filled) = (0, [0; 32], 0);
         while let Some(value) = elements.next_element_seed(self.element(element))? {
             count += 1;
             // A byte has the form of a number, which may be too large for a byte.
-            if value[bytes..].iter().any(|byte| *byte != 0) || limit_of.is_some_and(|limit| count > limit) {
+            if value[bytes..].iter().any(|byte| *byte != 0) || max_len.is_some_and(|limit| count > limit) {
                 return Err(A::Error::invalid_length(count, &self));
             }
             leaf[filled..filled + bytes].copy_from_slice(&value[..bytes]);
@@ -143,12 +143,12 @@ impl<const WANTED: usize> Value<'_, WANTED> {
         if let Some(bytes) = element.packed_bytes() {
             return self.packed(elements, element, bytes, limit);
         }
-        let limit_of = limit.of(self.reader.sizes);
+        let max_len = limit.of(self.reader.sizes);
         let mut tree = Tree::new(limit.width(self.reader.sizes, 1));
         let mut count = 0;
         while let Some(root) = elements.next_element_seed(self.element(element))? {
             count += 1;
-            if limit_of.is_some_and(|limit| count > limit) {
+            if max_len.is_some_and(|limit| count > limit) {
                 return Err(A::Error::invalid_length(count, &self));
             }
             tree.push(root);
@@ -227,13 +227,13 @@ fn bitvector(text: &str, size: Size, sizes: Sizes) -> Option<Chunk> {
 /// The highest bit that is set marks the end. It is not part of the list.
 fn bitlist(text: &str, limit: Limit, sizes: Sizes) -> Option<Chunk> {
     let digits = leaf::digits(text)?;
-    let limit_of = limit.of(sizes);
-    limit_of.is_none_or(|limit| digits.len() / 2 <= limit / 8 + 1).then_some(())?;
+    let max_len = limit.of(sizes);
+    max_len.is_none_or(|limit| digits.len() / 2 <= limit / 8 + 1).then_some(())?;
     let mut bytes = hex::decode(digits).ok()?;
     let last = bytes.pop()?;
     let end = last.checked_ilog2()?;
     let bits = 8 * bytes.len() + end as usize;
-    limit_of.is_none_or(|limit| bits <= limit).then_some(())?;
+    max_len.is_none_or(|limit| bits <= limit).then_some(())?;
     if end > 0 {
         bytes.push(last ^ 1 << end);
     }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 /// How often the nodes are asked.
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time limit for their answers.
-const PATIENCE: Duration = Duration::from_millis(900);
+const ANSWER_TIMEOUT: Duration = Duration::from_millis(900);
 
 /// One node to ask.
 #[derive(Debug)]
@@ -43,12 +43,12 @@ impl WatchedNode {
         match timeout_at(until, self.running.join_next()).await {
             Ok(Some(Ok(answer))) => answer,
             Ok(_) => Err("the question was dropped".to_owned()),
-            Err(_) => Err(too_long()),
+            Err(_) => Err(timeout_text()),
         }
     }
 }
 
-fn too_long() -> String {
+fn timeout_text() -> String {
     "timeout".to_owned()
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct ChainWatch {
     chain_id: ChainId,
     nodes: Vec<WatchedNode>,
     board: KeyBoard,
-    complained: bool,
+    has_warned: bool,
 }
 
 impl ChainWatch {
@@ -74,7 +74,7 @@ impl ChainWatch {
             })
             .collect();
         let (key, chain_id) = (config.name.clone(), config.chain_id.clone());
-        (!nodes.is_empty()).then_some(Self { key, chain_id, nodes, board, complained: false })
+        (!nodes.is_empty()).then_some(Self { key, chain_id, nodes, board, has_warned: false })
     }
 
     /// Asks until its task is aborted.
@@ -89,27 +89,27 @@ impl ChainWatch {
     }
 
     async fn ask_all(&mut self) -> Vec<NodeStatus> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + ANSWER_TIMEOUT;
         let were_asked: Vec<bool> = self.nodes.iter_mut().map(WatchedNode::ask).collect();
-        let (mut statuses, mut complaint) = (Vec::new(), None);
+        let (mut statuses, mut failure) = (Vec::new(), None);
         for (watched, was_asked) in self.nodes.iter_mut().zip(were_asked) {
-            let answer = if was_asked { watched.answer(until).await } else { Err(too_long()) };
+            let answer = if was_asked { watched.answer(until).await } else { Err(timeout_text()) };
             let node = watched.name.clone();
             match answer {
                 Ok(status) if status.head.chain_id == self.chain_id.as_str() => statuses.push(status),
                 Ok(status) => {
-                    complaint = Some((node, format!("it belongs to chain {:?}", status.head.chain_id)))
+                    failure = Some((node, format!("it belongs to chain {:?}", status.head.chain_id)))
                 }
-                Err(problem) => complaint = Some((node, problem)),
+                Err(problem) => failure = Some((node, problem)),
             }
         }
-        match &complaint {
-            Some((node, problem)) if !self.complained => {
+        match &failure {
+            Some((node, problem)) if !self.has_warned => {
                 tracing::warn!(key = %self.key, %node, "cannot read the height of the validator node: {problem}");
             }
             _ => {}
         }
-        self.complained = complaint.is_some();
+        self.has_warned = failure.is_some();
         statuses
     }
 }

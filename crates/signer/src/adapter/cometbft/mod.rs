@@ -70,7 +70,7 @@ enum ConnectionEnd {
 impl CometAdapter {
     /// Dials the node and serves it until the process shuts down. A running request is answered first.
     pub(crate) async fn run(mut self) {
-        let (mut complained, mut refused) = (false, false);
+        let (mut has_warned, mut refused) = (false, false);
         while !*self.stop.borrow() {
             let mut pause = self.redial;
             let dial = Connection::dial(&self.address, &self.connection_key, HANDSHAKE_TIMEOUT);
@@ -80,15 +80,15 @@ impl CometAdapter {
             };
             match dialled {
                 Ok(connection) => {
-                    complained = false;
+                    has_warned = false;
                     refused = self.serve(connection, refused).await;
                 }
                 Err(error) => {
                     pause = pause_after(&error, self.redial);
-                    if complained {
+                    if has_warned {
                         tracing::debug!(node = %self.node, "{error}");
                     } else {
-                        (complained, refused) = (true, false);
+                        (has_warned, refused) = (true, false);
                         tracing::warn!(key = %self.path.name, node = %self.node, "{error}; retrying");
                     }
                 }
@@ -107,17 +107,17 @@ impl CometAdapter {
         // Over a unix socket and over `noise://`, the connection exists before the node accepts this signer. Only a
         // first request shows that it did.
         let connected = connection.remote_id().map(|_| self.path.board.connected());
-        let mut served = Served { connection, connected, ahead: None, is_logged: !refused };
-        if served.is_logged {
+        let mut link = NodeConnection { connection, connected, next_request: None, is_logged: !refused };
+        if link.is_logged {
             self.log_connected();
         }
         let ended = loop {
-            if let Err(ended) = self.serve_one(&mut served).await {
+            if let Err(ended) = self.serve_one(&mut link).await {
                 break ended;
             }
         };
         let is_noise = matches!(self.address, Address::Noise { .. });
-        if is_noise && served.connected.is_none() && matches!(ended, ConnectionEnd::Recv(_)) {
+        if is_noise && link.connected.is_none() && matches!(ended, ConnectionEnd::Recv(_)) {
             if !refused {
                 let ours = NoiseId::of(&self.connection_key.verifying_key());
                 tracing::warn!(
@@ -141,19 +141,19 @@ impl CometAdapter {
         tracing::info!(key = %self.path.name, node = %self.node, address = %self.address, "connected");
     }
 
-    async fn serve_one(&mut self, served: &mut Served) -> Result<(), ConnectionEnd> {
-        let request = match served.ahead.take() {
+    async fn serve_one(&mut self, link: &mut NodeConnection) -> Result<(), ConnectionEnd> {
+        let request = match link.next_request.take() {
             Some(_) if *self.stop.borrow() => return Err(ConnectionEnd::Stopping),
             Some(request) => request,
             None => tokio::select! {
-                received = timeout(SILENCE_MAX, served.connection.recv()) => {
+                received = timeout(SILENCE_MAX, link.connection.recv()) => {
                     received.map_err(|_| ConnectionEnd::Silent)??
                 }
                 () = stopped(&mut self.stop) => return Err(ConnectionEnd::Stopping),
             },
         };
-        served.connected.get_or_insert_with(|| self.path.board.connected());
-        if !std::mem::replace(&mut served.is_logged, true) {
+        link.connected.get_or_insert_with(|| self.path.board.connected());
+        if !std::mem::replace(&mut link.is_logged, true) {
             self.log_connected();
         }
         // An answer may take a round trip to the guard cluster, or wait for a lease. If the node disconnects meanwhile,
@@ -161,18 +161,18 @@ impl CometAdapter {
         // to its end.
         let answer = tokio::select! {
             biased;
-            answer = self.decided(request) => answer,
-            lost = served.lost() => return Err(ConnectionEnd::Recv(lost)),
+            answer = self.answer_when_decided(request) => answer,
+            lost = link.lost() => return Err(ConnectionEnd::Recv(lost)),
         };
-        let Outcome { reply, news } = answer.ok_or(ConnectionEnd::NotARequest)?;
+        let Outcome { reply, report } = answer.ok_or(ConnectionEnd::NotARequest)?;
         let sent = match reply {
-            Ok(reply) => served.send(reply).await,
+            Ok(reply) => link.send(reply).await,
             Err(undecided) => Err(ConnectionEnd::Undecided(undecided)),
         };
-        if let Some(news) = news {
+        if let Some(report) = report {
             // If the answer did not reach the node, standbys must not learn of a signature: they would refuse the
             // position.
-            self.path.report_signed(if sent.is_ok() { news } else { news.without_signature() });
+            self.path.report_signed(if sent.is_ok() { report } else { report.without_signature() });
         }
         sent
     }
@@ -182,7 +182,7 @@ impl CometAdapter {
     /// chain could stand still after the key is unfrozen. A CometBFT node gives up after 5 s, connects again and
     /// repeats the request, 50 times in all. If this signer closed connections early, it would use up these attempts
     /// sooner.
-    async fn decided(&self, request: Message) -> Option<Outcome> {
+    async fn answer_when_decided(&self, request: Message) -> Option<Outcome> {
         if self.path.undecided == Undecided::Refuse {
             return answer(&self.path, request, &self.node).await;
         }
@@ -233,17 +233,17 @@ fn pause_after(error: &DialError, redial: Duration) -> Duration {
 }
 
 /// The connection to a node.
-struct Served {
+struct NodeConnection {
     connection: Connection,
     /// The node counts as connected until this value is dropped.
     connected: Option<Connected>,
     /// A request that arrived before the previous one was answered. No known node does that, so room for one is enough.
-    ahead: Option<Message>,
+    next_request: Option<Message>,
     /// The log says that the node is connected. After a refusal, this is logged only at a first request.
     is_logged: bool,
 }
 
-impl Served {
+impl NodeConnection {
     async fn send(&mut self, reply: Message) -> Result<(), ConnectionEnd> {
         match timeout(SEND_TIMEOUT, self.connection.send(reply)).await {
             Ok(sent) => sent.map_err(ConnectionEnd::Send),
@@ -254,9 +254,9 @@ impl Served {
     /// Waits until the connection is lost, and then reports the node as disconnected immediately. Reads at most one
     /// request ahead. Cancel safe.
     async fn lost(&mut self) -> RecvError {
-        while self.ahead.is_none() {
+        while self.next_request.is_none() {
             match self.connection.recv().await {
-                Ok(request) => self.ahead = Some(request),
+                Ok(request) => self.next_request = Some(request),
                 Err(lost) => {
                     self.connected = None;
                     return lost;

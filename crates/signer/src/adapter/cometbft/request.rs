@@ -20,12 +20,12 @@ use std::sync::Arc;
 pub(super) struct Outcome {
     /// An error means that the request is still undecided. Try it again while its node waits.
     pub(super) reply: Result<Message, Refused>,
-    pub(super) news: Option<SignedReport>,
+    pub(super) report: Option<SignedReport>,
 }
 
 impl From<Message> for Outcome {
     fn from(reply: Message) -> Self {
-        Self { reply: Ok(reply), news: None }
+        Self { reply: Ok(reply), report: None }
     }
 }
 
@@ -104,7 +104,7 @@ async fn sign(
     };
     let asked = message.intent().position;
     let intent = Intent::Cometbft(message.intent().clone());
-    let (signed, news) = path.sign(asked, intent, message.clone()).await;
+    let (signed, report) = path.sign(asked, intent, message.clone()).await;
     let reply =
         signed.and_then(|made| message.reply(&made).map_err(|error| Refused::Internal(error.to_string())));
     let reply = match reply {
@@ -127,7 +127,7 @@ async fn sign(
         }
         Ok(reply) => Ok(reply),
     };
-    Outcome { reply, news: Some(news) }
+    Outcome { reply, report: Some(report) }
 }
 
 fn malformed(path: &LeasedSigner, kind: RequestKind, error: &RequestError, node: &NodeName) -> Message {

@@ -10,7 +10,7 @@ pub(super) fn found(name: &str, value: Value) -> Reply {
     json_reply(StatusCode::OK, &json!({ name: value }))
 }
 
-/// Requests need no authentication.
+/// An empty object. As the answer to `authorized_keys`, it means that requests need no authentication.
 pub(super) fn nothing() -> Reply {
     json_reply(StatusCode::OK, &json!({}))
 }

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A signature for authentication is over these bytes, the address, and then the message.
-const AUTHENTICATED: [u8; 2] = [4, 1];
+const AUTHENTICATION_PREFIX: [u8; 2] = [4, 1];
 
 impl ToSign for MessageToSign {
     fn sign_bytes(&self, _: Timestamp) -> Vec<u8> {
@@ -36,7 +36,7 @@ pub(crate) struct Permissions {
 pub(crate) struct BakerApi {
     keys: Vec<BakersKey>,
     /// Where each key is in `keys`.
-    places: BTreeMap<Address, usize>,
+    index_of: BTreeMap<Address, usize>,
     permissions: Permissions,
 }
 
@@ -60,8 +60,8 @@ impl BakerApi {
             Some(BakersKey { path: Arc::clone(path), public_key, chain, presence })
         };
         let keys: Vec<BakersKey> = paths.filter_map(key).collect();
-        let places = keys.iter().enumerate().map(|(place, key)| (key.public_key.address(), place)).collect();
-        Self { keys, places, permissions }
+        let index_of = keys.iter().enumerate().map(|(at, key)| (key.public_key.address(), at)).collect();
+        Self { keys, index_of, permissions }
     }
 
     pub(super) fn presence(&self, index: usize) -> &Presence {
@@ -69,7 +69,7 @@ impl BakerApi {
     }
 
     fn key(&self, address: &str) -> Option<&BakersKey> {
-        self.keys.get(*self.places.get(&address.parse().ok()?)?)
+        self.keys.get(*self.index_of.get(&address.parse().ok()?)?)
     }
 
     fn authorized_keys(&self) -> Reply {
@@ -86,7 +86,7 @@ impl BakerApi {
             let text = "listing keys is not allowed: set allow_list_known_keys in [tezos]";
             return answer::error(StatusCode::FORBIDDEN, false, text);
         }
-        let addresses: Vec<String> = self.places.keys().map(Address::to_string).collect();
+        let addresses: Vec<String> = self.index_of.keys().map(Address::to_string).collect();
         answer::found("known_keys", json!(addresses))
     }
 
@@ -165,7 +165,7 @@ fn authenticate(
     let given = fields.find(|(name, _)| *name == "authentication").map(|(_, value)| value);
     let given = given.ok_or("the request is not authenticated, but this signer requires it")?;
     let signature = parse_signature(given).ok_or("authentication is not a signature")?;
-    let signed = [&AUTHENTICATED[..], &address.to_bytes(), message].concat();
+    let signed = [&AUTHENTICATION_PREFIX[..], &address.to_bytes(), message].concat();
     let is_by = |key: &PublicKey| SchemeKey::Tezos(*key).verify(&signed, &signature);
     if authorized.iter().any(is_by) { Ok(()) } else { Err("no authorized key made the authentication") }
 }

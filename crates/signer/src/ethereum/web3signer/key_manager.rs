@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 /// A key in the list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Listed {
+pub(crate) struct ListedKey {
     pub(crate) public_key: PublicKey,
     /// This API does not manage the key, so it cannot remove it.
     pub(crate) is_read_only: bool,
@@ -70,8 +70,8 @@ impl ImportRequest {
             return Err(Answer::error(StatusCode::BAD_REQUEST, &cause));
         }
         // Scripts and forms send all fields, even if they are empty.
-        let is_said = |text: &String| !keystores.is_empty() && !text.trim().is_empty();
-        let slashing_protection = slashing_protection.filter(is_said);
+        let is_given = |text: &String| !keystores.is_empty() && !text.trim().is_empty();
+        let slashing_protection = slashing_protection.filter(is_given);
         Ok(Self { keystores: keystores.into_iter().zip(passwords).collect(), slashing_protection })
     }
 }
@@ -92,8 +92,8 @@ fn read<'de, T: Deserialize<'de>>(body: &'de [u8]) -> Result<T, Answer> {
 }
 
 impl Answer {
-    pub(crate) fn listed(keys: &[Listed]) -> Self {
-        let key = |key: &Listed| {
+    pub(crate) fn listed(keys: &[ListedKey]) -> Self {
+        let key = |key: &ListedKey| {
             json!({
                 "validating_pubkey": prefixed(&key.public_key),
                 "derivation_path": "",
@@ -161,7 +161,7 @@ mod tests {
             {"status": "deleted"}, {"status": "not_active"}, {"status": "not_found"},
         ]});
         assert_eq!(read(Answer::deleted(&deleted, "{}")), expected);
-        let listed = Listed { public_key: PublicKey::new(&[0xab; 2]).unwrap(), is_read_only: true };
+        let listed = ListedKey { public_key: PublicKey::new(&[0xab; 2]).unwrap(), is_read_only: true };
         let expected =
             json!({"data": [{"validating_pubkey": "0xabab", "derivation_path": "", "readonly": true}]});
         assert_eq!(read(Answer::listed(&[listed])), expected);

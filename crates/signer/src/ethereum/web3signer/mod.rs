@@ -9,7 +9,7 @@ mod key_manager;
 mod route;
 
 pub(crate) use answer::{Answer, Check, CheckData, LoadedCount, ReloadStatus};
-pub(crate) use key_manager::{DeleteRequest, DeleteResult, ImportRequest, ImportResult, Listed};
+pub(crate) use key_manager::{DeleteRequest, DeleteResult, ImportRequest, ImportResult, ListedKey};
 pub(crate) use route::{Route, route};
 
 use crate::key::ToSign;
