@@ -54,10 +54,11 @@ pub fn sets_of<T>(members: &[T], size: usize) -> impl Iterator<Item = Vec<&T>> {
     sets.map(|set| (0..members.len()).filter(|at| set & (1 << at) != 0).map(|at| &members[at]).collect())
 }
 
-/// Checks the number of signers, and that two sets of signers always overlap.
+/// Checks that the threshold is a majority of the signers, so that two sets of signers always overlap. Returns the
+/// number of signers.
 ///
 /// # Errors
-/// If they do not.
+/// If the number of signers or the threshold is out of range.
 pub fn check_threshold(threshold: u16, signers: usize) -> Result<u16, DealError> {
     let count = u16::try_from(signers).ok().filter(|count| (2..=SIGNERS_MAX).contains(count));
     let count = count.ok_or(DealError::Signers { signers })?;
@@ -98,10 +99,10 @@ pub fn split(
 /// See [`DealError`].
 pub fn check_sets(shares: &[Share], threshold: u16) -> Result<(), DealError> {
     check_threshold(threshold, shares.len())?;
-    sets_of(shares, threshold.into()).try_for_each(|set| secret_of(&set).map(drop))
+    sets_of(shares, threshold.into()).try_for_each(|set| reconstruct_key(&set).map(drop))
 }
 
-fn secret_of(shares: &[&Share]) -> Result<SigningKey, DealError> {
+fn reconstruct_key(shares: &[&Share]) -> Result<SigningKey, DealError> {
     let [first, ..] = shares else { return Err(DealError::Signers { signers: 0 }) };
     if shares.iter().any(|share| share.public_key() != first.public_key()) {
         return Err(DealError::OtherKey);
@@ -127,12 +128,12 @@ pub(crate) fn has_fixed_bits(scalar: &[u8]) -> bool {
 /// # Errors
 /// See [`DealError`].
 pub fn join(shares: &[Share], random: &[u8; 32]) -> Result<Zeroizing<[u8; 64]>, DealError> {
-    let key = secret_of(&shares.iter().collect::<Vec<_>>())?;
+    let key = reconstruct_key(&shares.iter().collect::<Vec<_>>())?;
     let scalar = Zeroizing::new(key.serialize());
     let mut expanded = Zeroizing::new([0; 64]);
     expanded[..32].copy_from_slice(&scalar);
-    // Programs set and clear some bits of the scalar before they use it. Of the numbers that are the same scalar, at
-    // most one has these bits already.
+    // Programs set and clear some bits of the scalar before they use it. So add the group order, which keeps the key,
+    // until the number has these bits already. At most one of these numbers has them.
     for _ in 0..8 {
         if has_fixed_bits(&expanded[..32]) {
             expanded[32..].copy_from_slice(random);

@@ -39,7 +39,7 @@ pub enum FileError {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Form {
+struct ShareJson {
     #[serde(rename = "pubKey")]
     public_key: String,
     #[serde(rename = "privateShard")]
@@ -47,7 +47,7 @@ struct Form {
     id: u16,
 }
 
-impl Drop for Form {
+impl Drop for ShareJson {
     fn drop(&mut self) {
         self.secret.zeroize();
     }
@@ -59,7 +59,7 @@ impl Share {
     /// # Errors
     /// See [`FileError`].
     pub fn parse(text: &str) -> Result<Self, FileError> {
-        let form: Form = serde_json::from_str(text).map_err(|error| problem_of(text, &error))?;
+        let form: ShareJson = serde_json::from_str(text).map_err(|error| problem_of(text, &error))?;
         let decoded = |field, text: &str| BASE64.decode(text.trim()).map_err(|_| FileError::Base64 { field });
         let public_key = decoded("pubKey", &form.public_key)?;
         let secret = Zeroizing::new(decoded("privateShard", &form.secret)?);

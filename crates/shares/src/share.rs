@@ -5,7 +5,7 @@ use frost_ed25519::{Identifier, VerifyingKey};
 use std::fmt;
 use zeroize::Zeroizing;
 
-/// No share works alone, whatever the configuration says.
+/// Fewest signers of a set. No share works alone, whatever the configuration says.
 const SET_MIN: u16 = 2;
 
 /// Why bytes are not a share.
@@ -33,7 +33,7 @@ impl fmt::Debug for Share {
 }
 
 impl Share {
-    /// Checks the parts. Whether a share fits to others shows only together with them.
+    /// Checks that each argument is well formed. It cannot check that the share fits to the other shares of the key.
     pub(crate) fn new(signer: u16, secret: &[u8], public_key: &[u8]) -> Result<Self, ShareError> {
         let identifier = Identifier::try_from(signer).map_err(|_| ShareError::Signer)?;
         let public_key: [u8; 32] = public_key.try_into().map_err(|_| ShareError::PublicKey)?;

@@ -59,7 +59,7 @@ impl Commitment {
     }
 }
 
-/// The secret half. It works once, and is wiped from memory.
+/// The secret half of a [`Commitment`]. It works once, and is wiped from memory.
 pub struct Nonces(SigningNonces);
 
 impl std::fmt::Debug for Nonces {
@@ -77,7 +77,7 @@ impl Share {
     /// `random` must be fresh for each call.
     #[must_use]
     pub fn begin(&self, message: &[u8], before: &[Commitment], random: &[u8; 32]) -> (Nonces, Commitment) {
-        let mut source = Derived::new(&self.secret(), message, before, random);
+        let mut source = NonceSource::new(&self.secret(), message, before, random);
         let (nonces, commitments) = round1::commit(self.package.signing_share(), &mut source);
         let point = |point: &NonceCommitment| point.serialize().expect("a hash is not zero");
         let points = [point(commitments.hiding()), point(commitments.binding())].concat();
@@ -132,12 +132,12 @@ fn package(message: &[u8], set: &[Commitment]) -> Result<SigningPackage, SignErr
 }
 
 /// The random bytes that nonces are made from.
-pub(crate) struct Derived {
+pub(crate) struct NonceSource {
     seed: Zeroizing<[u8; 64]>,
     blocks: u64,
 }
 
-impl Derived {
+impl NonceSource {
     pub(crate) fn new(secret: &[u8], message: &[u8], before: &[Commitment], random: &[u8; 32]) -> Self {
         let mut hash = Sha512::new();
         // Each part has a fixed length, except for the last one.
@@ -154,7 +154,7 @@ impl Derived {
     }
 }
 
-impl RngCore for Derived {
+impl RngCore for NonceSource {
     fn next_u32(&mut self) -> u32 {
         impls::next_u32_via_fill(self)
     }
@@ -179,4 +179,4 @@ impl RngCore for Derived {
     }
 }
 
-impl CryptoRng for Derived {}
+impl CryptoRng for NonceSource {}

@@ -36,7 +36,7 @@ pub struct NewSplit {
     me: u16,
 }
 
-/// One signer's share of the work, before it has the coefficients of the others.
+/// The state of one signer before it has the coefficients of the others.
 pub struct Dealer {
     split: NewSplit,
     secret: Secret,
@@ -51,7 +51,7 @@ enum Secret {
     },
 }
 
-/// The same, while it waits for the pieces of the others.
+/// The state of one signer while it waits for the pieces of the others.
 pub struct Collector {
     split: NewSplit,
     expected: Expected,
@@ -120,7 +120,7 @@ impl NewSplit {
         read.ok_or(DealError::Dealer { id: dealer })
     }
 
-    /// Names the dealer, if the library knows it.
+    /// Converts an error of FROST. The result names the faulty dealer, if FROST identified one.
     fn blame(self, error: &FrostError) -> DealError {
         let (FrostError::InvalidProofOfKnowledge { culprit }
         | FrostError::InvalidSecretShare { culprit: Some(culprit) }) = error

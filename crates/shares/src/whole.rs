@@ -1,7 +1,7 @@
 //! A whole key in the expanded form of RFC 8032: its secret scalar, and 32 bytes that make the nonces of its
 //! signatures. It has no seed, so the usual functions for Ed25519 cannot use it.
 
-use crate::sign::Derived;
+use crate::sign::NonceSource;
 use curve25519_dalek::Scalar;
 use frost_ed25519::{SigningKey, VerifyingKey};
 use std::fmt;
@@ -49,7 +49,7 @@ impl WholeKey {
     #[must_use]
     pub fn sign(&self, message: &[u8]) -> [u8; 64] {
         let secret = Zeroizing::new(self.key.serialize());
-        let source = Derived::new(&secret, message, &[], &self.prefix);
+        let source = NonceSource::new(&secret, message, &[], &self.prefix);
         let signature = self.key.sign(source, message).serialize();
         signature
             .ok()

@@ -175,9 +175,9 @@ impl AzureSecretsConfig {
 
     fn login(&self) -> Result<AzureLogin, ConfigError> {
         let (tenant, client) = (self.tenant_id.clone(), self.client_id.clone());
-        let both = || {
-            let both = tenant.clone().zip(client.clone());
-            both.ok_or_else(|| wrong("azure_secrets: a client secret needs tenant_id and client_id"))
+        let app_ids = || {
+            let app_ids = tenant.clone().zip(client.clone());
+            app_ids.ok_or_else(|| wrong("azure_secrets: a client secret needs tenant_id and client_id"))
         };
         match (
             &self.client_secret,
@@ -186,11 +186,11 @@ impl AzureSecretsConfig {
             self.managed_identity,
         ) {
             (Some(secret), None, None, false) => {
-                let (tenant, client) = both()?;
+                let (tenant, client) = app_ids()?;
                 Ok(AzureLogin::ClientSecret { tenant, client, secret: secret.clone() })
             }
             (None, Some(file), None, false) => {
-                let (tenant, client) = both()?;
+                let (tenant, client) = app_ids()?;
                 Ok(AzureLogin::ClientSecretFile { tenant, client, file: file.clone() })
             }
             (None, None, file, false) => {

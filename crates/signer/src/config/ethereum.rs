@@ -227,6 +227,7 @@ impl EthereumConfig {
         Ok(configurations.into_iter().chain(keystores).chain(of_client).chain(of_clouds).collect())
     }
 
+    /// How much later than other signers this signer asks the guard cluster.
     pub(crate) fn yields(&self) -> Duration {
         Duration::from_millis(self.yield_ms)
     }

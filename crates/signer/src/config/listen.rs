@@ -30,7 +30,7 @@ pub struct Metrics {
 }
 
 impl Listen {
-    /// Refuses plain HTTP for other machines, unless `plain_http` is set.
+    /// Rejects an `http` address that other machines can reach, unless `plain_http` is set.
     pub(crate) fn check(&self) -> Result<(), ConfigError> {
         match self.http {
             Some(address) if !self.plain_http && !is_here(address.ip()) => {

@@ -293,6 +293,7 @@ fn check_region(region: Option<&str>) -> Result<(), ConfigError> {
     }
 }
 
+/// Checks that no two keys have a validator node at the same address.
 fn check_shared_nodes(keys: &[KeyConfig]) -> Result<(), ConfigError> {
     let mut known = BTreeMap::new();
     for key in keys {
@@ -309,8 +310,8 @@ fn check_shared_nodes(keys: &[KeyConfig]) -> Result<(), ConfigError> {
 }
 
 fn check_nodes(key: &KeyConfig) -> Result<(), ConfigError> {
-    let least = if cosigners::is_split(key) { 0 } else { 1 };
-    if !(least..=NODES_PER_KEY_MAX).contains(&key.nodes.len()) {
+    let nodes_min = if cosigners::is_split(key) { 0 } else { 1 };
+    if !(nodes_min..=NODES_PER_KEY_MAX).contains(&key.nodes.len()) {
         return Err(ConfigError::NodeCount { key: key.name.clone(), count: key.nodes.len() });
     }
     for node in &key.nodes {

@@ -3,8 +3,8 @@
 use interlock_http::{Target, TargetError};
 use std::net::Ipv6Addr;
 
-/// Checks an address at the start of a signer. One with a password is not used, but release 0.1.0 signed with it. So
-/// the signer starts, and its log reports the problem.
+/// Checks an address at the start of a signer. An address with a password passes, because release 0.1.0 started with
+/// it. The signer does not use such an address, and its log reports the problem.
 pub(crate) fn check(url: &str) -> Result<(), String> {
     match url.parse::<Target>() {
         Err(TargetError::HasCredentials) => Ok(()),
@@ -19,7 +19,7 @@ pub(crate) fn target_of(url: &str) -> Result<Target, String> {
         }
         Ok(_) if url.contains('?') => Err("remove the question mark and everything after it".to_owned()),
         Ok(target) => Ok(target),
-        Err(TargetError::Malformed) => in_brackets(url)
+        Err(TargetError::Malformed) => with_ipv6_brackets(url)
             .and_then(|url| url.parse().ok())
             .ok_or_else(|| "use http://HOST:PORT or https://HOST:PORT".to_owned()),
         Err(error) => Err(error.to_string()),
@@ -28,7 +28,7 @@ pub(crate) fn target_of(url: &str) -> Result<Target, String> {
 
 /// Adds the brackets around an IPv6 address, because release 0.1.0 did not need them. `None`: the URL has no such
 /// address.
-fn in_brackets(url: &str) -> Option<String> {
+fn with_ipv6_brackets(url: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
     let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
     let (host, port) = authority.rsplit_once(':')?;

@@ -86,7 +86,7 @@ impl KeyBoard {
         self.change(|health| health.fit = is_fit());
     }
 
-    /// Reports that this process cannot use the key any more.
+    /// Sets the watermark fault: this process cannot use the key any more.
     pub(crate) fn unfit(&self) {
         self.set_fault(&self.faults.watermark, true);
     }
@@ -101,7 +101,7 @@ impl KeyBoard {
         !self.faults.disk.load(Ordering::Acquire)
     }
 
-    /// Whether this process cannot use the key any more.
+    /// Whether the watermark fault is set, so this process cannot use the key any more.
     pub(crate) fn is_lost(&self) -> bool {
         self.faults.watermark.load(Ordering::Acquire)
     }
@@ -170,7 +170,7 @@ impl KeyBoard {
         });
     }
 
-    /// Reports a connected node, until the returned value is dropped.
+    /// Reports a connected validator node, until the returned value is dropped.
     pub(crate) fn connected(&self) -> Connected {
         self.connections.fetch_add(1, Ordering::AcqRel);
         self.change(|health| health.node_connected = true);
@@ -178,7 +178,7 @@ impl KeyBoard {
     }
 }
 
-/// A node that waits for a signature.
+/// Reports that a validator node waits for a signature, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     board: KeyBoard,
@@ -192,7 +192,7 @@ impl Drop for Waiting {
     }
 }
 
-/// A connected node.
+/// Counts a validator node as connected, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct Connected {
     board: KeyBoard,

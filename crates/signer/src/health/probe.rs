@@ -25,7 +25,9 @@ pub(crate) struct Probe {
     file: Arc<dyn DiskFile>,
     boards: Vec<KeyBoard>,
     every: Duration,
+    /// A write that takes longer makes the keys not healthy.
     patience: Duration,
+    /// Number of writes that were started. Each one writes its number into the file.
     written: u64,
     works: bool,
 }
@@ -53,11 +55,11 @@ impl Probe {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            self.once().await;
+            self.probe_once().await;
         }
     }
 
-    async fn once(&mut self) {
+    async fn probe_once(&mut self) {
         self.written += 1;
         let (file, number) = (Arc::clone(&self.file), self.written);
         let mut writing = Box::pin(blocking(move || {
@@ -67,18 +69,18 @@ impl Probe {
         let written = match timeout(self.patience, &mut writing).await {
             Ok(written) => written,
             Err(_) => {
-                self.found(Err(format!("a write took longer than {} ms", self.patience.as_millis())));
+                self.report_result(Err(format!("a write took longer than {} ms", self.patience.as_millis())));
                 writing.await
             }
         };
         match written {
-            Ok(Ok(())) => self.found(Ok(())),
-            Ok(Err(error)) => self.found(Err(error.to_string())),
-            Err(error) => self.found(Err(error.to_string())),
+            Ok(Ok(())) => self.report_result(Ok(())),
+            Ok(Err(error)) => self.report_result(Err(error.to_string())),
+            Err(error) => self.report_result(Err(error.to_string())),
         }
     }
 
-    fn found(&mut self, works: Result<(), String>) {
+    fn report_result(&mut self, works: Result<(), String>) {
         match &works {
             Ok(()) if self.works => return,
             Ok(()) => tracing::info!("the state directory is writable again"),

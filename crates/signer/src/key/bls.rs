@@ -15,16 +15,16 @@ pub(super) const SUITE: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_POP_";
 /// once.
 const KEPT: usize = 128;
 
-static NEWEST: Mutex<Newest> = Mutex::new(Newest { points: Vec::new(), next: 0 });
+static CACHE: Mutex<PointCache> = Mutex::new(PointCache { points: Vec::new(), next: 0 });
 
 /// The newest messages as points.
-struct Newest {
+struct PointCache {
     points: Vec<(Box<[u8]>, G2Projective)>,
     /// Index of the oldest one, once there are [`KEPT`].
     next: usize,
 }
 
-impl Newest {
+impl PointCache {
     fn find(&self, message: &[u8]) -> Option<G2Projective> {
         self.points.iter().find(|(known, _)| **known == *message).map(|(_, point)| *point)
     }
@@ -47,12 +47,12 @@ pub(super) fn sign(key: &SecretKey, message: &[u8]) -> [u8; 96] {
 }
 
 fn point(message: &[u8]) -> G2Projective {
-    let newest = || NEWEST.lock().unwrap_or_else(PoisonError::into_inner);
-    let known = newest().find(message);
+    let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    let known = cache().find(message);
     known.unwrap_or_else(|| {
         // No lock is held here. Two threads may compute the same point, but neither waits for the other.
         let point = G2Projective::hash_to_curve(message, SUITE, &[]);
-        newest().keep(message, point);
+        cache().keep(message, point);
         point
     })
 }
@@ -101,6 +101,6 @@ mod tests {
                 assert_eq!([sign(&key, &message), sign(&key, &message)], [expected; 2], "round {round}");
             }
         }
-        assert_eq!(NEWEST.lock().unwrap().points.len(), KEPT);
+        assert_eq!(CACHE.lock().unwrap().points.len(), KEPT);
     }
 }

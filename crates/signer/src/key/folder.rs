@@ -3,7 +3,7 @@
 //! Invariant: one bad file does not stop others. Its report has its name, but not its content.
 
 use super::cloud::{self, CloudSecrets};
-use super::in_use::lock_of;
+use super::in_use::why_locked;
 use super::keystore::Keystores;
 use super::keystore_files::{FoundFiles, KeystoreFile, files};
 use super::parallel::on_all_processors;
@@ -240,7 +240,7 @@ fn open(keystores: &Keystores, file: &Path, password: &PasswordFile) -> Result<V
 
 /// Reads a keystore, unless a running validator client signs with it.
 pub(super) fn read_keystore(file: &Path) -> Result<Zeroizing<String>, KeyFailure> {
-    match lock_of(file) {
+    match why_locked(file) {
         Some(why) => Err(KeyFailure::new(file, why)),
         None => read_text(file),
     }

@@ -12,7 +12,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 /// Why the keystore must not be used. `None`: no running program has locked it.
-pub(super) fn lock_of(keystore: &Path) -> Option<String> {
+pub(super) fn why_locked(keystore: &Path) -> Option<String> {
     let lock = lock_file(keystore);
     let remedy = format!("stop that client. If it has stopped, delete {}", lock.display());
     match File::open(&lock) {
@@ -67,26 +67,26 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let keystore = folder.path().join("k.json");
         std::fs::write(&keystore, "{}").unwrap();
-        assert_eq!(lock_of(&keystore), None);
+        assert_eq!(why_locked(&keystore), None);
 
         let lock = lock_file(&keystore);
         let of_teku = |process: u64| std::fs::write(&lock, process.to_ne_bytes()).unwrap();
         of_teku(std::process::id().into());
-        let why = lock_of(&keystore).unwrap();
+        let why = why_locked(&keystore).unwrap();
         assert!(
             why.contains(&format!("process {}", std::process::id())) && why.contains("k.json.lock"),
             "{why}"
         );
         of_teku(u64::MAX);
-        assert_eq!(lock_of(&keystore), None, "a leftover of a crash");
+        assert_eq!(why_locked(&keystore), None, "a leftover of a crash");
 
         std::fs::write(&lock, "").unwrap();
-        assert_eq!(lock_of(&keystore), None, "a leftover of a crash");
+        assert_eq!(why_locked(&keystore), None, "a leftover of a crash");
         let held = File::open(&lock).unwrap();
         held.lock().unwrap();
-        assert!(lock_of(&keystore).unwrap().contains("uses it"));
+        assert!(why_locked(&keystore).unwrap().contains("uses it"));
         drop(held);
-        assert_eq!(lock_of(&keystore), None);
+        assert_eq!(why_locked(&keystore), None);
     }
 
     #[test]
@@ -111,10 +111,10 @@ mod tests {
             .unwrap();
         let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
         assert!(output.any(|line| line.unwrap().ends_with("locked")), "the child has ended");
-        assert!(lock_of(&keystore).unwrap().contains("has locked it"));
+        assert!(why_locked(&keystore).unwrap().contains("has locked it"));
         drop(child.stdin.take());
         output.for_each(drop);
         assert!(child.wait().unwrap().success());
-        assert_eq!(lock_of(&keystore), None);
+        assert_eq!(why_locked(&keystore), None);
     }
 }

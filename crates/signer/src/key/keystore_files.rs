@@ -1,7 +1,7 @@
 //! Finds the keystores in a folder. The signer and `interlock key add-all` both use these rules.
 //!
 //! A folder on a real machine also has other files, and validators that its client must not sign for. They are left
-//! out, and the reason is reported. Only what should be a usable keystore and is not counts as a failure.
+//! out, and the reason is reported. Only a keystore that should sign but is unusable counts as a failure.
 
 use super::client_list::{self, Listed};
 use super::folder::{KeyFailure, PasswordFile, name, read_text, sorted};
@@ -48,7 +48,7 @@ impl FoundFiles {
     /// Finds `*.json` in this folder, but not in its subfolders.
     pub(super) fn of_folder(folder: &Path) -> io::Result<Self> {
         let files = files(folder, &["json"])?;
-        let others = on_all_processors(&files, |file| other_file(file));
+        let others = on_all_processors(&files, |file| why_no_keystore(file));
         let mut found = Self::default();
         for (file, other) in files.into_iter().zip(others) {
             match other {
@@ -64,7 +64,7 @@ impl FoundFiles {
     pub(super) fn of_client(validators: &Path, secrets: &Path) -> io::Result<Self> {
         let (mut found, mut listed_files) = (Self::default(), BTreeSet::new());
         for listed in client_list::read(validators)? {
-            let file = listed.keystore.as_deref().map(|keystore| beside(validators, keystore));
+            let file = listed.keystore.as_deref().map(|keystore| locate(validators, keystore));
             listed_files.extend(file.clone());
             if !listed.is_enabled {
                 found.leave_out(
@@ -103,9 +103,9 @@ impl FoundFiles {
     }
 }
 
-/// Where a listed keystore is now. The list has absolute paths, so a copied folder would name the files of the
-/// original.
-fn beside(validators: &Path, listed: &Path) -> PathBuf {
+/// Where a listed keystore is now. Prefers the file inside `validators`: the list has absolute paths, so a copied
+/// folder would name the files of the original.
+fn locate(validators: &Path, listed: &Path) -> PathBuf {
     let folder = listed.parent().map(name).unwrap_or_default();
     let here = validators.join(folder).join(name(listed));
     if here.exists() { here } else { validators.join(listed) }
@@ -135,7 +135,7 @@ fn keystore_in(folder: &Path) -> io::Result<Option<PathBuf>> {
 }
 
 /// Why a JSON file is not meant to be a keystore. `None`: it is one, or it is damaged.
-fn other_file(file: &Path) -> Option<String> {
+fn why_no_keystore(file: &Path) -> Option<String> {
     let metadata = file.metadata().ok()?;
     if metadata.is_dir() {
         return Some("it is a directory".to_owned());

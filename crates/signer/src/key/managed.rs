@@ -29,13 +29,13 @@ impl Files {
     }
 
     fn named(folder: &Path, name: &str) -> Self {
-        let file = |ending| in_full(&folder.join(format!("{name}.{ending}")));
+        let file = |ending| full_path(&folder.join(format!("{name}.{ending}")));
         Self { configuration: file("yaml"), keystore: file("json"), password: file("password") }
     }
 }
 
 /// Returns an absolute path. Web3Signer writes absolute paths, but a folder can be configured with a relative path.
-fn in_full(path: &Path) -> PathBuf {
+fn full_path(path: &Path) -> PathBuf {
     absolute(path).unwrap_or_else(|_| path.to_owned())
 }
 
@@ -46,7 +46,7 @@ pub(crate) fn keystore_file(folder: &Path, key: &PublicKey) -> PathBuf {
 
 /// Whether a key manager added the key, with this keystore.
 pub(crate) fn is_managed(folder: &Path, key: &PublicKey, keystore: &Path) -> bool {
-    let keystore = in_full(keystore);
+    let keystore = full_path(keystore);
     Files::of_all_releases(folder, key).iter().any(|files| files.keystore == keystore)
 }
 
@@ -71,7 +71,7 @@ pub(crate) fn has_other_configuration(folder: &Path, key: &PublicKey) -> bool {
         let managed_file = text.and_then(|text| serde_saphyr::from_str::<ManagedFile>(&text).ok());
         let is_written_here = managed_file.is_some_and(|managed_file| {
             managed_file.r#type == "file-keystore"
-                && in_full(&folder.join(managed_file.keystore_file)) == files.keystore
+                && full_path(&folder.join(managed_file.keystore_file)) == files.keystore
         });
         !is_written_here && files.configuration.try_exists().unwrap_or(true)
     };

@@ -118,7 +118,7 @@ pub enum StoreError {
 }
 
 impl StoreError {
-    /// The same problem as one that may pass in moments, because another program corrects it.
+    /// Makes a failure [`Self::Interrupted`], so that the request is repeated. For files that another program renews.
     fn into_interrupted(self) -> Self {
         match self {
             Self::Unavailable(problem) | Self::Refused(problem) => Self::Interrupted(problem),
@@ -285,7 +285,7 @@ impl Key {
         }
     }
 
-    /// The public key is in the share file. So this does not wait for other signers, which may be waiting for this one.
+    /// Takes the public key from the share file. So it does not wait for other signers, which may wait for this one.
     fn of_share(split: Arc<SplitKey>, chain: &ChainIdentity) -> Self {
         let public_key = SchemeKey::Ed25519(split.public_key());
         Self { id: KeyId::of(chain, &public_key.to_core()), public_key, private: Private::Split(split) }
@@ -296,7 +296,7 @@ impl Key {
         Self::of_validator(key, public_key, chain)
     }
 
-    /// Does the same without computing the public key, because tens of thousands of keys are opened at once.
+    /// Like [`Self::in_memory`], but does not compute the public key: tens of thousands of keys are opened at once.
     pub(crate) fn of_validator(key: SecretKey, public_key: SchemeKey, chain: &ChainIdentity) -> Self {
         Self { id: KeyId::of(chain, &public_key.to_core()), public_key, private: Private::Memory(key) }
     }

@@ -42,7 +42,7 @@ impl KeystoreFolder {
         // `folder` may also contain the password files. They are not read here.
         for found in [FoundFiles::of_folder(folder)?, FoundFiles::of_client(validators, folder)?] {
             for file in found.keystores.into_iter().map(|keystore| keystore.file) {
-                match named(&file) {
+                match stated_key(&file) {
                     Ok(Some(key)) => drop(read.keys.insert(key)),
                     Ok(None) => read.unusable.push(format!(
                         "{}: the keystore does not contain its public key: use --public-keys",
@@ -70,7 +70,7 @@ impl KeyFolder {
         let Content { entries, left_out, disabled } = self.content()?;
         for entry in entries {
             match &entry {
-                Ok(Entry::Keystore { file, password }) => match with_password(file, password) {
+                Ok(Entry::Keystore { file, password }) => match check_keystore(file, password) {
                     Ok(Some(key)) => drop(keys.insert(key)),
                     Ok(None) => others.push(entry),
                     Err(failure) => failures.push(failure),
@@ -86,15 +86,16 @@ impl KeyFolder {
     }
 }
 
-/// A start needs the password. Report now if it is missing, while the operator can still start the old signer again.
-fn with_password(file: &Path, password: &PasswordFile) -> Result<Option<PublicKey>, KeyFailure> {
-    let key = named(file)?;
+/// Returns the public key that a keystore names, and checks that its password is readable. A start needs the password.
+/// So report a missing one now, while the operator can still start the old signer again.
+fn check_keystore(file: &Path, password: &PasswordFile) -> Result<Option<PublicKey>, KeyFailure> {
+    let key = stated_key(file)?;
     password.read()?;
     Ok(key)
 }
 
 /// The public key that a keystore, its file name or its folder names.
-fn named(file: &Path) -> Result<Option<PublicKey>, KeyFailure> {
+fn stated_key(file: &Path) -> Result<Option<PublicKey>, KeyFailure> {
     let key = named_key(&read_keystore(file)?).map_err(|error| KeyFailure::new(file, error))?;
     // Some clients use the key as the name of the file or of its folder.
     let key_in = |name: &std::ffi::OsStr| parse_identifier(name.to_str()?).ok();

@@ -4,11 +4,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 /// Runs `work` for each item, on all processors. The results have the order of the items.
 pub(super) fn on_all_processors<T: Sync, R: Send>(items: &[T], work: impl Fn(&T) -> R + Sync) -> Vec<R> {
-    side_by_side(interlock_host::processors(), items, || (), |(), item| work(item))
+    on_threads(interlock_host::processors(), items, || (), |(), item| work(item))
 }
 
 /// Does the same on a given number of threads, for work that mostly waits. `start` creates the state of each thread.
-pub(super) fn side_by_side<T: Sync, R: Send, S>(
+pub(super) fn on_threads<T: Sync, R: Send, S>(
     threads: usize,
     items: &[T],
     start: impl Fn() -> S + Sync,

@@ -126,6 +126,7 @@ impl SchemeKey {
         self.verified(message, signature).is_some()
     }
 
+    /// [`Self::verify`] as an `Option`, so that `?` works. `None`: the signature is invalid.
     fn verified(&self, message: &[u8], signature: &[u8]) -> Option<()> {
         match self {
             Self::Ed25519(key) => {

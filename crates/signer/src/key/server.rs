@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// Enough for a key with hundreds of versions.
 const ANSWER_BYTES_MAX: usize = 256 * 1024;
 /// Longest part of an answer that an error repeats.
-const SAID_CHARS_MAX: usize = 300;
+const LOG_TEXT_CHARS_MAX: usize = 300;
 
 /// One server, over a connection that stays open between signatures.
 #[derive(Debug)]
@@ -30,6 +30,7 @@ impl Server {
         Self::waiting(target, authorities, certificate, TIMEOUT)
     }
 
+    /// Like [`Self::open`], with another time limit for each answer.
     pub(super) fn waiting(
         target: Target,
         authorities: Option<&Path>,
@@ -56,7 +57,8 @@ impl Server {
     }
 }
 
-/// The failure that an answer with this status means. Clients of these services repeat a request after the same ones.
+/// Converts an HTTP status to an error. It is [`StoreError::Interrupted`] for the statuses after which other clients of
+/// these services repeat a request too.
 pub(super) fn failure(status: StatusCode, problem: String) -> StoreError {
     // Vault sends 412 while a new token has not reached all servers.
     let may_pass = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::PRECONDITION_FAILED)
@@ -65,7 +67,7 @@ pub(super) fn failure(status: StatusCode, problem: String) -> StoreError {
 }
 
 /// Text from a server, as one short line for a log.
-pub(super) fn said(text: &str) -> String {
+pub(super) fn log_text(text: &str) -> String {
     let line = text.split(char::is_control).filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ");
-    line.chars().take(SAID_CHARS_MAX).collect()
+    line.chars().take(LOG_TEXT_CHARS_MAX).collect()
 }

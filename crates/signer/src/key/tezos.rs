@@ -78,6 +78,7 @@ pub(super) fn verify(key: &PublicKey, message: &[u8], signature: &[u8]) -> bool 
     verified(key, message, signature).is_some()
 }
 
+/// [`verify`] as an `Option`, so that `?` works. `None`: the signature is invalid.
 fn verified(key: &PublicKey, message: &[u8], signature: &[u8]) -> Option<()> {
     let point = key.point();
     match key.curve() {

@@ -35,7 +35,7 @@ pub(crate) struct Known {
     pub(crate) until: Instant,
 }
 
-/// The side of the caller.
+/// Sends requests to the thread of a key store.
 #[derive(Debug)]
 pub(super) struct Worker {
     requests: SyncSender<Request>,
@@ -52,8 +52,8 @@ struct Request {
     answer: oneshot::Sender<Result<Vec<Vec<u8>>, StoreError>>,
 }
 
-/// The side of the store.
-struct Served {
+/// The state of the thread that uses the key store.
+struct StoreThread {
     store: Box<dyn KeyStore>,
     public_key: SchemeKey,
     works: Arc<watch::Sender<bool>>,
@@ -87,7 +87,7 @@ impl Worker {
             let is_waited_for = opened.send(found.clone()).is_ok();
             let found = found.ok().filter(|_| is_waited_for);
             if let Some(public_key) = known.map(|known| known.public_key).or(found) {
-                Served { store, public_key, works: of_thread, timeout, refused: None }.run(&received);
+                StoreThread { store, public_key, works: of_thread, timeout, refused: None }.run(&received);
             }
         };
         spawn(serve)?;
@@ -140,7 +140,7 @@ impl Worker {
     }
 }
 
-impl Served {
+impl StoreThread {
     fn run(mut self, requests: &Receiver<Request>) {
         let mut used_at = Instant::now();
         loop {
@@ -160,7 +160,7 @@ impl Served {
                     // A store that already failed is tried again in a second.
                     let works = *self.works.borrow();
                     let now = Instant::now();
-                    let _told = self.sign(&[TRIAL.to_vec()], if works { now + self.timeout } else { now });
+                    let _logged = self.sign(&[TRIAL.to_vec()], if works { now + self.timeout } else { now });
                 }
                 Err(RecvTimeoutError::Disconnected) => return,
             }
@@ -201,6 +201,7 @@ fn spawn(work: impl FnOnce() + Send + 'static) -> Result<(), StoreError> {
         .map_err(|error| StoreError::Unavailable(format!("the operating system gives no thread: {error}")))
 }
 
+/// Signs each message, and verifies each signature.
 fn sign(
     store: &mut dyn KeyStore,
     public_key: &SchemeKey,
@@ -213,11 +214,12 @@ fn sign(
     messages.iter().map(checked).collect()
 }
 
+/// Sets whether the key store signs, and logs each change.
 pub(super) fn publish(works: &watch::Sender<bool>, found: Result<(), &str>) {
-    let is_news = works.send_if_modified(|works| std::mem::replace(works, found.is_ok()) != found.is_ok());
+    let changed = works.send_if_modified(|works| std::mem::replace(works, found.is_ok()) != found.is_ok());
     match found {
-        Ok(()) if is_news => tracing::info!("the key store signs again"),
-        Err(problem) if is_news => tracing::error!("the key store cannot sign: {problem}"),
+        Ok(()) if changed => tracing::info!("the key store signs again"),
+        Err(problem) if changed => tracing::error!("the key store cannot sign: {problem}"),
         _ => {}
     }
 }

@@ -131,6 +131,7 @@ impl Validator {
         Self { public_key, chain_id: chain(&chain_id)?, last_signed }.checked()
     }
 
+    /// Rejects the validator if another key made its last signature.
     fn checked(self) -> Result<Self, ValidatorError> {
         let kept = self.last_signed.as_ref().and_then(|last| last.signature.as_ref());
         match kept {

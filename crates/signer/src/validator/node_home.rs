@@ -102,14 +102,14 @@ impl NodeHome {
         let databases = std::fs::read_dir(&self.databases).ok()?;
         databases.flatten().find_map(|database| {
             let lock = std::fs::metadata(database.path().join("LOCK")).ok()?;
-            holder_of(&locks, lock.dev(), lock.ino())
+            locking_process(&locks, lock.dev(), lock.ino())
         })
     }
 }
 
 /// The process that holds a lock on this file, from the lines of `/proc/locks`. The fifth word is the process, the
 /// sixth is the device and the file.
-fn holder_of(locks: &str, device: u64, inode: u64) -> Option<u32> {
+fn locking_process(locks: &str, device: u64, inode: u64) -> Option<u32> {
     let major = (device >> 8) & 0xfff | (device >> 32) & !0xfff;
     let minor = device & 0xff | (device >> 12) & !0xff;
     let file = format!("{major:02x}:{minor:02x}:{inode}");
@@ -154,8 +154,8 @@ mod tests {
     fn a_lock_is_told_by_device_and_file() {
         let locks =
             "1: FLOCK  ADVISORY  WRITE 77 fe:10:42 0 EOF\n1: -> FLOCK  ADVISORY  WRITE 78 fe:10:43 0 EOF\n";
-        assert_eq!(holder_of(locks, 0xfe10, 42), Some(77));
-        assert_eq!(holder_of(locks, 0xfe00, 42), None);
-        assert_eq!(holder_of(locks, 0xfe10, 43), None, "it waits");
+        assert_eq!(locking_process(locks, 0xfe10, 42), Some(77));
+        assert_eq!(locking_process(locks, 0xfe00, 42), None);
+        assert_eq!(locking_process(locks, 0xfe10, 43), None, "it waits");
     }
 }

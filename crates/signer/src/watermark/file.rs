@@ -98,7 +98,7 @@ impl Record {
         all.into_iter().flat_map(|Marks { signed, pending }| signed.into_iter().chain(pending))
     }
 
-    /// Its version and bytes.
+    /// Returns the version of the format, and the bytes.
     pub(crate) fn encode(&self) -> (u32, Vec<u8>) {
         let Ok(bytes) = minicbor::to_vec(self) else { unreachable!("writing to memory cannot fail") };
         (if self.window_height.is_some() { FORMAT_WINDOW } else { FORMAT_PLAIN }, bytes)

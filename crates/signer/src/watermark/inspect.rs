@@ -93,7 +93,7 @@ fn read_directory(
         match keys.get_mut(&found.key) {
             // The section of this key was renamed, and both files are there.
             Some(known) => {
-                known.claim = both(&known.claim, &found.claim);
+                known.claim = merge_claims(&known.claim, &found.claim);
                 known.signer = known.signer.take().or(found.signer);
             }
             None => drop(keys.insert(found.key, found)),
@@ -103,7 +103,7 @@ fn read_directory(
 }
 
 /// Combines what two files of one key say. A key is for one chain, so both claims are of the same type.
-fn both(one: &Claim, other: &Claim) -> Claim {
+fn merge_claims(one: &Claim, other: &Claim) -> Claim {
     match (one, other) {
         (Claim::Cometbft(one), Claim::Cometbft(other)) => Claim::Cometbft(CometbftClaim {
             floor_height: one.floor_height.max(other.floor_height),

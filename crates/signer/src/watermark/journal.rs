@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 /// First bytes of a frame; the last one is the version of the format.
 const MAGIC: [u8; 4] = *b"IWJ\x01";
-/// Magic 4, number 8, length of the records 4.
+/// The magic (4 bytes), the number of the frame (8), and the length of its records (4).
 const HEADER_BYTES: usize = 16;
 const CHECKSUM_BYTES: usize = 4;
 /// Storage devices fail in units of this size.

@@ -298,8 +298,8 @@ impl Watermark {
         self.replace(name, record)
     }
 
-    /// Returns what this signer may have signed, or learned from a guard cluster, if this guard cluster does not
-    /// exclude it.
+    /// How far this watermark is above `guard`, the record of a guard cluster. `None`: that cluster excludes all that
+    /// this signer may have signed, or learned from a guard cluster.
     pub(crate) fn excess(&self, guard: &NewWatermark) -> Option<Excess> {
         let floor_height = self.record.floor_height;
         if self.record.votes.is_some() {
@@ -321,8 +321,8 @@ impl Watermark {
         }
     }
 
-    /// Resets the watermark for a key that was removed, before anything was approved for it, and added again. `false`:
-    /// this signer signed with the key, or may have, so nothing changes.
+    /// Resets the watermark of a key that was removed before its first approval, and then added again. `false`: this
+    /// signer signed with the key, or may have, so nothing changes.
     pub(crate) fn begin_again(
         &mut self,
         name: &KeyName,
@@ -466,7 +466,7 @@ impl WindowNote {
 }
 
 /// The content of a watermark file that is only read.
-pub(crate) struct Found {
+pub(crate) struct Summary {
     pub(crate) cluster: ClusterId,
     pub(crate) key: KeyId,
     pub(crate) floor_height: u64,
@@ -479,14 +479,14 @@ pub(crate) struct Found {
 }
 
 /// Reads a watermark file without writing to it.
-pub(crate) fn read_record(disk: &dyn Disk, path: &Path) -> Result<Found, WatermarkError> {
+pub(crate) fn read_record(disk: &dyn Disk, path: &Path) -> Result<Summary, WatermarkError> {
     let unreadable = |reason: String| WatermarkError::Unreadable { path: path.to_owned(), reason };
     let content =
         read_record_file(disk, path, FORMAT_NEWEST).map_err(|error| unreadable(error.to_string()))?;
     let record = Record::decode(&content).map_err(unreadable)?;
     let newest = record.all_marks().max_by_key(|mark| mark.position);
     let Record { cluster, key, floor_height, signer, votes, .. } = record;
-    Ok(Found { cluster, key, floor_height, newest, signer, by_kind: votes.is_some() })
+    Ok(Summary { cluster, key, floor_height, newest, signer, by_kind: votes.is_some() })
 }
 
 #[cfg(test)]

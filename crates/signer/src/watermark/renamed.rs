@@ -27,9 +27,9 @@ pub(crate) fn take_over(
 ) -> Result<Option<PathBuf>, WatermarkError> {
     let found = find_renamed(disk, state_dir, name, key)?;
     if let Some(file) = &found {
-        // First the second file, because this is repeated while the first has its old name.
-        let second = file.with_extension(&SHARE_ENDING[1..]);
-        match disk.rename(&second, &share_path_of(state_dir, name)) {
+        // Rename the share watermark first. After a crash, this runs again only if the main file has its old name.
+        let share_file = file.with_extension(&SHARE_ENDING[1..]);
+        match disk.rename(&share_file, &share_path_of(state_dir, name)) {
             Err(error) if !error.is_not_found() => return Err(unusable(name)(error)),
             _ => {}
         }

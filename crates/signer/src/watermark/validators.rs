@@ -64,7 +64,7 @@ pub(crate) fn journal_path(state_dir: &Path) -> PathBuf {
 
 /// Whether this signer may request an approval for this message, and sign it.
 pub(crate) fn check(newest: &EthereumRecord, asked: &EthereumIntent) -> Result<(), LocalRefusal> {
-    let (at, is_free) = match (*asked, newest.block, newest.attestation) {
+    let (at, is_allowed) = match (*asked, newest.block, newest.attestation) {
         (EthereumIntent::Block { slot, signing_root }, Some(block), _) => {
             let is_same = slot == block.slot && block.signing_root == Some(signing_root);
             (Position::EthereumBlock { slot: block.slot }, is_same || slot > block.slot)
@@ -79,10 +79,10 @@ pub(crate) fn check(newest: &EthereumRecord, asked: &EthereumIntent) -> Result<(
             return Ok(());
         }
     };
-    if is_free { Ok(()) } else { Err(LocalRefusal::Slashable { newest: at, asked: asked.position() }) }
+    if is_allowed { Ok(()) } else { Err(LocalRefusal::Slashable { newest: at, asked: asked.position() }) }
 }
 
-/// Adds a message that may be signed from now on to the marks.
+/// Returns the marks with `asked` as the newest block or attestation. From then on, it may have been signed.
 pub(crate) fn with(newest: &EthereumRecord, asked: &EthereumIntent) -> EthereumRecord {
     match *asked {
         EthereumIntent::Block { slot, signing_root } => {
@@ -108,10 +108,10 @@ pub(crate) fn raised(one: &EthereumRecord, other: &EthereumRecord) -> EthereumRe
     let attestation = match (one.attestation, other.attestation) {
         (Some(one), Some(other)) => {
             let newest = if one.target_epoch >= other.target_epoch { one } else { other };
-            let is_open = one.target_epoch != other.target_epoch || one == other;
+            let may_repeat = one.target_epoch != other.target_epoch || one == other;
             Some(AttestationMark {
                 source_epoch: one.source_epoch.max(other.source_epoch),
-                signing_root: newest.signing_root.filter(|_| is_open),
+                signing_root: newest.signing_root.filter(|_| may_repeat),
                 ..newest
             })
         }
@@ -420,7 +420,7 @@ mod tests {
     #[test]
     fn only_what_no_newest_message_contradicts_may_be_signed() {
         let newest = after(&[attestation(3, 5, 1), block(170, 1)]);
-        for (asked, is_free) in [
+        for (asked, is_allowed) in [
             (attestation(3, 5, 1), true),
             (attestation(3, 5, 2), false),
             (attestation(4, 5, 1), false),
@@ -433,7 +433,7 @@ mod tests {
             (block(171, 2), true),
             (block(169, 1), false),
         ] {
-            assert_eq!(check(&newest, &asked).is_ok(), is_free, "{asked:?}");
+            assert_eq!(check(&newest, &asked).is_ok(), is_allowed, "{asked:?}");
             assert_eq!(check(&EthereumRecord::default(), &asked), Ok(()));
         }
     }
@@ -454,8 +454,8 @@ mod tests {
                 let both = raised(&one, &other);
                 assert_eq!(both, raised(&other, &one));
                 for asked in all {
-                    let is_free = check(&one, &asked).is_ok() && check(&other, &asked).is_ok();
-                    assert!(is_free || check(&both, &asked).is_err(), "{one:?} {other:?} {asked:?}");
+                    let is_allowed = check(&one, &asked).is_ok() && check(&other, &asked).is_ok();
+                    assert!(is_allowed || check(&both, &asked).is_err(), "{one:?} {other:?} {asked:?}");
                 }
             }
         }

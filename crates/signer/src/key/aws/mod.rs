@@ -8,7 +8,7 @@ pub(super) mod signature;
 
 use super::credential::read_private;
 use super::place::StoreFields;
-use super::server::{Server, failure, said};
+use super::server::{Server, failure, log_text};
 use super::{KeyError, KeyStore, Opened, SchemeKey, StoreError};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -69,10 +69,10 @@ impl TryFrom<Fields> for AwsKey {
     type Error = String;
 
     fn try_from(fields: Fields) -> Result<Self, String> {
-        let (region, named) = place_of(&fields.key_arn)?;
-        let endpoint = match (fields.endpoint, named) {
+        let (region, of_region) = region_and_endpoint(&fields.key_arn)?;
+        let endpoint = match (fields.endpoint, of_region) {
             (Some(endpoint), _) => endpoint,
-            (None, Some(named)) => named,
+            (None, Some(of_region)) => of_region,
             (None, None) => return Err("endpoint: use an endpoint of the same AWS partition".to_owned()),
         };
         let endpoint = Target::private(&endpoint, false).map_err(|error| format!("endpoint: {error}"))?;
@@ -102,7 +102,7 @@ impl TryFrom<Fields> for AwsKey {
 }
 
 /// Returns the region of a key, and the endpoint there.
-fn place_of(arn: &str) -> Result<(String, Option<String>), String> {
+fn region_and_endpoint(arn: &str) -> Result<(String, Option<String>), String> {
     let parts: Vec<&str> = arn.split(':').collect();
     let is_plain = |text: &str| {
         let allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
@@ -255,7 +255,7 @@ pub(super) fn is_throttling(kind: &str) -> bool {
 /// Names only the type of the error: its text may repeat the request, with the session token.
 fn problem(status: StatusCode, answer: &Value) -> StoreError {
     let kind = answer.get("__type").and_then(Value::as_str).unwrap_or_default();
-    let kind = said(kind.rsplit('#').next().unwrap_or_default());
+    let kind = log_text(kind.rsplit('#').next().unwrap_or_default());
     let remedy = match kind.as_str() {
         "" => return failure(status, format!("HTTP status {}", status.as_u16())),
         "AccessDeniedException" => "allow kms:Sign and kms:GetPublicKey for this key and these credentials",

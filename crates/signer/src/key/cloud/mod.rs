@@ -12,7 +12,7 @@ mod service;
 mod session;
 
 use super::folder::{KeyFailure, ValidatorKey};
-use super::parallel::{on_all_processors, side_by_side};
+use super::parallel::{on_all_processors, on_threads};
 use super::web3signer::secret_key;
 use service::{Failure, Kind, Service};
 use std::collections::BTreeMap;
@@ -54,7 +54,7 @@ pub(crate) struct CloudSecrets {
 /// Environment variables. Tests have their own.
 type Variables<'a> = &'a (dyn Fn(&str) -> Option<String> + Sync);
 
-/// What a store can do. Many threads share it.
+/// Lists and reads the secrets of one cloud. Many threads share it.
 trait Store: Sync {
     /// A connection for one thread.
     fn connect(&self) -> Result<Service, Failure>;
@@ -81,8 +81,8 @@ impl CloudStore {
     }
 }
 
-/// A store in use.
-struct Opened<'a> {
+/// An opened store that secrets are read from.
+struct Source<'a> {
     settings: &'a CloudStore,
     store: Box<dyn Store + 'a>,
     /// Why the store is unreachable or overloaded. Then its other secrets are not requested.
@@ -103,11 +103,11 @@ fn load_with(
     wanted: &[CloudSecrets],
     variables: Variables<'_>,
 ) -> io::Result<Vec<Result<ValidatorKey, KeyFailure>>> {
-    let (mut stores, mut secrets): (Vec<Opened<'_>>, _) = (Vec::new(), Vec::new());
+    let (mut stores, mut secrets): (Vec<Source<'_>>, _) = (Vec::new(), Vec::new());
     for CloudSecrets { store: settings, name } in wanted {
         let known = stores.iter().position(|known| known.settings == settings);
         let index = known.unwrap_or_else(|| {
-            stores.push(Opened { settings, store: settings.open(variables), unreachable: OnceLock::new() });
+            stores.push(Source { settings, store: settings.open(variables), unreachable: OnceLock::new() });
             stores.len() - 1
         });
         match name {
@@ -122,7 +122,7 @@ fn load_with(
     }
     let progress =
         Progress { last_logged: Mutex::new(Instant::now()), done: AtomicUsize::new(0), of: secrets.len() };
-    let texts = side_by_side(AT_ONCE, &secrets, BTreeMap::new, |services, (index, name)| {
+    let texts = on_threads(AT_ONCE, &secrets, BTreeMap::new, |services, (index, name)| {
         let text = stores[*index].read(services.entry(*index), name);
         progress.log_progress();
         text.map_err(|reason| KeyFailure::new(Path::new(name), reason))
@@ -138,10 +138,10 @@ fn load_with(
     Ok(keys.into_iter().flatten().collect())
 }
 
-/// The connections of one thread, by store.
+/// The connection of one thread to one store. Vacant until the thread first reads from that store.
 type Entry<'a> = std::collections::btree_map::Entry<'a, usize, Service>;
 
-impl Opened<'_> {
+impl Source<'_> {
     fn read(&self, service: Entry<'_>, name: &str) -> Result<Zeroizing<String>, String> {
         if let Some(reason) = self.unreachable.get() {
             return Err(reason.clone());
@@ -192,16 +192,16 @@ fn keys_in(name: &str, text: &str) -> Vec<Result<ValidatorKey, KeyFailure>> {
     if keys.is_empty() { vec![Err(KeyFailure::new(Path::new(name), "this secret is empty"))] } else { keys }
 }
 
-/// Reads all pages of a list. `next` reads the page at a mark. It returns the names, and the mark of the next page.
+/// Reads all pages of a list. `next` reads the page at a cursor, and returns its names and the next cursor.
 fn pages(
     mut next: impl FnMut(Option<String>) -> Result<(Vec<String>, Option<String>), Failure>,
 ) -> Result<Vec<String>, Failure> {
-    let (mut names, mut mark) = (Vec::new(), None);
+    let (mut names, mut cursor) = (Vec::new(), None);
     for _ in 0..PAGES_MAX {
-        let (page, further) = next(mark)?;
+        let (page, further) = next(cursor)?;
         names.extend(page);
-        mark = further.filter(|mark| !mark.is_empty());
-        if mark.is_none() {
+        cursor = further.filter(|cursor| !cursor.is_empty());
+        if cursor.is_none() {
             return Ok(names);
         }
     }

@@ -4,7 +4,7 @@
 //! if it does not configure an address.
 
 use crate::key::repeat::spread;
-use crate::key::server::said;
+use crate::key::server::log_text;
 use interlock_http::{BlockingClient, Client, HttpError, Request, Settings, StatusCode, Target};
 use std::path::Path;
 use std::thread::sleep;
@@ -75,7 +75,7 @@ pub(super) struct Service {
 
 impl Service {
     pub(super) fn open(address: &str, service_settings: ServiceSettings<'_>) -> Result<Self, Failure> {
-        let target = checked(address, service_settings.allows_http)?;
+        let target = allowed_target(address, service_settings.allows_http)?;
         let settings = Settings {
             authorities: service_settings.authorities,
             certificate: None,
@@ -137,15 +137,15 @@ impl Service {
         }
         let body = Zeroizing::new(answer.body.map_err(unreachable)?.to_vec());
         read(status, &body).map_err(|failure| Failure {
-            reason: format!("{}: {}", self.address, said(&failure.reason)),
+            reason: format!("{}: {}", self.address, log_text(&failure.reason)),
             ..failure
         })
     }
 }
 
 /// Parses an address, and checks that it may be asked.
-fn checked(address: &str, allows_http: bool) -> Result<Target, Failure> {
-    let refused = |reason: &str| Failure::lasting(format!("endpoint {}: {reason}", said(address)));
+fn allowed_target(address: &str, allows_http: bool) -> Result<Target, Failure> {
+    let refused = |reason: &str| Failure::lasting(format!("endpoint {}: {reason}", log_text(address)));
     let target = Target::private(address, allows_http).map_err(|error| refused(&error.to_string()))?;
     if cfg!(any(test, debug_assertions)) && !target.is_here() {
         return Err(Failure::lasting(format!(

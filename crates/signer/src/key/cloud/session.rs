@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 
 /// Credentials are used this long. All clouds issue them for longer: their metadata addresses renew them 5 minutes
 /// before the end.
-const USED: Duration = Duration::from_secs(4 * 60);
-/// If the service issues no credentials, this counts for all secrets this long. Credentials that are younger are not
-/// renewed after a rejection, because new ones would be rejected too.
-const SETTLED: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 5 });
+const REUSE_FOR: Duration = Duration::from_secs(4 * 60);
+/// Shortest time between two requests for credentials. Until then, a failed request counts for all secrets. Rejected
+/// credentials that are younger than this are not renewed, because new ones would be rejected too.
+const RENEW_PAUSE: Duration = Duration::from_secs(if cfg!(test) { 0 } else { 5 });
 
 /// The credentials, and when they were issued. `None`: a service rejected them.
 type Issued<T> = (Result<Arc<T>, Failure>, Option<Instant>);
@@ -33,7 +33,7 @@ impl<T> Session<T> {
     pub(super) fn get(&self, issue: impl FnOnce() -> Result<T, Failure>) -> Result<Arc<T>, Failure> {
         let mut newest = self.newest();
         if let Some((known, Some(since))) = &*newest
-            && since.elapsed() < if known.is_ok() { USED } else { SETTLED }
+            && since.elapsed() < if known.is_ok() { REUSE_FOR } else { RENEW_PAUSE }
         {
             return known.clone();
         }
@@ -45,7 +45,7 @@ impl<T> Session<T> {
     /// Call this after a service rejected the credentials. `true`: a retry can get new ones.
     pub(super) fn end(&self) -> bool {
         match &mut *self.newest() {
-            Some((Ok(_), since)) if since.is_none_or(|since| since.elapsed() >= SETTLED) => {
+            Some((Ok(_), since)) if since.is_none_or(|since| since.elapsed() >= RENEW_PAUSE) => {
                 *since = None;
                 true
             }

@@ -221,11 +221,11 @@ impl Pkcs11Key {
         for slot in library.get_slots_with_token().map_err(unavailable)? {
             // A faulty reader must not hide the others.
             let Ok(token) = library.get_token_info(slot) else { continue };
-            let is_meant = match &self.token {
+            let is_match = match &self.token {
                 Token::Label(label) => token.label() == label,
                 Token::Slot(number) => slot.id() == *number,
             };
-            if is_meant {
+            if is_match {
                 return Ok((slot, token));
             }
             labels.push(format!("{:?} in slot {}", token.label(), slot.id()));
@@ -241,7 +241,8 @@ impl Pkcs11Key {
         session.find_objects(&wanted).map_err(unavailable)
     }
 
-    /// Most tokens have a public key object next to the private one. Some have the point only in the private one.
+    /// Reads the public key and its type. Most tokens have a public key object next to the private one. Some have the
+    /// point only in the private one.
     fn public(&self, session: &Session, private: ObjectHandle) -> Result<(SchemeKey, KeyType), StoreError> {
         let mut objects = self.objects(session, ObjectClass::PUBLIC_KEY)?;
         objects.push(private);

@@ -57,6 +57,7 @@ impl Module {
         Arc::clone(lock(&MODULES).entry(path.to_owned()).or_insert_with(|| Arc::new(new())))
     }
 
+    /// Loads and initializes the library, if needed. It stays initialized until the last [`InUse`] is dropped.
     pub(super) fn enter(self: Arc<Self>) -> Result<InUse, StoreError> {
         let mut loaded = lock(&self.loaded);
         let library = match &loaded.library {

@@ -16,9 +16,9 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Pause before the sets are asked again, if none was reachable. Each further pause is twice as long.
-const ASK_AGAIN: Duration = Duration::from_millis(50);
+const ASK_PAUSE: Duration = Duration::from_millis(50);
 /// Pause between two trial signatures while the key is not healthy.
-const TRY_AGAIN: Duration = Duration::from_millis(500);
+const TRIAL_PAUSE: Duration = Duration::from_millis(500);
 
 type Signatures = Vec<Vec<u8>>;
 
@@ -52,12 +52,12 @@ impl SplitKey {
             // The result is in `works`.
             let _published = self.sign([TRIAL.to_vec()]).await;
             let _due = timeout(CHECK_EVERY, async { works.wait_for(|works| !works).await.is_ok() }).await;
-            sleep(TRY_AGAIN).await;
+            sleep(TRIAL_PAUSE).await;
         }
     }
 
     async fn sign_in_time(&self, link: &Link, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
-        let (until, mut pause) = (Instant::now() + link.timeout, ASK_AGAIN);
+        let (until, mut pause) = (Instant::now() + link.timeout, ASK_PAUSE);
         loop {
             match timeout_at(until, self.sign_once(link, messages)).await {
                 Ok(Err(StoreError::Interrupted(_))) if Instant::now() + pause < until => sleep(pause).await,
@@ -166,7 +166,8 @@ pub(crate) async fn try_with(key: &SplitKey, set: &[&Arc<Cosigner>]) -> Result<(
     joined.map(drop).map_err(|error| TrialError::Invalid(error.to_string()))
 }
 
-/// A failure of this signer itself. Only if its watermark failed, a standby can do better.
+/// Converts a failure of this signer itself. The key becomes not healthy only if this signer is not running or its
+/// watermark failed. In other cases, a standby could not do better.
 fn own_failure(problem: NoShare) -> StoreError {
     match problem {
         NoShare::NotRunning | NoShare::Watermark(LocalRefusal::Failed { .. }) => {

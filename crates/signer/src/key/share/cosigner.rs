@@ -143,7 +143,7 @@ impl Cosigner {
     }
 }
 
-/// The causes of a transport error are more helpful than the error itself.
+/// The text of the innermost cause, because it is more helpful than the transport error itself.
 pub(super) fn text_of(status: &tonic::Status) -> String {
     let mut text = status.message().to_owned();
     let mut source = std::error::Error::source(status);

@@ -270,7 +270,7 @@ impl Dealing<'_> {
             ours.push(begun.as_ref().map_or_else(Vec::new, |(_, commitment)| commitment.points().to_vec()));
             all_nonces.push(begun.map(|(nonces, _)| nonces));
         }
-        let points = self.tell_all(rounds, ours).await?;
+        let points = self.broadcast(rounds, ours).await?;
         let (mut all_commitments, mut ours) = (Vec::new(), Items::new());
         for (at, (set, nonces)) in sets.iter().zip(all_nonces).enumerate() {
             let commitment = |name: &&SignerId| {
@@ -282,7 +282,7 @@ impl Dealing<'_> {
             ours.push(part.map_err(|_| failed(set))?.map_or_else(Vec::new, |part| part.0.to_vec()));
             all_commitments.push(commitments);
         }
-        let parts = self.tell_all(rounds, ours).await?;
+        let parts = self.broadcast(rounds, ours).await?;
         for (at, (set, commitments)) in sets.iter().zip(all_commitments).enumerate() {
             let of_set = set
                 .iter()
@@ -295,7 +295,7 @@ impl Dealing<'_> {
     }
 
     /// A round with the same letter for all. The result has the letter of this signer too.
-    async fn tell_all(
+    async fn broadcast(
         &self,
         rounds: &mut Rounds<'_>,
         ours: Items,
@@ -329,7 +329,7 @@ fn order_of(introduced: &BTreeMap<SignerId, Introduction>) -> Vec<SignerId> {
     places.into_iter().filter_map(|place| place.or_else(|| others.next()).cloned()).collect()
 }
 
-/// 0, which no share has, if the signer is not among them.
+/// The id of the new share of a signer. If it is not in `signers`, the result is 0, which no share has.
 fn id_of(signers: &[SignerId], signer: &SignerId) -> u16 {
     (1..).zip(signers).find(|(_, name)| *name == signer).map_or(0, |(id, _)| id)
 }

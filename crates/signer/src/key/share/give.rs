@@ -118,7 +118,7 @@ enum Needs {
 enum Heard {
     Yes,
     No(NoShare),
-    /// This may change. The error counts if it does not.
+    /// A later report may allow the message. If none does in time, this is the error.
     NotYet(NoShare),
 }
 
@@ -268,6 +268,7 @@ fn needs_of(chain_id: &ChainId, messages: &[Vec<u8>]) -> Result<Needs, NoShare> 
     }
 }
 
+/// Compares what a message needs with the newest report of the guard nodes about the key.
 fn judge(needs: Needs, view: Option<&KeyView>) -> Heard {
     if needs == Needs::Nothing {
         return Heard::Yes;
@@ -296,7 +297,8 @@ impl Link {
         (0..place).fold(self.timeout, |patience, _| patience.mul_f64(0.9))
     }
 
-    /// Waits until a guard node has told this signer what the message needs.
+    /// Waits until a guard node confirms what the message needs: an active key, or an approval. Fails if the guard
+    /// node contradicts it, or after [`APPROVAL_PATIENCE`].
     async fn hear(&self, needs: Needs) -> Result<(), NoShare> {
         let mut view = self.view.clone();
         let mut missing = NoShare::NotDescribed;

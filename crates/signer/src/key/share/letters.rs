@@ -25,14 +25,14 @@ const LETTER_BYTES_MAX: usize = 16 * 1024;
 /// Pause before a letter is sent again.
 const SEND_AGAIN: Duration = Duration::from_millis(200);
 /// At the end, how long this signer still sends. A signer that has ended may have the letter, but cannot confirm it.
-const LAST_LETTERS: Duration = Duration::from_secs(5);
+const CLOSE_WAIT: Duration = Duration::from_secs(5);
 
 /// The contents of a letter.
 pub(super) type Items = Vec<Vec<u8>>;
 
-/// What this signer knows of one other.
+/// The letters and failures of one other signer.
 #[derive(Default)]
-struct Correspondent {
+struct OtherSigner {
     letters: BTreeMap<u32, Items>,
     /// Why it gave up.
     failure: Option<String>,
@@ -41,7 +41,7 @@ struct Correspondent {
 }
 
 #[derive(Clone)]
-struct Inbox(Arc<watch::Sender<BTreeMap<SignerId, Correspondent>>>);
+struct Inbox(Arc<watch::Sender<BTreeMap<SignerId, OtherSigner>>>);
 
 pub(super) struct Rounds<'a> {
     cosigners: &'a [Arc<Cosigner>],
@@ -60,7 +60,7 @@ impl<'a> Rounds<'a> {
         cosigners: &'a [Arc<Cosigner>],
         patience: Duration,
     ) -> Self {
-        let others = cosigners.iter().map(|cosigner| (cosigner.name.clone(), Correspondent::default()));
+        let others = cosigners.iter().map(|cosigner| (cosigner.name.clone(), OtherSigner::default()));
         let inbox = Inbox(Arc::new(watch::channel(others.collect()).0));
         let service = DealerServer::new(inbox.clone()).max_decoding_message_size(LETTER_BYTES_MAX);
         let mut server = JoinSet::new();
@@ -77,7 +77,7 @@ impl<'a> Rounds<'a> {
         let round = self.round;
         self.send(|name| Letter { round, items: letter_for(name), failure: String::new() });
         let mut inbox = self.inbox.0.subscribe();
-        let is_over = |others: &BTreeMap<SignerId, Correspondent>| {
+        let is_over = |others: &BTreeMap<SignerId, OtherSigner>| {
             others.values().all(|other| other.letters.contains_key(&round))
                 || others.values().any(|other| other.failure.is_some() && !other.letters.contains_key(&round))
         };
@@ -91,7 +91,7 @@ impl<'a> Rounds<'a> {
             None => {
                 Ok(others.iter().map(|(name, other)| (name.clone(), other.letters[&round].clone())).collect())
             }
-            Some((signer, Correspondent { failure: Some(reason), .. })) => {
+            Some((signer, OtherSigner { failure: Some(reason), .. })) => {
                 Err(DealingError::GaveUp { signer, reason: reason.clone() })
             }
             Some((signer, other)) => {
@@ -107,7 +107,7 @@ impl<'a> Rounds<'a> {
             self.send(|_| Letter { failure: failure.to_string(), ..Letter::default() });
         }
         let _unconfirmed =
-            timeout(LAST_LETTERS, async { while self.sending.join_next().await.is_some() {} }).await;
+            timeout(CLOSE_WAIT, async { while self.sending.join_next().await.is_some() {} }).await;
     }
 
     fn send(&mut self, mut letter_for: impl FnMut(&SignerId) -> Letter) {
@@ -137,7 +137,7 @@ impl<'a> Rounds<'a> {
 
 impl Inbox {
     /// Returns false if this signer does not know the other one.
-    fn change(&self, name: &SignerId, change: impl FnOnce(&mut Correspondent)) -> bool {
+    fn change(&self, name: &SignerId, change: impl FnOnce(&mut OtherSigner)) -> bool {
         self.0.send_if_modified(|others| others.get_mut(name).map(change).is_some())
     }
 }

@@ -70,7 +70,7 @@ async fn accept(listener: Listener, tls: TlsMaterial, accepted: mpsc::Sender<io:
         };
         let (tls, accepted) = (tls.clone(), accepted.clone());
         tokio::spawn(async move {
-            match timeout(HANDSHAKE_TIMEOUT, shake(&tls, stream)).await {
+            match timeout(HANDSHAKE_TIMEOUT, handshake(&tls, stream)).await {
                 Ok(Ok((stream, owner))) => {
                     let server = accepted.clone();
                     let ended = Box::pin(async move { server.closed().await });
@@ -85,7 +85,7 @@ async fn accept(listener: Listener, tls: TlsMaterial, accepted: mpsc::Sender<io:
     }
 }
 
-async fn shake(tls: &TlsMaterial, stream: Stream) -> io::Result<(Guarded<TlsStream<Stream>>, Identity)> {
+async fn handshake(tls: &TlsMaterial, stream: Stream) -> io::Result<(Guarded<TlsStream<Stream>>, Identity)> {
     stream.set_nodelay(true)?;
     let stream = tls.accept(stream, Speaks::Http2).await?;
     let certificates = stream.get_ref().get_ref().1.peer_certificates().unwrap_or_default();

@@ -37,7 +37,7 @@ pub(crate) struct Service {
 
 /// Serves until its task is aborted.
 pub(crate) async fn serve(address: SocketAddr, tls: TlsMaterial, service: Service) {
-    let mut complained = false;
+    let mut has_logged = false;
     loop {
         match Listener::bind(address).await {
             Ok(listener) => {
@@ -46,9 +46,9 @@ pub(crate) async fn serve(address: SocketAddr, tls: TlsMaterial, service: Servic
                     serve_on(listener, tls.clone(), Routes::new(CosignerServer::new(service.clone()))).await;
                 tracing::error!(%address, ?ended, "stopped serving cosigners");
             }
-            Err(error) if complained => tracing::debug!(%address, "listen.cosigners: {error}"),
+            Err(error) if has_logged => tracing::debug!(%address, "listen.cosigners: {error}"),
             Err(error) => {
-                complained = true;
+                has_logged = true;
                 tracing::error!(%address, "listen.cosigners: this signer helps no other one while the port is in use: {error}");
             }
         }

@@ -8,7 +8,7 @@ mod token;
 
 use super::credential::{read_private, read_secret};
 use super::place::{StoreFields, Token};
-use super::server::{Server, failure, said};
+use super::server::{Server, failure, log_text};
 use super::{KeyError, KeyStore, Opened, SchemeKey, StoreError};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -177,7 +177,7 @@ impl KeyStore for Vault {
         let TransitKey { kind, keys, min_decryption_version, min_available_version } =
             self.ask(Request::get(path))?;
         if kind != "ed25519" {
-            return refused(format!("the key has type {}, but only ed25519 keys can vote", said(&kind)));
+            return refused(format!("the key has type {}, but only ed25519 keys can vote", log_text(&kind)));
         }
         let Some(key) = keys.get(&version) else {
             if (min_available_version..min_decryption_version).contains(&version.get()) {
@@ -268,7 +268,7 @@ impl VaultKey {
 
     fn problem(&self, status: StatusCode, body: &[u8]) -> StoreError {
         let errors = serde_json::from_slice(body).map(|Errors { errors }| errors).unwrap_or_default();
-        let errors = said(&errors.join("; "));
+        let errors = log_text(&errors.join("; "));
         let Self { mount, name, version, .. } = self;
         // The status of these two depends on the release of the server.
         if errors.contains("no such key version") {

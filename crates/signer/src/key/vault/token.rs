@@ -10,7 +10,7 @@ use interlock_http::Request;
 use serde::Deserialize;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// How often a token is renewed at most.
+/// Longest time between two renewals or checks of a token.
 const RENEW_EVERY: Duration = Duration::from_secs(3_600);
 /// Times on two machines, and their rounding, differ by this much.
 const INEXACT: Duration = Duration::from_secs(2);
@@ -53,6 +53,7 @@ impl VaultKey {
 }
 
 impl TokenInfo {
+    /// Calculates when the token ends, and when to check it again. `renewed`: the time left after a renewal just now.
     fn token(&self, renewed: Option<Duration>, age: Duration) -> Token {
         let [ttl, explicit_max, period] =
             [self.ttl, self.explicit_max_ttl, self.period].map(Duration::from_secs);

@@ -49,13 +49,13 @@ pub(super) struct Credentials<'a> {
 /// The answer of a metadata address.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Issued {
+struct RoleAnswer {
     access_key_id: String,
     secret_access_key: Hidden,
     token: Option<Hidden>,
 }
 
-fn hidden(text: &Hidden) -> Zeroizing<String> {
+fn copy_secret(text: &Hidden) -> Zeroizing<String> {
     Zeroizing::new(text.as_str().to_owned())
 }
 
@@ -70,8 +70,8 @@ impl<'a> Credentials<'a> {
             AwsLogin::Specified { access_key_id, secret_access_key, session_token } => {
                 Ok(Arc::new(signature::Credentials {
                     access_key_id: access_key_id.clone(),
-                    secret_access_key: hidden(secret_access_key),
-                    session_token: session_token.as_ref().map(hidden),
+                    secret_access_key: copy_secret(secret_access_key),
+                    session_token: session_token.as_ref().map(copy_secret),
                 }))
             }
             AwsLogin::File { path, profile } => {
@@ -165,7 +165,7 @@ impl<'a> Credentials<'a> {
         if let Some(address) = variable("AWS_CONTAINER_CREDENTIALS_FULL_URI").or_else(relative) {
             let service = Service::open(
                 &address,
-                ServiceSettings { allows_http: is_of_containers(&address), ..ServiceSettings::default() },
+                ServiceSettings { allows_http: is_container_host(&address), ..ServiceSettings::default() },
             )?;
             let request = || {
                 let file = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
@@ -207,18 +207,18 @@ fn header(text: &str) -> Result<HeaderValue, Failure> {
     secret_header(text).map_err(|error| Failure::lasting(error.to_string()))
 }
 
-fn is_of_containers(address: &str) -> bool {
+fn is_container_host(address: &str) -> bool {
     let rest = CONTAINERS.iter().filter_map(|base| address.strip_prefix(base));
     rest.into_iter().any(|rest| rest.is_empty() || rest.starts_with(['/', ':']))
 }
 
 fn issued(status: StatusCode, answer: &[u8]) -> Result<signature::Credentials, Failure> {
-    let issued: Option<Issued> = serde_json::from_slice(answer).ok().filter(|_| status == StatusCode::OK);
+    let issued: Option<RoleAnswer> = serde_json::from_slice(answer).ok().filter(|_| status == StatusCode::OK);
     let issued = issued.ok_or_else(|| Failure::lasting("it issued no credentials"))?;
     Ok(signature::Credentials {
         access_key_id: issued.access_key_id,
-        secret_access_key: hidden(&issued.secret_access_key),
-        session_token: issued.token.as_ref().map(hidden),
+        secret_access_key: copy_secret(&issued.secret_access_key),
+        session_token: issued.token.as_ref().map(copy_secret),
     })
 }
 

@@ -88,10 +88,10 @@ impl Store for Manager<'_> {
         let filters = filters.into_iter().filter(|(_, values)| !values.is_empty());
         let filters: Vec<Value> =
             filters.map(|(key, values)| json!({ "Key": key, "Values": values })).collect();
-        pages(|mark| {
+        pages(|cursor| {
             let mut question = json!({ "MaxResults": PAGE, "Filters": filters });
-            if let Some(mark) = mark {
-                question["NextToken"] = mark.into();
+            if let Some(cursor) = cursor {
+                question["NextToken"] = cursor.into();
             }
             let page: Page = self.ask(service, "ListSecrets", &question)?;
             Ok((page.secret_list.into_iter().map(|secret| secret.name).collect(), page.next_token))

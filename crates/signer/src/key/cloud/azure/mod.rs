@@ -101,8 +101,8 @@ impl Store for Manager<'_> {
             let mut wanted = self.secrets.tags.iter();
             wanted.all(|(name, value)| secret.tags.as_ref().and_then(|tags| tags.get(name)) == Some(value))
         };
-        pages(|mark| {
-            let path = mark.unwrap_or_else(|| format!("/secrets?{VERSION}&maxresults=25"));
+        pages(|cursor| {
+            let path = cursor.unwrap_or_else(|| format!("/secrets?{VERSION}&maxresults=25"));
             let page: Page = self.ask(service, &path)?;
             let names = page.value.iter().filter(|secret| fits(secret));
             let names = names.filter_map(|secret| secret.id.rsplit('/').next().map(str::to_owned));

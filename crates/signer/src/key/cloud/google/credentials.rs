@@ -175,8 +175,9 @@ fn subject_token(path: &Path, source: Option<&Value>) -> Result<Zeroizing<String
     token.ok_or_else(|| wrong(&format!("the file of its credential_source has no field {field}")))
 }
 
-fn impersonate(address: &str, known: &Hidden) -> Result<Hidden, Failure> {
-    let bearer = Zeroizing::new(format!("Bearer {}", known.as_str()));
+/// Uses the access token of a federated identity to get one of a service account.
+fn impersonate(address: &str, caller_token: &Hidden) -> Result<Hidden, Failure> {
+    let bearer = Zeroizing::new(format!("Bearer {}", caller_token.as_str()));
     let bearer = secret_header(&bearer).map_err(|error| Failure::lasting(error.to_string()))?;
     let body = json!({ "scope": [SCOPE], "lifetime": "3600s" }).to_string();
     let request = || {

@@ -86,10 +86,10 @@ impl Store for Manager<'_> {
 
     fn list(&self, service: &Service) -> Result<Vec<String>, Failure> {
         let GoogleSecrets { project, filter, .. } = self.secrets;
-        pages(|mark| {
+        pages(|cursor| {
             let mut fields = vec![("pageSize", PAGE)];
             fields.extend(filter.as_deref().map(|filter| ("filter", filter)));
-            fields.extend(mark.as_deref().map(|mark| ("pageToken", mark)));
+            fields.extend(cursor.as_deref().map(|cursor| ("pageToken", cursor)));
             let path = format!("/v1/projects/{}/secrets?{}", escaped(project), form_of(&fields));
             let page: Page = self.ask(service, &path)?;
             Ok((page.secrets.into_iter().map(|secret| secret.name).collect(), page.next_page_token))
