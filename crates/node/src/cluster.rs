@@ -22,7 +22,7 @@ pub(crate) struct Cluster {
     pub(crate) leadership: Leadership,
     /// Asks a majority whether this node is still the leader.
     pub(crate) leadership_asker: LeadershipAsker,
-    /// If no message of the leader arrived for this long, it does not count as the leader.
+    /// If no message of the leader arrived for this long, this node assumes that there is no leader.
     pub(crate) leader_patience: Duration,
 }
 

@@ -1,6 +1,6 @@
 //! Accepts connections: counts them, limits the time of their handshake, and uses the current certificates.
 
-use crate::admission::account::{Account, Accounts, CallerInfo, enter};
+use crate::admission::account::{Account, Accounts, CallerInfo, try_add_one};
 use interlock_host::{Listener, Stream};
 use interlock_tls::{Guarded, OwnerError, Speaks, TlsMaterial, owner_of};
 use std::collections::BTreeMap;
@@ -62,13 +62,13 @@ impl Handshake {
         let from = host_of(from);
         let limits = &shared.accounts.limits;
         let mut by_address = shared.by_address.lock().unwrap_or_else(PoisonError::into_inner);
-        let from_there = by_address.get(&from).copied().unwrap_or(0);
-        if from_there >= limits.handshakes_per_address_max
-            || !enter(&shared.handshakes, limits.handshakes_max)
+        let from_host = by_address.get(&from).copied().unwrap_or(0);
+        if from_host >= limits.handshakes_per_address_max
+            || !try_add_one(&shared.handshakes, limits.handshakes_max)
         {
             return None;
         }
-        by_address.insert(from, from_there + 1);
+        by_address.insert(from, from_host + 1);
         Some(Self { shared: Arc::clone(shared), from })
     }
 }
@@ -87,18 +87,18 @@ impl Drop for Handshake {
 }
 
 /// Counts an open connection until it is dropped.
-struct Place {
+struct ConnectionSlot {
     shared: Arc<Shared>,
     account: Arc<Account>,
 }
 
-impl Place {
+impl ConnectionSlot {
     fn take(shared: &Arc<Shared>, account: &Arc<Account>) -> Option<Self> {
         let limits = &shared.accounts.limits;
-        if !enter(&account.connections, limits.connections_per_caller_max) {
+        if !try_add_one(&account.connections, limits.connections_per_caller_max) {
             return None;
         }
-        if !enter(&shared.connections, limits.connections_max) {
+        if !try_add_one(&shared.connections, limits.connections_max) {
             account.connections.fetch_sub(1, Ordering::AcqRel);
             return None;
         }
@@ -106,7 +106,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         self.shared.connections.fetch_sub(1, Ordering::AcqRel);
         self.account.connections.fetch_sub(1, Ordering::AcqRel);
@@ -162,11 +162,11 @@ impl PortListener {
         handshakes.spawn(async move {
             let shared = Arc::clone(&handshake.shared);
             let patience = Duration::from_millis(shared.accounts.limits.handshake_timeout_ms);
-            match timeout(patience, do_handshake(&shared, stream)).await {
-                Ok(Ok(Some(through))) => {
+            match timeout(patience, identify_caller(&shared, stream)).await {
+                Ok(Ok(Some(connection))) => {
                     drop(handshake);
                     // If the server has ended, the connection is dropped.
-                    let _ended = ready.send(Ok(through)).await;
+                    let _ended = ready.send(Ok(connection)).await;
                 }
                 Ok(Ok(None)) => {
                     shared.accounts.counts.connections.add_one();
@@ -185,8 +185,9 @@ impl PortListener {
     }
 }
 
-/// Does the handshake. Returns `None` if the limit of connections is reached.
-async fn do_handshake(shared: &Arc<Shared>, stream: Stream) -> io::Result<Option<AcceptedConnection>> {
+/// Finishes the TLS handshake, reads the caller from its certificate, and counts the connection. Returns `None` if this
+/// caller or the port has too many connections.
+async fn identify_caller(shared: &Arc<Shared>, stream: Stream) -> io::Result<Option<AcceptedConnection>> {
     stream.set_nodelay(true)?;
     let stream = shared.tls.accept(stream, shared.speaks).await?;
     let certificates = stream.get_ref().get_ref().1.peer_certificates().unwrap_or_default();
@@ -195,29 +196,29 @@ async fn do_handshake(shared: &Arc<Shared>, stream: Stream) -> io::Result<Option
         None => Err(OwnerError::NoName),
     };
     let account = shared.accounts.of(owner.as_ref().ok());
-    let Some(place) = Place::take(shared, &account) else { return Ok(None) };
+    let Some(slot) = ConnectionSlot::take(shared, &account) else { return Ok(None) };
     let patience = Duration::from_millis(shared.accounts.limits.handshake_timeout_ms);
     // HTTP/1.1 has no preface. There the server's own timeout applies.
-    let first = match shared.speaks {
+    let preface_wait = match shared.speaks {
         Speaks::Http2 => Some((Box::pin(sleep(patience)), PREFACE_BYTES)),
         Speaks::Http1 => None,
     };
-    Ok(Some(AcceptedConnection { stream, info: CallerInfo { owner, account }, first, _place: place }))
+    Ok(Some(AcceptedConnection { stream, info: CallerInfo { owner, account }, preface_wait, _slot: slot }))
 }
 
 /// A connection after its handshake.
 pub(crate) struct AcceptedConnection {
     stream: Guarded<TlsStream<Stream>>,
     info: CallerInfo,
-    /// Time limit for the first bytes, and how many of them are missing. Later, the server's own probes detect a silent
-    /// client.
-    first: Option<(Pin<Box<Sleep>>, usize)>,
-    _place: Place,
+    /// Time limit for the first [`PREFACE_BYTES`], and how many of them are missing. `None`: they have arrived, or this
+    /// is HTTP/1.1. After them, the server's own probes detect a silent client.
+    preface_wait: Option<(Pin<Box<Sleep>>, usize)>,
+    _slot: ConnectionSlot,
 }
 
 impl AcceptedConnection {
     /// The owner of the client certificate.
-    pub(crate) fn owner(&self) -> &CallerInfo {
+    pub(crate) fn caller(&self) -> &CallerInfo {
         &self.info
     }
 }
@@ -237,17 +238,17 @@ impl AsyncRead for AcceptedConnection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if let Some((patience, _)) = &mut this.first
+        if let Some((patience, _)) = &mut this.preface_wait
             && patience.as_mut().poll(cx).is_ready()
         {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         let before = buffer.filled().len();
         ready!(Pin::new(&mut this.stream).poll_read(cx, buffer))?;
-        if let Some((_, left)) = &mut this.first {
+        if let Some((_, left)) = &mut this.preface_wait {
             *left = left.saturating_sub(buffer.filled().len() - before);
             if *left == 0 {
-                this.first = None;
+                this.preface_wait = None;
             }
         }
         Poll::Ready(Ok(()))

@@ -109,7 +109,7 @@ impl Accounts {
 }
 
 /// Adds one, if the count then stays within the limit.
-pub(super) fn enter(count: &AtomicUsize, most: usize) -> bool {
+pub(super) fn try_add_one(count: &AtomicUsize, most: usize) -> bool {
     add_within(count, 1, most)
 }
 
@@ -119,7 +119,8 @@ fn add_within(count: &AtomicUsize, more: usize, most: usize) -> bool {
 }
 
 impl Account {
-    fn kind(&self, kind: Kind) -> Option<(&AtomicUsize, usize)> {
+    /// The number of open requests of this kind, and its limit. `None`: the kind has no limit of its own.
+    fn count_and_limit(&self, kind: Kind) -> Option<(&AtomicUsize, usize)> {
         let limits = &self.all.limits;
         match kind {
             Kind::Plain => None,
@@ -129,10 +130,11 @@ impl Account {
     }
 
     /// Counts a request that is rejected because of the caller's role.
-    pub(super) fn count_role(&self) {
+    pub(super) fn count_wrong_role(&self) {
         self.all.counts.role.add_one();
     }
 
+    /// Checks the request rate and the open requests of this caller. The request counts until its slot is dropped.
     pub(super) fn admit(self: &Arc<Self>, role: Role, method: &Method, now: Instant) -> Result<Slot, Full> {
         let counts = &self.all.counts;
         let taken = self.bucket.lock().unwrap_or_else(PoisonError::into_inner).take(now);
@@ -141,14 +143,14 @@ impl Account {
             let (per_second, _) = self.all.limits.of_role(Some(role));
             Full::Rate { per_second, wait_ms: wait.as_millis() + 1 }
         })?;
-        if !enter(&self.requests, self.requests_max) {
+        if !try_add_one(&self.requests, self.requests_max) {
             counts.at_once.add_one();
             return Err(Full::Requests { most: self.requests_max });
         }
         // If a later check fails, dropping the slot frees everything that it took.
         let mut slot = Slot { account: Arc::clone(self), kind: Kind::Plain, bytes: AtomicUsize::new(0) };
-        if let Some((count, most)) = self.kind(method.kind) {
-            if !enter(count, most) {
+        if let Some((count, most)) = self.count_and_limit(method.kind) {
+            if !try_add_one(count, most) {
                 counts.at_once.add_one();
                 return Err(match method.kind {
                     Kind::Stream => Full::Streams { most },
@@ -171,7 +173,7 @@ pub(super) struct Slot {
 
 impl Slot {
     /// Reserves memory for received bytes.
-    pub(super) fn hold(&self, bytes: usize) -> Result<(), Full> {
+    pub(super) fn reserve(&self, bytes: usize) -> Result<(), Full> {
         let (account, all) = (&self.account, &self.account.all);
         let most = all.limits.request_bytes_per_caller_max;
         if !add_within(&account.bytes, bytes, most) {
@@ -200,7 +202,7 @@ impl Slot {
 impl Drop for Slot {
     fn drop(&mut self) {
         self.release(usize::MAX);
-        if let Some((count, _)) = self.account.kind(self.kind) {
+        if let Some((count, _)) = self.account.count_and_limit(self.kind) {
             count.fetch_sub(1, Ordering::AcqRel);
         }
         self.account.requests.fetch_sub(1, Ordering::AcqRel);
@@ -241,13 +243,13 @@ mod tests {
             assert_eq!(refused, Full::Streams { most: 1 });
             let second = one.admit(Role::Signer, plain, now).unwrap();
             assert_eq!(one.admit(Role::Signer, plain, now).unwrap_err(), Full::Requests { most: 2 });
-            first.hold(60).unwrap();
-            assert_eq!(second.hold(41), Err(Full::Bytes { most: 100 }));
-            second.hold(40).unwrap();
+            first.reserve(60).unwrap();
+            assert_eq!(second.reserve(41), Err(Full::Bytes { most: 100 }));
+            second.reserve(40).unwrap();
             let other = two.admit(Role::Node, plain, now).unwrap();
-            assert_eq!(other.hold(51), Err(Full::AllBytes { most: 150 }));
+            assert_eq!(other.reserve(51), Err(Full::AllBytes { most: 150 }));
             first.release(10);
-            other.hold(51).unwrap();
+            other.reserve(51).unwrap();
         }
         let left = [&one.requests, &one.streams, &one.bytes, &two.bytes, &all.bytes];
         assert_eq!(left.map(|count| count.load(Ordering::Relaxed)), [0; 5]);

@@ -2,7 +2,7 @@
 
 use crate::admission::access::{self, Kind, Method};
 use crate::admission::account::{CallerInfo, Slot};
-use crate::admission::body::{HeldAnswer, Metered, refused};
+use crate::admission::body::{HeldAnswer, Metered, rejection};
 use crate::admission::caller;
 use http::{Request, Response};
 use std::future::Future;
@@ -46,11 +46,11 @@ impl Admit {
             return Err(Status::unimplemented(format!("unknown method {path:?}")));
         };
         let owner = caller::allowed(info, method.roles)
-            .inspect_err(|_| info.iter().for_each(|info| info.account.count_role()))?;
+            .inspect_err(|_| info.iter().for_each(|info| info.account.count_wrong_role()))?;
         let slot = match (self, info) {
             (Self::Limited, Some(info)) => {
                 let slot = info.account.admit(owner.role, method, Instant::now());
-                Some(slot.map_err(|full| refused(&full))?)
+                Some(slot.map_err(|full| rejection(&full))?)
             }
             _ => None,
         };

@@ -20,18 +20,18 @@ pub(super) struct Metered {
     slot: Arc<Slot>,
     /// Set for a stream: the memory of a message is freed when its last byte is passed on. `None`: all memory is kept
     /// until the call ends.
-    stream: Option<Messages>,
+    stream: Option<StreamPosition>,
 }
 
 impl Metered {
     pub(super) fn new(body: Body, slot: Arc<Slot>, is_stream: bool) -> Self {
-        Self { body, slot, stream: is_stream.then(Messages::default) }
+        Self { body, slot, stream: is_stream.then(StreamPosition::default) }
     }
 }
 
 /// The position of the received bytes in a stream of messages.
 #[derive(Default)]
-struct Messages {
+struct StreamPosition {
     /// The received part of the next message's prefix, which contains its length.
     prefix: Vec<u8>,
     /// Missing bytes of the current message.
@@ -41,9 +41,9 @@ struct Messages {
     partial: usize,
 }
 
-impl Messages {
+impl StreamPosition {
     /// Counts received bytes. Returns how many bytes belong to complete messages.
-    fn pass(&mut self, mut bytes: &[u8]) -> usize {
+    fn advance(&mut self, mut bytes: &[u8]) -> usize {
         while !bytes.is_empty() {
             if self.left == 0 {
                 let take = (PREFIX_BYTES - self.prefix.len()).min(bytes.len());
@@ -75,7 +75,7 @@ impl Messages {
     }
 }
 
-pub(super) fn refused(full: &Full) -> Status {
+pub(super) fn rejection(full: &Full) -> Status {
     exhausted(&full.to_string())
 }
 
@@ -90,11 +90,11 @@ impl http_body::Body for Metered {
             other => return Poll::Ready(other),
         };
         if let Some(data) = frame.data_ref() {
-            if let Err(full) = this.slot.hold(data.len()) {
-                return Poll::Ready(Some(Err(refused(&full))));
+            if let Err(full) = this.slot.reserve(data.len()) {
+                return Poll::Ready(Some(Err(rejection(&full))));
             }
             if let Some(messages) = &mut this.stream {
-                this.slot.release(messages.pass(data));
+                this.slot.release(messages.advance(data));
             }
         }
         Poll::Ready(Some(Ok(frame)))
@@ -148,11 +148,11 @@ mod tests {
         };
         let all = [message(3), message(0), message(300)].concat();
         for cut in 1..=all.len() {
-            let mut messages = Messages::default();
-            let whole: usize = all.chunks(cut).map(|chunk| messages.pass(chunk)).sum();
+            let mut messages = StreamPosition::default();
+            let whole: usize = all.chunks(cut).map(|chunk| messages.advance(chunk)).sum();
             assert_eq!(whole, all.len(), "{cut}");
-            assert_eq!(messages.pass(&message(9)[..8]), 0);
-            assert_eq!(messages.pass(&message(9)[8..]), 14);
+            assert_eq!(messages.advance(&message(9)[..8]), 0);
+            assert_eq!(messages.advance(&message(9)[8..]), 14);
         }
     }
 }

@@ -5,23 +5,23 @@ use std::time::{Duration, Instant};
 #[derive(Debug)]
 pub(super) struct Bucket {
     per_second: f64,
-    most: f64,
+    tokens_max: f64,
     tokens: f64,
-    at: Instant,
+    refilled_at: Instant,
 }
 
 impl Bucket {
     /// Starts full. `per_second` must not be zero.
     pub(super) fn new(per_second: u32, burst: u32, now: Instant) -> Self {
-        let most = f64::from(burst);
-        Self { per_second: f64::from(per_second), most, tokens: most, at: now }
+        let tokens_max = f64::from(burst);
+        Self { per_second: f64::from(per_second), tokens_max, tokens: tokens_max, refilled_at: now }
     }
 
     /// Takes one token, or returns the time until the next one.
     pub(super) fn take(&mut self, now: Instant) -> Result<(), Duration> {
-        let passed = now.saturating_duration_since(self.at);
-        self.at = self.at.max(now);
-        self.tokens = (self.tokens + passed.as_secs_f64() * self.per_second).min(self.most);
+        let passed = now.saturating_duration_since(self.refilled_at);
+        self.refilled_at = self.refilled_at.max(now);
+        self.tokens = (self.tokens + passed.as_secs_f64() * self.per_second).min(self.tokens_max);
         if self.tokens >= 1.0 {
             self.tokens -= 1.0;
             return Ok(());

@@ -10,7 +10,8 @@ pub struct LeaderFollows {
     /// How long another region must have clearly more holders, without any lease being granted, before leadership
     /// moves.
     pub stable_ms: u64,
-    /// Shortest time between two transfers. The first one after an election does not wait for `stable_ms` either.
+    /// Shortest time between two transfers. For this long after an election, a new leader does not wait for
+    /// `stable_ms`.
     pub quiet_ms: u64,
 }
 

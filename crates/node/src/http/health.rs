@@ -33,7 +33,7 @@ pub(super) fn checks(scraped: &Scraped, leader: Option<u64>) -> Vec<Check> {
         false => Err("unconfirmed: no majority has confirmed it yet".to_owned()),
     };
     let free = match scraped.free_bytes() {
-        Some(bytes) => at_least(bytes >= FREE_BYTES_MIN, format!("{} MiB free", bytes / (1024 * 1024))),
+        Some(bytes) => ok_if(bytes >= FREE_BYTES_MIN, format!("{} MiB free", bytes / (1024 * 1024))),
         None => Err("cannot read the free space".to_owned()),
     };
     let seconds = unix_seconds(SystemTime::now());
@@ -47,7 +47,7 @@ pub(super) fn checks(scraped: &Scraped, leader: Option<u64>) -> Vec<Check> {
         ("consensus", consensus),
         ("admitted", admitted),
         ("has_leader", leader),
-        ("caught_up", at_least(behind <= BEHIND_ENTRIES_MAX, format!("{behind} entries behind"))),
+        ("caught_up", ok_if(behind <= BEHIND_ENTRIES_MAX, format!("{behind} entries behind"))),
         ("state_trusted", trusted),
         ("disk_space", free),
         ("certificates", certificate),
@@ -60,6 +60,6 @@ pub(super) fn failing(checks: &[Check]) -> Vec<(&'static str, String)> {
     checks.iter().filter_map(|check| Some((check.name, check.found.as_ref().err()?.clone()))).collect()
 }
 
-fn at_least(so: bool, found: String) -> Result<String, String> {
-    if so { Ok(found) } else { Err(found) }
+fn ok_if(passes: bool, found: String) -> Result<String, String> {
+    if passes { Ok(found) } else { Err(found) }
 }

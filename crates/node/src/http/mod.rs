@@ -33,12 +33,12 @@ pub(crate) struct Site {
     /// Callers on other machines must send this token to read metrics. `None`: they cannot read them.
     pub(crate) token: Option<Token>,
     pub(crate) status_page: Arc<StatusPage>,
-    places: Semaphore,
+    answer_slots: Semaphore,
 }
 
 impl Site {
     pub(crate) fn new(scraped: Scraped, token: Option<Token>, status_page: Arc<StatusPage>) -> Self {
-        Self { scraped, token, status_page, places: page::places() }
+        Self { scraped, token, status_page, answer_slots: page::answer_slots() }
     }
 }
 
@@ -71,12 +71,12 @@ async fn serve(listener: TcpListener, site: Arc<Site>) -> std::io::Result<()> {
 /// Serves over TLS until its task is aborted.
 async fn serve_secure(port: Port, site: Arc<Site>) -> std::io::Result<()> {
     let Port { listener, tls, accounts, .. } = port;
-    let (door, incoming) = PortListener::new(listener, tls, Speaks::Http1, accounts);
+    let (acceptor, incoming) = PortListener::new(listener, tls, Speaks::Http1, accounts);
     let router = router(site).layer(middleware::from_fn(readers_only));
     let router = router.into_make_service_with_connect_info::<Visitor>();
     tokio::select! {
         served = axum::serve(Secure::new(incoming), router) => served,
-        why = door.run() => Err(std::io::Error::other(why)),
+        why = acceptor.run() => Err(std::io::Error::other(why)),
     }
 }
 

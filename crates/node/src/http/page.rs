@@ -42,13 +42,13 @@ const FILES: [(&str, &str, &str); 7] = [
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// One permit for each answer that is being prepared.
-pub(super) fn places() -> Semaphore {
+pub(super) fn answer_slots() -> Semaphore {
     Semaphore::new(ANSWERS_MAX)
 }
 
 pub(super) fn routes(router: Router<Arc<Site>>) -> Router<Arc<Site>> {
     let file = |router: Router<Arc<Site>>, (path, kind, text): (&'static str, &'static str, &'static str)| {
-        router.route(path, get(move || async move { guarded("no-cache", kind, text) }))
+        router.route(path, get(move || async move { with_safe_headers("no-cache", kind, text) }))
     };
     FILES
         .into_iter()
@@ -62,8 +62,8 @@ async fn show_overview(
     ConnectInfo(visitor): ConnectInfo<Visitor>,
     headers: HeaderMap,
 ) -> Response {
-    let _place = match let_in(&site, &visitor, &headers) {
-        Ok(place) => place,
+    let _slot = match check_and_take_slot(&site, &visitor, &headers) {
+        Ok(slot) => slot,
         Err(refused) => return *refused,
     };
     let failing = health::failing(&health::checks(&site.scraped, site.scraped.leader().await));
@@ -76,11 +76,11 @@ async fn show_keys(
     RawQuery(query): RawQuery,
     headers: HeaderMap,
 ) -> Response {
-    let _place = match let_in(&site, &visitor, &headers) {
-        Ok(place) => place,
+    let _slot = match check_and_take_slot(&site, &visitor, &headers) {
+        Ok(slot) => slot,
         Err(refused) => return *refused,
     };
-    match asked(query.as_deref().unwrap_or_default()) {
+    match parse_key_query(query.as_deref().unwrap_or_default()) {
         Some((filter, page)) => json(&key_page(&site.status_page, &site.scraped.shared, filter, page).await),
         None => {
             let text = "page, opened: a number from 0; text: at most 128 bytes of UTF-8\n";
@@ -96,20 +96,20 @@ pub(super) fn allowed(site: &Site, visitor: &Visitor, headers: &HeaderMap) -> Re
 }
 
 /// Checks whether the caller may read data, and takes a permit for one more answer.
-fn let_in<'a>(
+fn check_and_take_slot<'a>(
     site: &'a Site,
     visitor: &Visitor,
     headers: &HeaderMap,
 ) -> Result<SemaphorePermit<'a>, Box<Response>> {
     allowed(site, visitor, headers)?;
-    site.places.try_acquire().map_err(|_| {
+    site.answer_slots.try_acquire().map_err(|_| {
         let busy = "too many requests: retry\n";
         Box::new((StatusCode::SERVICE_UNAVAILABLE, [(RETRY_AFTER, "2")], busy).into_response())
     })
 }
 
 /// Parses the query for keys: `text`, `troubled`, `group`, `opened`, `page`. Other parameters are ignored.
-fn asked(query: &str) -> Option<(Filter, usize)> {
+fn parse_key_query(query: &str) -> Option<(Filter, usize)> {
     let (mut filter, mut page) = (Filter::default(), 0);
     for part in query.split('&').filter(|part| !part.is_empty()) {
         let (name, value) = part.split_once('=').unwrap_or((part, ""));
@@ -143,12 +143,12 @@ fn decoded(value: &str) -> Option<String> {
 
 fn json(answer: &impl Serialize) -> Response {
     match serde_json::to_string(answer) {
-        Ok(text) => guarded("no-store", "application/json", text),
+        Ok(text) => with_safe_headers("no-store", "application/json", text),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
     }
 }
 
-fn guarded(caching: &'static str, kind: &'static str, body: impl IntoResponse) -> Response {
+fn with_safe_headers(caching: &'static str, kind: &'static str, body: impl IntoResponse) -> Response {
     let headers = [
         (CONTENT_TYPE, kind),
         (CACHE_CONTROL, caching),
@@ -168,14 +168,17 @@ mod tests {
     #[test]
     fn what_is_asked_for_is_read_and_bounded() {
         let filter = |text: &str, troubled| Filter { text: text.to_owned(), troubled, ..Filter::default() };
-        assert_eq!(asked(""), Some((filter("", false), 0)));
-        assert_eq!(asked("text=Val%2D1+x&troubled=1&page=3&more=x"), Some((filter("val-1 x", true), 3)));
+        assert_eq!(parse_key_query(""), Some((filter("", false), 0)));
+        assert_eq!(
+            parse_key_query("text=Val%2D1+x&troubled=1&page=3&more=x"),
+            Some((filter("val-1 x", true), 3))
+        );
         let group = Filter { group: "0f".to_owned(), opened: Some(7), ..Filter::default() };
-        assert_eq!(asked("group=0f&opened=7"), Some((group, 0)));
+        assert_eq!(parse_key_query("group=0f&opened=7"), Some((group, 0)));
         for wrong in ["page=-1", "opened=x", "page=x", "text=%zz", "text=%ff", "text=%2"] {
-            assert_eq!(asked(wrong), None, "{wrong}");
+            assert_eq!(parse_key_query(wrong), None, "{wrong}");
         }
-        assert_eq!(asked(&format!("text={}", "x".repeat(129))), None);
+        assert_eq!(parse_key_query(&format!("text={}", "x".repeat(129))), None);
     }
 
     #[test]

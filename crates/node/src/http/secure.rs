@@ -26,8 +26,8 @@ impl Listener for Secure {
         loop {
             match self.incoming.next().await {
                 Some(Ok(connection)) => {
-                    let owner = connection.owner().clone();
-                    return (Answering::counted(connection), owner);
+                    let caller = connection.caller().clone();
+                    return (Answering::counted(connection), caller);
                 }
                 Some(Err(error)) => tracing::debug!(%error, "cannot accept a connection"),
                 // Admission control has ended, and this server ends with it.

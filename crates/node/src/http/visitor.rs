@@ -24,7 +24,7 @@ pub(super) enum Visitor {
     /// Over plain HTTP, from this address.
     Plain(SocketAddr),
     /// Over TLS, with a certificate.
-    Shown(Box<CallerInfo>),
+    Tls(Box<CallerInfo>),
 }
 
 impl Connected<IncomingStream<'_, Bounded>> for Visitor {
@@ -35,7 +35,7 @@ impl Connected<IncomingStream<'_, Bounded>> for Visitor {
 
 impl Connected<IncomingStream<'_, Secure>> for Visitor {
     fn connect_info(stream: IncomingStream<'_, Secure>) -> Self {
-        Self::Shown(Box::new(stream.remote_addr().clone()))
+        Self::Tls(Box::new(stream.remote_addr().clone()))
     }
 }
 
@@ -44,15 +44,15 @@ impl Visitor {
     pub(super) fn may_read(&self, headers: &HeaderMap, token: Option<&Token>) -> Result<(), String> {
         match self {
             Self::Plain(from) => may_read(from.ip(), headers, token).map_err(str::to_owned),
-            Self::Shown(_) => self.is_reader(),
+            Self::Tls(_) => self.check_reader(),
         }
     }
 
     /// Checks that the certificate is that of an operator or a viewer.
-    fn is_reader(&self) -> Result<(), String> {
+    fn check_reader(&self) -> Result<(), String> {
         let info = match self {
             Self::Plain(_) => None,
-            Self::Shown(info) => Some(&**info),
+            Self::Tls(info) => Some(&**info),
         };
         allowed(info, READ).map(drop).map_err(|status| status.message().to_owned())
     }
@@ -64,7 +64,7 @@ pub(super) async fn readers_only(
     request: Request,
     next: Next,
 ) -> Response {
-    match visitor.is_reader() {
+    match visitor.check_reader() {
         Ok(()) => next.run(request).await,
         Err(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
     }

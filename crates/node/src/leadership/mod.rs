@@ -34,7 +34,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(20);
 const SILENT_HEARTBEATS_MAX: u32 = 4;
 /// After a transfer, the old leader steps down after this many of the longest election timeouts. The other voters start
 /// an election after at most two.
-const BOUND_ELECTION_TIMEOUTS: u32 = 3;
+const STEP_DOWN_TIMEOUTS: u32 = 3;
 
 type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
@@ -106,7 +106,7 @@ impl Leadership {
         Self { raft, under_way: Arc::default(), transferred_at: Arc::default() }
     }
 
-    /// Call this when any leader transfers its leadership. It tells all voters.
+    /// Records the time of a transfer. Call this for the transfers of other leaders too: they tell all voters.
     pub(crate) fn note_transfer(&self) {
         *self.transferred_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
@@ -124,7 +124,7 @@ impl Leadership {
 
     /// The voters that could lead immediately, best first. Empty if this node is not the leader.
     pub(crate) fn candidates(&self) -> Vec<Candidate> {
-        ready(&self.raft.metrics().borrow_watched(), self.silent_max())
+        ready_voters(&self.raft.metrics().borrow_watched(), self.silent_max())
     }
 
     /// Transfers the leadership to `to`, or to the best candidate. Returns the new leader. That is usually `to`, but
@@ -150,8 +150,8 @@ impl Leadership {
         if self.under_way.swap(true, Ordering::AcqRel) {
             return Err(TransferError::UnderWay);
         }
-        let (raft, bound) = (self.raft.clone(), self.bound());
-        let guard = UnderWay(Arc::clone(&self.under_way));
+        let (raft, bound) = (self.raft.clone(), self.step_down_after());
+        let guard = TransferGuard(Arc::clone(&self.under_way));
         self.note_transfer();
         let transfer = tokio::spawn(async move {
             let _guard = guard;
@@ -164,20 +164,21 @@ impl Leadership {
         Duration::from_millis(self.raft.config().heartbeat_interval).saturating_mul(SILENT_HEARTBEATS_MAX)
     }
 
-    fn bound(&self) -> Duration {
-        Duration::from_millis(self.raft.config().election_timeout_max).saturating_mul(BOUND_ELECTION_TIMEOUTS)
+    fn step_down_after(&self) -> Duration {
+        Duration::from_millis(self.raft.config().election_timeout_max).saturating_mul(STEP_DOWN_TIMEOUTS)
     }
 }
 
-struct UnderWay(Arc<AtomicBool>);
+/// Marks the transfer as finished when it is dropped.
+struct TransferGuard(Arc<AtomicBool>);
 
-impl Drop for UnderWay {
+impl Drop for TransferGuard {
     fn drop(&mut self) {
         self.0.store(false, Ordering::Release);
     }
 }
 
-fn ready(metrics: &RaftMetrics<TypeConfig>, silent_max: Duration) -> Vec<Candidate> {
+fn ready_voters(metrics: &RaftMetrics<TypeConfig>, silent_max: Duration) -> Vec<Candidate> {
     if metrics.state != ServerState::Leader {
         return Vec::new();
     }
@@ -202,7 +203,7 @@ fn choose(
     if metrics.state != ServerState::Leader {
         return Err(TransferError::NotLeader { node_id: metrics.id, leader: metrics.current_leader });
     }
-    let ready = ready(metrics, silent_max);
+    let ready = ready_voters(metrics, silent_max);
     let Some(to) = to else {
         return ready.first().map(|best| best.node_id).ok_or(TransferError::NoCandidate);
     };
@@ -226,6 +227,7 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
+/// Transfers the leadership to `to` and returns the new leader. If there is none after `bound`, steps down.
 async fn give(raft: &Raft, to: u64, vote: Vote, bound: Duration) -> Result<u64, TransferError> {
     let own = raft.metrics().borrow_watched().id;
     if to == own {
@@ -242,7 +244,7 @@ async fn give(raft: &Raft, to: u64, vote: Vote, bound: Duration) -> Result<u64, 
     Err(TransferError::NotTaken { to, waited_ms: millis(bound) })
 }
 
-/// Waits until another node is the leader.
+/// Waits until another node is the leader. Returns `None` at the deadline.
 async fn other_leader(raft: &Raft, own: u64, deadline: Instant) -> Result<Option<u64>, TransferError> {
     let mut metrics = raft.metrics();
     loop {

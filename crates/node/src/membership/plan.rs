@@ -132,7 +132,7 @@ fn voters_step(view: &View, join: Option<&(u64, GuardNode)>, leave: Option<u64>)
         return Ok(step);
     }
     if wanted != voters {
-        if let Some(step) = count_ids(membership, highest_id(membership)) {
+        if let Some(step) = record_highest_id(membership, highest_id(membership)) {
             return Ok(step);
         }
         let nodes: BTreeMap<u64, GuardNode> =
@@ -146,9 +146,9 @@ fn voters_step(view: &View, join: Option<&(u64, GuardNode)>, leave: Option<u64>)
     match leave.filter(|id| membership.get_node(id).is_some()) {
         Some(learner) => {
             // Its ID must stay used after its record is removed.
-            let counted = count_ids(membership, highest_id(membership));
+            let record_first = record_highest_id(membership, highest_id(membership));
             let remove = ChangeMembers::RemoveNodes(BTreeSet::from([learner]));
-            Ok(counted.unwrap_or(Step::Nodes(remove, Stage::NewVoters)))
+            Ok(record_first.unwrap_or(Step::Nodes(remove, Stage::NewVoters)))
         }
         None => Ok(Step::Stay(Stage::Done)),
     }
@@ -227,7 +227,7 @@ fn learner_step(view: &View, id: u64, node: &GuardNode) -> Option<Step> {
         let used = id.max(highest_id(membership));
         let node = GuardNode { ids_used_to: used, ..node.clone() };
         let changes = vec![
-            ChangeMembers::SetNodes(counted(membership, used)),
+            ChangeMembers::SetNodes(updated_records(membership, used)),
             ChangeMembers::AddNodes(BTreeMap::from([(id, node)])),
         ];
         return Some(Step::Nodes(ChangeMembers::Batch(changes), Stage::Learner));
@@ -242,13 +242,14 @@ fn learner_step(view: &View, id: u64, node: &GuardNode) -> Option<Step> {
 }
 
 /// New versions of the records that do not have the highest used ID yet.
-fn counted(membership: &Membership, used: u64) -> BTreeMap<u64, GuardNode> {
+fn updated_records(membership: &Membership, used: u64) -> BTreeMap<u64, GuardNode> {
     let stale = membership.nodes().filter(|(_, node)| node.ids_used_to < used);
     stale.map(|(id, node)| (*id, GuardNode { ids_used_to: used, ..node.clone() })).collect()
 }
 
-fn count_ids(membership: &Membership, used: u64) -> Option<Step> {
-    let nodes = counted(membership, used);
+/// The step that writes the highest used ID into the record of each member. `None`: all records have it.
+fn record_highest_id(membership: &Membership, used: u64) -> Option<Step> {
+    let nodes = updated_records(membership, used);
     (!nodes.is_empty()).then_some(Step::Nodes(ChangeMembers::SetNodes(nodes), Stage::Prepared))
 }
 

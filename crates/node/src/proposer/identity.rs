@@ -39,7 +39,8 @@ impl IdentityLeases {
         self.raft.as_leader().ok().map(|leader| *leader.leader_id())
     }
 
-    /// Checks whether this node leads. So a waiting time starts when it becomes the leader, not with the first command.
+    /// If this node leads, reports its term to the gate. Then the wait for identity leases to run out starts when this
+    /// node becomes the leader, not with its first command.
     pub(crate) fn look(&self) {
         if let Some(leader) = self.leadership() {
             self.gate().look(leader.term, self.now());
@@ -58,9 +59,9 @@ impl IdentityLeases {
 
     /// How long the holder may run, counted from when it sent its renewal. `None`: the renewal is not acknowledged.
     /// Call this only after a majority has confirmed this leader since [`Self::receive`].
-    pub(crate) fn acknowledge(&self, noted: StoredRenewal) -> Option<Duration> {
+    pub(crate) fn acknowledge(&self, renewal: StoredRenewal) -> Option<Duration> {
         let term = self.leadership()?.term;
-        let StoredRenewal { receipt, key, holder, epoch } = noted;
+        let StoredRenewal { receipt, key, holder, epoch } = renewal;
         // Read the state while the gate is locked. Then a move that was settled in between is already applied.
         let gate = self.gate();
         let record = self.record(key)?;

@@ -17,7 +17,7 @@ pub(crate) use trace::nanos;
 use crate::leadership::Leadership;
 use crate::metrics::ProposalMetrics;
 use crate::proposer::own_disk::OwnDisk;
-use crate::proposer::reply::{Answer, Verdicts};
+use crate::proposer::reply::{Answer, PendingVerdict};
 use crate::proposer::trace::ApprovalTrace;
 use interlock_core::book::{NotUnderstood, RULES_NEWEST, RULES_WITH_SHARED};
 use interlock_core::identity::Move;
@@ -65,13 +65,14 @@ pub(crate) enum ProposeError {
     Unknown(String),
 }
 
+/// A command in the queue, and where its result goes.
 struct Waiting {
     command: Command,
     answer: Answer,
 }
 
 /// What this node keeps of a command that was sent.
-struct Sent {
+struct SentCommand {
     answer: Answer,
     /// The admitted move of an identity lease. It must be settled when its result is known.
     moved: Option<Move>,
@@ -151,10 +152,10 @@ impl Proposer {
         verdicts
     }
 
-    /// Whether the state must be read before this command is proposed. That can wait for `apply`. Every release
-    /// understands an approval with a lease, so it needs no check. For an approval without a lease, the rule version
-    /// must be new enough.
-    fn needs_a_look(&self, command: &Command) -> bool {
+    /// Whether this command must be checked against the state before it is proposed. Approvals avoid the check, because
+    /// reading the state can wait for `apply`. Every release understands an approval with a lease. An approval without
+    /// a lease needs the check until a rule version with shared keys was seen in force.
+    fn needs_state_check(&self, command: &Command) -> bool {
         match command.action {
             Action::Approve { epoch, .. } => {
                 epoch == Epoch::NONE && self.appender.rules.load(Ordering::Relaxed) < RULES_WITH_SHARED
@@ -164,7 +165,7 @@ impl Proposer {
     }
 
     fn submit(&self, id: Option<RequestId>, command: Command) -> Result<Submitted, ProposeError> {
-        if self.needs_a_look(&command) {
+        if self.needs_state_check(&command) {
             let readable = self.state.read(|applied| {
                 self.appender.rules.store(applied.state.rule_version(), Ordering::Relaxed);
                 check_understood(&applied.state, &command)?;
@@ -181,7 +182,7 @@ impl Proposer {
             }
         }
         let (answer, verdict) = reply::open(&self.metrics, &command);
-        let verdict = verdict.followed(ApprovalTrace::begin(id, &command));
+        let verdict = verdict.with_trace(ApprovalTrace::begin(id, &command));
         if self.queue.try_send(Waiting { command, answer }).is_err() {
             let message = format!("overloaded: {QUEUE_COMMANDS_MAX} commands are waiting; retry");
             return Err(ProposeError::NotCommitted { leader: None, message });
@@ -193,10 +194,11 @@ impl Proposer {
 /// A command that waits for its result, or a refusal by the rules in force.
 enum Submitted {
     Refused(Denial),
-    Waits(Verdicts),
+    Waits(PendingVerdict),
 }
 
-async fn decided(verdict: Verdicts, deadline: Instant) -> Result<Verdict, ProposeError> {
+/// Waits for the result until `deadline`. Without a result, the outcome is unknown.
+async fn decided(verdict: PendingVerdict, deadline: Instant) -> Result<Verdict, ProposeError> {
     match tokio::time::timeout_at(deadline, verdict.wait()).await {
         Ok(Ok(outcome)) => outcome,
         Ok(Err(_)) => Err(ProposeError::Unknown("the node is shutting down".into())),
@@ -266,6 +268,7 @@ struct Slots {
     _in_flight: OwnedSemaphorePermit,
 }
 
+/// Combines waiting commands into batches, and sends each batch as soon as it has its slots.
 async fn run(appender: Appender, mut waiting: mpsc::Receiver<Waiting>, in_flight: Arc<Semaphore>) {
     let unsynced = Arc::new(Semaphore::new(BATCHES_UNSYNCED_MAX));
     let patience = Duration::from_millis(appender.raft.config().election_timeout_max);
@@ -274,7 +277,7 @@ async fn run(appender: Appender, mut waiting: mpsc::Receiver<Waiting>, in_flight
         let mut free = pin!(free_slots(&in_flight, &unsynced));
         let slots = match tokio::time::timeout(patience, &mut free).await {
             Ok(slots) => slots,
-            Err(_) => refuse_until(free, &mut waiting).await,
+            Err(_) => reject_until_free(free, &mut waiting).await,
         };
         let Some(slots) = slots else { return };
         if waiting.recv_many(&mut batch, BATCH_COMMANDS_MAX).await == 0 {
@@ -294,25 +297,26 @@ async fn free_slots(in_flight: &Arc<Semaphore>, unsynced: &Arc<Semaphore>) -> Op
     Some(Slots { unsynced: Some(unsynced), _in_flight: in_flight })
 }
 
-/// Refuses waiting commands until a slot is free. No open batch gets a result, because a majority is unreachable or far
-/// too slow. The waiting commands were never sent to openraft, so their callers may ask another node.
-async fn refuse_until(
+/// Rejects waiting commands until a slot is free. Call this if no open batch got a result for a whole election timeout:
+/// then a majority is unreachable or far too slow. The waiting commands were never sent to openraft, so their callers
+/// may ask another node. Returns `None` if the proposer has stopped.
+async fn reject_until_free(
     mut free: Pin<&mut impl Future<Output = Option<Slots>>>,
     waiting: &mut mpsc::Receiver<Waiting>,
 ) -> Option<Slots> {
-    let mut refused = Vec::new();
+    let mut rejected = Vec::new();
     loop {
         tokio::select! {
             biased;
             slots = &mut free => return slots,
-            taken = waiting.recv_many(&mut refused, BATCH_COMMANDS_MAX) => {
+            taken = waiting.recv_many(&mut rejected, BATCH_COMMANDS_MAX) => {
                 if taken == 0 {
                     return None;
                 }
             }
         }
         let message = "no commits: this node may have lost its quorum".to_owned();
-        let answers = refused.drain(..).map(|item| item.answer).collect();
+        let answers = rejected.drain(..).map(|item| item.answer).collect();
         answer_all(answers, Err(ProposeError::NotCommitted { leader: None, message }));
     }
 }
@@ -321,7 +325,8 @@ async fn send(appender: Appender, waiting: Vec<Waiting>, mut slots: Slots) {
     send_all(appender, waiting, &mut slots.unsynced).await;
 }
 
-/// If the commands need more than one batch, the last batch frees `unsynced`.
+/// Appends the commands and answers their callers. Frees `unsynced` when the batch is on this node's disk. If the
+/// commands need more than one batch, the last batch frees it.
 async fn send_all(
     Appender { raft, own_disk, identity, rules }: Appender,
     waiting: Vec<Waiting>,
@@ -332,7 +337,7 @@ async fn send_all(
     while !sent.is_empty() {
         let begun = Instant::now();
         let batch = Batch::of_front(&mut commands, rules.load(Ordering::Relaxed));
-        // A command that cannot be encoded is refused alone.
+        // A command that cannot be encoded is rejected alone.
         let rest = sent.split_off(batch.as_ref().map_or(1, |batch| batch.commands().len()));
         let these = std::mem::replace(&mut sent, rest);
         let took = begun.elapsed();
@@ -342,8 +347,8 @@ async fn send_all(
         let outcome = match batch {
             Ok(batch) => {
                 let held = if sent.is_empty() { unsynced.take() } else { None };
-                let on_disk = let_go_on_disk(batch.clone(), held);
-                let written = written_beside(on_disk, write(&raft, batch.clone(), in_term)).await;
+                let on_disk = free_slot_once_on_disk(batch.clone(), held);
+                let written = run_alongside(on_disk, write(&raft, batch.clone(), in_term)).await;
                 if written.is_ok() {
                     own_disk.committed(batch);
                 }
@@ -356,18 +361,18 @@ async fn send_all(
     }
 }
 
-async fn let_go_on_disk(batch: Batch, slot: Option<OwnedSemaphorePermit>) {
+async fn free_slot_once_on_disk(batch: Batch, slot: Option<OwnedSemaphorePermit>) {
     batch.on_disk().await;
     drop(slot);
 }
 
-/// Returns the result of `written`. Runs `beside` only until then.
-async fn written_beside<T>(beside: impl Future<Output = ()>, written: impl Future<Output = T>) -> T {
-    tokio::pin!(beside, written);
+/// Returns the result of `main`. Runs `side` at the same time, but does not wait for it.
+async fn run_alongside<T>(side: impl Future<Output = ()>, main: impl Future<Output = T>) -> T {
+    tokio::pin!(side, main);
     tokio::select! {
         biased;
-        outcome = &mut written => outcome,
-        () = &mut beside => written.await,
+        outcome = &mut main => outcome,
+        () = &mut side => main.await,
     }
 }
 
@@ -376,13 +381,13 @@ fn admit_all(
     identity: &IdentityLeases,
     leader: Option<LeaderId>,
     waiting: Vec<Waiting>,
-) -> (Vec<Command>, Vec<Sent>) {
+) -> (Vec<Command>, Vec<SentCommand>) {
     let (mut commands, mut sent) = (Vec::with_capacity(waiting.len()), Vec::with_capacity(waiting.len()));
     for Waiting { command, answer } in waiting {
         match identity.admit(leader, &command) {
             Ok(moved) => {
                 commands.push(command);
-                sent.push(Sent { answer, moved });
+                sent.push(SentCommand { answer, moved });
             }
             Err(refused) => {
                 let error = ProposeError::NotCommitted { leader: None, message: refused.to_string() };
@@ -393,8 +398,9 @@ fn admit_all(
     (commands, sent)
 }
 
-/// A move with an unknown outcome stays open until the term ends, because the entry can be committed only in this term.
-fn settle_all(identity: &IdentityLeases, sent: &[Sent], outcome: &Result<Vec<Verdict>, ProposeError>) {
+/// Settles the moves of identity leases in a batch, unless its outcome is unknown. Then they stay open until the term
+/// ends, because the entry can be committed only in this term.
+fn settle_all(identity: &IdentityLeases, sent: &[SentCommand], outcome: &Result<Vec<Verdict>, ProposeError>) {
     if !matches!(outcome, Err(ProposeError::Unknown(_))) {
         sent.iter().filter_map(|item| item.moved).for_each(|moved| identity.settle(moved));
     }
@@ -444,7 +450,7 @@ async fn write_in_term(
     outcome.map_err(RaftError::APIError)
 }
 
-/// If a caller has stopped waiting, its channel is closed. That is not an error.
+/// Sends each caller its result. If a caller has stopped waiting, its channel is closed. That is not an error.
 fn answer_all(answers: Vec<Answer>, outcome: Result<Vec<Verdict>, ProposeError>) {
     match outcome {
         Ok(verdicts) => {

@@ -18,18 +18,18 @@ const BEHIND_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct OwnDisk {
     leadership: Leadership,
     /// One check at a time is enough.
-    looks: Arc<Semaphore>,
+    check_slot: Arc<Semaphore>,
 }
 
 impl OwnDisk {
     pub(crate) fn new(leadership: Leadership) -> Self {
-        Self { leadership, looks: Arc::new(Semaphore::new(1)) }
+        Self { leadership, check_slot: Arc::new(Semaphore::new(1)) }
     }
 
     /// Call this when a batch was committed. If the batch does not reach the disk of this node, leadership is
     /// transferred.
     pub(crate) fn committed(&self, batch: Batch) {
-        let Ok(look) = Arc::clone(&self.looks).try_acquire_owned() else { return };
+        let Ok(slot) = Arc::clone(&self.check_slot).try_acquire_owned() else { return };
         let leadership = self.leadership.clone();
         tokio::spawn(async move {
             while tokio::time::timeout(BEHIND_MAX, batch.on_disk()).await.is_err() {
@@ -42,7 +42,7 @@ impl OwnDisk {
                     }
                 }
             }
-            drop(look);
+            drop(slot);
         });
     }
 }

@@ -13,7 +13,7 @@ type Outcome = Result<Verdict, ProposeError>;
 
 /// The message between the ends.
 #[derive(Debug)]
-struct Sent {
+struct Delivery {
     outcome: Outcome,
     /// When a batch took the proposal.
     taken: Instant,
@@ -21,14 +21,14 @@ struct Sent {
 }
 
 /// Creates both ends for one proposal.
-pub(super) fn open(metrics: &Arc<ProposalMetrics>, command: &Command) -> (Answer, Verdicts) {
+pub(super) fn open(metrics: &Arc<ProposalMetrics>, command: &Command) -> (Answer, PendingVerdict) {
     let (sender, receiver) = oneshot::channel();
     let (is_approval, since) = (matches!(command.action, Action::Approve { .. }), Instant::now());
     metrics.pending.rise();
     let is_shared = matches!(command.action, Action::Approve { epoch: Epoch::NONE, .. });
     let answer = Answer { sender, metrics: Arc::clone(metrics), is_approval, is_shared, since };
     let metrics = Arc::clone(metrics);
-    let verdicts = Verdicts { receiver, metrics, is_approval, since, counted: false, trace: None };
+    let verdicts = PendingVerdict { receiver, metrics, is_approval, since, counted: false, trace: None };
     (answer, verdicts)
 }
 
@@ -44,7 +44,7 @@ fn ending(outcome: &Outcome) -> Ending {
 /// The end that sends the result.
 #[derive(Debug)]
 pub(super) struct Answer {
-    sender: oneshot::Sender<Sent>,
+    sender: oneshot::Sender<Delivery>,
     metrics: Arc<ProposalMetrics>,
     is_approval: bool,
     /// An approval without a lease, for a shared key.
@@ -85,14 +85,14 @@ impl Answer {
                 self.metrics.refused(denial.rule(), self.is_shared);
             }
         }
-        self.sender.send(Sent { outcome, taken: self.since, at: now }).is_ok()
+        self.sender.send(Delivery { outcome, taken: self.since, at: now }).is_ok()
     }
 }
 
 /// The end that waits. If it is dropped without a result, the outcome is unknown.
 #[derive(Debug)]
-pub(super) struct Verdicts {
-    receiver: oneshot::Receiver<Sent>,
+pub(super) struct PendingVerdict {
+    receiver: oneshot::Receiver<Delivery>,
     metrics: Arc<ProposalMetrics>,
     is_approval: bool,
     since: Instant,
@@ -101,9 +101,9 @@ pub(super) struct Verdicts {
     trace: Option<Box<ApprovalTrace>>,
 }
 
-impl Verdicts {
+impl PendingVerdict {
     /// Adds the trace that logs or exports the stages.
-    pub(super) fn followed(mut self, trace: Option<Box<ApprovalTrace>>) -> Self {
+    pub(super) fn with_trace(mut self, trace: Option<Box<ApprovalTrace>>) -> Self {
         self.trace = trace;
         self
     }
@@ -114,7 +114,7 @@ impl Verdicts {
     /// If the sending end was dropped.
     pub(super) async fn wait(mut self) -> Result<Outcome, oneshot::error::RecvError> {
         let received = (&mut self.receiver).await;
-        received.map(|received| self.counted(received))
+        received.map(|received| self.record(received))
     }
 
     /// Returns the result, if it has arrived.
@@ -122,10 +122,11 @@ impl Verdicts {
     /// # Errors
     /// If it has not arrived, or the sending end was dropped.
     pub(super) fn try_recv(&mut self) -> Result<Outcome, oneshot::error::TryRecvError> {
-        self.receiver.try_recv().map(|received| self.counted(received))
+        self.receiver.try_recv().map(|received| self.record(received))
     }
 
-    fn counted(&mut self, Sent { outcome, taken, at }: Sent) -> Outcome {
+    /// Records the result in the metrics and the trace, and returns it.
+    fn record(&mut self, Delivery { outcome, taken, at }: Delivery) -> Outcome {
         self.counted = true;
         self.metrics.ended(self.is_approval, ending(&outcome));
         if self.is_approval && outcome.is_ok() {
@@ -139,7 +140,7 @@ impl Verdicts {
     }
 }
 
-impl Drop for Verdicts {
+impl Drop for PendingVerdict {
     fn drop(&mut self) {
         self.metrics.pending.fall();
         if !self.counted {

@@ -55,7 +55,7 @@ impl ApprovalTrace {
             Err(error) => debug!(request_id, %key, %error, "no verdict"),
         });
         if outcome.is_ok() && is_exported(self.id.0) {
-            self.log(stages);
+            self.export_stages(stages);
         }
     }
 
@@ -65,7 +65,7 @@ impl ApprovalTrace {
         self.lead.in_scope(|| debug!(request_id, key = %self.key, "no verdict: given up"));
     }
 
-    fn log(&self, Stages { queued, taken, decided }: &Stages) {
+    fn export_stages(&self, Stages { queued, taken, decided }: &Stages) {
         let (request_id, now) = (self.id, Instant::now());
         let between = |from: Instant, to: Instant| (nanos(now - from), nanos(to - from));
         let (ago_ns, took_ns) = between(*queued, *taken);

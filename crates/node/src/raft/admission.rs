@@ -34,12 +34,12 @@ pub(crate) struct Admission {
     state: watch::Sender<State>,
     /// The newest members that a peer reported. All members in this node's own log may have been replaced while it was
     /// down.
-    told: watch::Sender<StoredMembership>,
+    reported_members: watch::Sender<StoredMembership>,
 }
 
 impl Default for Admission {
     fn default() -> Self {
-        Self { state: watch::Sender::new(State::Asking), told: watch::Sender::default() }
+        Self { state: watch::Sender::new(State::Asking), reported_members: watch::Sender::default() }
     }
 }
 
@@ -82,7 +82,7 @@ impl Admission {
         if *self.state.borrow() != State::Asking {
             return;
         }
-        self.told.send_if_modified(|known| {
+        self.reported_members.send_if_modified(|known| {
             let newer = members.log_id() > known.log_id();
             if newer {
                 *known = members;
@@ -93,14 +93,14 @@ impl Admission {
 
     /// Waits until a peer reports members that were committed after those at `known`.
     pub(crate) async fn newer_members(&self, known: Option<LogId>) -> StoredMembership {
-        let mut told = self.told.subscribe();
+        let mut reported_members = self.reported_members.subscribe();
         loop {
-            let newest = told.borrow_and_update().clone();
+            let newest = reported_members.borrow_and_update().clone();
             if *newest.log_id() > known {
                 return newest;
             }
             // This cannot fail: the sender lives in `self`.
-            let _ = told.changed().await;
+            let _ = reported_members.changed().await;
         }
     }
 

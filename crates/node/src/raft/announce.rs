@@ -12,8 +12,8 @@ use interlock_store::TypeConfig;
 use openraft::raft::AppendEntriesRequest;
 use std::time::Duration;
 
-/// Longest wait of a commit for entries. Approvals do not wait for this, because the leader answers them. A read at a
-/// follower may wait.
+/// Longest time that the announcement of a commit waits for entries. This does not delay approvals, because the leader
+/// answers them. It may delay a read at a follower.
 const PATIENCE: Duration = Duration::from_millis(2);
 
 type Append = AppendEntriesRequest<TypeConfig>;
@@ -24,9 +24,9 @@ where
     S: Stream<Item = Append> + Send + Unpin + 'static,
 {
     let state = (input.fuse(), Some(first));
-    stream::unfold(state, async |(mut input, taken): (_, Option<Append>)| {
-        if let Some(taken) = taken {
-            return Some((taken, (input, None)));
+    stream::unfold(state, async |(mut input, held_back): (_, Option<Append>)| {
+        if let Some(held_back) = held_back {
+            return Some((held_back, (input, None)));
         }
         let request = input.next().await?;
         if !request.entries.is_empty() {

@@ -44,7 +44,7 @@ pub(crate) fn serve(
         Some((request, requests))
     });
     let answers = raft.stream_append(requests).map(move |result| match result {
-        Ok(result) => Ok(wire::append_response_to_wire(peers.presence(), &exactly(result))),
+        Ok(result) => Ok(wire::append_response_to_wire(peers.presence(), &to_response(result))),
         Err(fatal) => Err(Status::internal(format!("consensus stopped: {fatal}"))),
     });
     // This is read after all answers were sent. By then the requests have ended.
@@ -52,8 +52,9 @@ pub(crate) fn serve(
     Box::pin(answers.chain(last.filter_map(std::future::ready)))
 }
 
-/// The answer says how far the log matches. The sender counts entries only up to there.
-fn exactly(result: StreamAppendResult<TypeConfig>) -> AppendEntriesResponse<TypeConfig> {
+/// Reports each success as partial, because only that variant says how far the log matches. The sender counts entries
+/// only up to there.
+fn to_response(result: StreamAppendResult<TypeConfig>) -> AppendEntriesResponse<TypeConfig> {
     match result {
         Ok(reached) => AppendEntriesResponse::PartialSuccess(reached),
         Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,

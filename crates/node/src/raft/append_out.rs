@@ -33,7 +33,7 @@ pub(super) type AppendAnswers<'s> =
     BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 /// One request without an answer.
-struct Asked {
+struct SentRequest {
     previous: Option<LogId>,
     last: Option<LogId>,
     with_entries: bool,
@@ -43,27 +43,27 @@ struct Asked {
 /// Requests without an answer, oldest first. Openraft and the transport limit their number.
 #[derive(Clone, Default)]
 struct Outstanding {
-    asked: Arc<Mutex<VecDeque<Asked>>>,
+    queue: Arc<Mutex<VecDeque<SentRequest>>>,
 }
 
 impl Outstanding {
-    fn asked(&self) -> MutexGuard<'_, VecDeque<Asked>> {
-        self.asked.lock().unwrap_or_else(PoisonError::into_inner)
+    fn queue(&self) -> MutexGuard<'_, VecDeque<SentRequest>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn push(&self, request: &AppendEntriesRequest<TypeConfig>) {
         let previous = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);
         let with_entries = !request.entries.is_empty();
-        self.asked().push_back(Asked { previous, last, with_entries, at: Instant::now() });
+        self.queue().push_back(SentRequest { previous, last, with_entries, at: Instant::now() });
     }
 
-    fn pop(&self) -> Result<Asked, Status> {
-        self.asked().pop_front().ok_or_else(|| Status::internal("an answer to nothing that was asked"))
+    fn pop(&self) -> Result<SentRequest, Status> {
+        self.queue().pop_front().ok_or_else(|| Status::internal("an answer to nothing that was asked"))
     }
 
     fn has_stalled(&self) -> bool {
-        self.asked().front().is_some_and(|oldest| oldest.at.elapsed() >= STALL)
+        self.queue().front().is_some_and(|oldest| oldest.at.elapsed() >= STALL)
     }
 }
 
@@ -85,7 +85,7 @@ impl Peer {
             return self.heartbeat(first).await;
         }
         let answers = self.open(Lane::Log, announce::with_entries(first, input)).await?;
-        Ok(Box::pin(stream::unfold(Some(answers), next)))
+        Ok(Box::pin(stream::unfold(Some(answers), next_answer)))
     }
 
     async fn open<S>(&mut self, lane: Lane, input: S) -> Result<Answers, Status>
@@ -108,8 +108,8 @@ impl Peer {
     /// Sends a heartbeat, which openraft passes as a stream of one request. They all use one stream of the peer. A new
     /// stream for each would wake both nodes several times.
     ///
-    /// openraft stops to wait for a late answer. Then that stream ends here, because its answer could be taken for that
-    /// to the next heartbeat.
+    /// If an answer is late, openraft cancels this call, and that closes the stream. Otherwise the late answer could be
+    /// mistaken for the answer to the next heartbeat.
     async fn heartbeat(
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
@@ -120,7 +120,7 @@ impl Peer {
             Some(mut open) => open.answers.receive().await.ok().flatten().zip(Some(open)),
             None => None,
         };
-        let ((result, whole), open) = match answered {
+        let ((result, is_complete), open) = match answered {
             Some(answered) => answered,
             None => {
                 let (requests, input) = mpsc::channel(1);
@@ -131,18 +131,19 @@ impl Peer {
                 (answer, Heartbeats { requests, answers })
             }
         };
-        self.heartbeats = whole.then_some(open);
+        self.heartbeats = is_complete.then_some(open);
         Ok(Box::pin(stream::iter([Ok(result)])))
     }
 }
 
-/// The open stream of heartbeats to a peer. None waits for its answer.
+/// The open stream of heartbeats to a peer. It is kept only while every heartbeat on it has been answered.
 pub(super) struct Heartbeats {
     requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
     answers: Answers,
 }
 
-/// The stream ends if this node is no longer admitted, because then it may send nothing.
+/// Converts requests to messages, and adds each to `outstanding`. The stream ends if this node is no longer admitted,
+/// because then it may send nothing.
 fn requests<S>(
     input: S,
     peers: Arc<Peers>,
@@ -176,11 +177,11 @@ struct Answers {
 
 type Next = (Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>, Option<Answers>);
 
-async fn next(answers: Option<Answers>) -> Option<Next> {
+async fn next_answer(answers: Option<Answers>) -> Option<Next> {
     let mut answers = answers?;
     match answers.receive().await {
         Ok(None) => None,
-        Ok(Some((result, whole))) => Some((Ok(result), whole.then_some(answers))),
+        Ok(Some((result, is_complete))) => Some((Ok(result), is_complete.then_some(answers))),
         Err(status) => Some((Err(RPCError::Unreachable(unreachable(&status))), None)),
     }
 }
@@ -204,7 +205,7 @@ impl Answers {
         let Some(message) = message else { return Ok(None) };
         self.peers.hear(self.target, message.presence.as_ref())?;
         let response = wire::append_response_from_wire(message)?;
-        let Asked { previous, last, with_entries, at } = self.outstanding.pop()?;
+        let SentRequest { previous, last, with_entries, at } = self.outstanding.pop()?;
         if with_entries {
             self.appends.answered.observe(at.elapsed());
         }
@@ -212,8 +213,8 @@ impl Answers {
             return Err(Status::internal("a conflict before the first entry"));
         }
         let result = response.into_stream_result(previous, last);
-        let whole = result.as_ref().is_ok_and(|reached| *reached == last);
-        Ok(Some((result, whole)))
+        let is_complete = result.as_ref().is_ok_and(|reached| *reached == last);
+        Ok(Some((result, is_complete)))
     }
 }
 

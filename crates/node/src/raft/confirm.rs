@@ -36,10 +36,11 @@ impl LeadershipAsker {
         // After a restart, a former leader still has the vote of its old leadership. If it asked with that vote, the
         // voters would treat it as their leader. They would elect no other node while clients try to read.
         metrics.state == ServerState::Leader
-            && self.stands(metrics.vote, metrics.membership_config.membership()).await
+            && self.is_confirmed(metrics.vote, metrics.membership_config.membership()).await
     }
 
-    async fn stands(&self, vote: Vote, membership: &Membership) -> bool {
+    /// Whether a majority of the voters accepts the leader of `vote`.
+    async fn is_confirmed(&self, vote: Vote, membership: &Membership) -> bool {
         let own = vote.leader_id.node_id;
         let others = membership.voter_ids().filter(|id| *id != own);
         let mut answers: FuturesUnordered<_> = others.map(|id| self.ask(id, vote, membership)).collect();
@@ -87,7 +88,7 @@ mod tests {
             let next = (leader + 1) % 3;
             nodes[leader].raft.trigger().transfer_leader(next as u64 + 1).await.ok()?;
             eventually("another leader", async || asker(next).leads().await.then_some(())).await;
-            assert!(!asker(leader).stands(metrics.vote, &membership).await);
+            assert!(!asker(leader).is_confirmed(metrics.vote, &membership).await);
             assert!(!asker(leader).leads().await);
             Some(())
         })

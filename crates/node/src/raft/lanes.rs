@@ -24,14 +24,14 @@ pub(crate) enum Lane {
 }
 
 /// The address of a peer, and the channel to it.
-type Known = (String, RaftClient<Channel>);
+type PeerChannel = (String, RaftClient<Channel>);
 
 /// All channels of this node to its peers. Clones share them.
 #[derive(Clone)]
 pub(crate) struct Lanes {
     tls: TlsMaterial,
     patience: Duration,
-    clients: Arc<Mutex<BTreeMap<(u64, Lane), Known>>>,
+    clients: Arc<Mutex<BTreeMap<(u64, Lane), PeerChannel>>>,
 }
 
 impl Lanes {

@@ -32,8 +32,9 @@ const BACKOFF: Duration = Duration::from_millis(100);
 /// peer or a slow fsync would always exceed that, and nothing would be committed. Openraft limits heartbeats itself.
 const APPEND_TIMEOUT: Duration = Duration::from_millis(1000);
 
-/// If the system closes dead connections itself, only a frozen peer is left to notice. Each check wakes both nodes.
-const IDLE: Duration = Duration::from_secs(5);
+/// Pause between keep-alive pings, if the operating system closes dead connections. Then pings only have to detect a
+/// peer process that hangs. They are rare, because each one wakes both nodes.
+const IDLE_PING_EVERY: Duration = Duration::from_secs(5);
 
 /// Creates the clients for openraft.
 #[derive(Clone)]
@@ -84,7 +85,7 @@ pub(super) fn lazy_client(
         .map_err(|error| format!("peer address {address:?} of node {target}: {error}"))?
         .connect_timeout(patience)
         .tcp_nodelay(true)
-        .http2_keep_alive_interval(if closes_unconfirmed() { IDLE } else { patience })
+        .http2_keep_alive_interval(if closes_unconfirmed() { IDLE_PING_EVERY } else { patience })
         .keep_alive_timeout(patience * 2)
         .keep_alive_while_idle(true);
     let connector = tls.connector(&Identity::node(target)).unconfirmed_max(patience * 3);
@@ -106,18 +107,18 @@ pub(crate) struct Peer {
 /// Asks a second time if the connection broke during the first question. After a network failure, the old connection is
 /// often found dead only then. Without the second attempt, the candidate would wait a whole election timeout. A request
 /// for a vote may safely arrive twice.
-async fn asked_again<T, Fut>(ask: impl Fn() -> Fut) -> Result<T, Status>
+async fn ask_with_one_retry<T, Fut>(ask: impl Fn() -> Fut) -> Result<T, Status>
 where
     Fut: Future<Output = Result<T, Status>>,
 {
     match ask().await {
-        Err(status) if broke(&status) => ask().await,
+        Err(status) if is_connection_broken(&status) => ask().await,
         answer => answer,
     }
 }
 
 /// Whether the connection broke. An answer of the peer and a timeout do not count.
-fn broke(status: &Status) -> bool {
+fn is_connection_broken(status: &Status) -> bool {
     std::error::Error::source(status).is_some() && status.code() != Code::Cancelled
 }
 
@@ -144,6 +145,7 @@ impl Peer {
         answer.map(Response::into_inner).inspect_err(|status| self.peers.obey_answer(status))
     }
 
+    /// Checks what the peer says about its data. See [`Peers::hear`].
     pub(super) fn hear(&self, presence: Option<&proto::Presence>) -> Result<(), Status> {
         self.peers.hear(self.target, presence)
     }
@@ -229,7 +231,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 let (mut client, request) = (client.clone(), Self::request(message.clone(), &option));
                 async move { client.vote(request).await }
             };
-            self.vote_answer(asked_again(ask).await)
+            self.vote_answer(ask_with_one_retry(ask).await)
         };
         call.await.map_err(|status| RPCError::Unreachable(unreachable(&status)))
     }
@@ -247,7 +249,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 let (mut client, request) = (client.clone(), Self::request(message.clone(), &option));
                 async move { client.pre_vote(request).await }
             };
-            self.vote_answer(asked_again(ask).await)
+            self.vote_answer(ask_with_one_retry(ask).await)
         };
         call.await.map_err(|status| RPCError::Unreachable(unreachable(&status)))
     }
@@ -307,7 +309,7 @@ mod tests {
             let answer = if asked.fetch_add(1, Ordering::Relaxed) == 0 { Err(first.clone()) } else { Ok(()) };
             async move { answer }
         };
-        let _answer = asked_again(ask).await;
+        let _answer = ask_with_one_retry(ask).await;
         asked.into_inner()
     }
 

@@ -112,32 +112,33 @@ impl Peers {
         self.book.marks().into_iter().map(|(node_id, peer)| wire::peer_mark_to_wire(node_id, &peer)).collect()
     }
 
-    /// The same for display.
+    /// Like [`Self::marks`], but by node ID and for display.
     pub(crate) fn known_marks(&self) -> BTreeMap<u64, Mark> {
         self.book.marks().into_iter().map(|(node_id, peer)| (node_id, peer.mark)).collect()
     }
 
     /// Stores what a peer remembers about the data of the others, and checks what it remembers about this node.
     pub(crate) fn learn(&self, marks: &[proto::PeerMark]) -> Result<(), Status> {
-        for told in marks {
-            let peer = wire::peer_mark_from_wire(told)?;
-            if told.node_id == self.local.node_id {
-                self.learn_of_itself(&peer)?;
-            } else if let Err(refused) = self.book.learn(told.node_id, peer) {
+        for reported in marks {
+            let peer = wire::peer_mark_from_wire(reported)?;
+            if reported.node_id == self.local.node_id {
+                self.check_own_mark(&peer)?;
+            } else if let Err(refused) = self.book.learn(reported.node_id, peer) {
                 // This report is about another node, so the peer that sent it is still accepted.
-                tracing::warn!(node_id = told.node_id, "{refused}");
+                tracing::warn!(node_id = reported.node_id, "{refused}");
             }
         }
         Ok(())
     }
 
-    fn learn_of_itself(&self, told: &PeerMark) -> Result<(), Status> {
+    /// Stops this node if a peer remembers other or newer data of it.
+    fn check_own_mark(&self, reported: &PeerMark) -> Result<(), Status> {
         let (node_id, found) = (self.local.node_id, u128::from_be_bytes(self.local.incarnation));
         let opened = self.flushed.opened();
-        let refused = if told.incarnation != found {
-            PeerRefused::OtherData { node_id, known: told.incarnation, found }
-        } else if told.run != self.local.run && told.mark > opened {
-            PeerRefused::RolledBack { node_id, known: told.mark, found: opened }
+        let refused = if reported.incarnation != found {
+            PeerRefused::OtherData { node_id, known: reported.incarnation, found }
+        } else if reported.run != self.local.run && reported.mark > opened {
+            PeerRefused::RolledBack { node_id, known: reported.mark, found: opened }
         } else {
             return Ok(());
         };

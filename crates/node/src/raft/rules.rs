@@ -23,7 +23,7 @@ pub(crate) struct RulesAsker {
 }
 
 /// A voter that did not answer.
-pub(crate) struct Silent {
+pub(crate) struct SilentVoter {
     pub(crate) node_id: u64,
     pub(crate) why: String,
 }
@@ -34,11 +34,11 @@ impl RulesAsker {
     }
 
     /// Returns the newest rule version that each of these voters knows, with its node ID.
-    pub(crate) async fn ask(&self, voters: &[(u64, GuardNode)]) -> Result<Vec<(u64, u32)>, Silent> {
+    pub(crate) async fn ask(&self, voters: &[(u64, GuardNode)]) -> Result<Vec<(u64, u32)>, SilentVoter> {
         let answers = voters.iter().map(|(node_id, node)| async move {
             match self.ask_one(*node_id, node).await {
                 Ok(newest) => Ok((*node_id, newest)),
-                Err(status) => Err(Silent { node_id: *node_id, why: status.message().to_owned() }),
+                Err(status) => Err(SilentVoter { node_id: *node_id, why: status.message().to_owned() }),
             }
         });
         join_all(answers).await.into_iter().collect()

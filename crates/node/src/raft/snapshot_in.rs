@@ -54,6 +54,7 @@ async fn verify(
         .map_err(|error| Status::failed_precondition(format!("the snapshot is not for this node: {error}")))
 }
 
+/// Runs `work` outside the thread that answers requests, because it waits for the disk.
 async fn with_files<T: Send + 'static>(
     inbox: &SnapshotInbox,
     work: impl FnOnce(&SnapshotInbox) -> Result<T, TransferError> + Send + 'static,

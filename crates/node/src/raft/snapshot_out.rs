@@ -39,7 +39,7 @@ impl Peer {
         loop {
             header.offset = self.snapshot_offset(&header).await?;
             match self.transfer(header.clone(), snapshot.snapshot.clone()).await {
-                Err(status) if broke(&status) && resumes < RESUMES_MAX => {
+                Err(status) if is_interrupted(&status) && resumes < RESUMES_MAX => {
                     resumes += 1;
                     tracing::info!(peer = self.target, resumes, %status, "snapshot transfer interrupted; resuming");
                 }
@@ -76,7 +76,7 @@ impl Peer {
 }
 
 /// Whether the connection ended. A refusal by the follower does not count.
-fn broke(status: &Status) -> bool {
+fn is_interrupted(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::Cancelled | Code::Unknown | Code::DataLoss)
 }
 

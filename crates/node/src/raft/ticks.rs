@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 
 type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
-/// Under load, messages that follow each other more closely are not noted.
+/// Under load, the time of a leader's last message is updated at most this often.
 const NOTED_EVERY: Duration = Duration::from_millis(20);
 
 /// The last message of a leader, as its vote and the time of arrival.
@@ -43,7 +43,7 @@ impl LeaderHeard {
 }
 
 /// Until when openraft's timer can be off. `None`: it has to be on.
-fn rests_until(
+fn timer_off_until(
     heard: Option<(Vote, Instant)>,
     vote: Vote,
     election: Duration,
@@ -55,10 +55,10 @@ fn rests_until(
     Some(at + election * 3 / 4).filter(|until| *until > now)
 }
 
-/// A node that stops still finishes open requests. For that, it needs its timer.
-struct OnAtEnd<'a>(&'a Raft);
+/// Turns the timer on when it is dropped. A node that stops needs the timer to finish its open requests.
+struct TimerOnAtDrop<'a>(&'a Raft);
 
-impl Drop for OnAtEnd<'_> {
+impl Drop for TimerOnAtDrop<'_> {
     fn drop(&mut self) {
         self.0.runtime_config().tick(true);
     }
@@ -66,7 +66,7 @@ impl Drop for OnAtEnd<'_> {
 
 /// Runs until openraft has stopped.
 pub(crate) async fn run(raft: Raft, peers: Arc<Peers>) -> String {
-    let _on_at_end = OnAtEnd(&raft);
+    let _timer_on_at_drop = TimerOnAtDrop(&raft);
     let config = raft.config();
     let heartbeat = Duration::from_millis(config.heartbeat_interval);
     // A follower waits for the lease of its leader, which is the longest timeout, and then for its own timeout.
@@ -89,7 +89,7 @@ pub(crate) async fn run(raft: Raft, peers: Arc<Peers>) -> String {
             }
             Some(next_heartbeat)
         } else {
-            rests_until(*heard.borrow_and_update(), vote, election, now)
+            timer_off_until(*heard.borrow_and_update(), vote, election, now)
         };
         raft.runtime_config().tick(due.is_none());
         tokio::select! {
@@ -117,7 +117,7 @@ mod tests {
     fn the_timer_runs_before_any_election_can_be_due() {
         let start = Instant::now();
         let at = |after_ms| start + Duration::from_millis(after_ms);
-        let rests = |heard, now| rests_until(heard, vote(2), ELECTION, now);
+        let rests = |heard, now| timer_off_until(heard, vote(2), ELECTION, now);
         assert_eq!(rests(None, start), None, "no leader yet");
         let until = rests(Some((vote(2), start)), at(1)).unwrap();
         assert!(until > at(200), "two heartbeats may be late");

@@ -192,8 +192,8 @@ enum Whose<'a> {
 pub(super) fn floors(state: &State, sources: &[FloorSource]) -> Result<Vec<KeyFloor>, FloorError> {
     check_sources(state, sources)?;
     // A signer of Ethereum keys can have thousands of keys, each with its own source.
-    let mut of_one: BTreeMap<KeyId, Vec<usize>> = BTreeMap::new();
-    let mut of_many = Vec::new();
+    let mut for_one_key: BTreeMap<KeyId, Vec<usize>> = BTreeMap::new();
+    let mut for_many_keys = Vec::new();
     for (index, source) in sources.iter().enumerate() {
         let key = match source {
             FloorSource::Claim { key, .. } => state.key_named(key).map(|(key, _)| key),
@@ -201,13 +201,13 @@ pub(super) fn floors(state: &State, sources: &[FloorSource]) -> Result<Vec<KeyFl
             FloorSource::Head { .. } | FloorSource::Epoch { .. } | FloorSource::Bump { .. } => None,
         };
         match key {
-            Some(key) => of_one.entry(key).or_default().push(index),
-            None => of_many.push(index),
+            Some(key) => for_one_key.entry(key).or_default().push(index),
+            None => for_many_keys.push(index),
         }
     }
     let floor = |(key, record): (KeyId, &KeyRecord)| {
-        let own = of_one.get(&key).into_iter().flatten();
-        let about = own.chain(&of_many).map(|index| (*index, &sources[*index]));
+        let own = for_one_key.get(&key).into_iter().flatten();
+        let about = own.chain(&for_many_keys).map(|index| (*index, &sources[*index]));
         floor(state.cluster(), key, record, about)
     };
     state.keys().map(floor).collect()
@@ -224,7 +224,7 @@ fn floor<'a>(
     for (index, source) in about {
         let (claim, covers) = match source {
             FloorSource::Claim { claim, origin, .. } => {
-                (claim.clone(), judge(cluster, record, claim, origin))
+                (claim.clone(), check_history_covers(cluster, record, claim, origin))
             }
             FloorSource::Head { chain_id, height } if is_of_chain(record, chain_id) => on_chain(
                 record,
@@ -327,7 +327,12 @@ fn check_protocol(record: &KeyRecord, claim: &Claim) -> Result<(), FloorError> {
 }
 
 /// Whether a signing history covers the time until the loss.
-fn judge(cluster: ClusterId, record: &KeyRecord, claim: &Claim, origin: &ClaimOrigin) -> Result<(), Doubt> {
+fn check_history_covers(
+    cluster: ClusterId,
+    record: &KeyRecord,
+    claim: &Claim,
+    origin: &ClaimOrigin,
+) -> Result<(), Doubt> {
     match origin {
         ClaimOrigin::Unknown => return Err(Doubt::Undated),
         ClaimOrigin::Export { cluster: other, .. } if *other != cluster => {

@@ -84,7 +84,7 @@ pub fn restore(
     let me = this_member(config)?;
     let cluster = ClusterId(random().map_err(|error| RestoreError::Random(error.to_string()))?);
     let incarnation = u128::from_be_bytes(random().map_err(|error| RestoreError::Random(error.to_string()))?);
-    let Outlook { after, keys } = covered(record, cluster, sources, reason)?;
+    let Outlook { after, keys } = outlook_if_covered(record, cluster, sources, reason)?;
     interlock_store::restore(&RealDisk, &config.data_dir, me, incarnation, &after, &WalOptions::default())?;
     Ok(Restored { cluster, before: record.clone(), after, keys })
 }
@@ -100,10 +100,11 @@ pub fn restored_record(
     sources: &[FloorSource],
     reason: &str,
 ) -> Result<State, RestoreError> {
-    Ok(covered(record, cluster, sources, reason)?.after)
+    Ok(outlook_if_covered(record, cluster, sources, reason)?.after)
 }
 
-fn covered(
+/// Returns the record of the new cluster and its floors. Fails unless the sources cover every key.
+fn outlook_if_covered(
     record: &State,
     cluster: ClusterId,
     sources: &[FloorSource],
@@ -117,7 +118,7 @@ fn covered(
         let doubts = open.doubts().cloned().collect();
         return Err(FloorError::Uncovered { name: uncovered.name.clone(), doubts }.into());
     }
-    let after = continued(record, cluster, &keys, &reason)?;
+    let after = new_record(record, cluster, &keys, &reason)?;
     Ok(Outlook { after, keys })
 }
 
@@ -129,7 +130,7 @@ pub fn outlook(record: &State, sources: &[FloorSource]) -> Result<Outlook, Resto
     let keys = floors::floors(record, sources)?;
     // Any ID is good enough here, because this record is only displayed.
     let cluster = ClusterId(record.cluster().0.map(|byte| !byte));
-    let after = continued(record, cluster, &keys, &Reason::parse("restored")?)?;
+    let after = new_record(record, cluster, &keys, &Reason::parse("restored")?)?;
     Ok(Outlook { after, keys })
 }
 
@@ -168,7 +169,7 @@ fn this_member(config: &NodeConfig) -> Result<FoundingMember, ConfigError> {
 }
 
 /// Creates the record of the new cluster. Every key is quarantined, and the approval rules themselves apply each claim.
-fn continued(
+fn new_record(
     record: &State,
     cluster: ClusterId,
     keys: &[KeyFloor],

@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tracing::error;
 
 /// Longest wait for open requests when the node stops.
-const DRAIN: Duration = Duration::from_secs(2);
+const STOP_WAIT: Duration = Duration::from_secs(2);
 /// After that, longest wait for the disk.
 const DISK_PATIENCE: Duration = Duration::from_secs(8);
 
@@ -66,11 +66,11 @@ impl RunningNode {
                 self.stop.send_replace(true);
                 return Err(StopError::Diverged { finding });
             }
-            self.consensus_runs()?;
+            self.check_consensus()?;
             tokio::select! {
                 changed = consensus.changed() => {
                     if changed.is_err() {
-                        self.consensus_runs()?;
+                        self.check_consensus()?;
                         return Err(StopError::Consensus("its task has ended".to_owned()));
                     }
                 }
@@ -79,7 +79,7 @@ impl RunningNode {
                     let reason = ended.unwrap_or_else(|error| error.to_string());
                     if self.diverged.get().is_none() {
                         // If Raft has stopped, that is the real reason, and this task ended only because of it.
-                        self.consensus_runs()?;
+                        self.check_consensus()?;
                         return Err(StopError::Task(reason));
                     }
                 }
@@ -87,7 +87,7 @@ impl RunningNode {
         }
     }
 
-    fn consensus_runs(&self) -> Result<(), StopError> {
+    fn check_consensus(&self) -> Result<(), StopError> {
         let running = self.raft.metrics().borrow_watched().running_state.clone();
         running.map_err(|fatal| {
             error!(%fatal, "consensus has stopped");
@@ -115,8 +115,8 @@ impl RunningNode {
     /// that reads it has ended.
     pub async fn shutdown(mut self) {
         self.stop.send_replace(true);
-        let drained = tokio::time::timeout(DRAIN, async { while self.tasks.join_next().await.is_some() {} });
-        if drained.await.is_err() {
+        let done = tokio::time::timeout(STOP_WAIT, async { while self.tasks.join_next().await.is_some() {} });
+        if done.await.is_err() {
             self.tasks.shutdown().await;
         }
         // Both wait for the disk, which may hang. If they do not finish, the next start can handle that.

@@ -100,7 +100,7 @@ pub(crate) fn serve(
     stopping: watch::Receiver<bool>,
 ) {
     let Port { name, listener, tls, accounts, .. } = port;
-    let (door, incoming) = PortListener::new(listener, tls, Speaks::Http2, accounts);
+    let (acceptor, incoming) = PortListener::new(listener, tls, Speaks::Http2, accounts);
     tasks.spawn(async move {
         tokio::select! {
             () = gate => {}
@@ -111,7 +111,7 @@ pub(crate) fn serve(
         let served = tokio::select! {
             served = &mut serving => served,
             // The server accepts no more connections, and finishes the open ones.
-            _ = door.run() => serving.await,
+            _ = acceptor.run() => serving.await,
         };
         format!("{name} ended: {served:?}")
     });

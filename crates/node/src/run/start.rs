@@ -82,14 +82,14 @@ pub enum StartError {
 struct Files {
     tls: TlsMaterial,
     token: Option<Token>,
-    webhook: Option<Posting>,
+    webhook: Option<OpenWebhook>,
 }
 
 fn open_files(config: &NodeConfig) -> Result<Files, StartError> {
     config.check()?;
     let tls = tls::load(&config.tls, config.node_id)?;
     let token = config.metrics.token_file.as_deref().map(Token::load).transpose()?;
-    Ok(Files { tls, token, webhook: posting(config.webhook.as_ref())? })
+    Ok(Files { tls, token, webhook: open_webhook(config.webhook.as_ref())? })
 }
 
 /// Does the same checks as a start, up to the point where it opens the data directory.
@@ -180,9 +180,9 @@ pub async fn start_on(
         let ports = (http, https.map(|listener| port("HTTPS server", listener)));
         http::serve_ports(&mut tasks, &stopping, ports, Site::new(scraped, token, status_page));
     }
-    follow_leases(&mut tasks, &config, &tls, &known_peers, &shared);
+    start_leader_follows(&mut tasks, &config, &tls, &known_peers, &shared);
     found_cluster(&raft, founders).await?;
-    run_beside(&mut tasks, &stopping, &shared, network.clone());
+    start_raft_tasks(&mut tasks, &stopping, &shared, network.clone());
     info!(node_id = local.node_id, cluster = %local.cluster, peers = %at.0, clients = %at.1, "node started");
     let (findings, diverged, (peers, clients)) = (Arc::clone(&shared.findings), outlook.finding, at);
     Ok(RunningNode { findings, raft, network, tasks, stop, diverged, peers, clients })
@@ -199,9 +199,9 @@ async fn consensus(
     raft.map_err(|error| StartError::Consensus(error.to_string()))
 }
 
-type Posting = (Connection, Webhook);
+type OpenWebhook = (Connection, Webhook);
 
-fn posting(webhook: Option<&Webhook>) -> Result<Option<Posting>, WebhookError> {
+fn open_webhook(webhook: Option<&Webhook>) -> Result<Option<OpenWebhook>, WebhookError> {
     webhook.map(|settings| Ok((Hook::connection(settings)?, settings.clone()))).transpose()
 }
 
@@ -212,7 +212,7 @@ fn start_observers(
     shared: &Arc<Shared>,
     metrics: &Arc<Metrics>,
     comparison: Comparison,
-    webhook: Option<Posting>,
+    webhook: Option<OpenWebhook>,
 ) {
     let stopping = &shared.stopping;
     tasks.spawn(until(stopping.clone(), keep_fresh(shared.tls.clone())));
@@ -230,7 +230,8 @@ fn start_observers(
     }
 }
 
-fn follow_leases(
+/// Starts the task that moves the leadership to the region with most lease holders, if that is enabled.
+fn start_leader_follows(
     tasks: &mut JoinSet<String>,
     config: &NodeConfig,
     tls: &TlsMaterial,
@@ -281,7 +282,7 @@ fn serve_clients(
         reporting.await;
         "stopped".to_owned()
     });
-    serve(tasks, port, trust(trusted.clone()), router, shared.stopping.clone());
+    serve(tasks, port, confirmed(trusted.clone()), router, shared.stopping.clone());
     Ok(())
 }
 
@@ -353,7 +354,7 @@ fn local_node(store: &Store, founders: &BTreeMap<u64, GuardNode>) -> Result<Loca
 }
 
 /// Starts the tasks that Raft needs while the node runs.
-fn run_beside(
+fn start_raft_tasks(
     tasks: &mut JoinSet<String>,
     stopping: &watch::Receiver<bool>,
     shared: &Shared,
@@ -379,8 +380,8 @@ fn founding_members(store: &Store) -> BTreeMap<u64, GuardNode> {
     members.iter().map(|member| (member.id, member.node(ids_used_to))).collect()
 }
 
-/// Every founding member proposes the same members, so it does not matter which one is first. Peers refuse a node that
-/// was formatted with other members.
+/// Gives Raft the founding members at the first start. Every founding member proposes the same members, so it does not
+/// matter which one is first. Peers refuse a node that was formatted with other members.
 async fn found_cluster(
     raft: &openraft::Raft<TypeConfig, StateMachine>,
     founders: BTreeMap<u64, GuardNode>,
@@ -420,8 +421,8 @@ fn raft_config(config: &NodeConfig) -> Result<Arc<openraft::Config>, StartError>
     config.validate().map(Arc::new).map_err(|error| StartError::Consensus(error.to_string()))
 }
 
-/// While its state is unconfirmed, a node answers only its peers, so that they can confirm it.
-async fn trust(mut trusted: watch::Receiver<bool>) {
+/// Waits until the state of this node is confirmed. Until then, it answers only its peers, so that they can confirm it.
+async fn confirmed(mut trusted: watch::Receiver<bool>) {
     if trusted.wait_for(|trusted| *trusted).await.is_err() {
         // The comparison has ended without a confirmation, so this node stops.
         std::future::pending().await

@@ -45,7 +45,7 @@ pub(crate) struct KeyReport {
 impl KeyReport {
     /// The health after this report. If a condition is unchanged, its start time stays the same.
     pub(super) fn after(&self, before: Option<&KeyHealth>, now: Instant) -> KeyHealth {
-        let since = |so: bool, since: Option<Instant>| so.then(|| since.unwrap_or(now));
+        let since = |is_true: bool, since: Option<Instant>| is_true.then(|| since.unwrap_or(now));
         KeyHealth {
             fit: self.fit,
             node_gone_since: since(!self.node_connected, before.and_then(|health| health.node_gone_since)),

@@ -58,7 +58,8 @@ pub(crate) struct Session {
     pub(crate) region: String,
     /// When its certificate expires, in seconds since 1970. `None`: it does not report that.
     pub(crate) certificate_expires_at: Option<i64>,
-    /// When its first token for a key store ends, in seconds since 1970. `None`: no operator must replace one.
+    /// The earliest expiry of its key store tokens, in seconds since 1970. `None`: no token needs replacing by an
+    /// operator.
     token_expires_at: Option<i64>,
     pub(crate) keys: HashMap<KeyId, KeyHealth>,
     /// Whether it was unreachable at the last look.
@@ -139,7 +140,7 @@ pub(crate) struct Sessions {
     /// Newest signatures of each key since this node started. Sessions send them to standbys.
     signatures: Mutex<HashMap<KeyId, HolderSignatures>>,
     /// For each signer, how many more keys its streams may have.
-    unnamed: Mutex<BTreeMap<SignerId, Arc<Semaphore>>>,
+    keys_left: Mutex<BTreeMap<SignerId, Arc<Semaphore>>>,
 }
 
 impl Default for Sessions {
@@ -150,7 +151,7 @@ impl Default for Sessions {
             changed: Notify::new(),
             signed,
             signatures: Mutex::default(),
-            unnamed: Mutex::default(),
+            keys_left: Mutex::default(),
         }
     }
 }
@@ -163,7 +164,7 @@ struct Inner {
 }
 
 impl Inner {
-    fn all_are_news(&mut self, holder: &Holder) {
+    fn mark_keys_changed(&mut self, holder: &Holder) {
         if let Some(session) = self.table.get(holder) {
             self.news.extend(session.keys.keys());
         }
@@ -185,10 +186,10 @@ impl Sessions {
         signer: &SignerId,
         count: usize,
     ) -> Result<OwnedSemaphorePermit, TooManyKeys> {
-        let mut unnamed = self.unnamed.lock().unwrap_or_else(PoisonError::into_inner);
-        unnamed.retain(|_, left| left.available_permits() < KEYS_PER_SIGNER_MAX);
+        let mut keys_left = self.keys_left.lock().unwrap_or_else(PoisonError::into_inner);
+        keys_left.retain(|_, left| left.available_permits() < KEYS_PER_SIGNER_MAX);
         let all = || Arc::new(Semaphore::new(KEYS_PER_SIGNER_MAX));
-        let left = Arc::clone(unnamed.entry(signer.clone()).or_insert_with(all));
+        let left = Arc::clone(keys_left.entry(signer.clone()).or_insert_with(all));
         let count = u32::try_from(count).unwrap_or(u32::MAX);
         left.try_acquire_many_owned(count).map_err(|_| TooManyKeys { signer: signer.clone() })
     }
@@ -231,7 +232,7 @@ impl Sessions {
             streams,
         };
         inner.table.insert(holder.clone(), session);
-        inner.all_are_news(holder);
+        inner.mark_keys_changed(holder);
         drop(inner);
         self.changed.notify_one();
         Ok(())
@@ -274,7 +275,7 @@ impl Sessions {
         }
     }
 
-    /// A process reports when its first token for a key store ends.
+    /// A process reports the earliest expiry of its key store tokens. `None` removes the stored time.
     pub(crate) fn token(&self, holder: &Holder, expires_at: Option<i64>) {
         if let Some(session) = self.inner().table.get_mut(holder) {
             session.token_expires_at = expires_at;
@@ -283,15 +284,15 @@ impl Sessions {
 
     /// Returns the signers whose certificates expire first, with the earliest time of all their connected processes.
     pub(crate) fn certificates(&self, count_max: usize, now: Instant) -> Vec<(SignerId, i64)> {
-        self.first_ends(count_max, now, |session| session.certificate_expires_at)
+        self.earliest_expiries(count_max, now, |session| session.certificate_expires_at)
     }
 
     /// Returns the same for tokens of key stores.
     pub(crate) fn tokens(&self, count_max: usize, now: Instant) -> Vec<(SignerId, i64)> {
-        self.first_ends(count_max, now, |session| session.token_expires_at)
+        self.earliest_expiries(count_max, now, |session| session.token_expires_at)
     }
 
-    fn first_ends(
+    fn earliest_expiries(
         &self,
         count_max: usize,
         now: Instant,
@@ -375,13 +376,14 @@ impl Sessions {
         }
         session.streams.clear();
         session.closed_at = Some(now);
-        inner.all_are_news(holder);
+        inner.mark_keys_changed(holder);
         drop(inner);
         self.changed.notify_one();
         true
     }
 
-    /// A message arrived on this stream. Returns whether the process uses no other stream.
+    /// Records a message on this stream, and opens the stream again if it was closed. Returns whether the process uses
+    /// no other stream. A stream that was just opened again counts as the only one.
     pub(crate) fn is_only_stream(
         &self,
         holder: &Holder,
@@ -445,6 +447,8 @@ fn is_forgotten(session: &Session, now: Instant) -> bool {
     session.gone_since().is_some_and(|since| now.saturating_duration_since(since) > REMEMBER_CLOSED)
 }
 
+/// Removes old sessions of the newcomer's signer until it is within its limits, the one that is gone for longest first.
+/// Fails if only connected sessions are left.
 fn make_room(table: &mut Table, newcomer: &Holder) -> Result<(), TooManySessions> {
     loop {
         let others = || of_signer(table, &newcomer.signer).filter(|(holder, _)| *holder != newcomer);
