@@ -45,9 +45,9 @@ pub enum ControlError {
     },
 }
 
-/// An order to kill without a confirmation.
+/// An order to kill that the watchdog has not confirmed yet.
 #[derive(Debug)]
-struct Killing {
+struct UnconfirmedKill {
     order: u64,
     since: Moment,
     /// From this time on, this side kills the processes.
@@ -63,7 +63,7 @@ pub(crate) struct Control {
     to_self: Sender<Note>,
     link: Option<Link>,
     generation: u64,
-    killing: Option<Killing>,
+    killing: Option<UnconfirmedKill>,
     taken_over: bool,
     stopping: bool,
     finished: bool,
@@ -103,8 +103,8 @@ impl Control {
             let now = Moment::now();
             let wait = self.machine.wake_at().since(now).min(TURN_MAX);
             match self.notes.recv_timeout(wait) {
-                Ok(note) => self.take(note)?,
-                Err(RecvTimeoutError::Timeout) => self.tell(Input::Tick),
+                Ok(note) => self.on_note(note)?,
+                Err(RecvTimeoutError::Timeout) => self.step_machine(Input::Tick),
                 // Cannot happen, because this struct has a sender too.
                 Err(RecvTimeoutError::Disconnected) => break,
             }
@@ -116,43 +116,43 @@ impl Control {
         Ok(())
     }
 
-    fn take(&mut self, note: Note) -> Result<(), ControlError> {
+    fn on_note(&mut self, note: Note) -> Result<(), ControlError> {
         match note {
             Note::Input(input) => {
                 self.stopping |= input == Input::Stop;
-                self.tell(input);
+                self.step_machine(input);
             }
-            Note::Report { generation, report } if generation == self.generation => self.hear(report),
+            Note::Report { generation, report } if generation == self.generation => self.on_report(report),
             Note::WatchdogEnded { generation } if generation == self.generation && self.link.is_some() => {
                 tracing::error!("the watchdog process stopped");
-                self.tell(Input::WatchdogLost);
+                self.step_machine(Input::WatchdogLost);
             }
             // From an earlier watchdog, which is gone with all its processes.
             Note::Report { .. } | Note::WatchdogEnded { .. } => {}
-            Note::Cleared => self.cleared()?,
+            Note::Cleared => self.restart_watchdog()?,
         }
         Ok(())
     }
 
-    fn hear(&mut self, report: Report) {
+    fn on_report(&mut self, report: Report) {
         let Some(link) = &mut self.link else { return };
-        link.heard(&report);
+        link.note_confirmation(&report);
         match report {
             Report::Holds(_) => {}
-            Report::Started => self.tell(Input::Started),
+            Report::Started => self.step_machine(Input::Started),
             Report::Hook { hook, worked, how } => {
                 self.log_hook(hook, worked, &how);
-                self.tell(Input::HookEnded { hook, worked });
+                self.step_machine(Input::HookEnded { hook, worked });
             }
             Report::Ended { how } => {
                 tracing::warn!("the validator stopped: {how}");
-                self.tell(Input::Ended);
+                self.step_machine(Input::Ended);
             }
             Report::Gone { order } => {
                 if self.killing.as_ref().is_some_and(|killing| killing.order == order) {
                     self.killing = None;
                 }
-                self.tell(Input::Gone { order });
+                self.step_machine(Input::Gone { order });
             }
         }
     }
@@ -166,7 +166,7 @@ impl Control {
         }
     }
 
-    fn tell(&mut self, input: Input) {
+    fn step_machine(&mut self, input: Input) {
         let before = self.machine.state();
         let effects = self.machine.step(Moment::now(), input);
         self.carry_out(effects);
@@ -207,7 +207,7 @@ impl Control {
         }
     }
 
-    /// If the runtime has ended, there is no answer, and the lease is not extended.
+    /// Starts a call to the guard cluster. If the runtime has ended, there is no answer, and the lease is not extended.
     fn call(&self, call: Call) {
         let _nobody = self.calls.send(call);
     }
@@ -225,7 +225,7 @@ impl Control {
         let since = self.killing.as_ref().map_or(now, |killing| killing.since);
         let was_sent = self.link.as_mut().is_some_and(|link| link.send(&Order::Kill { order }).is_ok());
         let patience = if was_sent { self.settings.timeline.kill_margin / 3 } else { Duration::ZERO };
-        self.killing = Some(Killing { order, since, takeover_at: now.plus(patience) });
+        self.killing = Some(UnconfirmedKill { order, since, takeover_at: now.plus(patience) });
     }
 
     fn watch_the_watchdog(&mut self) -> Result<(), ControlError> {
@@ -234,7 +234,7 @@ impl Control {
         let unconfirmed = self.link.as_ref().and_then(Link::unconfirmed_since);
         if self.killing.is_none() && unconfirmed.is_some_and(|since| now.since(since) > patience) {
             tracing::error!("the watchdog does not confirm the deadline");
-            self.tell(Input::WatchdogLost);
+            self.step_machine(Input::WatchdogLost);
         }
         let Some(killing) = &self.killing else { return Ok(()) };
         if now >= killing.takeover_at && !self.taken_over {
@@ -259,14 +259,14 @@ impl Control {
         });
     }
 
-    /// All processes of the old watchdog are gone, so starts a new one.
-    fn cleared(&mut self) -> Result<(), ControlError> {
+    /// Starts a new watchdog, after all processes of the old one are gone.
+    fn restart_watchdog(&mut self) -> Result<(), ControlError> {
         self.taken_over = false;
         self.generation += 1;
         let link = Link::start(self.plan.clone(), self.generation, self.to_self.clone());
         self.link = Some(link.map_err(ControlError::Watchdog)?);
         if let Some(killing) = self.killing.take() {
-            self.tell(Input::Gone { order: killing.order });
+            self.step_machine(Input::Gone { order: killing.order });
         }
         Ok(())
     }

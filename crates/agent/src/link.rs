@@ -73,7 +73,8 @@ impl Link {
         Ok(())
     }
 
-    pub(crate) fn heard(&mut self, report: &Report) {
+    /// Marks the newest deadline as confirmed, if `report` names it.
+    pub(crate) fn note_confirmation(&mut self, report: &Report) {
         if let Report::Holds(until) = report
             && self.unconfirmed.is_some_and(|(newest, _)| newest == *until)
         {

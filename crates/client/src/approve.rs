@@ -22,7 +22,7 @@ use tonic::{Response, Status};
 use tracing::Instrument as _;
 
 /// Pause before undecided items are requested again, for example after the leader lost its leadership during the call.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// One payload to approve.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -121,14 +121,14 @@ impl Guard {
         &self,
         items: &[BatchItem],
         deadline: Instant,
-        mut tell: impl FnMut(usize, ApproveOutcome) + Send,
+        mut report: impl FnMut(usize, ApproveOutcome) + Send,
     ) {
         let open = |(index, item)| OpenItem { index, item, after_unknown: false };
         let mut open: Vec<OpenItem<'_>> = items.iter().enumerate().map(open).collect();
         if items.len() > APPROVE_BATCH_MAX {
             let message = format!("{} items in one call: give 1 to {APPROVE_BATCH_MAX}", items.len());
             let outcome = || ApproveOutcome::Unavailable { message: message.clone() };
-            return open.iter().for_each(|asked| tell(asked.index, outcome()));
+            return open.iter().for_each(|asked| report(asked.index, outcome()));
         }
         while !open.is_empty() {
             let request = self.request(&open);
@@ -138,26 +138,26 @@ impl Guard {
                     (answer, after_unknown)
                 }
                 other => {
-                    return open.iter().for_each(|asked| tell(asked.index, asked.end(undecided(&other))));
+                    return open.iter().for_each(|asked| report(asked.index, asked.end(undecided(&other))));
                 }
             };
             // An attempt that the deadline interrupts has an unknown outcome. So start none that is too late.
-            let again = Instant::now() + AGAIN < deadline - self.attempt_timeout() / 2;
+            let may_retry = Instant::now() + RETRY_PAUSE < deadline - self.attempt_timeout() / 2;
             let (mut left, mut whole) = (Vec::new(), None);
             for (mut asked, answered) in open.into_iter().zip(answered) {
                 asked.after_unknown |= after_unknown;
                 match self.outcome(asked.item, answered, &mut whole) {
-                    ApproveOutcome::Unavailable { .. } if again => left.push(asked),
-                    ApproveOutcome::Unknown(UnknownCause::NoVerdict(_)) if again => {
+                    ApproveOutcome::Unavailable { .. } if may_retry => left.push(asked),
+                    ApproveOutcome::Unknown(UnknownCause::NoVerdict(_)) if may_retry => {
                         left.push(OpenItem { after_unknown: true, ..asked });
                     }
-                    outcome => tell(asked.index, asked.end(outcome)),
+                    outcome => report(asked.index, asked.end(outcome)),
                 }
             }
             open = left;
             if !open.is_empty() {
                 tracing::debug!(items = open.len(), "no decision yet; asking again");
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
     }
@@ -236,10 +236,10 @@ async fn ask(
     let v1::ApproveItem { key_id, epoch, intent, .. } = item;
     let alone = v1::ApproveRequest { cluster_id, key_id, incarnation, epoch, intent };
     let answer = rpc.approve(alone).await?;
-    Ok(answer.map(|answer| vec![answer.outcome.map(of_item)]))
+    Ok(answer.map(|answer| vec![answer.outcome.map(to_item_outcome)]))
 }
 
-fn of_item(outcome: approve_response::Outcome) -> Outcome {
+fn to_item_outcome(outcome: approve_response::Outcome) -> Outcome {
     match outcome {
         approve_response::Outcome::Approved(approved) => Outcome::Approved(approved),
         approve_response::Outcome::Denied(denied) => Outcome::Denied(denied),

@@ -20,12 +20,12 @@ pub struct GuardEndpoint {
 
 fn address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     let text = String::deserialize(deserializer)?;
-    Ok(in_full(&text).unwrap_or(text))
+    Ok(normalize(&text).unwrap_or(text))
 }
 
-/// Release 0.1.0 accepted a user name, which has no effect, and short IPv4 addresses such as `10.1` for 10.0.0.1. A
-/// signer with such an address must still start after an upgrade. `None`: the address is neither.
-fn in_full(address: &str) -> Option<String> {
+/// Removes a user name, which has no effect, and expands a short IPv4 address such as `10.1` to `10.0.0.1`. `None`: the
+/// address has neither. Release 0.1.0 accepted both, and a signer with such an address must start after an upgrade.
+fn normalize(address: &str) -> Option<String> {
     let without_user = address.rsplit_once('@').map(|(_, address)| address);
     let (host, port) = without_user.unwrap_or(address).rsplit_once(':')?;
     let numbers: Option<Vec<u32>> = host.split('.').map(|number| number.parse().ok()).collect();

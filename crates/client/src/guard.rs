@@ -66,7 +66,7 @@ pub enum GetKeyError {
     #[error("the guard cluster refused: {message}")]
     Refused {
         message: String,
-        /// The cluster does not have this key.
+        /// The key is missing: the cluster does not have it. This is not an unknown outcome.
         is_unknown: bool,
     },
     #[error("malformed answer from the guard node: {0}")]

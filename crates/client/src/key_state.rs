@@ -1,4 +1,4 @@
-//! The state of a key, and two questions about it.
+//! The state of a key: whether it signs now, and whether it stays stopped.
 
 use interlock_core::StateName;
 use interlock_proto::v1;

@@ -81,20 +81,20 @@ pub struct LeaderClient {
     channels: Channels,
     leader: Arc<Mutex<Option<u64>>>,
     /// Whether to ask the cluster for the leader's address, if the leader is not at its configured address.
-    asks_where: bool,
+    looks_up_address: bool,
 }
 
 impl LeaderClient {
     /// A client that does not know the leader yet.
     #[must_use]
     pub fn new(channels: Channels) -> Self {
-        Self { channels, leader: Arc::default(), asks_where: false }
+        Self { channels, leader: Arc::default(), looks_up_address: false }
     }
 
-    /// For operators and viewers, whose certificates allow this query. So one wrong address in their configuration does
-    /// not make a working cluster unreachable.
-    pub(crate) fn asking_where(self) -> Self {
-        Self { asks_where: true, ..self }
+    /// Lets the client ask the cluster for the leader's address. So one wrong address in the configuration does not
+    /// make a working cluster unreachable. Only certificates of operators and viewers allow this query.
+    pub(crate) fn with_address_lookup(self) -> Self {
+        Self { looks_up_address: true, ..self }
     }
 
     #[must_use]
@@ -134,7 +134,7 @@ impl LeaderClient {
             let Some((node_id, channel)) = search.next(limits).await else {
                 return match unknown {
                     Some(message) => CallOutcome::Unknown { message },
-                    None => CallOutcome::NotCommitted { message: of_all(not_committed) },
+                    None => CallOutcome::NotCommitted { message: join_reasons(not_committed) },
                 };
             };
             let asked_at = Instant::now();
@@ -150,7 +150,7 @@ impl LeaderClient {
             };
             tracing::debug!(node = node_id, outcome = failure.word(), "attempt failed");
             search.learn(node_id, &failure, asked_at.elapsed());
-            if self.asks_where {
+            if self.looks_up_address {
                 search.find_leader(node_id, &failure).await;
             }
             match failure {
@@ -180,7 +180,7 @@ impl Failure {
     }
 }
 
-fn of_all(reasons: BTreeMap<u64, String>) -> String {
+fn join_reasons(reasons: BTreeMap<u64, String>) -> String {
     let reasons: Vec<String> = reasons.into_values().collect();
     if reasons.is_empty() {
         "no guard node was asked before the deadline".to_owned()
@@ -244,7 +244,7 @@ struct Search<'a> {
     /// Nodes that did not answer, and until when they get no requests.
     suspects: BTreeMap<u64, Instant>,
     /// Leaders whose address was looked up in the cluster, with their configured addresses.
-    sought: BTreeMap<u64, Option<String>>,
+    looked_up: BTreeMap<u64, Option<String>>,
     hints_at_once: u32,
     backoff: Duration,
     pause: bool,
@@ -258,7 +258,7 @@ impl<'a> Search<'a> {
             hint,
             last: None,
             suspects: BTreeMap::new(),
-            sought: BTreeMap::new(),
+            looked_up: BTreeMap::new(),
             hints_at_once: 0,
             backoff: BACKOFF_MIN,
             pause: false,
@@ -298,17 +298,17 @@ impl<'a> Search<'a> {
     /// If `node_id` names a leader that is unreachable or not configured, asks it for the leader's address.
     async fn find_leader(&mut self, node_id: u64, failure: &Failure) {
         let channels = &self.client.channels;
-        if let (Failure::NeverSent { .. }, Some(Some(configured))) = (failure, self.sought.get(&node_id)) {
+        if let (Failure::NeverSent { .. }, Some(Some(configured))) = (failure, self.looked_up.get(&node_id)) {
             // The leader is not at that address either. The cluster's address for it may not work from this machine.
             channels.move_to(node_id, configured);
         }
         let Failure::NotCommitted { leader: Some(leader), .. } = failure else { return };
         let configured = channels.address(*leader);
         let is_lost = configured.is_none() || self.suspects.contains_key(leader);
-        if *leader == node_id || !is_lost || self.sought.contains_key(leader) {
+        if *leader == node_id || !is_lost || self.looked_up.contains_key(leader) {
             return;
         }
-        self.sought.insert(*leader, configured);
+        self.looked_up.insert(*leader, configured);
         let Some(address) = address_of(channels, *leader, node_id).await else { return };
         if channels.move_to(*leader, &address) {
             tracing::warn!(node = leader, %address, "the leader has another address than in [[guard]]; using that address");
@@ -317,6 +317,7 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// After a failed attempt, decides which node to ask next, which to avoid, and whether to pause first.
     fn learn(&mut self, node_id: u64, failure: &Failure, took: Duration) {
         self.client.forget(node_id);
         match failure {

@@ -31,7 +31,7 @@ pub struct Renewed {
     /// The holder; `None` if the lease is free.
     pub holder: Option<Holder>,
     pub is_ours: bool,
-    /// Of the newest grant.
+    /// The lease epoch of the newest grant.
     pub epoch: Epoch,
     /// Whether the key can sign.
     pub active: bool,

@@ -74,6 +74,7 @@ fn after_unknown_note(after_unknown: bool) -> &'static str {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Change {
     pub key: KeyId,
+    /// The change was already in force.
     pub already: bool,
     /// Lease epoch in force.
     pub epoch: Epoch,
@@ -115,7 +116,7 @@ impl OperatorClient {
     /// Creates a client that retries each call for up to `patience`.
     #[must_use]
     pub fn new(channels: Channels, patience: Duration) -> Self {
-        Self { leader: LeaderClient::new(channels).asking_where(), patience }
+        Self { leader: LeaderClient::new(channels).with_address_lookup(), patience }
     }
 
     /// Adds a key. Repeating it is harmless.
@@ -129,15 +130,15 @@ impl OperatorClient {
         self.read_keys(|| true).await
     }
 
-    /// Does the same, but asks for no further page after this time. Then `more` is true in the answer.
+    /// Like [`Self::list_keys`], but asks for no further page after this time. Then `more` is true in the answer.
     pub async fn list_keys_within(&self, time: Duration) -> Result<v1::ListKeysResponse, OperatorError> {
         let began = Instant::now();
         self.read_keys(|| began.elapsed() < time).await
     }
 
-    async fn read_keys(&self, goes_on: impl Fn() -> bool) -> Result<v1::ListKeysResponse, OperatorError> {
+    async fn read_keys(&self, read_more: impl Fn() -> bool) -> Result<v1::ListKeysResponse, OperatorError> {
         let mut all = self.page_of_keys(None).await?;
-        while all.more && goes_on() {
+        while all.more && read_more() {
             let last = all.keys.last().map(|key| key.key_id.clone());
             let page = self.page_of_keys(last).await?;
             all.more = page.more && !page.keys.is_empty();
@@ -324,6 +325,7 @@ fn rejection_of(status: &Status) -> Option<OperatorError> {
     }
 }
 
+/// Returns the answer, and whether an earlier attempt may also have been committed.
 pub(crate) fn answered<T>(outcome: CallOutcome<T>) -> Result<(T, bool), OperatorError> {
     match outcome {
         CallOutcome::Answered { answer, after_unknown } => Ok((answer, after_unknown)),
@@ -339,6 +341,7 @@ pub(crate) fn answered<T>(outcome: CallOutcome<T>) -> Result<(T, bool), Operator
     }
 }
 
+/// Returns the answer to a read. A read changes nothing, so an unknown outcome becomes `Unavailable`.
 pub(crate) fn read_of<T>(outcome: CallOutcome<T>) -> Result<T, OperatorError> {
     match outcome {
         CallOutcome::Unknown { message } => Err(OperatorError::Unavailable { message }),

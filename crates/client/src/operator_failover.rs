@@ -31,7 +31,7 @@ pub struct Moved {
     pub drain: v1::DrainOutcome,
     /// How long the drain took, in ms; `None` without a drain.
     pub drain_ms: Option<u64>,
-    /// Time from then until the new lease was applied, in ms; `None` if no lease was granted now.
+    /// Time after the drain until the new lease was applied, in ms; `None` if no lease was granted now.
     pub grant_ms: Option<u64>,
     /// Nothing had to move: the requested signer already held the lease, or an earlier attempt had moved it.
     pub already: bool,

@@ -15,7 +15,7 @@ use tonic::{Code, Response, Status};
 /// Longest wait for one node. This is longer than the node itself waits for its log.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(6);
 /// Pause before keys without an outcome are requested again.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// The outcome of the change for each key, in order.
 pub type Changes = Vec<Result<Change, OperatorError>>;
@@ -29,20 +29,20 @@ impl OperatorClient {
         Fut: Future<Output = Result<Response<v1::ChangesResponse>, Status>>,
     {
         let mut outcomes: Changes = Vec::with_capacity(changes.len());
-        for some in changes.chunks(CHANGES_MAX) {
+        for chunk in changes.chunks(CHANGES_MAX) {
             let mut limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
             limits.deadline += ATTEMPT_TIMEOUT;
             loop {
-                let call = |channel| call(Rpc::new(channel), some.to_vec());
+                let call = |channel| call(Rpc::new(channel), chunk.to_vec());
                 let (answer, after_unknown) = answered(self.leader.call(limits, call).await)?;
-                let is_whole = answer.changes.len() == some.len()
+                let is_whole = answer.changes.len() == chunk.len()
                     && answer.changes.iter().all(|change| change.outcome.is_some());
-                if is_whole || Instant::now() + AGAIN >= limits.deadline {
+                if is_whole || Instant::now() + RETRY_PAUSE >= limits.deadline {
                     let outcome = |answer| change_of(CallOutcome::Answered { answer, after_unknown });
                     outcomes.extend(answer.changes.into_iter().map(outcome));
                     break;
                 }
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
         if outcomes.len() == changes.len() {
@@ -55,8 +55,8 @@ impl OperatorClient {
     /// Notes in each request whether its key was removed before. So a copy of the request that arrives after another
     /// removal is refused. Nodes of older releases do not know this query.
     pub(crate) async fn note_removals(&self, keys: &mut [v1::AddKeyRequest]) -> Result<(), OperatorError> {
-        for some in keys.chunks_mut(CHANGES_MAX) {
-            let request = v1::RemovedVersionsRequest { keys: some.to_vec() };
+        for chunk in keys.chunks_mut(CHANGES_MAX) {
+            let request = v1::RemovedVersionsRequest { keys: chunk.to_vec() };
             let call = |channel| {
                 let request = request.clone();
                 async move { Rpc::new(channel).removed_versions(request).await }
@@ -65,7 +65,7 @@ impl OperatorClient {
                 CallOutcome::Rejected { status, .. } if status.code() == Code::Unimplemented => return Ok(()),
                 outcome => read_of(outcome)?.keys,
             };
-            for (key, removed) in some.iter_mut().zip(removed) {
+            for (key, removed) in chunk.iter_mut().zip(removed) {
                 key.removed_version = removed.version;
             }
         }

@@ -81,7 +81,7 @@ impl Guard {
         self.send_release(key, closed.epoch, closed.give_back.as_ref(), deadline).await
     }
 
-    /// Gives a lease back, for holders that never reserve. It would exclude the heights of an open window.
+    /// Gives a lease back. Only for holders that never reserve: with an open window, the floor would rise to its end.
     pub async fn release(&self, key: KeyId, epoch: Epoch, deadline: Instant) -> ReleaseOutcome {
         self.send_release(key, epoch, None, deadline).await
     }

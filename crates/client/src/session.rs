@@ -151,7 +151,7 @@ impl Sessions {
 async fn keep_sessions(shared: Arc<Shared>, health: watch::Receiver<Vec<KeyHealth>>) {
     let channels = shared.leader.channels();
     let mut changes = channels.changes();
-    // What is removed ends.
+    // Removing an entry ends its session.
     let mut sessions: BTreeMap<u64, JoinSet<()>> = BTreeMap::new();
     loop {
         changes.mark_unchanged();
@@ -170,7 +170,7 @@ async fn keep_sessions(shared: Arc<Shared>, health: watch::Receiver<Vec<KeyHealt
 
 async fn keep_session(shared: Arc<Shared>, node_id: u64, health: watch::Receiver<Vec<KeyHealth>>) {
     let mut pause = REDIAL_MIN;
-    let mut complained = false;
+    let mut was_logged = false;
     loop {
         let mut session = Session::new(&shared, node_id, health.clone());
         let began = Instant::now();
@@ -181,14 +181,14 @@ async fn keep_session(shared: Arc<Shared>, node_id: u64, health: watch::Receiver
             // A leader moves the leases of a signer that is briefly disconnected. So reconnect the first time without a
             // pause.
             let lasted = began.elapsed() > REDIAL_MAX;
-            (pause, complained) = (if lasted { Duration::ZERO } else { REDIAL_MIN }, false);
+            (pause, was_logged) = (if lasted { Duration::ZERO } else { REDIAL_MIN }, false);
         }
         match &end {
             SessionEnd::ShuttingDown => return,
             SessionEnd::WrongCluster { .. } | SessionEnd::WrongNode { .. } | SessionEnd::Refused(_) => {
                 channels.set_barred(node_id, true);
                 pause = REDIAL_MAX;
-                if !complained {
+                if !was_logged {
                     tracing::error!(node = node_id, "guard node not used: {end}");
                 }
             }
@@ -197,10 +197,10 @@ async fn keep_session(shared: Arc<Shared>, node_id: u64, health: watch::Receiver
                 pause = REDIAL_MAX;
                 tracing::error!(node = node_id, "session with guard node ended: {end}");
             }
-            _ if complained => tracing::debug!(node = node_id, "session with guard node ended: {end}"),
+            _ if was_logged => tracing::debug!(node = node_id, "session with guard node ended: {end}"),
             _ => tracing::warn!(node = node_id, "session with guard node ended: {end}"),
         }
-        complained = true;
+        was_logged = true;
         tokio::time::sleep(pause).await;
         pause = (pause * 2).clamp(REDIAL_MIN, REDIAL_MAX);
     }
@@ -273,9 +273,9 @@ impl<'a> Session<'a> {
     }
 
     fn send_heartbeat(&mut self, outbox: &mpsc::Sender<v1::SessionRequest>) -> Result<(), SessionEnd> {
-        let place = match outbox.try_reserve() {
-            Ok(place) => place,
-            // Heartbeats do not leave. Then acknowledgements stop too, which ends the session.
+        let slot = match outbox.try_reserve() {
+            Ok(slot) => slot,
+            // The outbox is full: skip this heartbeat. If it stays full, acknowledgements stop, which ends the session.
             Err(mpsc::error::TrySendError::Full(())) => return Ok(()),
             Err(mpsc::error::TrySendError::Closed(())) => return Err(SessionEnd::Closed),
         };
@@ -303,7 +303,7 @@ impl<'a> Session<'a> {
             certificate_expires_at,
             key_store_token_expires_at: self.token_expires_at,
         };
-        place.send(v1::SessionRequest { kind: Some(session_request::Kind::Heartbeat(heartbeat)) });
+        slot.send(v1::SessionRequest { kind: Some(session_request::Kind::Heartbeat(heartbeat)) });
         Ok(())
     }
 

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 const GATHER: Duration = Duration::from_micros(500);
 
 /// A payload that waits for the next combined call.
-struct Waiting {
+struct QueuedRequest {
     item: BatchItem,
     deadline: Instant,
     answer: oneshot::Sender<ApproveOutcome>,
@@ -30,7 +30,7 @@ struct Waiting {
 
 #[derive(Default)]
 struct Queue {
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<QueuedRequest>,
     /// A caller is collecting requests, and will send all that wait.
     gathering: bool,
 }
@@ -73,7 +73,7 @@ impl SharedCalls {
     }
 
     /// Adds a payload to the queue. Returns true if no other caller is collecting, so this one must.
-    fn wait(&self, waiting: Waiting) -> bool {
+    fn enqueue(&self, waiting: QueuedRequest) -> bool {
         let mut queue = self.queue();
         queue.waiting.push_back(waiting);
         !std::mem::replace(&mut queue.gathering, true)
@@ -85,7 +85,7 @@ impl SharedCalls {
 
     /// Takes the waiting requests whose callers still exist, up to the limit of one call. Also returns whether there
     /// are more. After the last ones, collecting is over.
-    fn take(&self) -> (Vec<Waiting>, bool) {
+    fn take(&self) -> (Vec<QueuedRequest>, bool) {
         let mut queue = self.queue();
         let count = queue.waiting.len().min(APPROVE_BATCH_MAX);
         let taken = queue.waiting.drain(..count).filter(|waiting| !waiting.answer.is_closed()).collect();
@@ -124,7 +124,7 @@ impl Guard {
             return outcome;
         }
         let (answer, outcome) = oneshot::channel();
-        if self.together.wait(Waiting { item, deadline, answer }) {
+        if self.together.enqueue(QueuedRequest { item, deadline, answer }) {
             let gathering = Gathering(self.clone());
             self.gather().await;
             drop(gathering);
@@ -152,14 +152,14 @@ impl Guard {
 }
 
 /// Sends one call for all requests, until the latest deadline. Callers that are gone need no answer.
-async fn send(guard: Guard, taken: Vec<Waiting>) {
+async fn send(guard: Guard, taken: Vec<QueuedRequest>) {
     let Some(deadline) = taken.iter().map(|waiting| waiting.deadline).max() else { return };
     let (items, mut answers): (Vec<_>, Vec<_>) =
         taken.into_iter().map(|waiting| (waiting.item, Some(waiting.answer))).unzip();
-    let tell = |index: usize, outcome| {
+    let report = |index: usize, outcome| {
         if let Some(answer) = answers.get_mut(index).and_then(Option::take) {
             let _caller_has_gone = answer.send(outcome);
         }
     };
-    guard.decide(&items, deadline, tell).await;
+    guard.decide(&items, deadline, report).await;
 }

@@ -73,7 +73,7 @@ impl KeyView {
                 update.content = update.content.or(known.content);
             }
             if update.log_index <= known.log_index {
-                return known.learn(&update, same_lease);
+                return known.merge_extras(&update, same_lease);
             }
             // Signatures stay valid, whichever process holds the lease now.
             update.signatures.add_all(&known.signatures);
@@ -90,7 +90,7 @@ impl KeyView {
 
     /// Updates values that a node keeps outside its log, or that nodes of an older release do not send. They may be new
     /// even if the log index is not.
-    fn learn(&mut self, update: &Self, same_lease: bool) -> Merged {
+    fn merge_extras(&mut self, update: &Self, same_lease: bool) -> Merged {
         let mut is_new = self.signatures.add_all(&update.signatures);
         if update.approved == self.approved && update.content != self.content {
             self.content = update.content;

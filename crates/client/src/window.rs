@@ -103,7 +103,7 @@ pub struct Window {
 }
 
 impl Window {
-    /// The memory of a new process.
+    /// The state of a new process: no window is open.
     #[must_use]
     pub fn new(cluster: ClusterId, key: KeyId, me: Holder) -> Self {
         Self { cluster, key, windows: Windows::new(cluster, key, me) }

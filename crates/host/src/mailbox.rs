@@ -66,13 +66,13 @@ impl<T> Queue<T> {
             return Err(job);
         }
         inner.jobs.push_back(job);
-        let asleep = match inner.worker {
+        let must_wake = match inner.worker {
             Activity::Works => false,
             Activity::WaitsForAWhile => urgent,
             Activity::Waits => true,
         };
         drop(inner);
-        if asleep {
+        if must_wake {
             self.changed.notify_one();
         }
         Ok(())
@@ -132,10 +132,10 @@ impl<T> Drop for Mailbox<T> {
     }
 }
 
-/// Nothing came.
+/// Why the worker got no job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Silence {
-    /// Not yet.
+    /// No job arrived within the time limit.
     Quiet,
     /// There will be no more jobs, because every sender is gone.
     Gone,
@@ -160,7 +160,7 @@ impl<T> Sender<T> {
     /// # Errors
     /// If the worker is gone.
     pub fn send(&self, job: T) -> Result<(), T> {
-        self.hand_over(job, true)
+        self.enqueue(job, true)
     }
 
     /// Like [`Self::send`], for a job that is not urgent: it does not wake a worker that will check its queue soon
@@ -169,10 +169,10 @@ impl<T> Sender<T> {
     /// # Errors
     /// If the worker is gone.
     pub fn send_lazily(&self, job: T) -> Result<(), T> {
-        self.hand_over(job, false)
+        self.enqueue(job, false)
     }
 
-    fn hand_over(&self, job: T, urgent: bool) -> Result<(), T> {
+    fn enqueue(&self, job: T, urgent: bool) -> Result<(), T> {
         match &self.kind {
             SenderKind::Thread(queue) => queue.send(job, urgent),
             #[cfg(feature = "simulation")]

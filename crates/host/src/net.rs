@@ -58,7 +58,7 @@ async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     }
     let permit = LOOKUPS.acquire().await.map_err(io::Error::other)?;
     let host = host.to_owned();
-    apart(move || {
+    on_own_thread(move || {
         let _until_answered = permit;
         (host.as_str(), port).to_socket_addrs().map(Iterator::collect)
     })
@@ -67,7 +67,9 @@ async fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
 
 /// Runs a lookup on its own thread. A process that ends waits for the threads of its runtime, and a lookup can hang for
 /// half a minute if the DNS servers do not answer.
-async fn apart<T: Send + 'static>(look_up: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+async fn on_own_thread<T: Send + 'static>(
+    look_up: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
     let (answer, answered) = oneshot::channel();
     let work = move || drop(answer.send(look_up()));
     std::thread::Builder::new().name("lookup".to_owned()).spawn(work)?;
@@ -79,7 +81,7 @@ async fn apart<T: Send + 'static>(look_up: impl FnOnce() -> io::Result<T> + Send
 const HEAD_START: Duration = Duration::from_millis(200);
 
 /// Tries the addresses in order, and returns the first that answers.
-async fn first_of<T, Fut: Future<Output = io::Result<T>>>(
+async fn connect_to_any<T, Fut: Future<Output = io::Result<T>>>(
     addresses: Vec<SocketAddr>,
     connect: impl Fn(SocketAddr) -> Fut,
 ) -> io::Result<T> {
@@ -141,7 +143,7 @@ impl Stream {
             }
             return connected.map(Stream::from);
         }
-        first_of(resolve(host, port).await?, TcpStream::connect).await.map(Stream::from)
+        connect_to_any(resolve(host, port).await?, TcpStream::connect).await.map(Stream::from)
     }
 
     /// Sends small writes immediately.
@@ -359,7 +361,7 @@ mod tests {
     fn a_lookup_that_hangs_does_not_hold_up_the_end_of_the_process() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let (_dns_server, silence) = std::sync::mpsc::channel::<()>();
-        let hang = apart(move || silence.recv().map_err(io::Error::other));
+        let hang = on_own_thread(move || silence.recv().map_err(io::Error::other));
         assert!(runtime.block_on(async { timeout(Duration::from_millis(20), hang).await }).is_err());
         let began = std::time::Instant::now();
         runtime.shutdown_timeout(Duration::from_secs(30));
@@ -404,10 +406,10 @@ mod tests {
             }
         };
         let began = tokio::time::Instant::now();
-        assert_eq!(first_of(addresses(4), connect).await.unwrap(), 3);
+        assert_eq!(connect_to_any(addresses(4), connect).await.unwrap(), 3);
         assert_eq!(began.elapsed(), HEAD_START, "a refusal is not waited for");
-        let refused = first_of(vec![SocketAddr::from(([10, 0, 0, 1], 2))], connect).await.unwrap_err();
+        let refused = connect_to_any(vec![SocketAddr::from(([10, 0, 0, 1], 2))], connect).await.unwrap_err();
         assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
-        assert_eq!(first_of(Vec::new(), connect).await.unwrap_err().kind(), io::ErrorKind::NotFound);
+        assert_eq!(connect_to_any(Vec::new(), connect).await.unwrap_err().kind(), io::ErrorKind::NotFound);
     }
 }

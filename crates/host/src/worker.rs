@@ -1,4 +1,4 @@
-//! Its own thread for work that blocks as long as the process runs.
+//! A separate thread for work that blocks as long as the process runs.
 
 use std::future::Future;
 use std::io;

@@ -24,7 +24,7 @@ use tokio_rustls::rustls::{self, CertificateError};
 
 /// A connection that was idle for longer is not used again, because servers and firewalls drop idle connections, some
 /// without notice.
-const REST_MAX: Duration = Duration::from_secs(60);
+const IDLE_MAX: Duration = Duration::from_secs(60);
 
 /// Why there is no answer, or only a part of it.
 #[derive(Debug, thiserror::Error)]
@@ -101,7 +101,7 @@ impl Request {
         Self { method: Method::POST, path: path.into(), headers: Vec::new(), body: body.into() }
     }
 
-    /// Puts `body` there. A few services hand out tokens so.
+    /// A PUT request for `path`. A few services need this method to issue a token.
     #[must_use]
     pub fn put(path: impl Into<String>, body: impl Into<Bytes>) -> Self {
         Self { method: Method::PUT, ..Self::post(path, body) }
@@ -141,7 +141,7 @@ pub struct Client {
     answer_bytes_max: usize,
     reuse: bool,
     /// The last connection that became idle, and since when.
-    free: Mutex<Option<(Connection, Instant)>>,
+    idle: Mutex<Option<(Connection, Instant)>>,
 }
 
 struct Connection {
@@ -178,7 +178,7 @@ impl Client {
         };
         let host = HeaderValue::try_from(target.authority()).map_err(|_| TargetError::Malformed)?;
         let Settings { timeout, answer_bytes_max, reuse, .. } = *settings;
-        Ok(Self { target, host, tls, timeout, answer_bytes_max, reuse, free: Mutex::default() })
+        Ok(Self { target, host, tls, timeout, answer_bytes_max, reuse, idle: Mutex::default() })
     }
 
     /// Sends one request.
@@ -195,22 +195,22 @@ impl Client {
         let body = Limited::new(answer.into_body(), self.answer_bytes_max).collect();
         let body = match timeout_at(until, body).await {
             Ok(Ok(body)) => Ok(body.to_bytes()),
-            Ok(Err(error)) => Err(self.cut_off(error)),
+            Ok(Err(error)) => Err(self.body_error(error)),
             Err(_) => Err(late()),
         };
         if self.reuse && body.is_ok() {
-            *self.free() = Some((connection, Instant::now()));
+            *self.idle() = Some((connection, Instant::now()));
         }
         Ok(Answer { status, retry_after, body })
     }
 
-    fn free(&self) -> std::sync::MutexGuard<'_, Option<(Connection, Instant)>> {
-        self.free.lock().unwrap_or_else(PoisonError::into_inner)
+    fn idle(&self) -> std::sync::MutexGuard<'_, Option<(Connection, Instant)>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn ask(&self, request: Request) -> Result<(Connection, Response<Incoming>), HttpError> {
-        let free = self.free().take().filter(|(_, since)| since.elapsed() < REST_MAX);
-        if let Some((mut connection, _)) = free
+        let idle = self.idle().take().filter(|(_, since)| since.elapsed() < IDLE_MAX);
+        if let Some((mut connection, _)) = idle
             && connection.requests.ready().await.is_ok()
             && let Ok(answer) = self.ask_on(&mut connection, request.clone()).await
         {
@@ -227,9 +227,9 @@ impl Client {
         // A request is a single write, and a caller waits for the answer. So a delay to collect more data is useless.
         stream.set_nodelay(true).map_err(HttpError::Connect)?;
         match &self.tls {
-            None => begin(stream).await,
+            None => start_http(stream).await,
             Some((connector, name)) => {
-                begin(connector.connect(name.clone(), stream).await.map_err(HttpError::Tls)?).await
+                start_http(connector.connect(name.clone(), stream).await.map_err(HttpError::Tls)?).await
             }
         }
     }
@@ -253,7 +253,7 @@ impl Client {
         Ok(connection.requests.send_request(sent).await?)
     }
 
-    fn cut_off(&self, error: Box<dyn Error + Send + Sync>) -> HttpError {
+    fn body_error(&self, error: Box<dyn Error + Send + Sync>) -> HttpError {
         match error.downcast::<hyper::Error>() {
             Ok(error) => HttpError::Broken(*error),
             Err(other) => {
@@ -264,7 +264,7 @@ impl Client {
     }
 }
 
-/// The header has seconds, or a date by the clock of the server.
+/// The pause that the header `Retry-After` asks for. The header has seconds, or a date by the clock of the server.
 fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let text = |name| headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
     let date = |text| httpdate::parse_http_date(text).ok();
@@ -276,7 +276,7 @@ fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     Some(date(wanted)?.duration_since(now).unwrap_or_default())
 }
 
-async fn begin<S>(stream: S) -> Result<Connection, HttpError>
+async fn start_http<S>(stream: S) -> Result<Connection, HttpError>
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {

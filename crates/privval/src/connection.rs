@@ -181,9 +181,9 @@ pub enum AcceptError {
     /// Another peer connected than the one that the address pins.
     #[error("peer id {found} dialed, only {pinned} is accepted; check the pin in the address")]
     WrongPeer {
-        /// Who dialed.
+        /// The peer that connected.
         found: PeerId,
-        /// Who may.
+        /// The only accepted peer.
         pinned: PeerId,
     },
 }

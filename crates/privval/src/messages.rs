@@ -180,7 +180,7 @@ impl SignedProposalResponse {
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct PingRequest {}
 
-/// Says that it is.
+/// Confirms that the signer is alive.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct PingResponse {}
 

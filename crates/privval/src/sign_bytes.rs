@@ -158,7 +158,7 @@ pub enum SignBytesError {
     NoPrefix,
     #[error("the sign bytes are of type {found}, expected {expected}")]
     WrongType {
-        /// The number inside.
+        /// The type number in the sign bytes.
         found: i32,
         expected: &'static str,
     },

@@ -98,26 +98,26 @@ fn count(mut message: &[u8], path: &[usize]) -> Option<usize> {
     let (field, further) = path.split_first()?;
     let mut parts = 0;
     while !message.is_empty() {
-        let key = number(&mut message)?;
-        let (kind, is_on_path) = (key & 7, key >> 3 == *field);
-        let length = match kind {
-            0 => number(&mut message).map(|_| 0)?,
+        let key = read_varint(&mut message)?;
+        let (wire_type, is_on_path) = (key & 7, key >> 3 == *field);
+        let length = match wire_type {
+            0 => read_varint(&mut message).map(|_| 0)?,
             1 => 8,
-            2 => number(&mut message)?,
+            2 => read_varint(&mut message)?,
             5 => 4,
             // A group. Our messages have none, and an unread group could hide anything.
             _ => return None,
         };
         let (value, rest) = message.split_at_checked(length)?;
         message = rest;
-        if kind == 2 && is_on_path {
+        if wire_type == 2 && is_on_path {
             parts += if further.is_empty() { 1 } else { count(value, further)? };
         }
     }
     Some(parts)
 }
 
-fn number(bytes: &mut &[u8]) -> Option<usize> {
+fn read_varint(bytes: &mut &[u8]) -> Option<usize> {
     prost::decode_length_delimiter(bytes).ok()
 }
 

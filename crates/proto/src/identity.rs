@@ -16,7 +16,7 @@ pub enum Role {
     Signer,
     /// Changes keys and leases.
     Operator,
-    /// Reads.
+    /// May only read.
     Viewer,
 }
 

@@ -10,14 +10,14 @@ use std::path::PathBuf;
 pub enum TlsError {
     #[error("cannot read the {what} {}: {source}; create it with `interlock pki issue`, or correct [tls]", path.display())]
     Read {
-        /// Which of the three.
+        /// Which file: the CA certificate, the certificate or the private key.
         what: &'static str,
         path: PathBuf,
         source: io::Error,
     },
     #[error("the {what} {} is not a PEM file with a {expected}: correct [tls], or issue a new one", path.display())]
     NotPem {
-        /// Which of the three.
+        /// Which file: the CA certificate, the certificate or the private key.
         what: &'static str,
         path: PathBuf,
         expected: &'static str,

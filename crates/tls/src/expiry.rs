@@ -31,7 +31,7 @@ pub enum Urgency {
     Soon,
     /// The certificate expires within 7 days.
     Now,
-    /// It has ended.
+    /// The certificate has expired.
     Over,
 }
 

@@ -53,6 +53,7 @@ pub(crate) struct Current {
     client: Arc<ClientConfig>,
     clients: Arc<dyn ClientCertVerifier>,
     servers: Arc<WebPkiServerVerifier>,
+    /// The number of the newest revocation list of each CA, including CAs that are no longer trusted.
     numbers: BTreeMap<Vec<u8>, Vec<u8>>,
     revoked: usize,
     expiries: [Expiry; 2],
@@ -238,7 +239,7 @@ impl TlsMaterial {
     fn install(&self, current: Current) -> usize {
         let (inner, current) = (&self.inner, Arc::new(current));
         *inner.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&current);
-        // After the new set is in place, because from then on each handshake checks its own connection.
+        // Close only after the new set is in place: from then on, each handshake checks its own connection.
         inner.open.close_where(|open| current.refuses(open))
     }
 
@@ -255,7 +256,7 @@ impl TlsMaterial {
         let stream = TlsAcceptor::from(Arc::clone(config)).accept(stream).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
         let open = Open::new(chain.iter().cloned().map(CertificateDer::into_owned).collect(), None);
-        self.keep(&current, &open)?;
+        self.register(&current, &open)?;
         Ok(Guarded::new(stream, open))
     }
 
@@ -276,7 +277,7 @@ impl TlsMaterial {
         }
         let chain = session.peer_certificates().unwrap_or_default();
         let open = Open::new(chain.iter().cloned().map(CertificateDer::into_owned).collect(), Some(name));
-        self.keep(&current, &open)?;
+        self.register(&current, &open)?;
         Ok(Guarded::new(stream, open))
     }
 
@@ -294,10 +295,10 @@ impl TlsMaterial {
 
     /// Registers a connection, so that renewals check it. There may have been a renewal since its handshake, so this
     /// checks it too.
-    fn keep(&self, under: &Current, open: &Arc<Open>) -> io::Result<()> {
+    fn register(&self, at_handshake: &Current, open: &Arc<Open>) -> io::Result<()> {
         self.inner.open.add(open);
         let now = self.current();
-        if now.generation != under.generation && now.refuses(open) {
+        if now.generation != at_handshake.generation && now.refuses(open) {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "revoked during the handshake"));
         }
         Ok(())
@@ -446,6 +447,7 @@ fn is_revoked(error: &Error) -> bool {
     *error == Error::InvalidCertificate(CertificateError::Revoked)
 }
 
+/// Whether the certificate has expired or is not valid yet.
 fn is_about_time(error: &Error) -> bool {
     use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
     let Error::InvalidCertificate(error) = error else { return false };

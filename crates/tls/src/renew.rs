@@ -10,7 +10,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 /// place, and earlier with SIGHUP.
 pub const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// Time between two warnings about the same expiry.
-const SAY_AGAIN: Duration = Duration::from_secs(24 * 60 * 60);
+const WARN_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 
 impl TlsMaterial {
     /// Checks the files at this interval and on SIGHUP, as long as it is polled. Logs the results.
@@ -24,9 +24,9 @@ impl TlsMaterial {
         };
         let mut ticks = tokio::time::interval(every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut said, mut complained) = (None, None);
+        let (mut last_warning, mut last_error) = (None, None);
         loop {
-            self.say_expiry(&mut said);
+            self.log_expiry(&mut last_warning);
             tokio::select! {
                 _ = ticks.tick() => {}
                 () = received(hangup.as_mut()) => tracing::info!("SIGHUP: reloading certificates"),
@@ -34,17 +34,17 @@ impl TlsMaterial {
             let material = self.clone();
             // This reads files, and their disk may hang.
             match interlock_host::blocking(move || material.look()).await {
-                Ok(look) => self.say(&look, &mut complained),
+                Ok(look) => self.log_reload(&look, &mut last_error),
                 Err(error) => tracing::error!(%error, "certificate reload failed"),
             }
         }
     }
 
-    fn say(&self, look: &Look, complained: &mut Option<String>) {
+    fn log_reload(&self, look: &Look, last_error: &mut Option<String>) {
         match look {
-            Look::Same => *complained = None,
+            Look::Same => *last_error = None,
             Look::Renewed { closed } => {
-                *complained = None;
+                *last_error = None;
                 let revoked = self.status().revoked;
                 tracing::info!(owner = %self.identity(), closed, revoked, "certificates reloaded");
             }
@@ -54,26 +54,26 @@ impl TlsMaterial {
                     tracing::info!(owner = %self.identity(), closed, revoked, "CAs and revocation lists reloaded");
                 }
                 let text = error.to_string();
-                if complained.as_ref() != Some(&text) {
+                if last_error.as_ref() != Some(&text) {
                     tracing::error!("certificates not reloaded, the old ones stay in use: {text}");
                 }
-                *complained = Some(text);
+                *last_error = Some(text);
             }
         }
     }
 
     /// Logs an expiry once a day, and immediately when it becomes more urgent.
-    fn say_expiry(&self, said: &mut Option<(Urgency, Instant)>) {
+    fn log_expiry(&self, last_warning: &mut Option<(Urgency, Instant)>) {
         let now = unix_seconds(SystemTime::now());
         let expiries = self.status().expiries;
         let Some(urgency) = expiries.iter().filter_map(|expiry| expiry.urgency(now)).max() else {
-            *said = None;
+            *last_warning = None;
             return;
         };
-        if said.is_some_and(|(before, at)| urgency <= before && at.elapsed() < SAY_AGAIN) {
+        if last_warning.is_some_and(|(before, at)| urgency <= before && at.elapsed() < WARN_EVERY) {
             return;
         }
-        *said = Some((urgency, Instant::now()));
+        *last_warning = Some((urgency, Instant::now()));
         for warning in expiries.iter().filter_map(|expiry| expiry.warning(now)) {
             match urgency {
                 Urgency::Soon => tracing::warn!("{warning}"),

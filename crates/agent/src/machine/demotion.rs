@@ -45,8 +45,8 @@ impl Machine {
         match (hook, self.state) {
             (Hook::Check, _) => self.checked(now, worked),
             (Hook::OnStandby, _) => {
-                self.settled = true;
-                self.finish_if_told(now, effects);
+                self.on_standby_ended = true;
+                self.finish_if_stopping(now, effects);
             }
             (Hook::OnGain, State::Gaining) if worked => {
                 let epoch = self.lease.map_or(Epoch(0), |lease| lease.epoch);
@@ -57,7 +57,7 @@ impl Machine {
                 match (self.settings.mode, worked) {
                     // The process must end, whatever the result of the hook.
                     (Mode::Run, _) => self.terminate(now, why, effects),
-                    (Mode::Identity, true) => self.passive(now, effects),
+                    (Mode::Identity, true) => self.became_passive(now, effects),
                     (Mode::Identity, false) => self.fence(why, effects),
                 }
             }
@@ -79,9 +79,9 @@ impl Machine {
         match self.state {
             State::Active => {
                 self.pause_before_gain(now, Why::Ended);
-                self.passive(now, effects);
+                self.became_passive(now, effects);
             }
-            State::Demoting { .. } => self.passive(now, effects),
+            State::Demoting { .. } => self.became_passive(now, effects),
             // The end of an ordered kill is reported with its number.
             _ => {}
         }
@@ -95,9 +95,9 @@ impl Machine {
                 if matches!(why, Why::Deadline | Why::Lost | Why::WatchdogLost | Why::Ended) {
                     self.pause_before_gain(now, why);
                 }
-                self.passive(now, effects);
+                self.became_passive(now, effects);
             }
-            State::Demoting { .. } => self.passive(now, effects),
+            State::Demoting { .. } => self.became_passive(now, effects),
             State::Closing { .. } => {
                 self.state = State::Finished;
                 effects.push(Effect::Finish);
@@ -107,7 +107,7 @@ impl Machine {
     }
 
     /// The validator is now passive or dead. Only this function clears `exposed`.
-    fn passive(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+    fn became_passive(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         self.exposed = false;
         self.active_since = None;
         effects.push(Effect::RunUntil(Moment::NEVER));
@@ -143,7 +143,7 @@ impl Machine {
             self.process_pause = Duration::ZERO;
         }
         self.process_not_before = now.plus(self.process_pause);
-        self.process_pause = self.longer(self.process_pause);
+        self.process_pause = self.doubled(self.process_pause);
     }
 
     /// After each loss, other hosts get the first chance. After a failure here, the pause doubles. If the validator was
@@ -158,12 +158,12 @@ impl Machine {
             return;
         }
         if failed {
-            self.pause = self.longer(self.pause);
+            self.pause = self.doubled(self.pause);
         }
         self.not_before = self.not_before.max(now.plus(self.pause.max(self.settings.pause_min)));
     }
 
-    fn longer(&self, pause: Duration) -> Duration {
+    fn doubled(&self, pause: Duration) -> Duration {
         (pause * 2).clamp(self.settings.pause_min, self.settings.pause_max)
     }
 }

@@ -64,11 +64,14 @@ pub struct Machine {
     fit: bool,
     check_at: Moment,
     /// `on_standby` has ended, or does not exist.
-    settled: bool,
+    on_standby_ended: bool,
+    /// The number of the call whose answer the machine waits for.
     call: Option<u64>,
+    /// How many calls were made.
     calls: u64,
+    /// When the next renewal is due.
     call_at: Moment,
-    /// The value from the guard cluster's last answer.
+    /// [`Seen::silent_after`] from the guard cluster's last answer.
     silent_after: Duration,
     /// The newest order to end everything.
     order: u64,
@@ -96,7 +99,7 @@ impl Machine {
             process_not_before: now,
             fit: false,
             check_at: now,
-            settled: false,
+            on_standby_ended: false,
             call: None,
             calls: 0,
             call_at: now,
@@ -147,7 +150,7 @@ impl Machine {
         let mut effects = Vec::new();
         // Do this first: an answer that arrives after a deadline must not prevent its consequences.
         self.do_what_is_due(now, &mut effects);
-        self.take(now, input, &mut effects);
+        self.handle_input(now, input, &mut effects);
         self.do_what_is_due(now, &mut effects);
         effects
     }
@@ -212,35 +215,35 @@ impl Machine {
         }
     }
 
-    fn take(&mut self, now: Moment, input: Input, effects: &mut Vec<Effect>) {
+    fn handle_input(&mut self, now: Moment, input: Input, effects: &mut Vec<Effect>) {
         match input {
             Input::Tick => {}
             Input::Renewed { call, sent, seen } => {
-                if self.answered(call) {
+                if self.accept_answer(call) {
                     self.silent_after = seen.silent_after;
                     self.call_at = sent.plus(self.renew_pause()).max(now);
                     self.renewed(now, sent, seen, effects);
                 }
             }
             Input::NotRenewed { call } => {
-                if self.answered(call) {
+                if self.accept_answer(call) {
                     self.call_at = now.plus(self.settings.timeline.renew_every / 4);
                 }
             }
             Input::Acquired { call, epoch } => {
-                if self.answered(call) {
+                if self.accept_answer(call) {
                     self.acquired(now, epoch, effects);
                 }
             }
             Input::NotAcquired { call } => {
-                if self.answered(call) && self.state == State::Acquiring {
+                if self.accept_answer(call) && self.state == State::Acquiring {
                     self.state = State::Standby;
                     self.call_at = now.plus(self.settings.timeline.renew_every / 4);
-                    self.finish_if_told(now, effects);
+                    self.finish_if_stopping(now, effects);
                 }
             }
             Input::ReleaseEnded { call } => {
-                if self.answered(call) && matches!(self.state, State::Releasing { .. }) {
+                if self.accept_answer(call) && matches!(self.state, State::Releasing { .. }) {
                     self.stand_by(now, Why::Released, effects);
                 }
             }
@@ -262,13 +265,13 @@ impl Machine {
             Input::Stop => {
                 self.stopping = true;
                 self.step_down(now, Why::Stop, effects);
-                self.finish_if_told(now, effects);
+                self.finish_if_stopping(now, effects);
             }
         }
     }
 
-    /// Whether this is the expected answer. Answers to abandoned calls are ignored.
-    fn answered(&mut self, call: u64) -> bool {
+    /// Ends the wait for `call`. Returns false if the call was abandoned: then its answer must be ignored.
+    fn accept_answer(&mut self, call: u64) -> bool {
         let expected = self.call == Some(call);
         if expected {
             self.call = None;

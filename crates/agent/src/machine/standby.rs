@@ -6,7 +6,7 @@ use interlock_core::Epoch;
 use std::time::Duration;
 
 impl Machine {
-    /// The lease, if there was one, no longer allows this host to act.
+    /// Makes this host a standby. The lease, if there was one, no longer allows it to act.
     pub(super) fn stand_by(&mut self, now: Moment, why: Why, effects: &mut Vec<Effect>) {
         assert!(!self.exposed, "stand-by with a validator that may be active");
         self.lease = None;
@@ -15,15 +15,15 @@ impl Machine {
         self.call_at = now;
         self.fit = self.settings.limits.check.is_none();
         self.check_at = now;
-        self.settled = self.settings.limits.on_standby.is_none();
+        self.on_standby_ended = self.settings.limits.on_standby.is_none();
         if let Some(limit) = self.settings.limits.on_standby {
             effects.push(Effect::RunHook { hook: Hook::OnStandby, limit, epoch: Epoch(0), why });
         }
-        self.finish_if_told(now, effects);
+        self.finish_if_stopping(now, effects);
     }
 
     /// Whether the validator can run here: it runs already, or will start.
-    fn runs(&self) -> bool {
+    fn can_run(&self) -> bool {
         self.settings.mode == Mode::Run || self.process == Process::Up
     }
 
@@ -31,9 +31,9 @@ impl Machine {
     pub(super) fn is_eligible(&self, now: Moment) -> bool {
         self.state == State::Standby
             && !self.stopping
-            && self.settled
+            && self.on_standby_ended
             && self.fit
-            && self.runs()
+            && self.can_run()
             && now >= self.not_before
     }
 
@@ -113,8 +113,8 @@ impl Machine {
 
     pub(super) fn check_due_at(&self) -> Option<Moment> {
         let wanted = self.settings.limits.check.is_some()
-            && self.settled
-            && self.runs()
+            && self.on_standby_ended
+            && self.can_run()
             && self.state == State::Standby
             && !self.stopping;
         wanted.then_some(self.check_at)
@@ -132,8 +132,8 @@ impl Machine {
         self.check_at = now.plus(self.settings.check_every);
     }
 
-    pub(super) fn finish_if_told(&mut self, now: Moment, effects: &mut Vec<Effect>) {
-        if self.stopping && self.settled && self.state == State::Standby {
+    pub(super) fn finish_if_stopping(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        if self.stopping && self.on_standby_ended && self.state == State::Standby {
             self.finish(now, effects);
         }
     }

@@ -137,7 +137,7 @@ pub enum SeenHolder {
 /// The lease, according to a confirmed renewal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Seen {
-    /// Of the newest grant.
+    /// The lease epoch of the newest grant.
     pub epoch: Epoch,
     pub holder: SeenHolder,
     /// The key may sign.
@@ -225,7 +225,7 @@ pub enum Effect {
         limit: Duration,
         /// Epoch of the lease; zero without one.
         epoch: Epoch,
-        /// What it is told.
+        /// The hook gets this as `INTERLOCK_REASON`.
         why: Why,
     },
     /// Stop everything: kill hooks immediately, and send the validator SIGTERM, then SIGKILL after the limit.

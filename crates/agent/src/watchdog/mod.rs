@@ -26,7 +26,7 @@ use rustix::time::Timespec;
 use std::io;
 use std::os::fd::AsFd as _;
 use std::time::Duration;
-use unit::{Unit, UnitSays};
+use unit::{Unit, UnitEvent};
 
 pub(crate) use spawn::SELF;
 pub use unit::UnitError;
@@ -77,6 +77,7 @@ struct Watchdog {
     ending: Option<Ending>,
     /// The deadline has passed and everything was killed. Nothing starts before there is a new deadline.
     spent: bool,
+    /// The agent is gone: its end of the pipe is closed.
     orphaned: bool,
 }
 
@@ -157,6 +158,7 @@ impl Watchdog {
         Self { plan, unit, until: Moment::NEVER, child, hook, ending, spent: false, orphaned: false }
     }
 
+    /// How long the main loop may wait for orders before it must check the deadlines and the children.
     fn turn(&self, now: Moment) -> Duration {
         if let Some(ending) = self.ending.as_ref().filter(|ending| now >= ending.kill_at) {
             let short = now.since(ending.kill_at) < KILLING_IS_SHORT;
@@ -176,7 +178,7 @@ impl Watchdog {
                 (self.until, self.spent) = (until, false);
                 report(&Report::Holds(until));
             }
-            // A start that comes too late is covered by the report about the end.
+            // Ignore a start that comes too late. It needs no report of its own: the report about the end covers it.
             Order::Start { .. } if self.ending.is_some() || now >= self.until => {}
             Order::Start { epoch } => self.start(epoch),
             Order::Hook { hook, .. } if self.ending.is_some() || now >= self.until => {
@@ -304,6 +306,7 @@ impl Watchdog {
         Ok(())
     }
 
+    /// Whether there may be something to kill: the validator, a hook or a unit.
     fn has_something(&self) -> bool {
         self.child.is_some() || self.hook.is_some() || self.unit.is_some()
     }
@@ -363,13 +366,13 @@ impl Watchdog {
         let Some(unit) = &mut self.unit else { return true };
         match unit.look(now) {
             None => {}
-            Some(UnitSays::Up) => report(&Report::Started),
-            Some(UnitSays::Down) => self.end(None, "the unit is stopped", now),
+            Some(UnitEvent::Up) => report(&Report::Started),
+            Some(UnitEvent::Down) => self.end(None, "the unit is stopped", now),
             // The active validator is gone. Without this report, the agent would wait for its end forever.
-            Some(UnitSays::Again) if self.until != Moment::NEVER => {
+            Some(UnitEvent::Restarted) if self.until != Moment::NEVER => {
                 self.end(None, "the unit was restarted, and is passive", now);
             }
-            Some(UnitSays::Again) => {}
+            Some(UnitEvent::Restarted) => {}
         }
         self.unit.as_ref().is_some_and(Unit::is_down)
     }

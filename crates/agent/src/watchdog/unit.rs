@@ -42,10 +42,10 @@ enum Goal {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum UnitSays {
+pub(super) enum UnitEvent {
     Up,
     /// It is up, but in another run than before: it was restarted outside the agent, and started passive.
-    Again,
+    Restarted,
     Down,
 }
 
@@ -62,6 +62,7 @@ struct Job {
     verb: Verb,
     until: Moment,
     answer: Option<ChildStdout>,
+    /// `None` while `systemctl` runs. Then its exit code, which is `None` if a signal ended it.
     ended: Option<Option<i32>>,
 }
 
@@ -73,13 +74,14 @@ pub(super) struct Unit {
     look_at: Moment,
     /// The result of the newest complete check since the goal was set.
     state: Option<State>,
-    last_logged: Option<State>,
+    /// The state at the last [`UnitEvent`].
+    last_event: Option<State>,
 }
 
 impl Unit {
     pub(super) fn new(target: UnitTarget) -> Self {
         let look_at = Moment::now();
-        Self { target, goal: Goal::Watch, job: None, next: None, look_at, state: None, last_logged: None }
+        Self { target, goal: Goal::Watch, job: None, next: None, look_at, state: None, last_event: None }
     }
 
     /// The running `systemctl` process.
@@ -88,22 +90,22 @@ impl Unit {
     }
 
     pub(super) fn start(&mut self) {
-        self.aim(Goal::Start, Verb::Start);
-        self.last_logged = None;
+        self.set_goal(Goal::Start, Verb::Start);
+        self.last_event = None;
     }
 
     pub(super) fn stop(&mut self) {
-        self.aim(Goal::Stop, Verb::Stop);
+        self.set_goal(Goal::Stop, Verb::Stop);
     }
 
     pub(super) fn kill(&mut self) {
         if self.goal != Goal::Kill {
-            self.aim(Goal::Kill, Verb::Kill);
+            self.set_goal(Goal::Kill, Verb::Kill);
         }
     }
 
     /// Sets a new goal. It does not wait for an older order.
-    fn aim(&mut self, goal: Goal, verb: Verb) {
+    fn set_goal(&mut self, goal: Goal, verb: Verb) {
         (self.goal, self.next, self.state) = (goal, Some(verb), None);
         if let Some(job) = self.job.take() {
             processes::signal(job.id, Signal::KILL);
@@ -121,16 +123,16 @@ impl Unit {
         }
     }
 
-    /// Takes the next step, and returns news.
-    pub(super) fn look(&mut self, now: Moment) -> Option<UnitSays> {
+    /// Finishes or starts a run of `systemctl`. Returns an event if the state of the unit has changed.
+    pub(super) fn look(&mut self, now: Moment) -> Option<UnitEvent> {
         match &self.job {
             Some(Job { ended: None, until, id, .. }) if now >= *until => {
                 processes::signal(*id, Signal::KILL);
                 self.job = None;
-                self.next = Some(self.after_silence());
+                self.next = Some(self.verb_after_timeout());
             }
             Some(Job { ended: None, .. }) => return None,
-            Some(_) => self.conclude(now),
+            Some(_) => self.finish_job(now),
             None => {}
         }
         let due = self.next.take().or((now >= self.look_at).then_some(Verb::Show));
@@ -139,10 +141,10 @@ impl Unit {
         {
             self.run(verb, now);
         }
-        self.news()
+        self.take_event()
     }
 
-    fn after_silence(&self) -> Verb {
+    fn verb_after_timeout(&self) -> Verb {
         match self.goal {
             Goal::Watch | Goal::Start => Verb::Show,
             Goal::Stop => Verb::Stop,
@@ -150,7 +152,7 @@ impl Unit {
         }
     }
 
-    fn conclude(&mut self, now: Moment) {
+    fn finish_job(&mut self, now: Moment) {
         let Some(job) = self.job.take() else { return };
         match job.verb {
             Verb::Kill => self.next = Some(Verb::Stop),
@@ -166,19 +168,17 @@ impl Unit {
         }
     }
 
-    fn news(&mut self) -> Option<UnitSays> {
+    fn take_event(&mut self) -> Option<UnitEvent> {
         let now = self.state.as_ref().filter(|_| matches!(self.goal, Goal::Watch | Goal::Start))?;
-        let says = match (now.active, &self.last_logged) {
-            (false, Some(last_logged)) if !last_logged.active => return None,
-            (false, _) => UnitSays::Down,
-            (true, Some(last_logged)) if last_logged == now => return None,
-            (true, Some(last_logged)) if last_logged.active && self.target.comes_up_passive => {
-                UnitSays::Again
-            }
-            (true, _) => UnitSays::Up,
+        let event = match (now.active, &self.last_event) {
+            (false, Some(last)) if !last.active => return None,
+            (false, _) => UnitEvent::Down,
+            (true, Some(last)) if last == now => return None,
+            (true, Some(last)) if last.active && self.target.comes_up_passive => UnitEvent::Restarted,
+            (true, _) => UnitEvent::Up,
         };
-        self.last_logged = Some(now.clone());
-        Some(says)
+        self.last_event = Some(now.clone());
+        Some(event)
     }
 
     fn run(&mut self, verb: Verb, now: Moment) {

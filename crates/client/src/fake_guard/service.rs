@@ -184,18 +184,18 @@ impl Guard for Service {
             inner.leader = deposed.as_ref().map_or(inner.leader, |deposed| Some(deposed.next));
             deposed
         };
-        let mut said_whole = false;
+        let mut sent_whole = false;
         let answer = |(index, (is_further, command)): (usize, (bool, Command))| {
-            said_whole &= is_further;
+            sent_whole &= is_further;
             if let Some(undecided) = deposed.as_ref().and_then(|deposed| (deposed.undecided)(index)) {
                 return v1::ItemOutcome { outcome: Some(undecided) };
             }
             let outcome = match approved(self.shared.apply(&command)) {
-                approve_response::Outcome::Approved(v1::Approved { key_id, repeat, .. }) if said_whole => {
+                approve_response::Outcome::Approved(v1::Approved { key_id, repeat, .. }) if sent_whole => {
                     v1::item_outcome::Outcome::ApprovedAlike(v1::ApprovedAlike { key_id, repeat })
                 }
                 approve_response::Outcome::Approved(approved) => {
-                    said_whole = true;
+                    sent_whole = true;
                     v1::item_outcome::Outcome::Approved(approved)
                 }
                 approve_response::Outcome::Denied(denied) => v1::item_outcome::Outcome::Denied(denied),

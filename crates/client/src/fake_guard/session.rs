@@ -28,7 +28,7 @@ pub async fn run_session(
     shared.inner().sessions.insert((node_id, signer.clone()), (incarnation, Vec::new()));
     shared.progress();
     let mut known = BTreeSet::new();
-    send.extend(shared.updates(told(&shared, &holder, &keys, &mut known)));
+    send.extend(shared.updates(keys_to_update(&shared, &holder, &keys, &mut known)));
     loop {
         for kind in send.drain(..) {
             if events.send(Ok(v1::SessionEvent { kind: Some(kind) })).await.is_err() {
@@ -47,11 +47,11 @@ pub async fn run_session(
                     let mut inner = shared.inner();
                     inner.heartbeats += 1;
                     inner.mentioned += heartbeat.keys.len();
-                    let news = take_signatures(&mut inner, &holder, &heartbeat.keys);
+                    let is_new = take_signatures(&mut inner, &holder, &heartbeat.keys);
                     let health = inner.sessions.entry((node_id, signer.clone()));
                     let (_, known) = health.or_insert((incarnation, Vec::new()));
                     remember(known, heartbeat.keys);
-                    (inner.silent.contains(&node_id), inner.leader, news)
+                    (inner.silent.contains(&node_id), inner.leader, is_new)
                 };
                 shared.progress();
                 if signed {
@@ -62,7 +62,7 @@ pub async fn run_session(
                     send.push(session_event::Kind::HeartbeatAck(ack));
                 }
             }
-            _ = changed.changed() => send.extend(shared.updates(told(&shared, &holder, &keys, &mut known))),
+            _ = changed.changed() => send.extend(shared.updates(keys_to_update(&shared, &holder, &keys, &mut known))),
             Ok(drain) = drains.recv() => send.push(session_event::Kind::Drain(drain)),
         }
     }
@@ -72,15 +72,15 @@ pub async fn run_session(
 /// ignored.
 fn read_heartbeat(request: v1::SessionRequest, keys: &[KeyId]) -> Option<v1::Heartbeat> {
     let session_request::Kind::Heartbeat(mut heartbeat) = request.kind? else { return None };
-    let said: Result<Vec<KeyId>, _> = heartbeat.keys.iter().map(admission::health).collect();
-    let mut said = said.ok()?.into_iter();
-    heartbeat.keys.retain(|_| said.next().is_some_and(|key| keys.contains(&key)));
+    let key_ids: Result<Vec<KeyId>, _> = heartbeat.keys.iter().map(admission::health).collect();
+    let mut key_ids = key_ids.ok()?.into_iter();
+    heartbeat.keys.retain(|_| key_ids.next().is_some_and(|key| keys.contains(&key)));
     Some(heartbeat)
 }
 
-/// Returns the keys whose updates a signer gets: those that it is registered for, and those whose updates it got
-/// before. So it learns that it lost a lease.
-fn told<'a>(
+/// Adds to `known` each of `keys` that the signer is registered for, and returns `known`. The signer gets updates of
+/// all these keys. No key is ever removed, so a signer that is no longer registered learns that it lost a lease.
+fn keys_to_update<'a>(
     shared: &Shared,
     holder: &Holder,
     keys: &[KeyId],
@@ -94,12 +94,12 @@ fn told<'a>(
 
 /// Stores what a process reports as signed. Returns true if some of it is new.
 fn take_signatures(inner: &mut Inner, holder: &Holder, keys: &[v1::KeyHealth]) -> bool {
-    let mut news = false;
+    let mut is_new = false;
     for health in keys {
         let key = interlock_proto::key_id(&health.key_id).unwrap();
         // Only signatures of the holder count, so that no other process displaces them.
         if inner.state.key(key).is_some_and(|record| record.holder.as_ref() == Some(holder)) {
-            news |= inner.signatures.entry(key).or_default().add_from_wire(&health.signatures);
+            is_new |= inner.signatures.entry(key).or_default().add_from_wire(&health.signatures);
         }
         if let Some(signed) = &health.signed {
             let signed = interlock_proto::position_from_wire(signed).unwrap();
@@ -108,13 +108,13 @@ fn take_signatures(inner: &mut Inner, holder: &Holder, keys: &[v1::KeyHealth]) -
             if known > Some(signed) {
                 inner.signed.extend(known.map(|known| ((key, holder.clone()), known)));
             }
-            news |= known < Some(signed);
+            is_new |= known < Some(signed);
         }
     }
-    news
+    is_new
 }
 
-/// If a heartbeat does not mention a key, the earlier report about it is still true.
+/// Stores the health of each key in a heartbeat. For all other keys, the earlier report is still true.
 fn remember(known: &mut Vec<v1::KeyHealth>, mentioned: Vec<v1::KeyHealth>) {
     for health in mentioned {
         match known.iter_mut().find(|key| key.key_id == health.key_id) {

@@ -89,7 +89,7 @@ async fn run<S: AsyncRead + AsyncWrite + Unpin>(
         let mut payload = vec![0; SEALED_MAX];
         let length = noise.read_message(&sealed, &mut payload).map_err(HandshakeError::NotNoise)?;
         if message > 0 {
-            check(&payload[..length], noise.get_remote_static().unwrap_or_default(), expected)?;
+            check_proof(&payload[..length], noise.get_remote_static().unwrap_or_default(), expected)?;
         }
     }
     let frames = Frames(noise.into_transport_mode().map_err(HandshakeError::NotNoise)?);
@@ -109,7 +109,7 @@ fn begin(end: End) -> Result<(HandshakeState, Vec<u8>), snow::Error> {
 }
 
 /// Checks that the other side, with this key in the handshake, has the expected identity.
-fn check(proof: &[u8], handshake_key: &[u8], expected: NoiseId) -> Result<(), HandshakeError> {
+fn check_proof(proof: &[u8], handshake_key: &[u8], expected: NoiseId) -> Result<(), HandshakeError> {
     let malformed = |error: prost::DecodeError| HandshakeError::MalformedProof(error.to_string());
     let Proof { identity_key, signature } = Proof::decode(proof).map_err(malformed)?;
     let found = NoiseId::from_encoded_key(&identity_key).ok_or(HandshakeError::NotEd25519)?;

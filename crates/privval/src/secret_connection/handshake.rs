@@ -52,9 +52,9 @@ pub enum HandshakeError {
         "the peer's identity proof holds a key of {key_len} and a signature of {signature_len} bytes that are not valid"
     )]
     InvalidProof {
-        /// 32 when right.
+        /// A valid key has 32 bytes.
         key_len: usize,
-        /// 64 when right.
+        /// A valid signature has 64 bytes.
         signature_len: usize,
     },
     /// The signature is invalid: the peer does not have the claimed key, or the connection is intercepted.

@@ -46,7 +46,8 @@ impl Bounded {
         Self { listener, slots, by_address: ByAddress::default(), silence: SILENCE_MAX }
     }
 
-    fn enter(&self, from: IpAddr) -> Option<Place> {
+    /// Counts one more connection of this address; `None` if the address is at its limit.
+    fn take_place(&self, from: IpAddr) -> Option<Place> {
         let mut by_address = self.by_address.lock().unwrap_or_else(PoisonError::into_inner);
         let open = by_address.entry(from).or_default();
         if *open >= CONNECTIONS_PER_ADDRESS_MAX {
@@ -70,7 +71,7 @@ impl Listener for Bounded {
             };
             match self.listener.accept().await {
                 Ok((stream, from)) => {
-                    let Some(place) = self.enter(from.ip().to_canonical()) else { continue };
+                    let Some(place) = self.take_place(from.ip().to_canonical()) else { continue };
                     return (Answering::new(stream, self.silence, Some((slot, place))), from);
                 }
                 Err(error) => {
@@ -109,7 +110,7 @@ impl Drop for Place {
 #[derive(Debug)]
 pub struct Answering<S> {
     stream: S,
-    patience: Pin<Box<Sleep>>,
+    idle_timer: Pin<Box<Sleep>>,
     silence: Duration,
     /// Returned when the connection closes.
     _places: Option<(OwnedSemaphorePermit, Place)>,
@@ -117,7 +118,7 @@ pub struct Answering<S> {
 
 impl<S> Answering<S> {
     fn new(stream: S, silence: Duration, places: Option<(OwnedSemaphorePermit, Place)>) -> Self {
-        Self { stream, patience: Box::pin(sleep(silence)), silence, _places: places }
+        Self { stream, idle_timer: Box::pin(sleep(silence)), silence, _places: places }
     }
 
     /// For a connection that is counted elsewhere.
@@ -133,7 +134,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Answering<S> {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if this.patience.as_mut().poll(cx).is_ready() {
+        if this.idle_timer.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         Pin::new(&mut this.stream).poll_read(cx, buffer)
@@ -144,11 +145,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Answering<S> {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
         // The time limit also applies if the client does not read.
-        if this.patience.as_mut().poll(cx).is_ready() {
+        if this.idle_timer.as_mut().poll(cx).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
         let written = ready!(Pin::new(&mut this.stream).poll_write(cx, bytes))?;
-        this.patience.as_mut().reset(Instant::now() + this.silence);
+        this.idle_timer.as_mut().reset(Instant::now() + this.silence);
         Poll::Ready(Ok(written))
     }
 

@@ -1,6 +1,6 @@
 //! Encodes spans in the JSON format of OTLP 1: IDs in hex, times in nanoseconds as text.
 
-use super::Finished;
+use super::SpanData;
 use serde_json::{Value, json};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -15,7 +15,7 @@ pub(super) struct Resource {
 }
 
 /// One request to the collector.
-pub(super) fn request(resource: &Resource, spans: &[(Finished, u64)]) -> Value {
+pub(super) fn request(resource: &Resource, spans: &[(SpanData, u64)]) -> Value {
     let attributes =
         [("service.name", resource.service.as_str()), ("service.instance.id", &resource.instance)];
     json!({"resourceSpans": [{
@@ -27,7 +27,7 @@ pub(super) fn request(resource: &Resource, spans: &[(Finished, u64)]) -> Value {
     }]})
 }
 
-fn encode(span: &Finished, id: u64) -> Value {
+fn encode(span: &SpanData, id: u64) -> Value {
     let (root, request) = (span.name == ROOT, span.request_id);
     let fields = span.fields.iter().map(|(key, value)| attribute(key, value)).collect::<Vec<_>>();
     let event = |(at, text): &(SystemTime, String)| json!({"timeUnixNano": nanos(*at), "name": text});
@@ -61,10 +61,10 @@ mod tests {
     use super::*;
     use std::time::Duration;
 
-    fn span(name: &'static str) -> Finished {
+    fn span(name: &'static str) -> SpanData {
         let started = UNIX_EPOCH + Duration::from_nanos(5);
         let fields = vec![("key", "k\"\u{7}".to_owned())];
-        Finished {
+        SpanData {
             name,
             request_id: 0xab,
             started,

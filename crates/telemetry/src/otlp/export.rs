@@ -1,6 +1,6 @@
 //! Collects spans, and posts them in batches.
 
-use super::Finished;
+use super::SpanData;
 use super::encode::{Resource, request};
 use crate::post::{PostError, Poster};
 use interlock_http::StatusCode;
@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tracing::{info, warn};
 
 /// Spans in one post.
-const TOGETHER_MAX: usize = 512;
+const BATCH_MAX: usize = 512;
 /// Spans within this time are sent together.
 const GATHER: Duration = Duration::from_millis(500);
 /// Most attempts for one batch. Meanwhile, new spans wait in the queue.
@@ -21,13 +21,13 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Runs until the process ends. If the collector does not accept a batch after some attempts, the batch is dropped. The
 /// first failure is logged, and later ones only after a success.
-pub(super) async fn run(poster: Poster, resource: Resource, mut waiting: mpsc::Receiver<Finished>) {
+pub(super) async fn run(poster: Poster, resource: Resource, mut waiting: mpsc::Receiver<SpanData>) {
     let (mut ids, mut dropped) = (Ids::new(), 0_u64);
     let mut spans = Vec::new();
-    while waiting.recv_many(&mut spans, TOGETHER_MAX).await > 0 {
-        if spans.len() < TOGETHER_MAX {
+    while waiting.recv_many(&mut spans, BATCH_MAX).await > 0 {
+        if spans.len() < BATCH_MAX {
             tokio::time::sleep(GATHER).await;
-            while let Some(room) = TOGETHER_MAX.checked_sub(spans.len() + 1)
+            while let Some(room) = BATCH_MAX.checked_sub(spans.len() + 1)
                 && let Ok(span) = waiting.try_recv()
             {
                 spans.push(span);
@@ -37,7 +37,7 @@ pub(super) async fn run(poster: Poster, resource: Resource, mut waiting: mpsc::R
             }
         }
         let count = spans.len() as u64;
-        let numbered: Vec<(Finished, u64)> = spans.drain(..).map(|span| (span, ids.next())).collect();
+        let numbered: Vec<(SpanData, u64)> = spans.drain(..).map(|span| (span, ids.next())).collect();
         match post(&poster, request(&resource, &numbered).to_string().into_bytes()).await {
             Ok(()) if dropped > 0 => {
                 info!(collector = %poster, dropped, "the OTLP collector accepts traces again");
@@ -59,8 +59,8 @@ async fn post(poster: &Poster, body: Vec<u8>) -> Result<(), PostError> {
     let mut pause = PAUSE;
     for _ in 1..ATTEMPTS {
         let wanted = match poster.post_json(body.clone()).await {
-            Err(PostError::Refused { retry_after: Some(wanted), status, .. }) if may_pass(status) => wanted,
-            Err(PostError::Refused { status, .. }) if may_pass(status) => pause,
+            Err(PostError::Refused { retry_after: Some(wanted), status, .. }) if may_retry(status) => wanted,
+            Err(PostError::Refused { status, .. }) if may_retry(status) => pause,
             Err(PostError::Http(_)) => pause,
             posted => return posted,
         };
@@ -70,8 +70,8 @@ async fn post(poster: &Poster, body: Vec<u8>) -> Result<(), PostError> {
     poster.post_json(body).await
 }
 
-/// The specification of OTLP names these four. After any other status, a repeat is not allowed.
-fn may_pass(status: StatusCode) -> bool {
+/// Whether a post may be repeated after this status. The specification of OTLP allows it only for these four.
+fn may_retry(status: StatusCode) -> bool {
     matches!(status.as_u16(), 429 | 502 | 503 | 504)
 }
 

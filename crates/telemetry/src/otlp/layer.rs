@@ -1,6 +1,6 @@
 //! Watches all spans, and exports those of approvals when they end.
 
-use super::{Finished, SampleRate};
+use super::{SampleRate, SpanData};
 use std::fmt::{self, Write as _};
 use std::time::{Duration, SystemTime};
 use tokio::sync::mpsc;
@@ -24,12 +24,12 @@ const EVENTS_MAX: usize = 8;
 /// A layer for a tracing subscriber.
 #[derive(Debug)]
 pub struct SpanLayer {
-    spans: mpsc::Sender<Finished>,
+    spans: mpsc::Sender<SpanData>,
     rate: SampleRate,
 }
 
 impl SpanLayer {
-    pub(super) fn new(spans: mpsc::Sender<Finished>, rate: SampleRate) -> Self {
+    pub(super) fn new(spans: mpsc::Sender<SpanData>, rate: SampleRate) -> Self {
         Self { spans, rate }
     }
 }
@@ -48,7 +48,7 @@ pub fn is_exported(request_id: u64) -> bool {
 #[derive(Default)]
 struct Fields {
     /// For a span: which requests are not exported.
-    leaves_out: Option<SampleRate>,
+    rate_filter: Option<SampleRate>,
     request_id: Option<u64>,
     fields: Vec<(&'static str, String)>,
     message: Option<String>,
@@ -58,7 +58,7 @@ struct Fields {
 
 impl Fields {
     fn is_left_out(&self) -> bool {
-        let (Some(rate), Some(id)) = (self.leaves_out, self.request_id) else { return false };
+        let (Some(rate), Some(id)) = (self.rate_filter, self.request_id) else { return false };
         !rate.takes(id)
     }
 
@@ -114,12 +114,12 @@ impl fmt::Write for Digits {
 }
 
 /// A span that has not ended yet, or was reported after it ended.
-struct Open {
-    span: Finished,
+struct OpenSpan {
+    span: SpanData,
     took: Option<Duration>,
 }
 
-impl Open {
+impl OpenSpan {
     /// Adds the fields. If a name repeats, the first value stays.
     fn add(&mut self, fields: Vec<(&'static str, String)>) {
         for (name, value) in fields {
@@ -132,20 +132,20 @@ impl Open {
 
 impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for SpanLayer {
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
-        let mut fields = Fields { leaves_out: Some(self.rate), ..Fields::default() };
+        let mut fields = Fields { rate_filter: Some(self.rate), ..Fields::default() };
         attributes.record(&mut fields);
         let Some(request_id) = fields.request_id.filter(|id| self.rate.takes(*id)) else { return };
         let Some(span) = context.span(id) else { return };
         let started = SystemTime::now() - fields.ago;
         let name = attributes.metadata().name();
         let open =
-            Finished { name, request_id, started, ended: started, fields: fields.fields, events: Vec::new() };
-        span.extensions_mut().insert(Open { span: open, took: fields.took });
+            SpanData { name, request_id, started, ended: started, fields: fields.fields, events: Vec::new() };
+        span.extensions_mut().insert(OpenSpan { span: open, took: fields.took });
     }
 
     fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
         let Some(span) = context.span(id) else { return };
-        if let Some(open) = span.extensions_mut().get_mut::<Open>() {
+        if let Some(open) = span.extensions_mut().get_mut::<OpenSpan>() {
             let mut fields = Fields::default();
             values.record(&mut fields);
             open.add(fields.fields);
@@ -155,7 +155,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for SpanLayer {
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
         let Some(span) = context.event_span(event) else { return };
         let mut extensions = span.extensions_mut();
-        let Some(open) = extensions.get_mut::<Open>().filter(|open| open.span.events.len() < EVENTS_MAX)
+        let Some(open) = extensions.get_mut::<OpenSpan>().filter(|open| open.span.events.len() < EVENTS_MAX)
         else {
             return;
         };
@@ -167,11 +167,11 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for SpanLayer {
 
     fn on_close(&self, id: Id, context: Context<'_, S>) {
         let Some(span) = context.span(&id) else { return };
-        let open = span.extensions_mut().remove::<Open>();
-        if let Some(Open { span, took }) = open {
+        let open = span.extensions_mut().remove::<OpenSpan>();
+        if let Some(OpenSpan { span, took }) = open {
             let ended = took.map_or_else(SystemTime::now, |took| span.started + took);
             // If the queue is full, the span is dropped, because an approval must never wait for a collector.
-            let _dropped = self.spans.try_send(Finished { ended, ..span });
+            let _dropped = self.spans.try_send(SpanData { ended, ..span });
         }
     }
 }
@@ -181,11 +181,11 @@ mod tests {
     use super::*;
     use tracing_subscriber::layer::SubscriberExt as _;
 
-    fn exported(inside: impl FnOnce()) -> Vec<Finished> {
+    fn exported(inside: impl FnOnce()) -> Vec<SpanData> {
         exported_at("1", inside)
     }
 
-    fn exported_at(rate: &str, inside: impl FnOnce()) -> Vec<Finished> {
+    fn exported_at(rate: &str, inside: impl FnOnce()) -> Vec<SpanData> {
         let (spans, mut waiting) = mpsc::channel(2);
         let layer = SpanLayer::new(spans, rate.parse().unwrap());
         tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), inside);

@@ -35,9 +35,9 @@ pub enum ExportError {
     Headers,
 }
 
-/// A span that has ended.
+/// What is exported of one span.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Finished {
+struct SpanData {
     name: &'static str,
     request_id: u64,
     started: SystemTime,

@@ -10,7 +10,7 @@ const BITS: u32 = 53;
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SampleRate(f64);
 
-/// Not a share.
+/// The text is not a number from 0 to 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("give a number from 0 (nothing) to 1 (every approval)")]
 pub struct SampleRateError;
@@ -31,6 +31,7 @@ impl SampleRate {
         self.0 <= 0.0
     }
 
+    /// Whether this request is exported.
     pub(super) fn takes(self, request_id: u64) -> bool {
         let all = (1_u64 << BITS) as f64;
         ((request_id >> (u64::BITS - BITS)) as f64) < self.0 * all
