@@ -19,14 +19,14 @@ pub struct AuditChain(#[n(0)] ByteArray<32>);
 const GATHERED_BYTES: usize = 512;
 
 /// Collects the small pieces that the encoder writes, because hashing each piece is slow.
-struct Gathering {
+struct BufferedHasher {
     hash: Sha256,
     bytes: [u8; GATHERED_BYTES],
     /// Used bytes of the buffer.
     len: usize,
 }
 
-impl Gathering {
+impl BufferedHasher {
     fn new() -> Self {
         Self { hash: Sha256::new(), bytes: [0; GATHERED_BYTES], len: 0 }
     }
@@ -42,7 +42,7 @@ impl Gathering {
     }
 }
 
-impl Write for Gathering {
+impl Write for BufferedHasher {
     type Error = Infallible;
 
     #[inline(always)]
@@ -80,11 +80,11 @@ impl AuditChain {
     /// The chain after one more item.
     #[must_use]
     pub fn extend(self, at: LogPosition, command: &Command, verdict: &Verdict) -> Self {
-        let mut gathering = Gathering::new();
-        let Ok(()) = minicbor::encode((self, at, command, verdict), &mut gathering) else {
+        let mut hasher = BufferedHasher::new();
+        let Ok(()) = minicbor::encode((self, at, command, verdict), &mut hasher) else {
             unreachable!("hashing cannot fail, and every type here encodes")
         };
-        Self(ByteArray::from(gathering.finish()))
+        Self(ByteArray::from(hasher.finish()))
     }
 
     #[must_use]

@@ -188,8 +188,8 @@ impl CometbftClaim {
 }
 
 /// Whether a claimed precommit replaces the lock at its height: it is newer, or equally new for another block. The
-/// record does not store the round of a lock. So the lock counts as the latest precommit that the newest approval
-/// allows.
+/// record does not store the round of a lock. So this assumes the highest round in which the lock can have been
+/// approved, given `newest`, the position of the newest approval.
 fn replaces_lock(lock: &Lock, newest: Position, claimed: Position, block: Digest) -> bool {
     let latest = match newest {
         Position { step: Step::Precommit, .. } | Position { round: 0, .. } => newest,
@@ -216,6 +216,7 @@ impl CometbftRecord {
         self.last.filter(|last| last.position.height == height).map_or(0, |last| last.position.round)
     }
 
+    /// Position of the newest approval, with its payload if known.
     pub(crate) fn mark(&self) -> Option<(AnyPosition, Option<Digest>)> {
         let payload = |last: LastApproved| last.content.map(|content| content.payload);
         self.last.map(|last| (AnyPosition::Cometbft(last.position), payload(last)))
@@ -259,13 +260,16 @@ impl CometbftRecord {
         Ok(Judgement::Advance)
     }
 
-    /// R12. A validator node knows its own locks, so only a request under another lease or from another node can
-    /// violate one. Precommits are allowed: the node saw a polka for the block. Nil is always safe.
+    /// R12: after the lease or the validator node has changed, a prevote at the height of the lock must be for the
+    /// locked block, for the block of the newest approved vote, or for nil. An imported lock counts as such a change.
+    ///
+    /// A validator node knows its own locks, so only a request under another lease or from another node can violate
+    /// one. Precommits are not restricted: they follow prevotes of more than two thirds. Nil is always safe.
     fn judge_lock(&self, intent: &CometbftIntent, epoch: Epoch) -> Result<(), Denial> {
         let (Some(lock), Some(block)) = (&self.lock, intent.block) else { return Ok(()) };
         let same_asker = lock.by.as_ref().is_some_and(|by| by.epoch == epoch && by.node == intent.node);
-        let bound = intent.position.step == Step::Prevote && intent.position.height == lock.height;
-        if same_asker || !bound || block == lock.block {
+        let lock_applies = intent.position.step == Step::Prevote && intent.position.height == lock.height;
+        if same_asker || !lock_applies || block == lock.block {
             return Ok(());
         }
         match self.vote {
@@ -325,21 +329,21 @@ impl CometbftRecord {
     fn raise_votes(&mut self, message: ClaimedMessage, newest: Option<Position>) {
         let Position { height, step, .. } = message.position;
         let Some(block) = message.block.filter(|_| step != Step::Proposal) else { return };
-        let locks = step == Step::Precommit
+        let sets_lock = step == Step::Precommit
             && self.lock.as_ref().is_none_or(|lock| {
                 let replaces = |newest| replaces_lock(lock, newest, message.position, block);
                 lock.height < height || (lock.height == height && newest.is_some_and(replaces))
             });
-        let votes = self.vote.is_none_or(|vote| {
+        let sets_vote = self.vote.is_none_or(|vote| {
             let reaches = |newest| message.position >= newest;
             vote.height < height || (vote.height == height && newest.is_some_and(reaches))
         });
         // A precommit counts as a vote too, but never replaces a vote at a later height.
         let is_latest = newest.is_some() && self.vote.is_none_or(|vote| vote.height <= height);
-        if votes || (locks && is_latest) {
+        if sets_vote || (sets_lock && is_latest) {
             self.vote = Some(BlockVote { height, block });
         }
-        if locks {
+        if sets_lock {
             self.lock = Some(Lock { height, block, by: None });
         }
     }

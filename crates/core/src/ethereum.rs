@@ -131,7 +131,7 @@ impl AttestationMark {
 }
 
 impl EthereumClaim {
-    /// What both say together.
+    /// The claim that covers both claims: the maximum of each part.
     #[must_use]
     pub fn joined(self, other: Self) -> Self {
         let epochs = match (self.epochs, other.epochs) {

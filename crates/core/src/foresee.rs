@@ -12,7 +12,7 @@ use crate::verdict::Approval;
 /// The expected answer to a request about one payload.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Foreseen {
-    /// By all rules.
+    /// The answer by all rules, for the key as it is now.
     pub now: Result<Approval, Denial>,
     /// The answer of the approval record alone: as if the key were active, without a window, and the holder asked.
     pub by_record: Result<Approval, Denial>,

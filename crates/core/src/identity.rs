@@ -67,7 +67,7 @@ pub fn lease_ttl(record: &KeyRecord) -> Option<Duration> {
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct Gate {
     leadership: Option<Leadership>,
-    keys: BTreeMap<KeyId, Heard>,
+    keys: BTreeMap<KeyId, TrackedLease>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
@@ -78,8 +78,8 @@ struct Leadership {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Default)]
-struct Heard {
-    /// When the newest renewal arrived that was acknowledged, or may be.
+struct TrackedLease {
+    /// When the newest renewal arrived. Its acknowledgement may still be pending.
     received: Option<Duration>,
     /// The epoch of a lease that is being moved, until the outcome is known.
     moving: Option<Epoch>,
@@ -140,8 +140,8 @@ pub enum Refused {
 }
 
 impl Gate {
-    /// Compares a term in which this node is the leader with the newest known term. A newer term resets everything. An
-    /// older term changes nothing: the caller read it before the election.
+    /// Notes that this node is the leader in `term`. A newer term than the known one resets everything, so every wait
+    /// starts at `now`. An older term changes nothing: the caller read it before the election.
     pub fn look(&mut self, term: u64, now: Duration) {
         if self.leadership.is_none_or(|leadership| leadership.term < term) {
             self.leadership = Some(Leadership { term, since: now });
@@ -164,8 +164,8 @@ impl Gate {
         self.look(term, now);
         self.check_term(term)?;
         check_holds(record, holder, epoch)?;
-        let heard = self.keys.entry(key).or_default();
-        heard.received = heard.received.max(Some(now));
+        let tracked = self.keys.entry(key).or_default();
+        tracked.received = tracked.received.max(Some(now));
         Ok(Receipt { term, key })
     }
 
@@ -231,14 +231,15 @@ impl Gate {
         Ok(Some(Move { term, key, epoch: applied }))
     }
 
-    /// Records that the outcome of a move is known. If the move was committed, it must be applied here already.
+    /// Ends a move whose outcome is known, so that it no longer blocks renewals and other moves of the key. This does
+    /// not apply the move. If the move was committed, call this only after this node has applied it to its state.
     pub fn settle(&mut self, moved: Move) {
         let same_term = self.leadership.is_some_and(|leadership| leadership.term == moved.term);
-        if let Some(heard) = self.keys.get_mut(&moved.key)
+        if let Some(tracked) = self.keys.get_mut(&moved.key)
             && same_term
-            && heard.moving == Some(moved.epoch)
+            && tracked.moving == Some(moved.epoch)
         {
-            heard.moving = None;
+            tracked.moving = None;
         }
     }
 
@@ -246,7 +247,7 @@ impl Gate {
     #[must_use]
     pub fn left(&self, key: KeyId, ttl: Duration, now: Duration) -> Duration {
         let Some(Leadership { since, .. }) = self.leadership else { return wait(ttl) };
-        let received = self.keys.get(&key).and_then(|heard| heard.received);
+        let received = self.keys.get(&key).and_then(|tracked| tracked.received);
         received.unwrap_or(since).max(since).saturating_add(wait(ttl)).saturating_sub(now)
     }
 
@@ -275,7 +276,7 @@ impl Gate {
     }
 
     fn moving(&self, key: KeyId) -> Option<Epoch> {
-        self.keys.get(&key).and_then(|heard| heard.moving)
+        self.keys.get(&key).and_then(|tracked| tracked.moving)
     }
 }
 

@@ -91,7 +91,7 @@ fixed_bytes!(
 
 impl KeyId {
     /// The range of all keys whose ID starts with this prefix.
-    pub(crate) fn alike(prefix: u64) -> RangeInclusive<Self> {
+    pub(crate) fn starting_with(prefix: u64) -> RangeInclusive<Self> {
         let [mut first, mut last] = [[0; 32], [u8::MAX; 32]];
         for id in [&mut first, &mut last] {
             id[..8].copy_from_slice(&prefix.to_be_bytes());
@@ -99,7 +99,7 @@ impl KeyId {
         Self(first)..=Self(last)
     }
 
-    /// What [`Self::alike`] goes by.
+    /// The first eight bytes as a number: the prefix for [`Self::starting_with`].
     pub(crate) fn beginning(self) -> u64 {
         self.prefix()
     }

@@ -53,7 +53,7 @@ fn grant(record: &mut KeyRecord, to: &Holder) -> Result<Verdict, Denial> {
     Ok(Verdict::Granted(Grant { holder: to.clone(), epoch: next, previous }))
 }
 
-/// R18.
+/// R18: refuses a shared key, because it has no lease. Does not check whether the lease is held.
 pub(crate) fn check_leased(record: &KeyRecord) -> Result<(), Denial> {
     if record.policy.shared { Err(Denial::Shared) } else { Ok(()) }
 }

@@ -27,8 +27,8 @@ impl Names {
     pub(crate) fn find<'a>(&self, name: &KeyName, records: &'a Records) -> Option<(KeyId, &'a KeyRecord)> {
         let hash = hash(name);
         let beginnings = self.0.range((hash, 0)..=(hash, u64::MAX)).map(|(_, beginning)| *beginning);
-        let alike = beginnings.flat_map(|beginning| records.range(KeyId::alike(beginning)));
-        alike.map(|(key, record)| (*key, &**record)).find(|(_, record)| record.name == *name)
+        let candidates = beginnings.flat_map(|beginning| records.range(KeyId::starting_with(beginning)));
+        candidates.map(|(key, record)| (*key, &**record)).find(|(_, record)| record.name == *name)
     }
 }
 
@@ -88,11 +88,11 @@ mod tests {
     fn keys_that_begin_alike_are_all_candidates() {
         let [mut low, mut high] = [KeyId([7; 32]), KeyId([7; 32])];
         (low.0[31], high.0[31]) = (0, u8::MAX);
-        let alike = KeyId::alike(low.beginning());
-        assert!(alike.contains(&low) && alike.contains(&high));
+        let candidates = KeyId::starting_with(low.beginning());
+        assert!(candidates.contains(&low) && candidates.contains(&high));
         let mut next = low;
         next.0[7] += 1;
-        assert!(!alike.contains(&next));
+        assert!(!candidates.contains(&next));
     }
 
     #[test]

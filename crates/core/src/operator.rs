@@ -37,7 +37,8 @@ fn check_not_retired(record: &KeyRecord) -> Result<(), Denial> {
     }
 }
 
-fn changed(record: &mut KeyRecord) -> Verdict {
+/// Raises the record version. If a window is open, this also ends the window and its lease.
+fn finish_change(record: &mut KeyRecord) -> Verdict {
     record.end_window_and_lease();
     record.version = record.version.saturating_add(1);
     Verdict::Changed { version: record.version }
@@ -49,7 +50,7 @@ fn set_state(record: &mut KeyRecord, expected_version: u64, state: KeyState) -> 
     }
     check_version(record, expected_version)?;
     record.state = state;
-    Ok(changed(record))
+    Ok(finish_change(record))
 }
 
 pub(crate) fn freeze(record: &mut KeyRecord, expected: u64, reason: &Reason) -> Result<Verdict, Denial> {
@@ -106,14 +107,14 @@ pub(crate) fn lift_quarantine(
         return Err(old_history_missing(record));
     }
     record.state = state;
-    Ok(changed(record))
+    Ok(finish_change(record))
 }
 
 fn lacks_old_history(record: &KeyRecord) -> bool {
     record.old_history.is_some_and(OldHistory::is_missing)
 }
 
-/// R39.
+/// The refusal of R39: the key's signing history in the old cluster was not stated.
 pub(crate) fn old_history_missing(record: &KeyRecord) -> Denial {
     Denial::OldHistoryMissing {
         name: record.name.clone(),
@@ -130,7 +131,7 @@ pub(crate) fn retire(record: &mut KeyRecord, expected: u64, reason: &Reason) -> 
     }
     check_version(record, expected)?;
     record.state = KeyState::Retired { reason: reason.clone() };
-    let verdict = changed(record);
+    let verdict = finish_change(record);
     record.holder = None;
     Ok(verdict)
 }
@@ -172,7 +173,7 @@ pub(crate) fn set_policy(
         record.state = quarantined_again(&record.state);
     }
     record.policy = policy;
-    let verdict = changed(record);
+    let verdict = finish_change(record);
     if policy.shared {
         record.holder = None;
     }
@@ -231,7 +232,7 @@ pub(crate) fn set_signers(
     check_identity_holder_stays(record, signers)?;
     check_version(record, expected)?;
     record.signers = Arc::from(signers);
-    let verdict = changed(record);
+    let verdict = finish_change(record);
     record.holder = record.holder.take().filter(|holder| signers.contains(&holder.signer));
     Ok(verdict)
 }
@@ -263,10 +264,10 @@ pub(crate) fn import(
     if record.watermark.may_repeat() {
         record.unused = None;
     }
-    Ok(changed(record))
+    Ok(finish_change(record))
 }
 
-/// R32.
+/// R32: a key has 1 to [`SIGNERS_PER_KEY_MAX`] signers, all different.
 pub(crate) fn check_signers(signers: &[SignerId]) -> Result<(), Denial> {
     let distinct: BTreeSet<_> = signers.iter().collect();
     if distinct.is_empty() || distinct.len() != signers.len() || distinct.len() > SIGNERS_PER_KEY_MAX {
@@ -275,7 +276,7 @@ pub(crate) fn check_signers(signers: &[SignerId]) -> Result<(), Denial> {
     Ok(())
 }
 
-/// R33.
+/// R33: the settings must be within their limits, and fit each other and the key's protocol.
 pub(crate) fn check_policy(chain: &ChainIdentity, policy: Policy) -> Result<(), Denial> {
     let Policy { max_jump_heights, lock_rule: _, window_heights, lease_ttl_ms, shared } = policy;
     let can_be_shared = matches!(chain, ChainIdentity::Ethereum { .. } | ChainIdentity::Generic(_));

@@ -25,7 +25,7 @@ pub(crate) fn approve(
     context: LeaseContext,
     intent: &Intent,
 ) -> Result<Approved, Denial> {
-    check_sign_path(record)?;
+    check_no_identity_lease(record)?;
     if let Some(up_to_height) = record.window_height {
         return Err(Denial::WindowOpen { up_to_height, asked: intent.position() });
     }
@@ -34,8 +34,8 @@ pub(crate) fn approve(
     Ok(approved)
 }
 
-/// R17. Checked before the content of the request.
-fn check_sign_path(record: &KeyRecord) -> Result<(), Denial> {
+/// R17: a key with an identity lease gets no approvals and no windows. Checked before the content of the request.
+fn check_no_identity_lease(record: &KeyRecord) -> Result<(), Denial> {
     match record.policy.lease_ttl_ms {
         Some(lease_ttl_ms) => Err(Denial::LeaseOnly { lease_ttl_ms }),
         None => Ok(()),
@@ -77,9 +77,9 @@ pub(crate) fn reserve(
     height: u64,
     up_to_height: u64,
 ) -> Result<Verdict, Denial> {
-    check_sign_path(record)?;
+    check_no_identity_lease(record)?;
     let before = record.window_height;
-    check_begin(record, height)?;
+    check_window_start(record, height)?;
     let window_heights = record.policy.window_heights;
     if window_heights == 0 {
         return Err(Denial::WindowsOff);
@@ -106,7 +106,7 @@ pub(crate) fn reserve(
 }
 
 /// The request that needs the window must be above the floor, not below an approved height, and not too far ahead.
-fn check_begin(record: &KeyRecord, height: u64) -> Result<(), Denial> {
+fn check_window_start(record: &KeyRecord, height: u64) -> Result<(), Denial> {
     let watermark: &Watermark = &record.watermark;
     if let Some(floor) = watermark.floor_height().filter(|floor| height <= *floor) {
         return Err(Denial::HeightBelowFloor { floor: Floor::Height(floor), height });

@@ -110,6 +110,7 @@ pub struct TezosClaim {
 }
 
 impl TezosMark {
+    /// Whether this is above `before`, or at the same position with the same or an unknown payload.
     fn continues(self, before: Self) -> bool {
         let same = self.payload.is_none() || self.payload == before.payload;
         self.at > before.at || (self.at == before.at && same)

@@ -14,7 +14,7 @@ pub enum Verdict {
     /// The payload may be signed.
     #[n(0)]
     Approved(#[n(0)] Approved),
-    /// The lease changed hands.
+    /// The lease has a new holder.
     #[n(1)]
     Granted(#[n(0)] Grant),
     #[n(2)]
@@ -80,7 +80,7 @@ pub struct Approved {
     pub at: LogPosition,
 }
 
-/// New, or again.
+/// Whether a payload is approved for the first time, or again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Approval {

@@ -63,7 +63,7 @@ pub struct RecordFile {
     poisoned: bool,
 }
 
-struct Copy {
+struct RecordCopy {
     content_version: u32,
     sequence: u64,
     content: Vec<u8>,
@@ -208,13 +208,14 @@ pub fn read_record(disk: &dyn Disk, path: &Path, known_version: u32) -> Result<V
     load(path, disk.open_to_read(path), known_version).map(|(_, _, newest)| newest.content)
 }
 
-type Loaded = (Box<dyn DiskFile>, usize, Copy);
+/// The open file, the size of one copy in bytes, and the newest complete copy.
+type LoadedFile = (Box<dyn DiskFile>, usize, RecordCopy);
 
 fn load(
     path: &Path,
     opened: Result<Box<dyn DiskFile>, DiskError>,
     known_version: u32,
-) -> Result<Loaded, RecordError> {
+) -> Result<LoadedFile, RecordError> {
     let file = match opened {
         Ok(file) => file,
         Err(error) if error.is_not_found() => return Err(RecordError::Missing { path: path.to_owned() }),
@@ -246,8 +247,8 @@ fn copy_bytes_of(path: &Path, size: u64) -> Result<usize, RecordError> {
     Ok(copy_bytes)
 }
 
-fn newest_copy(path: &Path, file: &dyn DiskFile, copy_bytes: usize) -> Result<Copy, RecordError> {
-    let mut newest: Option<Copy> = None;
+fn newest_copy(path: &Path, file: &dyn DiskFile, copy_bytes: usize) -> Result<RecordCopy, RecordError> {
+    let mut newest: Option<RecordCopy> = None;
     let mut reasons = Vec::new();
     for slot in 0..SLOTS {
         let (mut whole, mut unread) = (false, None);
@@ -293,7 +294,7 @@ fn encode_copy(content_version: u32, sequence: u64, content: &[u8]) -> Vec<u8> {
     bytes
 }
 
-fn decode_copy(bytes: &[u8]) -> Result<Copy, String> {
+fn decode_copy(bytes: &[u8]) -> Result<RecordCopy, String> {
     let number = |at: usize| -> Result<u32, String> {
         let field = bytes.get(at..at + 4).and_then(|field| field.try_into().ok());
         field.map(u32::from_le_bytes).ok_or_else(|| "cut short".to_owned())
@@ -311,5 +312,5 @@ fn decode_copy(bytes: &[u8]) -> Result<Copy, String> {
         return Err(format!("checksum is {stored:08x}, contents give {computed:08x}"));
     }
     let sequence = u64::from(number(16)?) | u64::from(number(20)?) << 32;
-    Ok(Copy { content_version: number(8)?, sequence, content: body[HEADER_BYTES..].to_vec() })
+    Ok(RecordCopy { content_version: number(8)?, sequence, content: body[HEADER_BYTES..].to_vec() })
 }

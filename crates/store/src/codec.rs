@@ -33,6 +33,7 @@ fn bytes_of(write: impl FnOnce(&mut Encoder<Vec<u8>>) -> Result<(), EncodeError<
     encoder.into_writer()
 }
 
+/// Decodes one value with `read`. Bytes after the value are an error.
 fn whole<'a, T>(
     bytes: &'a [u8],
     read: impl FnOnce(&mut Decoder<'a>) -> Result<T, minicbor::decode::Error>,
@@ -45,6 +46,7 @@ fn whole<'a, T>(
     }
 }
 
+/// Reads the header of an array, which must have exactly this length.
 fn array(decoder: &mut Decoder<'_>, length: u64) -> Result<(), minicbor::decode::Error> {
     match decoder.array()? {
         Some(found) if found == length => Ok(()),
@@ -52,6 +54,7 @@ fn array(decoder: &mut Decoder<'_>, length: u64) -> Result<(), minicbor::decode:
     }
 }
 
+/// The length of an array or map, which must be stated and at most [`MEMBERS_MAX`].
 fn bounded(found: Option<u64>) -> Result<u64, minicbor::decode::Error> {
     match found {
         Some(count) if count <= MEMBERS_MAX => Ok(count),

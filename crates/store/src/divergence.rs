@@ -69,7 +69,7 @@ impl DivergenceMark {
     /// # Errors
     /// As [`DivergenceMark::stop`].
     pub fn stop_in_doubt(&self, finding: &str) -> Result<(), DiskError> {
-        self.leave(DOUBT_FILE, finding)
+        self.stop_and_write(DOUBT_FILE, finding)
     }
 
     /// Stops this node: it no longer applies, appends or acknowledges anything, and its directory never opens again.
@@ -78,10 +78,10 @@ impl DivergenceMark {
     /// # Errors
     /// If the finding could not be written. The node has stopped anyway, but only until its next start.
     pub fn stop(&self, finding: &str) -> Result<(), DiskError> {
-        self.leave(DIVERGED_FILE, finding)
+        self.stop_and_write(DIVERGED_FILE, finding)
     }
 
-    fn leave(&self, file: &str, finding: &str) -> Result<(), DiskError> {
+    fn stop_and_write(&self, file: &str, finding: &str) -> Result<(), DiskError> {
         // Stop first, so that the node serves nothing while the disk works.
         self.fatal.poison(FatalError::Diverged { finding: finding.to_owned() });
         let text = format!("{finding}\n");

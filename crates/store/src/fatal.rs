@@ -72,12 +72,12 @@ impl FatalHook {
         FatalHook::new(|error| {
             // One write, so that no other thread can write in between. The write may block, for example if the journal
             // is on the failed disk. Then the exit code still shows the reason.
-            let (text, (said, heard)) = (format!("interlock: {error}\n"), mpsc::channel());
-            let saying = std::thread::Builder::new().spawn(move || {
+            let (text, (sender, written)) = (format!("interlock: {error}\n"), mpsc::channel());
+            let printer = std::thread::Builder::new().spawn(move || {
                 let _ = io::stderr().write_all(text.as_bytes());
-                let _ = said.send(());
+                let _ = sender.send(());
             });
-            let _ = saying.map(|_| heard.recv_timeout(LAST_WORDS_LIMIT));
+            let _ = printer.map(|_| written.recv_timeout(LAST_WORDS_LIMIT));
             std::process::exit(error.exit_code());
         })
     }
@@ -119,7 +119,7 @@ impl Fatal {
 
     /// Poisons the store for a reason other than a failed write. The caller ends the process.
     pub(crate) fn poison(&self, error: FatalError) {
-        // An earlier reason stands.
+        // If the store is already poisoned, keep the earlier reason.
         let _ = self.raised.set(error);
     }
 

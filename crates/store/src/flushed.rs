@@ -56,11 +56,11 @@ impl fmt::Display for Mark {
 #[derive(Debug, Clone)]
 pub struct Flushed {
     opened: Mark,
-    now: Arc<Mutex<Now>>,
+    now: Arc<Mutex<DurableState>>,
 }
 
 #[derive(Debug)]
-struct Now {
+struct DurableState {
     vote: Option<Vote>,
     last: Option<LogId>,
     mark: Mark,
@@ -70,7 +70,7 @@ impl Flushed {
     /// A store that was opened with this vote and this newest entry, which are both durable.
     pub fn new(vote: Option<Vote>, last: Option<LogId>) -> Flushed {
         let opened = Mark::new(vote, last);
-        Flushed { opened, now: Arc::new(Mutex::new(Now { vote, last, mark: opened })) }
+        Flushed { opened, now: Arc::new(Mutex::new(DurableState { vote, last, mark: opened })) }
     }
 
     /// What the disk held when the store was opened.
@@ -83,15 +83,17 @@ impl Flushed {
         self.now.lock().unwrap_or_else(PoisonError::into_inner).mark
     }
 
+    /// Records that this vote is on disk. Call this only after the sync.
     pub(crate) fn vote(&self, vote: Vote) {
         self.raise(|now| now.vote = Some(vote));
     }
 
+    /// Records that the log is on disk up to this entry. Call this only after the sync.
     pub(crate) fn last(&self, last: LogId) {
         self.raise(|now| now.last = Some(last));
     }
 
-    fn raise(&self, change: impl FnOnce(&mut Now)) {
+    fn raise(&self, change: impl FnOnce(&mut DurableState)) {
         let mut now = self.now.lock().unwrap_or_else(PoisonError::into_inner);
         change(&mut now);
         now.mark = now.mark.max(Mark::new(now.vote, now.last));

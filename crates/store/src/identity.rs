@@ -201,7 +201,7 @@ pub(crate) fn format_with(
         disk.sync_dir(parent)?;
     }
     let _lock = disk.lock(&path.join(LOCK_FILE))?;
-    if let Some(found) = disk.list(path)?.into_iter().find(|name| is_content(disk, path, name)) {
+    if let Some(found) = disk.list(path)?.into_iter().find(|name| may_be_node_data(disk, path, name)) {
         return Err(FormatError::NotEmpty { path: path.to_owned(), found });
     }
     for directory in [LOG_DIRECTORY, SNAPSHOT_DIRECTORY, AUDIT_DIRECTORY] {
@@ -225,8 +225,9 @@ pub(crate) fn format_with(
     Ok(identity)
 }
 
-/// Whether this file can be the state of a node. Found files can be, but most users may not even read their directory.
-fn is_content(disk: &dyn Disk, path: &Path, name: &str) -> bool {
+/// Whether this directory entry may be the data of a node. `lost+found` counts only if it can be listed and has files:
+/// most users may not read it.
+fn may_be_node_data(disk: &dyn Disk, path: &Path, name: &str) -> bool {
     match name {
         LOCK_FILE => false,
         REPAIR_DIRECTORY => disk.list(&path.join(name)).is_ok_and(|found| !found.is_empty()),
@@ -264,7 +265,7 @@ pub(crate) fn open(
         Err(error) => return Err(error.into()),
     };
     if !names.iter().any(|name| name == IDENTITY_FILE) {
-        return Err(match names.into_iter().find(|name| is_content(disk, path, name)) {
+        return Err(match names.into_iter().find(|name| may_be_node_data(disk, path, name)) {
             Some(found) => IdentityError::Incomplete { path: path.to_owned(), found },
             None => IdentityError::NotFormatted { path: path.to_owned() },
         });

@@ -19,11 +19,11 @@ use crate::batch::Batch;
 use crate::codec;
 use crate::fatal::{Fatal, FatalError};
 use crate::flushed::Flushed;
-use crate::log_view::{Found, LogView, Published};
+use crate::log_view::{EntrySource, LocationFeed, LogView};
 use crate::pause;
 use crate::types::{Entry, LogId, Payload, TypeConfig, Vote};
 use crate::wal::{
-    Kind, Owner, Pinned, ReadError, Record, Submission, Wal, WalOpenError, WalOptions, WalReader,
+    Kind, Owner, PinnedRecord, ReadError, Record, Submission, Wal, WalOpenError, WalOptions, WalReader,
 };
 
 /// Most encoded bytes that one limited read returns.
@@ -56,7 +56,7 @@ struct Shared {
 /// An entry, or a location that stays readable after a purge.
 enum ReadableEntry {
     Entry(Entry),
-    Place(LogId, Pinned),
+    Place(LogId, PinnedRecord),
 }
 
 impl LogStore {
@@ -71,9 +71,9 @@ impl LogStore {
     ) -> Result<LogStore, WalOpenError> {
         let view = Mutex::new(LogView::default());
         let (publish, placed) = channel();
-        let published = Published { placed, cache_bytes_max: options.cache_bytes_max };
+        let published = LocationFeed { placed, cache_bytes_max: options.cache_bytes_max };
         locked(&view).listen(published);
-        let mut visit = |record: crate::wal::Replayed<'_>| locked(&view).replay(&record);
+        let mut visit = |record: crate::wal::ReplayedRecord<'_>| locked(&view).replay(&record);
         let wal = Wal::open(disk, directory, owner, options, fatal.clone(), &mut visit, publish)?;
         let whole = locked(&view).check_whole(wal.opened_from_start());
         whole.map_err(|reason| WalOpenError::Inconsistent { reason })?;
@@ -152,10 +152,10 @@ impl Shared {
         interlock_host::blocking(fetching).await.map_err(io::Error::other)?
     }
 
-    fn make_readable(&self, found: Found) -> Result<ReadableEntry, ReadError> {
+    fn make_readable(&self, found: EntrySource) -> Result<ReadableEntry, ReadError> {
         Ok(match found {
-            Found::Here(entry) => ReadableEntry::Entry(entry),
-            Found::At(log_id, location) => ReadableEntry::Place(log_id, self.reader.pin(location)?),
+            EntrySource::Here(entry) => ReadableEntry::Entry(entry),
+            EntrySource::At(log_id, location) => ReadableEntry::Place(log_id, self.reader.pin(location)?),
         })
     }
 
@@ -250,7 +250,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let synced = result.is_ok();
             callback.io_completed(result.map_err(io::Error::from));
             if synced {
-                batches.iter().for_each(Batch::is_on_disk);
+                batches.iter().for_each(Batch::mark_on_disk);
             }
         });
         self.shared.wal.submit(Submission { records, done: Some(done), room }).map_err(io::Error::other)

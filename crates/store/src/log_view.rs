@@ -9,7 +9,7 @@ use std::sync::mpsc::Receiver;
 
 use crate::codec;
 use crate::types::{Entry, LogId, Vote};
-use crate::wal::{Kind, Location, Placed, Replayed};
+use crate::wal::{Kind, Location, PlacedEntry, ReplayedRecord};
 
 /// Fixed cost counted for each entry in memory, in bytes.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
@@ -25,13 +25,13 @@ pub(crate) struct LogView {
     /// Entries before this index are not in memory.
     cached_from: u64,
     next_ticket: u64,
-    published: Option<Published>,
+    published: Option<LocationFeed>,
 }
 
 /// Receives the locations of entries that became durable. The writer never waits for the view.
 #[derive(Debug)]
-pub(crate) struct Published {
-    pub(crate) placed: Receiver<Vec<Placed>>,
+pub(crate) struct LocationFeed {
+    pub(crate) placed: Receiver<Vec<PlacedEntry>>,
     pub(crate) cache_bytes_max: usize,
 }
 
@@ -47,14 +47,14 @@ struct StoredEntry {
 
 /// An entry to return, from memory or from its location on disk.
 #[derive(Debug)]
-pub(crate) enum Found {
+pub(crate) enum EntrySource {
     Here(Entry),
     At(LogId, Location),
 }
 
 impl LogView {
     /// Adds one record while the log is opened.
-    pub(crate) fn replay(&mut self, record: &Replayed<'_>) -> Result<(), String> {
+    pub(crate) fn replay(&mut self, record: &ReplayedRecord<'_>) -> Result<(), String> {
         let payload = record.payload;
         match record.kind {
             Kind::Marker | Kind::Rolled => Ok(()),
@@ -75,7 +75,7 @@ impl LogView {
         }
     }
 
-    fn replay_entry(&mut self, record: &Replayed<'_>) -> Result<(), String> {
+    fn replay_entry(&mut self, record: &ReplayedRecord<'_>) -> Result<(), String> {
         let log_id = codec::decode_entry_log_id(record.payload)?;
         if log_id.index() != record.index {
             return Err(format!("record {} holds entry {}", record.index, log_id.index()));
@@ -159,7 +159,7 @@ impl LogView {
     }
 
     /// Sets the source of locations for entries that become durable.
-    pub(crate) fn listen(&mut self, published: Published) {
+    pub(crate) fn listen(&mut self, published: LocationFeed) {
         self.published = Some(published);
     }
 
@@ -173,7 +173,7 @@ impl LogView {
     }
 
     /// Stores the locations of entries. Then removes the oldest entries from memory beyond `cache_bytes_max`.
-    fn place(&mut self, placed: &[Placed], cache_bytes_max: usize) {
+    fn place(&mut self, placed: &[PlacedEntry], cache_bytes_max: usize) {
         for place in placed {
             if let Some(stored) = self.entry_mut(place.index)
                 && stored.ticket == place.ticket
@@ -243,7 +243,11 @@ impl LogView {
     }
 
     /// Entries in a range, until their encodings exceed `bytes_max`. At least one, if the range has any.
-    pub(crate) fn find(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Result<Vec<Found>, String> {
+    pub(crate) fn find(
+        &self,
+        range: impl RangeBounds<u64>,
+        bytes_max: usize,
+    ) -> Result<Vec<EntrySource>, String> {
         let (start, end) = self.positions(range);
         let mut found = Vec::with_capacity(end - start);
         let mut bytes = 0;
@@ -256,8 +260,8 @@ impl LogView {
                 break;
             }
             found.push(match (&stored.entry, stored.location) {
-                (Some(entry), _) => Found::Here(entry.clone()),
-                (None, Some(location)) => Found::At(stored.log_id, location),
+                (Some(entry), _) => EntrySource::Here(entry.clone()),
+                (None, Some(location)) => EntrySource::At(stored.log_id, location),
                 (None, None) => return Err(format!("entry {} is nowhere", stored.log_id.index())),
             });
         }
@@ -299,10 +303,13 @@ mod tests {
             let log_id = LogId::new(LeaderId { term, node_id: 1 }, 0);
             view.append(Entry { log_id, payload: Payload::Blank }, 10).unwrap()
         });
-        let placed = |ticket| [Placed { index: 0, ticket, location: Location::for_test(ticket) }];
+        let placed = |ticket| [PlacedEntry { index: 0, ticket, location: Location::for_test(ticket) }];
         view.place(&placed(tickets[0]), 0);
-        assert!(matches!(&view.find(.., 1).unwrap()[..], [Found::Here(_)]), "it is nowhere but in memory");
+        assert!(
+            matches!(&view.find(.., 1).unwrap()[..], [EntrySource::Here(_)]),
+            "it is nowhere but in memory"
+        );
         view.place(&placed(tickets[1]), 0);
-        assert!(matches!(&view.find(.., 1).unwrap()[..], [Found::At(..)]));
+        assert!(matches!(&view.find(.., 1).unwrap()[..], [EntrySource::At(..)]));
     }
 }

@@ -17,7 +17,7 @@ pub fn go_on() {
     MEANWHILE.set(None);
 }
 
-/// One of these places.
+/// Runs the hook of this thread, if it has one. Call this before taking a lock that several threads use.
 pub(crate) fn point() {
     if cfg!(debug_assertions)
         && let Some(mut meanwhile) = MEANWHILE.take()

@@ -138,7 +138,7 @@ impl PeerBook {
         }
         drop(book);
         let Presence { incarnation, run, opened, flushed } = *presence;
-        self.hear_first(node_id, PeerMark { incarnation, run, mark: opened.max(flushed) })
+        self.add_new_peer(node_id, PeerMark { incarnation, run, mark: opened.max(flushed) })
     }
 
     /// Adopts another node's mark of a peer, if it is higher than ours.
@@ -153,7 +153,7 @@ impl PeerBook {
             return Ok(());
         }
         drop(book);
-        self.hear_first(node_id, received)
+        self.add_new_peer(node_id, received)
     }
 
     /// All marks, to send them to other nodes.
@@ -178,12 +178,12 @@ impl PeerBook {
         replace_file(self.disk.as_ref(), &self.path, &bytes).inspect_err(|_| self.book().changed = true)
     }
 
-    fn hear_first(&self, node_id: u64, mark: PeerMark) -> Result<(), PeerRefused> {
+    fn add_new_peer(&self, node_id: u64, mark: PeerMark) -> Result<(), PeerRefused> {
         let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes = {
             let mut book = self.book();
             if let Some(meanwhile) = book.known.get(&node_id) {
-                return meanwhile.same_data(node_id, mark.incarnation);
+                return meanwhile.check_same_data(node_id, mark.incarnation);
             }
             if book.known.len() >= PEERS_MAX {
                 return Err(PeerRefused::Full { node_id });
@@ -211,15 +211,15 @@ impl PeerBook {
 }
 
 impl PeerMark {
-    fn same_data(&self, node_id: u64, found: u128) -> Result<(), PeerRefused> {
+    fn check_same_data(&self, node_id: u64, found: u128) -> Result<(), PeerRefused> {
         let known = self.incarnation;
         if known == found { Ok(()) } else { Err(PeerRefused::OtherData { node_id, known, found }) }
     }
 
-    /// Whether anything changed.
+    /// Checks a peer's report about itself, and raises the mark to it. Returns whether anything changed.
     fn hear(&mut self, node_id: u64, presence: &Presence) -> Result<bool, PeerRefused> {
         let Presence { incarnation, run, opened, flushed } = *presence;
-        self.same_data(node_id, incarnation)?;
+        self.check_same_data(node_id, incarnation)?;
         if run != self.run && opened < self.mark {
             return Err(PeerRefused::RolledBack { node_id, known: self.mark, found: opened });
         }
@@ -229,7 +229,7 @@ impl PeerMark {
     }
 
     fn learn(&mut self, node_id: u64, received: PeerMark) -> Result<bool, PeerRefused> {
-        self.same_data(node_id, received.incarnation)?;
+        self.check_same_data(node_id, received.incarnation)?;
         if received.mark <= self.mark {
             return Ok(false);
         }

@@ -60,8 +60,8 @@ pub(crate) fn decode(body: &[u8]) -> Result<BTreeMap<u64, PeerMark>, String> {
         WITHOUT_MARKS => {
             let peers: BTreeMap<u64, ByteArray<16>> =
                 minicbor::decode(body).map_err(|error| error.to_string())?;
-            let unheard = |incarnation| PeerMark { incarnation, run: 0, mark: Mark::default() };
-            Ok(peers.into_iter().map(|(id, first)| (id, unheard(u128::from_be_bytes(*first)))).collect())
+            let no_mark = |incarnation| PeerMark { incarnation, run: 0, mark: Mark::default() };
+            Ok(peers.into_iter().map(|(id, first)| (id, no_mark(u128::from_be_bytes(*first)))).collect())
         }
         newer => Err(format!("format {newer}, this program reads up to {FORMAT_VERSION}; upgrade it")),
     }

@@ -58,7 +58,7 @@ enum Job {
     Hold(oneshot::Receiver<()>),
 }
 
-/// What the thread has.
+/// The second copy of the state, with its log position and membership.
 pub(crate) struct Applied {
     pub(crate) meta: SnapshotMeta,
     pub(crate) state: State,
@@ -173,9 +173,9 @@ async fn run(start: Start, mut jobs: mpsc::Receiver<Job>, fatal: Fatal) {
             }
             Job::Replace(with) => copy = *with,
             Job::Copy(at_least, answer) => {
-                let stands_there = copy.meta.last_log_id >= at_least;
+                let has_reached = copy.meta.last_log_id >= at_least;
                 // The requesting task may have been cancelled.
-                drop(answer.send(stands_there.then(|| copy.state.clone())));
+                drop(answer.send(has_reached.then(|| copy.state.clone())));
             }
             Job::Encode(at, answer) => match copy.encode(at, &mut size) {
                 // The requesting task may have been cancelled.

@@ -66,7 +66,7 @@ pub struct AppliedEntry {
     pub chain: Vec<AuditChain>,
     /// When this node started to apply it.
     pub began: Instant,
-    /// When it had.
+    /// When this node finished applying it.
     pub ended: Instant,
 }
 
@@ -239,7 +239,7 @@ impl Shared {
     ) -> Result<(), io::Error> {
         let (shared, announced) = (Arc::clone(self), announced.clone());
         // This takes long, because it reads and writes the whole state. The node must answer its peers meanwhile.
-        let taken = interlock_host::blocking(move || shared.take_in(&announced, data)).await;
+        let taken = interlock_host::blocking(move || shared.check_and_save(&announced, data)).await;
         let (meta, state, copy) = taken.map_err(io::Error::other)??;
         self.shadow.replace(meta.clone(), copy).await?;
         let (last_applied, installed) = (meta.last_log_id, Applied::covering(meta, state));
@@ -252,9 +252,9 @@ impl Shared {
         Ok(())
     }
 
-    /// Checks and installs another node's snapshot. Returns both copies of its state. openraft waits, so nothing is
-    /// applied meanwhile.
-    fn take_in(
+    /// Checks another node's snapshot and makes it durable. Returns both copies of its state, for the caller to
+    /// install. openraft waits, so nothing is applied meanwhile.
+    fn check_and_save(
         &self,
         announced: &SnapshotMeta,
         data: SnapshotData,
@@ -291,6 +291,7 @@ impl Shared {
         }
     }
 
+    /// Makes a snapshot durable and the current one, unless a newer one exists. A failed write stops the store.
     fn keep(&self, snapshot: Snapshot) -> Result<Snapshot, io::Error> {
         let mut files = self.snapshots.lock().unwrap_or_else(PoisonError::into_inner);
         let kept = files.keep(snapshot).map_err(|error| self.fatal.raise("write a snapshot", &error))?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use interlock_disk::{Disk, DiskError};
 use thiserror::Error;
 
-use crate::audit::{AuditOptions, AuditOptionsError, AuditReader, AuditTrail, Synced};
+use crate::audit::{AuditOptions, AuditOptionsError, AuditReader, AuditTrail, SyncedEnd};
 use crate::divergence::DivergenceMark;
 use crate::fatal::{Fatal, FatalHook};
 use crate::flushed::Flushed;
@@ -134,7 +134,8 @@ impl Store {
         }
         let inbox = SnapshotInbox::new(Arc::clone(&disk), path.join(SNAPSHOT_DIRECTORY));
         let synced = snapshot.zip(state.as_ref());
-        let synced = synced.map(|(id, state)| Synced { log_index: id.index(), chain: state.audit_chain() });
+        let synced =
+            synced.map(|(id, state)| SyncedEnd { log_index: id.index(), chain: state.audit_chain() });
         let audit =
             AuditTrail::open(disk, path.join(AUDIT_DIRECTORY), &options.audit, synced, fatal.clone())?;
         let audited = audit.last_at_open().map(|last| last.log_index);

@@ -17,7 +17,7 @@ pub struct Settings {
     automation: Automation,
 }
 
-/// Whether automation is paused for all keys. As it is in a new cluster, it is not encoded.
+/// Whether automation is paused for all keys. It is not encoded before its first change.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
 pub(super) struct Automation {
     /// Why it is paused; `None` while it runs.
@@ -76,7 +76,7 @@ impl Settings {
         self.rules = rules;
     }
 
-    /// R41.
+    /// R41: refuses if the rule version in force is lower than `needed`.
     pub(crate) fn check_rules(&self, needed: u32) -> Result<(), Denial> {
         if self.rules < needed {
             return Err(Denial::RulesTooOld { current: self.rules, needed });

@@ -207,6 +207,7 @@ impl Book {
         }
     }
 
+    /// The record of the command's key. Refuses an unknown key first, then a command for another cluster.
     fn record(&mut self, command: &Command) -> Result<&mut KeyRecord, Denial> {
         let (ours, asked) = (self.cluster, command.cluster);
         let record = self.keys.get_mut(&command.key).ok_or(Denial::UnknownKey { key: command.key })?;

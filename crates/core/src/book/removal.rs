@@ -28,9 +28,9 @@ pub(super) struct Trace {
 }
 
 impl Book {
-    /// R38, R35, R36, R37. Before rule version 4, the record does not say whether a key is unused. A frozen key cannot
-    /// be removed: its signer may have signed without an approval. A key that was added after a restore and is still
-    /// quarantined can be removed: it is quarantined again when it is added again.
+    /// Removes an unused, active key (R38, R35, R36, R37). Before rule version 4, the record does not say whether a key
+    /// is unused. A frozen key cannot be removed: its signer may have signed without an approval. A key that was added
+    /// after a restore and is still quarantined can be removed: it is quarantined again when it is added again.
     pub(super) fn remove_key(&mut self, command: &Command, expected: u64) -> Result<Verdict, Denial> {
         if let Some(Trace { epoch, version }) = self.removed.get(&command.key).copied()
             && expected.checked_add(1) == Some(version)

@@ -82,7 +82,8 @@ impl Book {
         Epoch(steps.saturating_mul(Epoch::OF_A_CLUSTER))
     }
 
-    /// R39: the old cluster may have had a key that is added here, and may have signed with it.
+    /// R39: in a restored cluster, a new key starts quarantined, unless the sender states that it never was in the old
+    /// cluster. The old cluster may have had this key, and may have signed with it.
     pub(super) fn continue_old_cluster(&self, add: &AddKey, record: &mut KeyRecord) {
         let Some(Continued { first_epoch, .. }) = self.continued else { return };
         record.epoch = record.epoch.max(first_epoch);

@@ -46,6 +46,7 @@ impl Fault {
         Fault { operation, path_contains: path_contains.to_owned(), after: 0, once: false, kind }
     }
 
+    /// Counts this operation if it matches. Returns how it fails, or `None` if this fault lets it succeed.
     pub(super) fn strikes(&mut self, operation: Operation, path: &Path) -> Option<FaultKind> {
         if self.operation != operation || !path.to_string_lossy().contains(&self.path_contains) {
             return None;

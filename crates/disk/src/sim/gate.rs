@@ -6,7 +6,7 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use crate::{DirectoryLock, Disk, DiskError, DiskFile, LockError};
 
 #[derive(Debug, Default)]
-struct Passing {
+struct GateState {
     closed: bool,
     waiting: usize,
 }
@@ -14,32 +14,32 @@ struct Passing {
 /// Blocks syncs while it is closed.
 #[derive(Debug, Default)]
 pub struct Gate {
-    passing: Mutex<Passing>,
+    state: Mutex<GateState>,
     changed: Condvar,
 }
 
 impl Gate {
-    fn passing(&self) -> MutexGuard<'_, Passing> {
-        self.passing.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, GateState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Closes the gate, or opens it and releases all waiting syncs.
     pub fn set_closed(&self, closed: bool) {
-        self.passing().closed = closed;
+        self.state().closed = closed;
         self.changed.notify_all();
     }
 
     /// Blocks until a sync waits.
     pub fn wait_for_a_sync(&self) {
-        let nobody = |passing: &mut Passing| passing.waiting == 0;
-        drop(self.changed.wait_while(self.passing(), nobody));
+        let none_waits = |state: &mut GateState| state.waiting == 0;
+        drop(self.changed.wait_while(self.state(), none_waits));
     }
 
     fn pass(&self) {
-        let mut passing = self.passing();
-        passing.waiting += 1;
+        let mut state = self.state();
+        state.waiting += 1;
         self.changed.notify_all();
-        let waited = self.changed.wait_while(passing, |passing| passing.closed);
+        let waited = self.changed.wait_while(state, |state| state.closed);
         waited.unwrap_or_else(PoisonError::into_inner).waiting -= 1;
     }
 }

@@ -24,7 +24,7 @@ const BUILDS_MAX: u32 = 3;
 const ENTRIES_MAX: u64 = if cfg!(test) { 200 } else { 50_000_000 };
 
 /// What the thread must do next.
-pub(super) enum Wanted {
+pub(super) enum IndexerTask {
     /// Continue: there are new records, or segments were removed.
     Follow,
     /// Rebuild, because a query found an error in the index.
@@ -66,12 +66,12 @@ impl Indexer {
         self.follow();
         loop {
             match self.shared.wait_for_work(self.done, self.first_segment, self.at_end) {
-                Wanted::Follow => self.follow(),
-                Wanted::Rebuild(reason) => {
+                IndexerTask::Follow => self.follow(),
+                IndexerTask::Rebuild(reason) => {
                     self.rebuild(reason);
                     self.follow();
                 }
-                Wanted::Close { clean } => return self.close(clean),
+                IndexerTask::Close { clean } => return self.close(clean),
             }
         }
     }
@@ -190,8 +190,9 @@ impl Indexer {
         Ok(())
     }
 
+    /// After each step: gives the index to queries. A new index is given only when it has reached the end of the trail.
     fn caught_up(&mut self, index: Index) {
-        if self.shared.published() {
+        if self.shared.has_index() {
             self.shared.publish_index(Some((index, self.done)));
         } else if self.shared.end().end.is_none_or(|end| end == self.done) {
             self.shared.publish_index(Some((index, self.done)));
@@ -205,7 +206,7 @@ impl Indexer {
     }
 
     fn close(mut self, clean: bool) {
-        let is_confirmed = clean && self.shared.published();
+        let is_confirmed = clean && self.shared.has_index();
         self.shared.publish_index(None);
         let Some(index) = self.index.take() else { return };
         let trail = self.shared.end();

@@ -55,7 +55,7 @@ pub const RETAIN_BYTES_DEFAULT: u64 = 1024 * 1024 * 1024;
 
 /// The durable end of the trail. The newest snapshot covers everything up to here.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Synced {
+pub(crate) struct SyncedEnd {
     pub(crate) log_index: u64,
     pub(crate) chain: AuditChain,
 }
@@ -165,7 +165,7 @@ impl AuditTrail {
         disk: Arc<dyn Disk>,
         directory: PathBuf,
         options: &AuditOptions,
-        synced: Option<Synced>,
+        synced: Option<SyncedEnd>,
         fatal: Fatal,
     ) -> Result<AuditTrail, DiskError> {
         let writer = SegmentWriter::open(Arc::clone(&disk), directory.clone(), options.clone(), synced)?;
@@ -186,7 +186,7 @@ impl AuditTrail {
             None
         };
         let (sender, receiver) = mpsc::channel(QUEUE_ENTRIES_MAX);
-        let writing = Writing { writer, shared: Arc::clone(&shared), fatal: fatal.clone() };
+        let writing = WriterThread { writer, shared: Arc::clone(&shared), fatal: fatal.clone() };
         let writer = Worker::start("interlock-audit", writing.run(receiver)).map_err(failed)?;
         Ok(AuditTrail {
             sender: Some(sender),
@@ -261,13 +261,13 @@ impl Drop for AuditTrail {
     }
 }
 
-struct Writing {
+struct WriterThread {
     writer: SegmentWriter,
     shared: Arc<Shared>,
     fatal: Fatal,
 }
 
-impl Writing {
+impl WriterThread {
     async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
         while let Some(job) = jobs.recv().await {
             if self.fatal.check().is_err() {

@@ -34,7 +34,7 @@ pub struct AuditPage {
 }
 
 /// A page that is not complete yet.
-struct Filling {
+struct PartialPage {
     from: LogPosition,
     count: usize,
     key: Option<KeyId>,
@@ -43,7 +43,7 @@ struct Filling {
     looked_at: usize,
 }
 
-impl Filling {
+impl PartialPage {
     fn full(&self) -> bool {
         self.page.records.len() >= self.count
             || self.bytes >= PAGE_BYTES_MAX
@@ -78,7 +78,7 @@ impl AuditReader {
         key: Option<KeyId>,
     ) -> Result<AuditPage, AuditReadError> {
         let page = AuditPage { records: Vec::new(), next: from, end: true, damage: Vec::new() };
-        let mut filling = Filling { from, count, key, page, bytes: 0, looked_at: 0 };
+        let mut filling = PartialPage { from, count, key, page, bytes: 0, looked_at: 0 };
         let segments = self.shared.segments.segments()?;
         let first = segments.iter().rposition(|segment| *segment <= from.log_index).unwrap_or(0);
         for segment in segments.iter().skip(first) {
@@ -91,7 +91,7 @@ impl AuditReader {
         Ok(filling.page)
     }
 
-    fn fill_from(&self, segment: u64, newest: bool, filling: &mut Filling) -> Result<(), AuditReadError> {
+    fn fill_from(&self, segment: u64, newest: bool, filling: &mut PartialPage) -> Result<(), AuditReadError> {
         let files = &self.shared.segments;
         let Some(header) = if_there(files.header(segment))? else { return Ok(()) };
         let start = self.seek(segment, filling.from);

@@ -50,7 +50,7 @@ pub(super) enum Header {
 }
 
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Scanned {
+pub(super) struct ScanEnd {
     /// After the last complete record that was visited.
     pub(super) end: u64,
     pub(super) size: u64,
@@ -91,12 +91,12 @@ impl SegmentReader {
         from: Location,
         end: Option<u64>,
         visit: &mut dyn FnMut(Location, AuditRecord) -> ControlFlow<()>,
-    ) -> Result<Scanned, DiskError> {
+    ) -> Result<ScanEnd, DiskError> {
         let file = self.disk.open(&self.path(from.segment))?;
         let size = file.size()?;
         let Header::Known { bytes, .. } = read_header(file.as_ref())? else {
             // An empty segment: the process died after it started this file.
-            return Ok(Scanned { end: 0, size, damaged: size > HEADER_BYTES as u64 });
+            return Ok(ScanEnd { end: 0, size, damaged: size > HEADER_BYTES as u64 });
         };
         let mut records = Records {
             file: file.as_ref(),
@@ -109,10 +109,10 @@ impl SegmentReader {
         loop {
             let offset = records.offset;
             let Some(record) = records.next()? else {
-                return Ok(Scanned { end: offset, size, damaged: records.damaged });
+                return Ok(ScanEnd { end: offset, size, damaged: records.damaged });
             };
             if visit(Location { segment: from.segment, offset }, record).is_break() {
-                return Ok(Scanned { end: records.offset, size, damaged: false });
+                return Ok(ScanEnd { end: records.offset, size, damaged: false });
             }
         }
     }

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 use super::IndexStatus;
 use super::index::Index;
-use super::indexer::Wanted;
+use super::indexer::IndexerTask;
 use super::segments::{Location, SegmentReader};
 
 /// How long the indexer waits for more records. Waking it costs more than indexing a record. Until then, queries read
@@ -88,30 +88,30 @@ impl Shared {
 
     /// Waits until the indexer, which has processed everything up to `done`, has work. With `gather`, waits for more
     /// records.
-    pub(super) fn wait_for_work(&self, done: Location, first_segment: u64, gather: bool) -> Wanted {
+    pub(super) fn wait_for_work(&self, done: Location, first_segment: u64, gather: bool) -> IndexerTask {
         let mut work = self.work();
         let mut gather = gather;
         loop {
             // When closing, do not wait for an incomplete build: the next start begins it again.
-            let follow = !work.given_up && (work.closing.is_none() || self.published());
+            let follow = !work.given_up && (work.closing.is_none() || self.has_index());
             if work.closing.is_none()
                 && !work.given_up
                 && let Some(reason) = work.rebuild.take()
             {
-                return Wanted::Rebuild(reason);
+                return IndexerTask::Rebuild(reason);
             }
             let behind = work.end.end.is_some_and(|end| end != done);
             if follow && (behind || work.end.first_segment > Some(first_segment)) {
                 if !std::mem::take(&mut gather) || work.closing.is_some() {
-                    return Wanted::Follow;
+                    return IndexerTask::Follow;
                 }
-                let calm = |work: &mut Work| work.closing.is_none() && work.rebuild.is_none();
-                let waited = self.changed.wait_timeout_while(work, GATHER, calm);
+                let can_wait = |work: &mut Work| work.closing.is_none() && work.rebuild.is_none();
+                let waited = self.changed.wait_timeout_while(work, GATHER, can_wait);
                 work = waited.unwrap_or_else(PoisonError::into_inner).0;
                 continue;
             }
             if let Some(clean) = work.closing {
-                return Wanted::Close { clean };
+                return IndexerTask::Close { clean };
             }
             work.idle = true;
             work = self.changed.wait(work).unwrap_or_else(PoisonError::into_inner);
@@ -128,7 +128,7 @@ impl Shared {
         self.index.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn published(&self) -> bool {
+    pub(super) fn has_index(&self) -> bool {
         self.index.read().unwrap_or_else(PoisonError::into_inner).is_some()
     }
 

@@ -13,9 +13,9 @@ const LISTED_MAX: usize = 100;
 /// Records that are missing in this trail, because they were in a snapshot or were removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Gap {
-    /// Newest place before it.
+    /// Position of the last record before the gap.
     pub after: LogPosition,
-    /// First place after it.
+    /// Position of the first record after the gap.
     pub before: LogPosition,
 }
 
@@ -23,9 +23,9 @@ pub struct Gap {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Break {
     pub at: LogPosition,
-    /// The value that follows.
+    /// The value calculated from the previous one and this record.
     pub expected: AuditChain,
-    /// The value written down.
+    /// The value stored in this record.
     pub found: AuditChain,
 }
 

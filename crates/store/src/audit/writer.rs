@@ -16,7 +16,7 @@ use interlock_disk::{Disk, DiskError, DiskFile};
 use super::record::EntryRecords;
 use super::segments::{HEADER_BYTES, Location, SegmentReader, encode_header};
 use super::shared::TrailEnd;
-use super::{AuditOptions, Synced};
+use super::{AuditOptions, SyncedEnd};
 
 /// Appended to the name of a segment with an unreadable header. The file is kept for the operator, but not read.
 const UNREADABLE: &str = "unreadable";
@@ -62,7 +62,7 @@ impl SegmentWriter {
         disk: Arc<dyn Disk>,
         directory: PathBuf,
         options: AuditOptions,
-        synced: Option<Synced>,
+        synced: Option<SyncedEnd>,
     ) -> Result<SegmentWriter, DiskError> {
         let reader = SegmentReader::new(disk, directory);
         let mut segments = list_or_create(&reader)?;
@@ -83,12 +83,12 @@ impl SegmentWriter {
             writer.closed.push_back(Closed { segment, bytes });
         }
         writer.closed.extend(damaged);
-        writer.retire()?;
+        writer.apply_retention()?;
         Ok(writer)
     }
 
     /// Makes this segment the active one, if all of it can be read.
-    fn open_newest(&mut self, segment: u64, synced: Option<Synced>) -> Result<Newest, DiskError> {
+    fn open_newest(&mut self, segment: u64, synced: Option<SyncedEnd>) -> Result<Newest, DiskError> {
         let (mut last, mut unproven) = (None, None);
         let path = self.reader.path(segment);
         let scanned = self.reader.scan(Location::start_of(segment), None, &mut |location, record| {
@@ -111,7 +111,7 @@ impl SegmentWriter {
             return Ok(Newest::Gone);
         };
         self.last = last;
-        let is_missing = |synced: Synced| newest.log_index < synced.log_index && chain != synced.chain;
+        let is_missing = |synced: SyncedEnd| newest.log_index < synced.log_index && chain != synced.chain;
         if scanned.end < scanned.size && synced.is_some_and(is_missing) {
             // The log no longer has the records after this point. They could not be written again, so they are not
             // removed.
@@ -177,6 +177,8 @@ impl SegmentWriter {
         self.active.as_ref().map_or(Ok(()), |active| active.file.sync_data())
     }
 
+    /// The segment for the records of this entry. Starts a new one if there is none, it is full, or the audit chain
+    /// has a gap. `before` is the chain before these records.
     fn active_for(&mut self, log_index: u64, before: AuditChain) -> Result<&mut Active, DiskError> {
         let follows = self.last.is_none_or(|(_, chain)| chain == before);
         let fits = self.active.as_ref().is_some_and(|active| {
@@ -200,11 +202,11 @@ impl SegmentWriter {
             self.closed.push_back(Closed { segment: old.segment, bytes: old.offset });
         }
         self.active = Some(Active { segment: log_index, file, offset: HEADER_BYTES as u64 });
-        self.retire()
+        self.apply_retention()
     }
 
     /// Removes the oldest segments that the settings do not retain, but never the active one.
-    fn retire(&mut self) -> Result<(), DiskError> {
+    fn apply_retention(&mut self) -> Result<(), DiskError> {
         let Some(active) = &self.active else { return Ok(()) };
         let newest = active.segment;
         let mut bytes: u64 = self.closed.iter().map(|closed| closed.bytes).sum();

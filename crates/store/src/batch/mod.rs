@@ -197,8 +197,8 @@ impl Batch {
         let _closed = self.content.on_disk.acquire().await;
     }
 
-    /// After the sync.
-    pub(crate) fn is_on_disk(&self) {
+    /// Wakes the tasks that wait in [`Batch::on_disk`]. Call this only after the sync.
+    pub(crate) fn mark_on_disk(&self) {
         self.content.on_disk.close();
     }
 

@@ -39,7 +39,7 @@ impl Run {
 
 /// Like [`Run`], but borrowed from existing commands.
 #[derive(Encode)]
-struct Written<'a> {
+struct BorrowedRun<'a> {
     #[n(0)]
     cluster: ClusterId,
     #[n(1)]
@@ -52,7 +52,7 @@ struct Written<'a> {
 
 /// How many commands at the start make the same request for different keys. Only approvals of shared keys can: for
 /// other keys, each approval names its own lease epoch.
-fn alike(commands: &[Command]) -> usize {
+fn run_length(commands: &[Command]) -> usize {
     let Some(first) = commands.first() else { return 0 };
     if !matches!(first.action, Action::Approve { epoch: Epoch::NONE, .. }) {
         return 1;
@@ -67,11 +67,11 @@ pub(super) fn encode_first(
     together: bool,
     body: &mut Vec<u8>,
 ) -> Result<usize, minicbor::encode::Error<std::convert::Infallible>> {
-    let count = if together { alike(commands) } else { commands.len().min(1) };
+    let count = if together { run_length(commands) } else { commands.len().min(1) };
     if let [Command { cluster, key, action }, further @ ..] = &commands[..count] {
         let further: Vec<KeyId> = further.iter().map(|command| command.key).collect();
         let further = Some(further).filter(|further| !further.is_empty());
-        minicbor::encode(Written { cluster: *cluster, key: *key, action, further }, body)?;
+        minicbor::encode(BorrowedRun { cluster: *cluster, key: *key, action, further }, body)?;
     }
     Ok(count)
 }

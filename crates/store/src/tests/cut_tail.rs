@@ -9,14 +9,14 @@ use interlock_disk::SimDisk;
 use super::life::{OWNER, create_log, wal_options};
 use super::support::recording_hook;
 use crate::fatal::{Fatal, FatalError};
-use crate::wal::{Kind, PlantedBug, Record, Replayed, Submission, Wal};
+use crate::wal::{Kind, PlantedBug, Record, ReplayedRecord, Submission, Wal};
 
 const SEGMENT: &str = "/log/00000000000000000001.wal";
 
 /// The log, and the votes that it was opened with.
 fn open(disk: &SimDisk) -> (Wal, Vec<u8>) {
     let mut votes = Vec::new();
-    let mut visit = |record: Replayed<'_>| {
+    let mut visit = |record: ReplayedRecord<'_>| {
         votes.extend(record.payload.first().filter(|_| record.kind == Kind::Vote));
         Ok(())
     };

@@ -22,7 +22,7 @@ use crate::fatal::{Fatal, FatalError};
 use crate::timing::TimingHook;
 
 pub(crate) use format::{Kind, Owner};
-pub(crate) use recover::Replayed;
+pub(crate) use recover::ReplayedRecord;
 pub use recover::WalOpenError;
 pub(crate) use segment::Location;
 use segment::SegmentFiles;
@@ -104,7 +104,7 @@ struct StickyRecord {
 
 /// The location of an entry. It is published before the append is acknowledged.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Placed {
+pub(crate) struct PlacedEntry {
     pub(crate) index: u64,
     pub(crate) ticket: u64,
     pub(crate) location: Location,
@@ -113,12 +113,13 @@ pub(crate) struct Placed {
 /// Called once by the writer with the result, after the sync.
 pub(crate) type Done = Box<dyn FnOnce(Result<(), FatalError>) + Send>;
 /// Receives the locations of entries that became durable. It is a queue, so the writer never waits.
-pub(crate) type Publish = std::sync::mpsc::Sender<Vec<Placed>>;
+pub(crate) type Publish = std::sync::mpsc::Sender<Vec<PlacedEntry>>;
 
 /// Records that are written together. Without `done` they are lazy: they become durable with the next sync.
 pub(crate) struct Submission {
     pub(crate) records: Vec<Record>,
     pub(crate) done: Option<Done>,
+    /// The space of these records in the queue, from [`Wal::room`]. The writer releases it after the write.
     pub(crate) room: Option<OwnedSemaphorePermit>,
 }
 
@@ -195,7 +196,7 @@ impl Wal {
         owner: Owner,
         options: &WalOptions,
         fatal: Fatal,
-        visit: &mut dyn FnMut(Replayed<'_>) -> Result<(), String>,
+        visit: &mut dyn FnMut(ReplayedRecord<'_>) -> Result<(), String>,
         publish: Publish,
     ) -> Result<Wal, WalOpenError> {
         let recovered = recover::recover(disk.as_ref(), &directory, owner, visit)?;
@@ -282,21 +283,21 @@ pub(crate) struct WalReader {
 
 /// A location that stays readable even if its segment is removed.
 #[derive(Debug)]
-pub(crate) struct Pinned {
+pub(crate) struct PinnedRecord {
     file: Arc<dyn DiskFile>,
     location: Location,
 }
 
 impl WalReader {
     /// Keeps the segment of this location open.
-    pub(crate) fn pin(&self, location: Location) -> Result<Pinned, ReadError> {
+    pub(crate) fn pin(&self, location: Location) -> Result<PinnedRecord, ReadError> {
         let segment = location.segment;
         let file = self.files.get(segment).ok_or(ReadError::SegmentGone { segment })?;
-        Ok(Pinned { file, location })
+        Ok(PinnedRecord { file, location })
     }
 }
 
-impl Pinned {
+impl PinnedRecord {
     /// The payload at this location. Its checksum was verified when the log was opened, and is verified again.
     pub(crate) fn read(&self, owner: Owner) -> Result<Vec<u8>, ReadError> {
         let Location { segment, offset, length } = self.location;

@@ -60,7 +60,7 @@ pub enum WalOpenError {
 
 /// The start values for the writer.
 #[derive(Debug)]
-pub(super) struct Recovered {
+pub(super) struct RecoveredLog {
     pub(super) files: SegmentFiles,
     /// Number and highest entry index of each segment, oldest first.
     pub(super) segments: Vec<(u64, Option<u64>)>,
@@ -75,7 +75,7 @@ pub(super) struct Recovered {
 }
 
 #[derive(Debug)]
-pub(crate) struct Replayed<'a> {
+pub(crate) struct ReplayedRecord<'a> {
     pub(crate) kind: Kind,
     pub(crate) index: u64,
     pub(crate) payload: &'a [u8],
@@ -87,8 +87,8 @@ pub(super) fn recover(
     disk: &dyn Disk,
     directory: &Path,
     owner: Owner,
-    visit: &mut dyn FnMut(Replayed<'_>) -> Result<(), String>,
-) -> Result<Recovered, WalOpenError> {
+    visit: &mut dyn FnMut(ReplayedRecord<'_>) -> Result<(), String>,
+) -> Result<RecoveredLog, WalOpenError> {
     let numbers = segment_numbers(disk, directory)?;
     let mut recovery =
         Recovery { disk, directory, owner, visit, expected: None, synced: 0, sticky: Vec::new() };
@@ -104,7 +104,7 @@ pub(super) fn recover(
     }
     let tail = tail.ok_or_else(|| WalOpenError::Missing { directory: directory.to_owned() })?;
     let cut_bytes = recovery.make_durable(&tail)?;
-    Ok(Recovered {
+    Ok(RecoveredLog {
         files,
         segments,
         offset: tail.end as u64,
@@ -144,7 +144,7 @@ struct Recovery<'a> {
     disk: &'a dyn Disk,
     directory: &'a Path,
     owner: Owner,
-    visit: &'a mut dyn FnMut(Replayed<'_>) -> Result<(), String>,
+    visit: &'a mut dyn FnMut(ReplayedRecord<'_>) -> Result<(), String>,
     /// Sequence number of the next record; `None` before the first segment.
     expected: Option<u64>,
     /// Highest sequence number that any record stated to be durable.
@@ -152,19 +152,19 @@ struct Recovery<'a> {
     sticky: Vec<StickyRecord>,
 }
 
-struct Scanned {
+struct ScannedSegment {
     number: u64,
     file: Arc<dyn DiskFile>,
     bytes: Vec<u8>,
     /// Where the records end.
     end: usize,
-    /// The start of the records that are not proven durable.
+    /// Sequence number and offset of each record. Those above `Recovery::synced` are not proven durable.
     unproven: Vec<(u64, usize)>,
     max_index: Option<u64>,
 }
 
 impl Recovery<'_> {
-    fn segment(&mut self, number: u64, next: Option<u64>) -> Result<Scanned, WalOpenError> {
+    fn segment(&mut self, number: u64, next: Option<u64>) -> Result<ScannedSegment, WalOpenError> {
         let path = segment_path(self.directory, number);
         let bytes = read_all(self.disk, &path, SEGMENT_BYTES_MAX)?;
         let header = self.check_header(&path, number, &bytes)?;
@@ -172,7 +172,7 @@ impl Recovery<'_> {
         self.expected = Some(header.first_sequence);
         let file: Arc<dyn DiskFile> = self.disk.open(&path)?.into();
         let end = SEGMENT_HEADER_BYTES;
-        let mut scanned = Scanned { number, file, bytes, end, unproven: Vec::new(), max_index: None };
+        let mut scanned = ScannedSegment { number, file, bytes, end, unproven: Vec::new(), max_index: None };
         let rolled = self.records(&mut scanned)?;
         if rolled {
             if next.is_none() {
@@ -180,14 +180,14 @@ impl Recovery<'_> {
             }
             return Ok(scanned);
         }
-        let claimed = self.later_claims(&scanned, next)?;
+        let claimed = self.stated_durable(&scanned, next)?;
         let sequence = self.expected.unwrap_or(1);
         if claimed >= sequence {
             let offset = scanned.end as u64;
             return Err(WalOpenError::AcknowledgedDamaged { path, offset, sequence, synced: claimed });
         }
         if next.is_some() {
-            self.close_rolled(&scanned, sequence)?;
+            self.write_rolled_record(&scanned, sequence)?;
         }
         Ok(scanned)
     }
@@ -224,8 +224,8 @@ impl Recovery<'_> {
 
     /// Passes complete records to `visit` in order. Returns true if the segment states that the log continues in the
     /// next one.
-    fn records(&mut self, scanned: &mut Scanned) -> Result<bool, WalOpenError> {
-        let Scanned { number, ref bytes, .. } = *scanned;
+    fn records(&mut self, scanned: &mut ScannedSegment) -> Result<bool, WalOpenError> {
+        let ScannedSegment { number, ref bytes, .. } = *scanned;
         let mut rolled = false;
         while let Some((header, payload)) = decode_record(self.owner, &bytes[scanned.end.min(bytes.len())..])
         {
@@ -267,12 +267,13 @@ impl Recovery<'_> {
         // A record is at most as long as a segment, so this fits.
         let length = (RECORD_HEADER_BYTES + payload.len()) as u32;
         let location = Location { segment, offset: offset as u64, length };
-        (self.visit)(Replayed { kind: header.kind, index: header.index, payload, location })
+        (self.visit)(ReplayedRecord { kind: header.kind, index: header.index, payload, location })
             .map_err(|reason| WalOpenError::Inconsistent { reason })
     }
 
-    /// The highest statement of durability after the end of the readable records.
-    fn later_claims(&self, scanned: &Scanned, next: Option<u64>) -> Result<u64, WalOpenError> {
+    /// The highest sequence number that is stated to be durable after the end of the readable records: by a later
+    /// record of this segment, or by the header of the next one. Zero if there is no such statement.
+    fn stated_durable(&self, scanned: &ScannedSegment, next: Option<u64>) -> Result<u64, WalOpenError> {
         let sequence = self.expected.unwrap_or(1);
         let mut claimed = 0;
         let mut offset = scanned.end + ALIGNMENT;
@@ -295,8 +296,9 @@ impl Recovery<'_> {
         Ok(claimed)
     }
 
-    /// The next segment exists, but this one does not mention it yet. Everything in this segment is durable.
-    fn close_rolled(&self, scanned: &Scanned, sequence: u64) -> Result<(), WalOpenError> {
+    /// Notes in this segment that the log continues in the next one. The next segment exists, but this one does not
+    /// mention it yet. Everything in this segment is durable.
+    fn write_rolled_record(&self, scanned: &ScannedSegment, sequence: u64) -> Result<(), WalOpenError> {
         let mut bytes = Vec::new();
         let synced = sequence.saturating_sub(1);
         RecordHeader { kind: Kind::Rolled, sequence, synced, index: 0, length: 0 }.encode(
@@ -311,7 +313,7 @@ impl Recovery<'_> {
     }
 
     /// Writes the unproven records again, followed by zeros, and syncs. Returns the number of cut bytes.
-    fn make_durable(&self, tail: &Scanned) -> Result<u64, WalOpenError> {
+    fn make_durable(&self, tail: &ScannedSegment) -> Result<u64, WalOpenError> {
         let first_unproven = tail.unproven.iter().find(|(sequence, _)| *sequence > self.synced);
         if let Some(&(_, start)) = first_unproven {
             tail.file.write_at(start as u64, &tail.bytes[start..tail.end])?;

@@ -20,9 +20,9 @@ use tokio::sync::OwnedSemaphorePermit;
 #[cfg(test)]
 use super::PlantedBug;
 use super::format::{Kind, Owner, RECORD_HEADER_BYTES, RecordHeader, SegmentHeader, record_bytes};
-use super::recover::Recovered;
+use super::recover::RecoveredLog;
 use super::segment::{Location, SegmentFiles, create_zeroed, publish};
-use super::{Done, Placed, Publish, Record, StickyRecord, Submission, WalOptions};
+use super::{Done, PlacedEntry, Publish, Record, StickyRecord, Submission, WalOptions};
 use crate::fatal::{Fatal, FatalError};
 
 /// Most bytes per sync. This limits how long a record waits.
@@ -30,7 +30,7 @@ const GROUP_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Space at the start of a segment for the header and the repeated records.
 const SEGMENT_START_BYTES_MAX: usize = 1024;
 
-type Prepared = JoinHandle<Result<Arc<dyn DiskFile>, DiskError>>;
+type PreparedSegment = JoinHandle<Result<Arc<dyn DiskFile>, DiskError>>;
 
 /// Largest payload that fits into a segment of this size, with its start and its closing record.
 pub(super) fn record_bytes_max(segment_bytes: u64) -> usize {
@@ -81,8 +81,8 @@ pub(super) struct Writer {
     settled: bool,
     sticky: Vec<StickyRecord>,
     /// Entries that are in the buffer or written, but not synced.
-    placed: Vec<Placed>,
-    prepared: Option<Prepared>,
+    placed: Vec<PlacedEntry>,
+    prepared: Option<PreparedSegment>,
 }
 
 impl Writer {
@@ -92,7 +92,7 @@ impl Writer {
         owner: Owner,
         options: WalOptions,
         fatal: Fatal,
-        recovered: Recovered,
+        recovered: RecoveredLog,
         publish: Publish,
     ) -> Writer {
         let segments: VecDeque<SegmentInfo> =
@@ -131,7 +131,7 @@ impl Writer {
             drop(prepared.join());
         }
         if served.is_err() {
-            refuse_all(&mut mailbox, &self.fatal).await;
+            fail_all(&mut mailbox, &self.fatal).await;
         }
     }
 
@@ -207,7 +207,7 @@ impl Writer {
             // The segment's size limits this. It was checked when the record was submitted.
             let length = (RECORD_HEADER_BYTES + record.payload_length()) as u32;
             let location = Location { segment: self.number, offset, length };
-            self.placed.push(Placed { index: record.index, ticket: record.ticket, location });
+            self.placed.push(PlacedEntry { index: record.index, ticket: record.ticket, location });
             if let Some(segment) = self.segments.back_mut() {
                 segment.max_index = segment.max_index.max(Some(record.index));
             }
@@ -275,7 +275,7 @@ fn group_bytes(submission: &Submission) -> usize {
 }
 
 /// After a failure, returns the error for all submissions until the log is closed.
-async fn refuse_all(mailbox: &mut Mailbox<Submission>, fatal: &Fatal) {
+async fn fail_all(mailbox: &mut Mailbox<Submission>, fatal: &Fatal) {
     while let Some(submission) = mailbox.next().await {
         if let (Some(done), Err(error)) = (submission.done, fatal.check()) {
             done(Err(error));
