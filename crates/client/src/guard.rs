@@ -67,7 +67,7 @@ pub enum GetKeyError {
     Refused {
         message: String,
         /// The key is missing: the cluster does not have it. This is not an unknown outcome.
-        is_unknown: bool,
+        is_key_missing: bool,
     },
     #[error("malformed answer from the guard node: {0}")]
     Malformed(#[from] ConversionError),
@@ -143,8 +143,8 @@ pub async fn get_key(
             Err(GetKeyError::Unavailable { message })
         }
         CallOutcome::Rejected { status, .. } => {
-            let is_unknown = status.code() == tonic::Code::NotFound;
-            Err(GetKeyError::Refused { message: status.message().to_owned(), is_unknown })
+            let is_key_missing = status.code() == tonic::Code::NotFound;
+            Err(GetKeyError::Refused { message: status.message().to_owned(), is_key_missing })
         }
     }
 }

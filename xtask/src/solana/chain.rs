@@ -72,7 +72,8 @@ impl Chain {
         let [identity, vote, stake, bls] = accounts(BOOT)?;
         let options = format!(
             "--cluster-type development --alpenglow --inflation none --slots-per-epoch 8192 --hashes-per-tick sleep \
-             --ticks-per-slot {TICKS_PER_SLOT} --target-tick-duration {} --bootstrap-validator {identity} {vote} {stake} \
+             --ticks-per-slot {TICKS_PER_SLOT} --target-tick-duration {} \
+             --bootstrap-validator {identity} {vote} {stake} \
              --bootstrap-validator-bls-pubkey {bls} --bootstrap-validator-lamports {BALANCE} \
              --bootstrap-validator-stake-lamports {BOOT_STAKE}",
             slot_ms * 1_000 / TICKS_PER_SLOT

@@ -213,7 +213,7 @@ mod tests {
         let cluster = ClusterId([1; 16]);
         let signer = SignerId::parse("alpha").unwrap();
         let unit = || "val.service".to_owned();
-        let unknown = GetKeyError::Refused { message: "no such key".to_owned(), is_unknown: true };
+        let unknown = GetKeyError::Refused { message: "no such key".to_owned(), is_key_missing: true };
         let table: Vec<(CliError, u8)> = vec![
             (unreadable(ErrorKind::NotFound).into(), 5),
             (unreadable(ErrorKind::PermissionDenied).into(), 5),

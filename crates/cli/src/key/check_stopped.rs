@@ -82,14 +82,17 @@ pub(crate) async fn check_stopped(args: &KeyCheckStoppedArgs) -> Result<(), CliE
         let voting_power = voting_power(&node, before, address).await.map_err(unclear)?;
         return Err(unclear(no_blocks_text(args.wait, voting_power)));
     }
-    let heights = check_absent(&node, &chain_id, address, BLOCKS).await.map_err(|presence| match presence {
-        Presence::Signed { height } => {
-            CliError::StillSigns { name: "the validator".to_owned(), height, address: address.to_string() }
-        }
-        Presence::NoValidator { height } => CliError::NoValidator { name: address.to_string(), height },
-        Presence::OtherChain { chain_id } => unclear(format!("it belongs to chain {chain_id} now")),
-        Presence::Unclear { problem } => unclear(problem),
-    })?;
+    let heights =
+        check_absent(&node, &chain_id, address, BLOCKS).await.map_err(|presence| match presence {
+            Presence::Signed { height } => CliError::StillSigns {
+                name: "the validator".to_owned(),
+                height,
+                address: address.to_string(),
+            },
+            Presence::NoValidator { height } => CliError::NoValidator { name: address.to_string(), height },
+            Presence::OtherChain { chain_id } => unclear(format!("it belongs to chain {chain_id} now")),
+            Presence::Unclear { problem } => unclear(problem),
+        })?;
     let (first_height, last_height) = (*heights.start(), *heights.end());
     let view =
         StoppedView { stopped: true, address: address.to_string(), chain_id, first_height, last_height };

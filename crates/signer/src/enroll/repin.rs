@@ -7,7 +7,9 @@
 //! Other signers do not know what this one signed. If the new cluster knows less about a key than this signer, the key
 //! stays pinned to the old cluster, until an operator has imported its signing history into the new one.
 
-use super::{EnrollError, Enrolled, Enrolling, LocalKey, missing, new_watermark, one_cluster, open_all, read};
+use super::{
+    EnrollError, Enrolled, Enrolling, LocalKey, missing, new_watermark, one_cluster, open_all, read,
+};
 use crate::config::SignerConfig;
 use crate::watermark::{Excess, NewWatermark, Watermark};
 use interlock_chains::cometbft::{StateForm, write_state_file};

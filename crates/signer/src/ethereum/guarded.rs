@@ -125,7 +125,7 @@ async fn read_one(leader: &LeaderClient, signer: &SignerId, key: KeyId) -> Resul
     let limits = CallLimits { deadline, attempt_timeout: ATTEMPT_TIMEOUT, repeat: Repeat::Always };
     let read = get_key(leader, &KeySelector::Id(key), limits).await;
     let (cluster, wire) = read.map_err(|error| match error {
-        GetKeyError::Refused { is_unknown: true, .. } => NotGuarded::Unknown,
+        GetKeyError::Refused { is_key_missing: true, .. } => NotGuarded::Unknown,
         error => NotGuarded::NoAnswer(error),
     })?;
     guarded(cluster, wire, signer)

@@ -78,7 +78,10 @@ impl LeaseWait<'_> {
         if view.holder.as_ref() == Some(self.me) {
             if state.held_back >= Some(view.epoch) {
                 let rule = Rule::HolderMatches;
-                return Decision::Drained(format!("{rule}: the lease (lease epoch {}) is moving", view.epoch));
+                return Decision::Drained(format!(
+                    "{rule}: the lease (lease epoch {}) is moving",
+                    view.epoch
+                ));
             }
             // The guard cluster refused this lease epoch, but the view still has it. A newer view will follow.
             return match self.after {
