@@ -64,13 +64,13 @@ impl Channels {
         Ok(Self { nodes: Arc::new(watch::Sender::new(nodes)), tls: Some(tls.clone()) })
     }
 
-    /// Applies a changed configuration: connects to new nodes, and drops removed ones. If the address of a node
+    /// Applies a changed configuration: adds channels for new nodes, and drops removed ones. If the address of a node
     /// changed, the next connection uses the new address. Open connections to remaining nodes stay open. Unencrypted
     /// channels do not change.
     ///
     /// # Errors
     /// See [`ChannelsError`]. Then nothing changed.
-    pub fn follow(&self, endpoints: &[GuardEndpoint]) -> Result<(), ChannelsError> {
+    pub fn set_endpoints(&self, endpoints: &[GuardEndpoint]) -> Result<(), ChannelsError> {
         let Some(tls) = &self.tls else { return Ok(()) };
         let known = self.nodes.borrow().clone();
         let wanted = build(endpoints, |guard| match known.get(&guard.id) {

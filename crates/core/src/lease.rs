@@ -32,7 +32,8 @@ fn check_epoch(record: &KeyRecord, expected: Epoch) -> Result<(), Denial> {
     }
 }
 
-/// Whether the sender already holds the lease: it saw the current epoch, or its own request created it.
+/// Whether `holder` already has the lease, in the epoch `expected` or in the next one. In the next one, the request is
+/// a repeat.
 fn holds_already(record: &KeyRecord, holder: &Holder, expected: Epoch) -> bool {
     let seen = expected == record.epoch || expected.next() == Some(record.epoch);
     record.holder.as_ref() == Some(holder) && seen

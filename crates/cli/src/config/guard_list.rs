@@ -34,7 +34,8 @@ pub(crate) async fn follow(path: PathBuf, channels: Channels) {
         // Read on another thread, because the disk of the file may hang.
         let Ok(found) = tokio::task::spawn_blocking(move || read(&file)).await else { continue };
         let Some(change) = changes.new_change(found, is_sighup) else { continue };
-        let followed = change.and_then(|guards| channels.follow(&guards).map_err(|error| error.to_string()));
+        let followed =
+            change.and_then(|guards| channels.set_endpoints(&guards).map_err(|error| error.to_string()));
         if let Err(problem) = followed {
             // Filters and searches of operators contain this target.
             tracing::error!(target: "interlock::guard_list", "[[guard]] sections not reloaded, the old addresses stay: {problem}");

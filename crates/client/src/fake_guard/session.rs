@@ -78,18 +78,18 @@ fn read_heartbeat(request: v1::SessionRequest, keys: &[KeyId]) -> Option<v1::Hea
     Some(heartbeat)
 }
 
-/// Adds to `known` each of `keys` that the signer is registered for, and returns `known`. The signer gets updates of
+/// Adds to `watched` the `keys` that the signer is registered for, and returns `watched`. The signer gets updates of
 /// all these keys. No key is ever removed, so a signer that is no longer registered learns that it lost a lease.
 fn keys_to_update<'a>(
     shared: &Shared,
     holder: &Holder,
     keys: &[KeyId],
-    known: &'a mut BTreeSet<KeyId>,
+    watched: &'a mut BTreeSet<KeyId>,
 ) -> &'a BTreeSet<KeyId> {
     let inner = shared.inner();
     let is_own = |key: &&KeyId| inner.state.key(**key).is_some_and(|key| key.is_registered(&holder.signer));
-    known.extend(keys.iter().filter(is_own));
-    known
+    watched.extend(keys.iter().filter(is_own));
+    watched
 }
 
 /// Stores what a process reports as signed. Returns true if some of it is new.

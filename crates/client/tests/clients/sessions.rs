@@ -145,29 +145,29 @@ async fn sessions_follow_the_guard_nodes_that_are_configured() {
     let sessions = |count: usize| {
         world.fake.wait("the sessions", move |inner| (inner.sessions.len() == count).then_some(()))
     };
-    channels.follow(&all[..2]).unwrap();
+    channels.set_endpoints(&all[..2]).unwrap();
     sessions(2).await;
     assert_eq!(channels.node_ids().collect::<Vec<_>>(), [1, 2]);
-    channels.follow(&[]).unwrap_err();
+    channels.set_endpoints(&[]).unwrap_err();
     assert_eq!(channels.node_ids().count(), 2, "what is wrong changes nothing");
 
     // The configured address of node 3 belongs to another node, as its certificate shows.
     let elsewhere = GuardEndpoint { id: 3, address: all[0].address.clone() };
-    channels.follow(&[all[0].clone(), all[1].clone(), elsewhere]).unwrap();
+    channels.set_endpoints(&[all[0].clone(), all[1].clone(), elsewhere]).unwrap();
     assert!(!answers(channels, 3).await);
-    channels.follow(all).unwrap();
+    channels.set_endpoints(all).unwrap();
     sessions(3).await;
 
     // Open connections stay open, and the next connection uses the new address.
     let wrong =
         |endpoint: &GuardEndpoint| GuardEndpoint { address: "127.0.0.1:1".to_owned(), ..endpoint.clone() };
-    channels.follow(&all.iter().map(wrong).collect::<Vec<_>>()).unwrap();
+    channels.set_endpoints(&all.iter().map(wrong).collect::<Vec<_>>()).unwrap();
     assert!(answers(channels, 2).await);
     world.fake.set_up(2, false);
     sessions(2).await;
     world.fake.set_up(2, true);
     assert!(!answers(channels, 2).await);
-    channels.follow(all).unwrap();
+    channels.set_endpoints(all).unwrap();
     sessions(3).await;
 }
 

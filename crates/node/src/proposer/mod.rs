@@ -17,7 +17,7 @@ pub(crate) use trace::nanos;
 use crate::leadership::Leadership;
 use crate::metrics::ProposalMetrics;
 use crate::proposer::own_disk::OwnDisk;
-use crate::proposer::reply::{Answer, PendingVerdict};
+use crate::proposer::reply::{PendingVerdict, VerdictSender};
 use crate::proposer::trace::ApprovalTrace;
 use interlock_core::book::{NotUnderstood, RULES_NEWEST, RULES_WITH_SHARED};
 use interlock_core::identity::Move;
@@ -68,12 +68,12 @@ pub(crate) enum ProposeError {
 /// A command in the queue, and where its result goes.
 struct Waiting {
     command: Command,
-    answer: Answer,
+    answer: VerdictSender,
 }
 
 /// What this node keeps of a command that was sent.
 struct SentCommand {
-    answer: Answer,
+    answer: VerdictSender,
     /// The admitted move of an identity lease. It must be settled when its result is known.
     moved: Option<Move>,
 }
@@ -451,7 +451,7 @@ async fn write_in_term(
 }
 
 /// Sends each caller its result. If a caller has stopped waiting, its channel is closed. That is not an error.
-fn answer_all(answers: Vec<Answer>, outcome: Result<Vec<Verdict>, ProposeError>) {
+fn answer_all(answers: Vec<VerdictSender>, outcome: Result<Vec<Verdict>, ProposeError>) {
     match outcome {
         Ok(verdicts) => {
             assert_eq!(verdicts.len(), answers.len(), "one verdict for each command of a batch");

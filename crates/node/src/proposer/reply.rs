@@ -21,12 +21,12 @@ struct Delivery {
 }
 
 /// Creates both ends for one proposal.
-pub(super) fn open(metrics: &Arc<ProposalMetrics>, command: &Command) -> (Answer, PendingVerdict) {
+pub(super) fn open(metrics: &Arc<ProposalMetrics>, command: &Command) -> (VerdictSender, PendingVerdict) {
     let (sender, receiver) = oneshot::channel();
     let (is_approval, since) = (matches!(command.action, Action::Approve { .. }), Instant::now());
     metrics.pending.rise();
     let is_shared = matches!(command.action, Action::Approve { epoch: Epoch::NONE, .. });
-    let answer = Answer { sender, metrics: Arc::clone(metrics), is_approval, is_shared, since };
+    let answer = VerdictSender { sender, metrics: Arc::clone(metrics), is_approval, is_shared, since };
     let metrics = Arc::clone(metrics);
     let verdicts = PendingVerdict { receiver, metrics, is_approval, since, counted: false, trace: None };
     (answer, verdicts)
@@ -43,7 +43,7 @@ fn ending(outcome: &Outcome) -> Ending {
 
 /// The end that sends the result.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct VerdictSender {
     sender: oneshot::Sender<Delivery>,
     metrics: Arc<ProposalMetrics>,
     is_approval: bool,
@@ -52,7 +52,7 @@ pub(super) struct Answer {
     since: Instant,
 }
 
-impl Answer {
+impl VerdictSender {
     /// Whether the caller still waits for the result.
     pub(super) fn is_awaited(&self) -> bool {
         !self.sender.is_closed()

@@ -33,7 +33,7 @@ pub(super) async fn acquire(
         return Err(Status::internal("not an acquisition"));
     };
     let holder = holder.clone();
-    shared.sessions.renewed(&holder, None, received_at).map_err(too_many)?;
+    shared.sessions.renewed(&holder, None, received_at).map_err(too_many_sessions)?;
     let verdict = shared.proposer.propose(command).await.map_err(no_verdict)?;
     let epoch = match &verdict {
         Verdict::Granted(grant) => grant.epoch,
@@ -71,13 +71,16 @@ pub(super) async fn renew(
     let runs_for = noted.and_then(|noted| identity.acknowledge(noted));
     let runs_for_ms = runs_for.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
     let answer = v1::RenewResponse { runs_for_ms, ..renewal.read(shared)? };
-    shared.sessions.renewed(&renewal.holder, Some(&renewal.report), received_at).map_err(too_many)?;
+    shared
+        .sessions
+        .renewed(&renewal.holder, Some(&renewal.report), received_at)
+        .map_err(too_many_sessions)?;
     shared.sessions.certificate(&renewal.holder, request.certificate_expires_at);
     Ok(answer)
 }
 
-/// Nothing was proposed, and the caller's report was not stored.
-fn too_many(error: TooManySessions) -> Status {
+/// This status tells the caller that nothing was proposed or stored.
+fn too_many_sessions(error: TooManySessions) -> Status {
     Status::failed_precondition(error.to_string())
 }
 

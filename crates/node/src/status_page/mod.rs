@@ -114,7 +114,8 @@ fn name_of(cluster: &Cluster, command: &Command) -> String {
     cluster.state.read(known).unwrap_or_else(|| command.key.to_string())
 }
 
-/// Asks the other members for their regions while the node runs.
+/// Asks the other members for their regions while the node runs. It never returns. The type of its result is that of
+/// other tasks, which say why they ended.
 pub(crate) async fn ask_regions(
     status_page: Arc<StatusPage>,
     cluster: Arc<Cluster>,
@@ -122,10 +123,10 @@ pub(crate) async fn ask_regions(
 ) -> String {
     loop {
         for (node_id, node) in others(&cluster) {
-            let known = |regions: &BTreeMap<u64, (String, Instant)>| {
+            let is_fresh = |regions: &BTreeMap<u64, (String, Instant)>| {
                 regions.get(&node_id).is_some_and(|(_, at)| at.elapsed() < REGIONS_AGAIN)
             };
-            if known(&status_page.regions.lock().unwrap_or_else(PoisonError::into_inner)) {
+            if is_fresh(&status_page.regions.lock().unwrap_or_else(PoisonError::into_inner)) {
                 continue;
             }
             let answer = asker.ask(node_id, &node).await;

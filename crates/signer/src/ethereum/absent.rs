@@ -39,6 +39,7 @@ impl Absent {
         self.keys = enrolled.filter(|key| !here.contains(key) && !self.given_up.contains(key)).collect();
     }
 
+    /// The absent keys that this signer should have, including idle ones.
     pub(super) fn keys(&self) -> Vec<KeyId> {
         self.keys.iter().copied().collect()
     }

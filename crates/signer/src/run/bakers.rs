@@ -1,7 +1,7 @@
 //! Starts the server for the bakers of Tezos keys.
 
 use super::StartError;
-use super::open::baker_https;
+use super::open::open_baker_https;
 use crate::adapter::tezos::{BakerApi, BakerPort, Permissions, PortError, until_answered};
 use crate::config::{KeyProtocol, SignerConfig};
 use crate::sign::LeasedSigner;
@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 /// Opens the port, before anything else runs. `None`: there is no Tezos key.
 pub(super) async fn open(config: &SignerConfig) -> Result<Option<BakerPort>, StartError> {
     let Some(tezos) = &config.tezos else { return Ok(None) };
-    let port = BakerPort::open(tezos, baker_https(config)?).await;
+    let port = BakerPort::open(tezos, open_baker_https(config)?).await;
     port.map(Some).map_err(|PortError { address, source }| StartError::BakerPort { address, source })
 }
 

@@ -144,7 +144,7 @@ impl Signer {
         &self.me
     }
 
-    /// The channels to the guard nodes. After a change of the configuration, call [`Channels::follow`].
+    /// The channels to the guard nodes. After a change of the configuration, call [`Channels::set_endpoints`].
     #[must_use]
     pub fn channels(&self) -> &Channels {
         &self.channels

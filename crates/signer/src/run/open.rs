@@ -125,7 +125,7 @@ pub(crate) fn open_token(config: &SignerConfig) -> Result<Option<Token>, StartEr
 }
 
 /// Loads the certificate of the server for bakers. `None`: it serves plain HTTP.
-pub(super) fn baker_https(config: &SignerConfig) -> Result<Option<TlsAcceptor>, StartError> {
+pub(super) fn open_baker_https(config: &SignerConfig) -> Result<Option<TlsAcceptor>, StartError> {
     let files = config.tezos.as_ref().map(TezosConfig::https_files).transpose()?.flatten();
     Ok(files.map(|files| files.load()).transpose()?)
 }
@@ -145,7 +145,7 @@ pub(crate) fn check_process(config: &SignerConfig) -> Result<(), StartError> {
 pub fn check_start(config: &SignerConfig) -> Result<usize, StartError> {
     config.check()?;
     check_process(config)?;
-    baker_https(config)?;
+    open_baker_https(config)?;
     let (mut sections, mut in_stores) = (Sections::default(), 0);
     for key in &config.keys {
         let opened = Key::open_here(&key.place, &key.chain());

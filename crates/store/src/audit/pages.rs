@@ -128,6 +128,7 @@ impl AuditReader {
     }
 }
 
+/// The audit chain before the record at `location`, if that record directly follows the header of its segment.
 fn chain_before(header: Header, location: Location) -> Option<AuditChain> {
     match header {
         Header::Known { bytes, before } if location.offset == bytes as u64 => before,

@@ -138,12 +138,12 @@ impl Collector {
         if is_inside {
             self.found.records += 1;
             self.found.newest = Some((record.at, record.chain));
-            self.keep(&stored);
+            self.list_or_count(&stored);
         }
         self.chain.add(stored, is_inside);
     }
 
-    fn keep(&mut self, stored: &StoredRecord) {
+    fn list_or_count(&mut self, stored: &StoredRecord) {
         let record = &stored.record;
         match Entry::read(&record.command, &record.verdict) {
             Entry::Change(what) => {
