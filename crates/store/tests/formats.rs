@@ -187,7 +187,10 @@ async fn the_newest_format_is_the_one_that_is_written() {
     let names = |root: &Path| -> Vec<PathBuf> {
         let files = files_below(root);
         let names = files.iter().map(|file| file.strip_prefix(root).unwrap().to_owned());
-        names.filter(|name| name != Path::new("lock")).collect()
+        // On a busy machine, the markers of an idle writer fill the small segment, and a second one begins.
+        let is_later_segment =
+            |name: &PathBuf| name.starts_with("log") && !name.ends_with("00000000000000000001.wal");
+        names.filter(|name| name != Path::new("lock") && !is_later_segment(name)).collect()
     };
     let kept = golden(NEWEST);
     assert_eq!(names(&path), names(&kept));
