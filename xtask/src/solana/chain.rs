@@ -75,7 +75,7 @@ impl Chain {
              --ticks-per-slot {TICKS_PER_SLOT} --target-tick-duration {} \
              --bootstrap-validator {identity} {vote} {stake} \
              --bootstrap-validator-bls-pubkey {bls} --bootstrap-validator-lamports {BALANCE} \
-             --bootstrap-validator-stake-lamports {BOOT_STAKE}",
+             --bootstrap-validator-stake-lamports {BOOT_STAKE} --faucet-pubkey {identity} --faucet-lamports {BALANCE}",
             slot_ms * 1_000 / TICKS_PER_SLOT
         );
         let mut genesis = self.program("solana-genesis");
