@@ -21,16 +21,8 @@ use world::{HOSTS, World};
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// Length of a slot. Solana has 400 ms, which needs more than two processors
-    #[arg(long, value_name = "MS", default_value_t = SLOT_MS, value_parser = clap::value_parser!(u64).range(200..=2_000))]
+    #[arg(long, value_name = "MS", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(200..=2_000))]
     slot_ms: u64,
-}
-
-const SLOT_MS: u64 = 1_000;
-
-impl Default for Options {
-    fn default() -> Self {
-        Self { slot_ms: SLOT_MS }
-    }
 }
 
 #[derive(Debug, Clone, Copy)]
