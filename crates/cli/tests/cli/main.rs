@@ -29,6 +29,7 @@ mod logs;
 mod lost_watermark;
 mod machine_doctor;
 mod more_signers;
+mod moving_keys;
 mod node;
 mod offline;
 mod operator;

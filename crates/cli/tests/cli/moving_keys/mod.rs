@@ -1,0 +1,1 @@
+//! Keys move in and out with their signing history.
