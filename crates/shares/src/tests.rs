@@ -238,3 +238,95 @@ fn two_sets_of_signers_always_overlap() {
         assert_eq!(split(&scalar, 2, signers, &mut OsRng).map(|_| ()), Err(DealError::Signers { signers }));
     }
 }
+
+#[test]
+fn each_threshold_is_a_majority_of_two_to_seven_signers() {
+    let allowed = |signers| (0..10).filter(|it| check_threshold(*it, signers).is_ok()).collect::<Vec<u16>>();
+    let expected: [&[u16]; 9] =
+        [&[], &[], &[2], &[2, 3], &[3, 4], &[3, 4, 5], &[4, 5, 6], &[4, 5, 6, 7], &[]];
+    assert_eq!((0..9).map(allowed).collect::<Vec<_>>(), expected);
+    // With a threshold above the number of shares, there would be no set to check.
+    let shares = shares_of(&key(), 2, 3);
+    assert_eq!(check_sets(&shares, 4), Err(DealError::Threshold { threshold: 4, signers: 3 }));
+    assert_eq!(check_sets(&shares[..1], 2), Err(DealError::Signers { signers: 1 }));
+}
+
+#[test]
+fn a_wrong_share_is_found_at_each_place() {
+    let (key, other) = (SigningKey::from_bytes(&[1; 32]), SigningKey::from_bytes(&[2; 32]));
+    for at in 0..4 {
+        for (of, expected) in [(&key, DealError::DoNotFit), (&other, DealError::OtherKey)] {
+            let mut shares = shares_of(&key, 3, 4);
+            shares[at] = shares_of(of, 3, 4).remove(at);
+            assert_eq!(check_sets(&shares, 3), Err(expected), "share {at}");
+            assert_eq!(join(&shares, &[7; 32]), Err(expected), "share {at}");
+        }
+    }
+}
+
+/// Only the scalar plus 4 to 7 times the order has the high bits of RFC 8032. The order is 5 modulo 8.
+#[test]
+fn shares_are_joined_only_to_a_form_that_other_programs_leave_unchanged() {
+    for number in 1..=8 {
+        let mut scalar = [0; 32];
+        scalar[0] = number;
+        let joined = join(&split(&scalar, 2, 2, &mut OsRng).unwrap(), &[7; 32]);
+        if [2, 4, 5, 7].contains(&number) {
+            let joined = joined.unwrap();
+            assert_eq!((joined[0] % 8, joined[31] >> 6), (0, 1), "{number}");
+            assert_eq!(WholeKey::from_expanded(&joined).unwrap().to_scalar(), scalar);
+        } else {
+            assert_eq!(joined, Err(DealError::NoForm), "{number}");
+        }
+    }
+}
+
+#[test]
+fn a_whole_key_has_the_fixed_bits_and_nonces_of_its_own() {
+    let whole = |at: usize, bit: u8| {
+        let mut bytes = [0x48; 64];
+        bytes[at] ^= bit;
+        WholeKey::from_expanded(&bytes)
+    };
+    for (at, bit) in [(0, 1), (0, 2), (0, 4), (31, 0x40), (31, 0x80)] {
+        assert!(whole(at, bit).is_none(), "byte {at}, bit {bit}");
+    }
+    let nonce = |at, bit| whole(at, bit).unwrap().sign(b"message")[..32].to_vec();
+    assert_eq!(nonce(0, 0), nonce(0, 0));
+    assert_ne!(nonce(0, 0), nonce(1, 1), "another scalar");
+    assert_ne!(nonce(0, 0), nonce(63, 1), "other bytes for nonces");
+}
+
+/// Two parts with the same nonces, but for different sets, would reveal the share.
+#[test]
+fn nonces_depend_on_every_commitment_before_them() {
+    let shares = shares_of(&SigningKey::from_bytes(&[1; 32]), 3, 5);
+    let made = |by: usize, random: u8| shares[by].begin(b"a", &[], &[random; 32]).1;
+    let (first, second, other) = (made(0, 1), made(1, 1), made(1, 2));
+    let mixed = |hiding: Commitment, binding: Commitment| {
+        Commitment::parse(2, &[&hiding.points()[..32], &binding.points()[32..]].concat()).unwrap()
+    };
+    let mut seen = std::collections::BTreeSet::new();
+    for before in [
+        [first, second],
+        [made(0, 2), second],
+        [first, other],
+        [first, mixed(second, other)],
+        [first, mixed(other, second)],
+        [first, Commitment::parse(4, second.points()).unwrap()],
+    ] {
+        let (_, ours) = shares[2].begin(b"a", &before, &[9; 32]);
+        for point in ours.points().chunks(32) {
+            assert!(seen.insert(point.to_vec()), "{before:?}");
+        }
+    }
+}
+
+#[test]
+fn a_share_adds_no_part_to_a_set_without_its_own_commitment() {
+    let shares = shares_of(&SigningKey::from_bytes(&[1; 32]), 2, 3);
+    let begin = |by: usize, random: u8| shares[by].begin(b"a", &[], &[random; 32]);
+    for set in [[begin(1, 1).1, begin(2, 1).1], [begin(0, 2).1, begin(1, 1).1]] {
+        assert_eq!(shares[0].add(begin(0, 1).0, b"a", &set), Err(SignError::OtherSet));
+    }
+}

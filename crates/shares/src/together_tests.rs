@@ -127,3 +127,43 @@ fn a_dealer_cannot_raise_the_threshold() {
     let shown = (1..).zip(begun.iter().map(|(_, public)| public.clone())).collect();
     assert_eq!(begun.remove(0).0.deal(&shown).err(), Some(DealError::Dealer { id: 2 }));
 }
+
+#[test]
+fn a_split_has_a_majority_and_this_signer() {
+    assert_eq!(NewSplit::new(2, 4, 1).err(), Some(DealError::Threshold { threshold: 2, signers: 4 }));
+    let fits = |me| NewSplit::new(2, 3, me).is_ok();
+    assert_eq!([0, 1, 3, 4].map(fits), [false, true, true, false]);
+}
+
+#[test]
+fn the_piece_of_each_dealer_is_needed_and_checked() {
+    let old = shares_of(&key(), 2, 3);
+    let finish = |is_new: bool, change: &dyn Fn(&mut BTreeMap<u16, Piece>)| {
+        let begin = |share: &Share| {
+            let split = NewSplit::new(2, 3, share.signer()).unwrap();
+            if is_new {
+                split.of_new_key(&mut OsRng).unwrap()
+            } else {
+                split.of_same_key(*share.public_key(), Some(share), &[1, 2, 3], &mut OsRng).unwrap()
+            }
+        };
+        let (dealers, shown): (Vec<_>, Vec<_>) = old.iter().map(begin).unzip();
+        let shown = (1..).zip(shown).collect();
+        let mut dealt: Vec<_> = dealers.into_iter().map(|dealer| dealer.deal(&shown).unwrap()).collect();
+        let mut pieces = BTreeMap::from([(1, dealt[0].1[&2].clone()), (3, dealt[2].1[&2].clone())]);
+        change(&mut pieces);
+        let (collector, for_others) = dealt.remove(1);
+        assert_eq!(for_others.into_keys().collect::<Vec<_>>(), [1, 3], "its own piece stays here");
+        collector.finish(pieces).unwrap_err()
+    };
+    for id in [1, 3] {
+        for is_new in [false, true] {
+            assert_eq!(
+                finish(is_new, &|pieces| pieces.get_mut(&id).unwrap()[0] ^= 1),
+                DealError::Dealer { id }
+            );
+        }
+        assert_eq!(finish(false, &|pieces| drop(pieces.remove(&id))), DealError::Dealer { id });
+        assert_eq!(finish(true, &|pieces| drop(pieces.remove(&id))), DealError::Refused);
+    }
+}
