@@ -103,4 +103,15 @@ mod tests {
         }
         assert_eq!(CACHE.lock().unwrap().points.len(), KEPT);
     }
+
+    #[test]
+    fn messages_that_begin_alike_have_their_own_signatures() {
+        let (key, mut message) = (secret_key(0), vec![0xee; 32]);
+        for last in [1, 2] {
+            message.push(last);
+            for message in [&message[..], &message[..32], &[&message[..31], &[last]].concat()] {
+                assert_eq!(sign(&key, message), key.sign(message, SUITE, &[]).to_bytes());
+            }
+        }
+    }
 }

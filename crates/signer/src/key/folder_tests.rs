@@ -1,7 +1,8 @@
 //! Folders of keys in all layouts, with good and bad files.
 
 use super::*;
-use crate::key::keystore::tests::{PASSWORD, PBKDF2, SCRYPT};
+use crate::key::KeystoreFolder;
+use crate::key::keystore::tests::{PASSWORD, PBKDF2, SCRYPT, quick};
 use std::sync::Mutex;
 use tempfile::TempDir;
 
@@ -131,7 +132,7 @@ fn a_validator_that_its_client_disabled_does_not_sign() {
         assert_eq!(loaded.disabled, BTreeSet::from([public_key(SCRYPT)]));
         assert_eq!((reasons(&loaded).len(), left_out(&loaded).len()), (0, 1), "{:?}", loaded.left_out);
         assert_eq!(source.public_keys(|_, _| {}).unwrap().keys, BTreeSet::from([public_key(PBKDF2)]));
-        let added = crate::key::KeystoreFolder::read(&folder.path().join("validators")).unwrap();
+        let added = KeystoreFolder::read(&folder.path().join("validators")).unwrap();
         assert_eq!(added.keys, BTreeSet::from([public_key(PBKDF2)]), "{added:?}");
     }
     // A list that cannot be read may disable any of them.
@@ -185,7 +186,7 @@ fn a_keystore_that_a_running_client_uses_does_not_sign() {
     let [locked] = &reasons(&loaded)[..] else { panic!("{:?}", loaded.failures) };
     assert!(locked.contains("2.json: a running validator client"), "{locked}");
     assert_eq!(source.public_keys(|_, _| {}).unwrap().failures, loaded.failures);
-    assert!(crate::key::KeystoreFolder::read(folder.path()).unwrap().unusable[0].contains("2.json.lock"));
+    assert!(KeystoreFolder::read(folder.path()).unwrap().unusable[0].contains("2.json.lock"));
 }
 
 #[test]
@@ -256,4 +257,178 @@ fn progress_is_told_and_a_missing_folder_is_an_error() {
     told.sort_unstable();
     assert_eq!(told, [(1, 3), (2, 3), (3, 3)]);
     assert!(keys(folder.path().join("absent")).load(|_, _| {}).is_err());
+}
+
+fn hex_name(keystore: &str) -> String {
+    format!("0x{}", hex::encode(public_key(keystore).as_bytes()))
+}
+
+/// The keys of a client's data folder. A start, an enrollment and `key add-all` must find the same ones.
+fn keys_of_client(folder: &Path) -> BTreeSet<PublicKey> {
+    let source = KeyFolder::ValidatorClient(folder.to_owned());
+    let loaded = source.load(|_, _| {}).unwrap();
+    assert_eq!(reasons(&loaded), [""; 0]);
+    let keys = loaded.keys.into_keys().collect();
+    assert_eq!(source.public_keys(|_, _| {}).unwrap().keys, keys);
+    assert_eq!(KeystoreFolder::read(folder).unwrap().keys, keys);
+    keys
+}
+
+#[test]
+fn no_copy_of_a_disabled_validator_signs() {
+    let stores = [1, 2, 3, 4, 5].map(|seed| quick(seed, "pw", 2));
+    let names = stores.each_ref().map(|text| hex_name(text));
+    // The first and the last stay enabled. Nimbus disabled the fourth, although the list has it.
+    let list = [
+        listed(&stores[0], true, "keystore.json", ""),
+        listed(&stores[1], false, "keystore.json", ""),
+        format!("- enabled: false\n  voting_public_key: \"{}\"\n  type: web3signer\n", names[2]),
+        listed(&stores[3], true, "keystore.json", ""),
+    ];
+    let mut files = vec![
+        ("validators/validator_definitions.yml".to_owned(), list.concat()),
+        (format!("validators/{}/.disable", names[3]), String::new()),
+    ];
+    for (at, (name, text)) in names.iter().zip(&stores).enumerate() {
+        for name in [name.clone(), format!("0x0{at}")] {
+            files.push((format!("validators/{name}/keystore.json"), text.clone()));
+            files.push((format!("secrets/{name}"), "pw".to_owned()));
+        }
+        files.push((format!("copy-{at}.json"), text.clone()));
+    }
+    let folder = folder(&files.iter().map(|(name, text)| (name.as_str(), text.as_str())).collect::<Vec<_>>());
+    assert_eq!(keys_of_client(folder.path()), [0, 4].map(|at| public_key(&stores[at])).into());
+    let loaded = KeyFolder::ValidatorClient(folder.path().to_owned()).load(|_, _| {}).unwrap();
+    assert_eq!(loaded.disabled, [1, 2, 3].map(|at| public_key(&stores[at])).into());
+}
+
+#[test]
+fn no_key_signs_while_it_is_unknown_which_validators_are_disabled() {
+    let (good, one) = (listed(PBKDF2, true, "keystore.json", ""), hex_name(PBKDF2));
+    let folder = folder(&[
+        (&format!("validators/{one}/keystore.json"), PBKDF2),
+        (&format!("secrets/{one}"), PASSWORD),
+    ]);
+    let (source, list) = (
+        KeyFolder::ValidatorClient(folder.path().to_owned()),
+        folder.path().join("validators/validator_definitions.yml"),
+    );
+    let fails = || {
+        let named = source.public_keys(|_, _| {});
+        [source.load(|_, _| {}).is_err(), named.is_err(), KeystoreFolder::read(folder.path()).is_err()]
+    };
+    assert_eq!(fails(), [false; 3]);
+    for text in [
+        format!("{good}- enabled: false\n  voting_public_key: \"0x12\"\n").into_bytes(),
+        good.replace("enabled: true", "other: true").into_bytes(),
+        [good.as_bytes(), b"# \xc3\x28\n"].concat(),
+    ] {
+        std::fs::write(&list, &text).unwrap();
+        assert_eq!(fails(), [true; 3], "{}", String::from_utf8_lossy(&text));
+    }
+    std::fs::remove_file(&list).unwrap();
+    std::os::unix::fs::symlink(&list, &list).unwrap();
+    assert_eq!(fails(), [true; 3], "a link to itself");
+}
+
+#[test]
+fn the_files_of_a_copied_folder_count_before_those_that_its_list_names() {
+    let stores =
+        [(1, "here"), (2, "there"), (3, " given "), (4, "by key")].map(|(seed, it)| quick(seed, it, 2));
+    let names = stores.each_ref().map(|text| hex_name(text));
+    let original = folder(&[
+        (&format!("validators/{}/k.json", names[0]), "{"),
+        (&format!("validators/{}/k.json", names[1]), &stores[1]),
+        ("secrets/one", "outdated"),
+        ("secrets/two", "there"),
+    ]);
+    let list = [
+        listed(&stores[0], true, "k.json", "voting_keystore_password_path: /gone/secrets/one"),
+        listed(&stores[1], true, "k.json", "voting_keystore_password_path: /gone/secrets/two"),
+        listed(&stores[2], true, "k.json", "voting_keystore_password: \" given \""),
+        listed(&stores[3], true, "k.json", ""),
+    ];
+    let list = list.concat().replace("/gone", original.path().to_str().unwrap());
+    let copy = folder(&[
+        ("validators/validator_definitions.yml", &list),
+        (&format!("validators/{}/k.json", names[0]), &stores[0]),
+        (&format!("validators/{}/k.json", names[2]), &stores[2]),
+        (&format!("validators/{}/k.json", names[3]), &stores[3]),
+        ("secrets/one", "here"),
+        (&format!("secrets/{}", names[3]), "by key"),
+    ]);
+    assert_eq!(keys_of_client(copy.path()), stores.each_ref().map(|text| public_key(text)).into());
+}
+
+#[test]
+fn a_client_folder_has_one_keystore_for_each_validator() {
+    let [one, two, other] = [1, 2, 3].map(|seed| quick(seed, "pw ", 2));
+    let folder = folder(&[
+        ("validators/0x01/deposit_data.json", "[]"),
+        ("validators/0x01/keystore-m_1.json", &one),
+        ("validators/0x02/keystore-withdrawal.json", &other),
+        ("validators/0x02/voting-keystore.json", &two),
+        ("validators/moved-away/keystore.json", &other),
+        ("validators/0x03.tar", ""),
+        ("secrets/0x01", "pw \n"),
+        ("secrets/0x02", "pw "),
+        ("secrets/moved-away", "pw "),
+    ]);
+    assert_eq!(keys_of_client(folder.path()), [public_key(&one), public_key(&two)].into());
+}
+
+#[test]
+fn the_first_file_of_a_key_counts_and_each_has_its_own_password() {
+    let [one, two] = [(1, "one"), (2, "two")].map(|(seed, password)| quick(seed, password, 2));
+    let files = [
+        ("a.1.json", &*one),
+        ("a.1.txt", "one"),
+        ("a.2.JSON", &two),
+        ("a.2.txt", "two"),
+        ("b.json", &one),
+        ("b.txt", "one"),
+    ];
+    let folder = folder(&files);
+    let passwords = Passwords::Folder(folder.path().to_owned());
+    let loaded =
+        KeyFolder::Keystores { folder: folder.path().to_owned(), passwords }.load(|_, _| {}).unwrap();
+    let file_of = |text: &str| name(loaded.keys[&public_key(text)].keystore.as_deref().unwrap());
+    assert_eq!([file_of(&one), file_of(&two)], ["a.1.json", "a.2.JSON"]);
+}
+
+#[test]
+fn each_raw_key_signs_under_its_own_public_key_and_a_locked_keystore_does_not() {
+    let raw = |number: u8| format!("---\ntype: file-raw\nprivateKey: \"0x{}\"\n", hex::encode([number; 32]));
+    let folder = folder(&[
+        ("1.yaml", &(1..=12).map(raw).collect::<String>()),
+        ("2.yaml", "type: file-keystore\nkeystoreFile: k.json\nkeystorePasswordFile: password\n"),
+        ("3.yaml", "type: file-raw\nprivateKey: wrong\n"),
+        ("k.json", PBKDF2),
+        ("password", PASSWORD),
+    ]);
+    std::fs::write(folder.path().join("k.json.lock"), u64::from(std::process::id()).to_ne_bytes()).unwrap();
+    let source = KeyFolder::Configurations(folder.path().to_owned());
+    let loaded = source.load(|_, _| {}).unwrap();
+    assert!(loaded.keys.iter().all(|(name, key)| key.secret.public_key().to_core() == *name));
+    assert_eq!((loaded.keys.len(), loaded.failures.len()), (12, 2), "{:?}", loaded.failures);
+    let named = source.public_keys(|_, _| {}).unwrap();
+    assert_eq!((named.keys, named.failures.len()), (loaded.keys.into_keys().collect(), 2));
+}
+
+#[test]
+fn the_public_key_in_a_keystore_counts_before_its_names_and_without_any_it_is_reported() {
+    let (unnamed, other) = (PBKDF2.replace("\"pubkey\"", "\"other\""), hex_name(SCRYPT));
+    let folder = folder(&[
+        (&format!("{other}/{other}.json"), PBKDF2),
+        (&format!("by-name/{other}/{}.json", hex_name(PBKDF2)), &unnamed),
+        ("unnamed/1.json", &unnamed),
+        ("unnamed/2.json", "{"),
+        ("unnamed/3.json", "{}"),
+    ]);
+    let read = |name: &str| KeystoreFolder::read(&folder.path().join(name)).unwrap();
+    for name in [other.clone(), format!("by-name/{other}")] {
+        assert_eq!(read(&name).keys, [public_key(PBKDF2)].into(), "{name}");
+    }
+    let read = read("unnamed");
+    assert_eq!((read.keys.len(), read.unusable.len(), read.left_out.len()), (0, 2, 1), "{read:?}");
 }

@@ -85,8 +85,15 @@ mod tests {
         let held = File::open(&lock).unwrap();
         held.lock().unwrap();
         assert!(why_locked(&keystore).unwrap().contains("uses it"));
-        drop(held);
-        assert_eq!(why_locked(&keystore), None);
+        of_teku(u64::MAX);
+        assert!(why_locked(&keystore).unwrap().contains("uses it"), "whatever the file contains");
+        held.unlock().unwrap();
+        held.lock_shared().unwrap();
+        assert_eq!(why_locked(&keystore), None, "another signer looks at the same time");
+
+        std::fs::remove_file(&lock).unwrap();
+        std::os::unix::fs::symlink(&lock, &lock).unwrap();
+        assert!(why_locked(&keystore).unwrap().contains("may use it"), "the lock cannot be read");
     }
 
     #[test]
@@ -112,6 +119,8 @@ mod tests {
         let mut output = BufReader::new(child.stdout.take().unwrap()).lines();
         assert!(output.any(|line| line.unwrap().ends_with("locked")), "the child has ended");
         assert!(why_locked(&keystore).unwrap().contains("has locked it"));
+        std::fs::write(lock_file(&keystore), u64::MAX.to_ne_bytes()).unwrap();
+        assert!(why_locked(&keystore).unwrap().contains("has locked it"), "beside a leftover of Teku");
         drop(child.stdin.take());
         output.for_each(drop);
         assert!(child.wait().unwrap().success());

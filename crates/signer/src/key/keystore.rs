@@ -382,4 +382,33 @@ pub(crate) mod tests {
             }
         }
     }
+
+    /// A keystore that opens quickly. All have the same salt.
+    pub(crate) fn quick(seed: u8, password: &str, rounds: u32) -> String {
+        let (key, mut stretched) = (bls::SecretKey::key_gen(&[seed; 32], &[]).unwrap(), Stretched::default());
+        pbkdf2::pbkdf2_hmac::<Sha256>(password.as_bytes(), &[1], rounds, stretched.as_mut_slice());
+        let mut secret = key.to_bytes();
+        apply_cipher(&stretched, &[0; 16], &mut secret);
+        let mut json: serde_json::Value = serde_json::from_str(PBKDF2).unwrap();
+        json["pubkey"] = hex::encode(key.sk_to_pk().to_bytes()).into();
+        let crypto = &mut json["crypto"];
+        crypto["kdf"]["params"] = json!({"c": rounds, "dklen": 32, "prf": "hmac-sha256", "salt": "01"});
+        crypto["checksum"]["message"] = hex::encode(checksum_of(&stretched, &secret)).into();
+        crypto["cipher"]["params"]["iv"] = "00".repeat(16).into();
+        crypto["cipher"]["message"] = hex::encode(secret).into();
+        json.to_string()
+    }
+
+    #[test]
+    fn keystores_with_one_salt_each_need_their_own_password() {
+        let keystores = Keystores::default();
+        let open = |text: &str, password| keystores.decrypt(text, password).map(drop);
+        assert_eq!(open(&quick(1, "one", 2), "two"), Err(KeystoreError::Password));
+        for (seed, password, rounds) in [(1, "one", 2), (2, "two", 2), (3, "one", 3), (4, " One ", 2)] {
+            assert_eq!(open(&quick(seed, password, rounds), password), Ok(()), "{seed}");
+        }
+        assert_eq!(open(&quick(1, "one", 2), "two"), Err(KeystoreError::Password));
+        let newer = PBKDF2.replace("\"version\": 4", "\"version\": 5");
+        assert_eq!(open(&newer, PASSWORD), Err(KeystoreError::Version { found: 5 }));
+    }
 }

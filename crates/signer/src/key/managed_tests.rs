@@ -1,9 +1,10 @@
 //! Keystores that a key manager adds and removes.
 
 use super::*;
-use crate::key::keystore::tests::{PASSWORD, PBKDF2, SCRYPT};
+use crate::key::keystore::tests::{PASSWORD, PBKDF2, SCRYPT, quick};
 use crate::key::{KeyFolder, LoadedKeys};
-use interlock_disk::{RealDisk, SimDisk};
+use interlock_disk::sim::{Fault, FaultKind};
+use interlock_disk::{Operation, RealDisk, SimDisk};
 use std::collections::{BTreeMap, BTreeSet};
 
 fn public_key(keystore: &str) -> PublicKey {
@@ -137,5 +138,112 @@ fn a_keystore_that_was_removed_stays_so_after_a_power_cut() {
         disk.power_cut(seed);
         let found = disk.open(&folder.join(name(&key) + ".yaml"));
         assert!(found.is_err_and(|error| error.is_not_found()), "seed {seed}");
+    }
+}
+
+#[test]
+fn an_added_keystore_opens_with_the_spaces_of_its_password() {
+    for password in ["secret ", " secret", "two  words", "\"secret\""] {
+        let (folder, keystore) = (tempfile::tempdir().unwrap(), quick(1, password, 2));
+        let key = public_key(&keystore);
+        add_keystore(&RealDisk, folder.path(), &key, &keystore, &password.into()).unwrap();
+        let loaded = load(folder.path());
+        assert_eq!(loaded.keys.into_keys().collect::<Vec<_>>(), [key], "{password:?}: {:?}", loaded.failures);
+    }
+}
+
+#[test]
+fn only_files_that_a_key_manager_could_have_written_are_managed() {
+    let (folder, key) = (tempfile::tempdir().unwrap(), public_key(PBKDF2));
+    let (folder, ours) = (folder.path(), format!("{}.json", name(&key)));
+    let relative = Path::new("keys");
+    assert!(is_managed(relative, &key, &relative.join(&ours)));
+    assert!(keystore_file(relative, &key).is_absolute());
+    for other in
+        [folder.join("mine.json"), folder.join("sub").join(&ours), keystore_file(folder, &public_key(SCRYPT))]
+    {
+        assert!(!is_managed(folder, &key, &other), "{}", other.display());
+    }
+    let file = folder.join(name(&key) + ".yaml");
+    let managed = format!("type: file-keystore\nkeystoreFile: {ours}\nkeystorePasswordFile: p\n");
+    for (text, is_other) in [
+        (managed.clone(), false),
+        (managed.replace(&ours, "mine.json"), true),
+        (managed.replace(&ours, &format!("sub/{ours}")), true),
+        (managed.replace("file-keystore", "file-raw"), true),
+        (format!("{managed}privateKey: \"0x01\"\n"), true),
+    ] {
+        std::fs::write(&file, &text).unwrap();
+        assert_eq!(has_other_configuration(folder, &key), is_other, "{text}");
+    }
+    std::fs::remove_file(&file).unwrap();
+    std::os::unix::fs::symlink(&file, &file).unwrap();
+    assert!(has_other_configuration(folder, &key), "it cannot be read");
+}
+
+const KEYS: &str = "/keys";
+
+fn disk_with_folder() -> SimDisk {
+    let disk = SimDisk::new();
+    disk.create_dir(Path::new(KEYS)).unwrap();
+    disk.sync_dir(Path::new("/")).unwrap();
+    disk
+}
+
+fn add(disk: &SimDisk) -> Result<(), DiskError> {
+    add_keystore(disk, Path::new(KEYS), &public_key(PBKDF2), PBKDF2, &PASSWORD.into())
+}
+
+fn remove(disk: &SimDisk) -> Result<(), DiskError> {
+    remove_keystore(disk, Path::new(KEYS), &public_key(PBKDF2))
+}
+
+/// Whether the configuration, the whole keystore and the whole password exist.
+fn present(disk: &SimDisk) -> [bool; 3] {
+    let files = Files::new(Path::new(KEYS), &public_key(PBKDF2));
+    let has = |file: &Path, text: &str| disk.contents(file).is_some_and(|found| found == text.as_bytes());
+    [
+        disk.contents(&files.configuration).is_some(),
+        has(&files.keystore, PBKDF2),
+        has(&files.password, PASSWORD),
+    ]
+}
+
+#[test]
+fn after_a_power_cut_no_configuration_names_a_missing_file_and_each_success_counts() {
+    for (cut, seed) in (0..30).flat_map(|cut| (0..4).map(move |seed| (cut, seed))) {
+        for adds in [true, false] {
+            let disk = disk_with_folder();
+            if !adds {
+                add(&disk).unwrap();
+            }
+            disk.cut_after(cut);
+            let is_done = if adds { add(&disk) } else { remove(&disk) }.is_ok();
+            disk.power_cut(seed);
+            let (found, case) = (present(&disk), format!("adds: {adds}, cut {cut}, seed {seed}"));
+            assert!(!found[0] || found == [true; 3], "{case}: {found:?}");
+            assert!(!is_done || found == [adds; 3], "{case}: {found:?}");
+            assert!(is_done || cut < 29, "{case}");
+        }
+    }
+}
+
+#[test]
+fn each_failure_of_the_disk_is_reported_and_a_second_removal_is_durable() {
+    let once =
+        |operation, after| Fault { after, once: true, ..Fault::from_now(operation, "", FaultKind::Io) };
+    for after in 0..3 {
+        let disk = disk_with_folder();
+        disk.inject(once(Operation::Rename, after));
+        add(&disk).unwrap_err();
+        assert!(!present(&disk)[0], "file {after}");
+        for operation in [Operation::Remove, Operation::SyncDir] {
+            let disk = disk_with_folder();
+            add(&disk).unwrap();
+            disk.inject(once(operation, after));
+            remove(&disk).unwrap_err();
+            remove(&disk).unwrap();
+            assert_eq!(present(&disk.durable_copy(Path::new(KEYS))), [false; 3], "{operation} {after}");
+        }
     }
 }

@@ -1,12 +1,16 @@
 //! A server on this machine for the tests of key stores over HTTP. It answers like the real servers.
 
 use super::StoreError;
+use super::aws::signature::{Credentials, Post};
 use super::server::Server;
+use interlock_http::header::HeaderName;
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::thread;
+use std::time::Duration;
+use time::OffsetDateTime;
 
 pub(super) struct Asked {
     /// Method and path.
@@ -22,6 +26,22 @@ impl Asked {
         let found = self.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str())
     }
+
+    /// Whether AWS would accept its signature now, for this service in eu-central-1 and this secret access key.
+    pub(super) fn is_signed_for(&self, service: &str, secret: &str) -> bool {
+        let header = |name| (HeaderName::from_static(name), self.header(name).unwrap().parse().unwrap());
+        let (headers, host) = (["content-type", "x-amz-target"].map(header), self.header("host").unwrap());
+        let post = Post { service, host, region: "eu-central-1", headers: &headers, body: &self.text };
+        let found = self.header("authorization").unwrap();
+        let credentials = Credentials {
+            access_key_id: found.split(['=', '/']).nth(1).unwrap().to_owned(),
+            secret_access_key: secret.to_owned().into(),
+            session_token: self.header("x-amz-security-token").map(|token| token.to_owned().into()),
+        };
+        let now = OffsetDateTime::now_utc();
+        let signed_at = |age| post.sign(&credentials, now - Duration::from_secs(age)).unwrap();
+        (0..300).any(|age| signed_at(age).last().unwrap().1 == found)
+    }
 }
 
 /// An answer.
@@ -30,6 +50,8 @@ pub(super) enum Said {
     Text(u16, String),
     /// In chunks, like long answers.
     Chunked(Value),
+    /// These bytes, and then the server closes the connection.
+    Raw(&'static str),
     /// No answer: the server closes the connection.
     Gone,
     /// No answer, until the client closes the connection.
@@ -62,6 +84,7 @@ fn converse(mut stream: BufReader<TcpStream>, answer: &dyn Fn(&Asked) -> Said) {
                 let chunks = [first, second, ""].map(chunk).concat();
                 format!("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n{chunks}")
             }
+            Said::Raw(bytes) => return drop(stream.get_mut().write_all(bytes.as_bytes())),
             Said::Gone => return,
             Said::Silent => {
                 let _left = stream.read(&mut [0]);
@@ -120,5 +143,5 @@ pub(super) fn refused<T: std::fmt::Debug>(result: Result<T, StoreError>) -> Stri
 
 /// A client with a short timeout.
 pub(super) fn impatient(address: &str) -> Server {
-    Server::waiting(address.parse().unwrap(), None, None, std::time::Duration::from_millis(20)).unwrap()
+    Server::waiting(address.parse().unwrap(), None, None, Duration::from_millis(20)).unwrap()
 }

@@ -134,6 +134,7 @@ mod tests {
     use super::*;
     use crate::key::KeyFolder;
     use crate::key::stand_in::{Asked, Said, serve};
+    use std::sync::atomic::{AtomicBool, Ordering};
 
     const KEY: &str = "0x25295f0d1d592a90b333e26e85149708208e9f8e8bc18f6c77bd62f8ad7a6866";
 
@@ -208,5 +209,39 @@ mod tests {
             assert!(error.to_string().contains(problem), "{error}");
             assert!(begun.elapsed() < Duration::from_secs(50), "{:?}", begun.elapsed());
         }
+    }
+
+    /// Loads one key for each path, with these further fields. Returns the number of keys, and of failures.
+    fn load_paths(address: &str, paths: &[&str], more: &str) -> io::Result<(usize, usize)> {
+        let port = address.rsplit(':').next().unwrap();
+        let key = |path: &&str| {
+            format!(
+                "---\ntype: hashicorp\nserverHost: 127.0.0.1\nserverPort: {port}\nkeyPath: {path}\ntoken: t\n{more}\n"
+            )
+        };
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("keys.yaml"), paths.iter().map(key).collect::<String>()).unwrap();
+        let loaded = KeyFolder::Configurations(folder.path().to_owned()).load(|_, _| {})?;
+        Ok((loaded.keys.len(), loaded.failures.len()))
+    }
+
+    #[test]
+    fn a_bad_secret_stops_no_other_and_a_busy_server_is_asked_again() {
+        let is_busy = AtomicBool::new(true);
+        let address = serve(move |asked| match asked.what.as_str() {
+            "GET /good" if is_busy.swap(false, Ordering::Relaxed) => Said::Json(429, json!({})),
+            "GET /good" => Said::Json(200, json!({"data": {"value": KEY, "data": "a field of version 1"}})),
+            "GET /text" => Said::Json(200, json!({"data": {"value": "no key"}})),
+            "GET /page" => Said::Text(200, "<html>".to_owned()),
+            "GET /denied" => Said::Json(403, json!({})),
+            "GET /sealed" => Said::Json(503, json!({})),
+            _ => Said::Json(404, json!({})),
+        });
+        let paths = ["/absent", "/denied", "/text", "/page", "/good"];
+        assert_eq!(load_paths(&address, &paths, "tlsEnabled: false\ntimeout: 60000").unwrap(), (1, 4));
+        load_paths(&address, &["/good", "/sealed"], "tlsEnabled: false\ntimeout: 200").unwrap_err();
+        // This server has no TLS, so it must not get the token.
+        let over_tls = load_paths(&address, &["/good"], "tlsEnabled: true\ntimeout: 200");
+        assert!(!matches!(over_tls, Ok((1, _))));
     }
 }

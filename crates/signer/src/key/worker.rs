@@ -223,3 +223,7 @@ pub(super) fn publish(works: &watch::Sender<bool>, found: Result<(), &str>) {
         _ => {}
     }
 }
+
+#[cfg(test)]
+#[path = "worker_tests.rs"]
+mod tests;

@@ -372,4 +372,36 @@ mod tests {
             assert!(address(text).unwrap_err().contains("yubihsm-connector"), "{text}");
         }
     }
+
+    #[test]
+    fn a_lost_session_costs_no_signature_and_old_sessions_do_not_count() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut store = device(directory.path(), Algorithm::Ed25519);
+        let serial = store.ask(Client::device_info).unwrap().serial_number;
+        store.fields.serial_number = Some(serial.to_string());
+        store.opened = vec![Instant::now().checked_sub(SESSION_ENDS_AFTER).unwrap(); SESSIONS_MAX];
+        let is_lost = std::cell::Cell::new(true);
+        let once = |_: &Client| if is_lost.take() { Err(ErrorKind::ResponseError.into()) } else { Ok(7) };
+        assert_eq!(store.ask(once), Ok(7));
+        let always = store.ask(|_| -> Result<(), Error> { Err(ErrorKind::ResponseError.into()) });
+        assert!(matches!(always, Err(StoreError::Unavailable(_))), "{always:?}");
+        store.sign(b"text").unwrap();
+        (store.client, store.opened) = (None, vec![Instant::now(); SESSIONS_MAX]);
+        assert!(matches!(store.sign(b"text"), Err(StoreError::Unavailable(_))));
+        assert_eq!(store.message_max_bytes(), 2_000);
+    }
+
+    #[test]
+    fn only_errors_of_the_settings_end_the_use_of_a_device() {
+        for (kind, is_final) in [
+            (DeviceError::InsufficientPermissions, true),
+            (DeviceError::InvalidId, true),
+            (DeviceError::SessionsFull, false),
+            (DeviceError::InvalidSession, false),
+            (DeviceError::LogFull, false),
+        ] {
+            let error = Error::from(yubihsm::session::Error::from(kind));
+            assert_eq!(matches!(failed(error), StoreError::Refused(_)), is_final, "{kind:?}");
+        }
+    }
 }

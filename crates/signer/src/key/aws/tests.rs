@@ -39,6 +39,9 @@ fn answer(asked: &Asked) -> Said {
     if !signed_by.contains("Credential=AKID-2/") || asked.header("x-amz-security-token") != Some("s3cret") {
         return refusal("ExpiredTokenException");
     }
+    if !asked.is_signed_for("kms", "a/secret+key=") {
+        return refusal("InvalidSignatureException");
+    }
     let text = |field: &str| asked.body[field].as_str().unwrap();
     let message = || BASE64.decode(text("Message")).unwrap();
     let is_ed25519 = text("KeyId") == ED25519_KEY;
@@ -261,4 +264,67 @@ fn credentials_come_from_one_place_that_is_named() {
     assert!(found.contains("variable INTERLOCK_NO_SUCH_ID is missing"), "{found}");
     let error = with(&format!("{named}\nendpoint = \"http://10.0.0.1\"")).unwrap_err();
     assert!(error.contains("is another machine"), "{error}");
+}
+
+/// An operator corrects these at the service, so the key must sign again without a restart.
+#[test]
+fn no_refusal_of_the_service_is_final_and_only_throttling_is_repeated() {
+    let found = |kind: &str| problem(StatusCode::BAD_REQUEST, &json!({"__type": kind}));
+    for kind in [
+        "",
+        "AccessDeniedException",
+        "ExpiredTokenException",
+        "UnrecognizedClientException",
+        "InvalidSignatureException",
+        "NotFoundException",
+        "DisabledException",
+        "KMSInvalidStateException",
+    ] {
+        assert!(matches!(found(kind), StoreError::Unavailable(_)), "{kind}");
+    }
+    for kind in [
+        "Throttling",
+        "TooManyRequestsException",
+        "RequestLimitExceeded",
+        "LimitExceededException",
+        "SlowDown",
+    ] {
+        assert!(matches!(found(kind), StoreError::Interrupted(_)), "{kind}");
+    }
+}
+
+#[test]
+fn each_problem_of_a_credentials_file_may_pass() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut key = fields(&format!("key_arn = \"{ED25519_KEY}\"\ncredentials_file = \"c\"")).unwrap();
+    key.resolve_paths(directory.path());
+    let read = || key.source.read().map(|found| found.access_key_id);
+    assert!(matches!(read(), Err(StoreError::Interrupted(_))), "no file");
+    let section = |name: &str| format!("[{name}]\naws_access_key_id = {name}\naws_secret_access_key = s\n");
+    for text in [String::new(), "[default]\naws_access_key_id = A\n".to_owned(), section("default-2")] {
+        secret_file(directory.path(), "c", &text);
+        assert!(matches!(read(), Err(StoreError::Interrupted(_))), "{text}");
+    }
+    let path = secret_file(directory.path(), "c", &(section("default-2") + &section("default")));
+    assert_eq!(read().unwrap(), "default");
+    std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
+    assert!(matches!(read(), Err(StoreError::Interrupted(problem)) if problem.contains("chmod 600")));
+}
+
+#[test]
+fn each_named_variable_is_needed() {
+    for missing in ["access_key_id_env", "secret_access_key_env", "session_token_env"] {
+        let all = "access_key_id_env = 'PATH'\nsecret_access_key_env = 'PATH'\nsession_token_env = 'PATH'";
+        let lines = all.replace(&format!("{missing} = 'PATH'"), &format!("{missing} = 'INTERLOCK_NO_SUCH'"));
+        let key = fields(&format!("key_arn = \"{ED25519_KEY}\"\n{lines}")).unwrap();
+        assert!(refused(key.source.read().map(drop)).contains("INTERLOCK_NO_SUCH is missing"), "{missing}");
+    }
+}
+
+/// A store that was away at the start gets a request for a signature first.
+#[test]
+fn a_key_signs_without_an_earlier_request_for_its_public_key() {
+    let rig = Rig::new();
+    let signature = rig.kms(SECP256K1_KEY, "validator").sign(b"a vote").unwrap();
+    assert!(SecretKey::Secp256k1(secp256k1()).public_key().verify(b"a vote", &signature));
 }

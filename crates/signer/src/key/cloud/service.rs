@@ -198,4 +198,26 @@ mod tests {
         assert_eq!(ask(|count| if count < 3 { Said::Gone } else { Said::Json(200, json!({})) }).0, Ok(()));
         assert_eq!(ask(|_| Said::Gone).0.unwrap_err().kind, Kind::Unreachable);
     }
+
+    #[test]
+    fn an_answer_that_breaks_off_is_requested_again() {
+        const CUT: &str = "HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n{";
+        assert_eq!(
+            ask(|count| if count < 3 { Said::Raw(CUT) } else { Said::Json(200, json!({})) }),
+            (Ok(()), 3)
+        );
+        assert_eq!(ask(|_| Said::Raw(CUT)).0.unwrap_err().kind, Kind::Unreachable);
+    }
+
+    #[test]
+    fn a_service_gets_the_pause_that_it_asks_for_up_to_a_limit() {
+        const WAIT: &str =
+            "HTTP/1.1 429 x\r\nRetry-After: 120\r\nConnection: close\r\nContent-Length: 0\r\n\r\n";
+        let since = std::time::Instant::now();
+        assert_eq!(
+            ask(|count| if count == 1 { Said::Raw(WAIT) } else { Said::Json(200, json!({})) }).0,
+            Ok(())
+        );
+        assert!((PAUSE_MAX..Duration::from_secs(120)).contains(&since.elapsed()));
+    }
 }

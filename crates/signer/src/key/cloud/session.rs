@@ -53,3 +53,28 @@ impl<T> Session<T> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn credentials_are_used_until_they_are_old_or_rejected() {
+        let session = Session::default();
+        let get = |issued: u8| *session.get(|| Ok(issued)).unwrap();
+        let age = |seconds| {
+            session.newest().as_mut().unwrap().1 = Instant::now().checked_sub(Duration::from_secs(seconds));
+        };
+        assert!(!session.end(), "there are none");
+        session.get(|| Err(Failure::busy("busy"))).unwrap_err();
+        assert!(!session.end(), "none were issued");
+        assert_eq!([get(1), get(2)], [1, 1]);
+        age(60);
+        assert_eq!(get(3), 1);
+        // A metadata address gives credentials that end in 5 minutes.
+        age(299);
+        assert_eq!([get(4), get(5)], [4, 4]);
+        assert!(session.end() && session.end(), "each thread that was rejected tries again");
+        assert_eq!([get(6), get(7)], [6, 6]);
+    }
+}

@@ -116,3 +116,51 @@ fn secrets_are_read_side_by_side() {
     assert_eq!((found.len(), reasons(&found).len()), (640, 0));
     assert!(begun.elapsed() < Duration::from_secs(9), "{:?}", begun.elapsed());
 }
+
+#[test]
+fn each_secret_is_read_from_its_own_store_and_each_store_must_answer() {
+    let accounts = [Account::new(&[("one", KEYS[0])]), Account::new(&[("one", KEYS[1]), ("two", KEYS[2])])];
+    // So many that one thread reads from both stores.
+    let named = (0..AT_ONCE + 8).map(|at| accounts[at % 2].secret(Some("one")));
+    let wanted: Vec<_> = named.chain([accounts[1].secret(None)]).collect();
+    let found = load_with(&wanted, &|_| None).unwrap();
+    let expected = (0..AT_ONCE + 8).map(|at| KEYS[at % 2]).chain([KEYS[1], KEYS[2]]);
+    let expected: Vec<_> = expected.map(|key| secret_key(key).unwrap().public_key()).collect();
+    assert_eq!(found.iter().map(|key| key.as_ref().unwrap().public_key).collect::<Vec<_>>(), expected);
+    for account in &accounts {
+        account.say(|_| Some(Said::Json(503, json!({}))));
+        assert!(
+            load_with(&wanted[..2], &|_| None)
+                .is_err_and(|error| error.to_string().contains(&account.address))
+        );
+        account.say(|_| None);
+    }
+}
+
+/// Otherwise, a reload would treat the keys that it did not read as removed.
+#[test]
+fn a_cloud_that_lists_its_secrets_but_is_too_busy_to_give_them_fails_the_whole_load() {
+    let account = Account::new(&[("one", KEYS[0]), ("two", KEYS[1])]);
+    let source = KeyFolder::Cloud(account.secret(None));
+    assert_eq!(source.load(|_, _| {}).unwrap().keys.len(), 2);
+    assert_eq!(source.public_keys(|_, _| {}).unwrap().keys.len(), 2);
+    for (status, kind) in [(503, ""), (400, "ThrottlingException")] {
+        account.say(move |asked| {
+            asked.contains("GetSecretValue").then(|| Said::Json(status, json!({"__type": kind})))
+        });
+        assert!(source.load(|_, _| {}).is_err() && source.public_keys(|_, _| {}).is_err(), "{status}");
+    }
+}
+
+#[test]
+fn a_list_with_an_empty_page_goes_on_and_one_with_a_missing_page_fails() {
+    let list = |last: Result<(Vec<String>, Option<String>), Failure>| {
+        pages(|cursor| match cursor.as_deref() {
+            None => Ok((vec!["one".to_owned()], Some("2".to_owned()))),
+            Some("2") => Ok((Vec::new(), Some("3".to_owned()))),
+            _ => last.clone(),
+        })
+    };
+    assert_eq!(list(Ok((vec!["two".to_owned()], None))).unwrap(), ["one", "two"]);
+    assert_eq!(list(Err(Failure::lasting("denied"))), Err(Failure::lasting("denied")));
+}

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::key::credential::tests::secret_file;
+use crate::key::stand_in::{refused, unavailable};
 use cryptoki::context::{CInitializeArgs, CInitializeFlags};
 use cryptoki::session::UserType;
 use cryptoki::types::AuthPin;
@@ -32,6 +33,7 @@ fn keys_in_softhsm() {
         machine.a_logout_and_a_restart_of_the_module_are_survived();
         machine.a_lost_token_comes_back();
         machine.what_only_an_operator_can_correct_is_told_apart();
+        machine.a_key_is_the_only_match_in_its_own_token();
         // This test is last, because it changes the PIN of the token.
         machine.a_refused_pin_is_never_tried_again();
         return;
@@ -149,6 +151,56 @@ impl Machine {
         );
     }
 
+    /// Adds a second token with another PIN, and with two keys of one label.
+    fn a_key_is_the_only_match_in_its_own_token(&self) {
+        let softhsm = |arguments: &[&str]| self.run("softhsm2-util", arguments);
+        softhsm(&["--init-token", "--free", "--label", "validators-2", "--pin", "2222", "--so-pin", "5678"]);
+        for id in ["01", "02"] {
+            self.run("openssl", &["genpkey", "-out", "key.pem", "-algorithm", "ED25519"]);
+            softhsm(&[
+                "--import",
+                "key.pem",
+                "--label",
+                ED25519,
+                "--id",
+                id,
+                "--token",
+                "validators-2",
+                "--pin",
+                "2222",
+            ]);
+        }
+        let second = |id: Option<u8>, pin: &str| Pkcs11Key {
+            token: Token::Label("validators-2".to_owned()),
+            id: id.map(|id| vec![id]),
+            pin: Pin::File(secret_file(&self.directory, "second-pin", pin)),
+            ..self.key(ED25519)
+        };
+        let found = |key: Pkcs11Key| open(&key).public_key();
+        assert!(refused(found(second(Some(1), PIN))).contains("PinIncorrect"));
+        // That PIN is still tried for the first token, and the corrected one for the second.
+        let first = found(self.key(ED25519)).unwrap();
+        let [one, two] = [1, 2].map(|id| found(second(Some(id), "2222")).unwrap());
+        assert!(first != one && first != two && one != two);
+        assert!(refused(found(second(None, "2222"))).contains("several matching"));
+        assert!(
+            refused(found(Pkcs11Key { id: Some(vec![2]), ..self.key(ED25519) })).contains("does not have")
+        );
+
+        let module = Module::of(self.module).enter().unwrap();
+        let slot_of = |key: Pkcs11Key| key.slot(module.library()).unwrap().0;
+        let (of_first, of_second) = (slot_of(self.key(ED25519)), slot_of(second(None, "2222")));
+        assert_eq!(found(Pkcs11Key { token: Token::Slot(of_first.id()), ..self.key(ED25519) }), Ok(first));
+        let by_slot = Pkcs11Key { token: Token::Slot(of_second.id()), ..second(Some(1), "2222") };
+        assert_eq!(found(by_slot.clone()), Ok(one));
+
+        // The keys above have ended, but this test still uses the module.
+        let (mut store, session) = (open(&by_slot), module.library().open_rw_session(of_second).unwrap());
+        store.sign(b"text").unwrap();
+        session.destroy_object(by_slot.objects(&session, ObjectClass::PRIVATE_KEY).unwrap()[0]).unwrap();
+        assert!(unavailable(store.sign(b"text")).contains("no longer has the key"));
+    }
+
     /// The test makes the refused PIN the PIN of the token. So a second try would succeed.
     fn a_refused_pin_is_never_tried_again(&self) {
         let wrong = "4321";
@@ -243,4 +295,22 @@ fn both_forms_of_a_point_are_read() {
     assert_eq!(scheme_key(KeyType::EC_EDWARDS, &[7; 57]), None);
     assert_eq!(scheme_key(KeyType::EC, &[&[0x04][..], &[7; 64]].concat()), None);
     assert_eq!(scheme_key(KeyType::RSA, &key), None);
+}
+
+#[test]
+fn only_an_answer_about_the_pin_ends_the_logins() {
+    let is_final = |code| refuses_pin(&Error::Pkcs11(code, cryptoki::context::Function::Login));
+    for code in [
+        RvError::PinIncorrect,
+        RvError::PinInvalid,
+        RvError::PinLenRange,
+        RvError::PinExpired,
+        RvError::PinLocked,
+    ] {
+        assert!(is_final(code), "{code:?}");
+    }
+    for code in [RvError::DeviceError, RvError::DeviceRemoved, RvError::GeneralError, RvError::SessionClosed]
+    {
+        assert!(!is_final(code), "{code:?}");
+    }
 }

@@ -120,3 +120,28 @@ fn a_derivation_without_bounds_is_not_tried() {
     assert!(scrypt(1 << 21, 8, 1).unwrap().contains("1 GiB"));
     assert!(scrypt(u64::MAX, u16::MAX, u16::MAX).unwrap().contains("1 GiB"));
 }
+
+#[test]
+fn each_encrypted_file_has_its_own_salt_and_only_keys_of_known_types_fit() {
+    let [_, key] = keys();
+    let salt_of = |text: &str| {
+        let (_, document) = SecretDocument::from_pem(text).unwrap();
+        let info = EncryptedPrivateKeyInfo::try_from(document.as_bytes()).unwrap();
+        info.encryption_algorithm.pbes2().unwrap().kdf.scrypt().unwrap().salt.to_vec()
+    };
+    let [one, other] = [(); 2].map(|()| encrypt(&key, PASSPHRASE).unwrap());
+    assert_ne!(salt_of(&one), salt_of(&other));
+    assert_eq!(decrypt(&one, PASSPHRASE, Path::new("key")).unwrap().public_key(), key.public_key());
+    // The file would open as a key of another chain.
+    let polygon = SecretKey::Secp256k1Ethereum(k256::ecdsa::SigningKey::from_slice(&[5; 32]).unwrap());
+    encrypt(&polygon, PASSPHRASE).map(drop).unwrap_err();
+
+    let x25519 =
+        AlgorithmIdentifierRef { oid: ObjectIdentifier::new_unwrap("1.3.101.110"), parameters: None };
+    let cost = scrypt::Params::new(14, 8, 1, 32).unwrap();
+    let parameters = Parameters::scrypt_aes256cbc(cost, &[1; 16], &[2; 16]).unwrap();
+    let private = [&OCTET_STRING_32[..], &[5; 32]].concat();
+    let file = PrivateKeyInfo::new(x25519, &private).encrypt_with_params(parameters, PASSPHRASE).unwrap();
+    let opened = decrypt(&file.to_pem(ENCRYPTED, LineEnding::LF).unwrap(), PASSPHRASE, Path::new("key"));
+    assert_eq!(opened.map(drop).unwrap_err(), "it has no Ed25519 or secp256k1 key");
+}

@@ -333,3 +333,7 @@ fn order_of(introduced: &BTreeMap<SignerId, Introduction>) -> Vec<SignerId> {
 fn id_of(signers: &[SignerId], signer: &SignerId) -> u16 {
     (1..).zip(signers).find(|(_, name)| *name == signer).map_or(0, |(id, _)| id)
 }
+
+#[cfg(test)]
+#[path = "deal_tests.rs"]
+mod tests;

@@ -345,4 +345,4 @@ impl Link {
 
 #[cfg(test)]
 #[path = "give_tests.rs"]
-mod tests;
+pub(super) mod tests;

@@ -7,10 +7,11 @@ use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::Pki;
 use interlock_core::cometbft::Timestamp;
 use interlock_core::{ChainIdentity, ClusterId, Epoch, PublicKey};
-use interlock_disk::sim::{Fault, FaultKind};
+use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
 use interlock_disk::{Disk as _, Operation, SimDisk};
 use interlock_privval::{
-    SignedMsgType, Timestamp as WireTime, Vote, vote_extension_sign_bytes, vote_sign_bytes,
+    SignBytesRequest, SignedMsgType, Timestamp as WireTime, Vote, raw_bytes_sign_bytes,
+    vote_extension_sign_bytes, vote_sign_bytes,
 };
 use interlock_proto::Role;
 use rand_core::{OsRng, RngCore as _};
@@ -21,13 +22,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const CHAIN: &str = "chain-1";
 const STATE: &str = "/state";
 
-struct World {
-    disk: SimDisk,
-    split: SplitKey,
+/// One signer of a split key.
+pub(in crate::key::share) struct World {
+    pub(in crate::key::share) disk: SimDisk,
+    pub(in crate::key::share) split: Arc<SplitKey>,
+    pub(in crate::key::share) key: KeyId,
+    gate: Arc<Gate>,
     view: watch::Sender<Option<KeyView>>,
     lost: Arc<AtomicBool>,
-    key: KeyId,
-    _lock: Arc<DirectoryLock>,
+    lock: Option<Arc<DirectoryLock>>,
 }
 
 fn name() -> KeyName {
@@ -39,12 +42,25 @@ impl World {
     fn new() -> Self {
         let whole = SigningKey::from_bytes(&[42; 32]);
         let mut shares = interlock_shares::split(&whole.to_scalar().to_bytes(), 2, 3, &mut OsRng).unwrap();
-        let split = SplitKey::new(shares.remove(0), 2);
+        let tls = Pki::new().files("alpha", Role::Signer).load().unwrap();
+        let cosigner = |name| Cosigner::new(&SignerId::parse(name).unwrap(), "127.0.0.1:1", &tls);
+        let cosigners = ["beta", "gamma"].into_iter().filter_map(cosigner).map(Arc::new).collect();
+        Self::of(shares.remove(0), 2, cosigners, Duration::from_secs(1))
+    }
+
+    pub(in crate::key::share) fn of(
+        share: Share,
+        threshold: u16,
+        cosigners: Vec<Arc<Cosigner>>,
+        timeout: Duration,
+    ) -> Self {
+        let split = Arc::new(SplitKey::new(share, threshold));
         let chain = ChainId::parse(CHAIN).unwrap();
         let public_key = PublicKey::new(&split.public_key()).unwrap();
         let key = KeyId::of(&ChainIdentity::Cometbft(chain.clone()), &public_key);
-        let (disk, state) = (SimDisk::new(), Path::new(STATE));
+        let (disk, state, gate) = (SimDisk::new(), Path::new(STATE), Arc::new(Gate::default()));
         disk.create_dir(state).unwrap();
+        disk.sync_dir(Path::new("/")).unwrap();
         let signer = SignerId::parse("alpha").unwrap();
         let new_watermark = NewWatermark {
             signer,
@@ -56,9 +72,8 @@ impl World {
         };
         let path = share_path_of(state, &name());
         Watermark::create_at(&disk, &path, &name(), new_watermark).unwrap();
-        let watermark = Watermark::open_at(&disk, &path, &name(), key).unwrap();
-        let tls = Pki::new().files("alpha", Role::Signer).load().unwrap();
-        let cosigner = |name| Cosigner::new(&SignerId::parse(name).unwrap(), "127.0.0.1:1", &tls);
+        let watermark =
+            Watermark::open_at(&GatedDisk::new(disk.clone(), &gate), &path, &name(), key).unwrap();
         let (view, views) = watch::channel(None);
         let lost = Arc::new(AtomicBool::new(false));
         let told = Arc::clone(&lost);
@@ -69,17 +84,17 @@ impl World {
             chain_id: chain,
             view: views,
             watermark: Some(Arc::new(Mutex::new(watermark))),
-            cosigners: ["beta", "gamma"].into_iter().filter_map(cosigner).map(Arc::new).collect(),
-            timeout: Duration::from_secs(1),
+            cosigners,
+            timeout,
             state_lock: Arc::downgrade(&lock),
             lost: Box::new(move |_| told.store(true, Ordering::Relaxed)),
         });
         assert!(connected);
-        Self { disk, split, view, lost, key, _lock: lock }
+        Self { disk, split, key, gate, view, lost, lock: Some(lock) }
     }
 
     /// A guard node says that this is the newest approval.
-    fn approve(&self, message: &[u8]) {
+    pub(in crate::key::share) fn approve(&self, message: &[u8]) {
         self.tell(message, |_| {});
     }
 
@@ -130,11 +145,11 @@ fn vote(height: i64, block: u8, seconds: i64) -> Vote {
     vote
 }
 
-fn bytes(height: i64, block: u8, seconds: i64) -> Vec<u8> {
+pub(in crate::key::share) fn bytes(height: i64, block: u8, seconds: i64) -> Vec<u8> {
     vote_sign_bytes(CHAIN, &vote(height, block, seconds))
 }
 
-fn extension(height: i64) -> Vec<u8> {
+pub(in crate::key::share) fn extension(height: i64) -> Vec<u8> {
     vote_extension_sign_bytes(CHAIN, &vote(height, 1, 1))
 }
 
@@ -178,7 +193,7 @@ async fn without_an_approval_only_harmless_messages_are_signed() {
     world.ask(&[TRIAL]).await.unwrap();
     world.approve(&asked);
     world.ask(&[&asked, &extension(5)]).await.unwrap();
-    let later = bytes(6, 1, 1);
+    let (later, next_round) = (bytes(6, 1, 1), Vote { round: 1, ..vote(5, 1, 1) });
     for (messages, what) in [
         (vec![&extension(5)[..]], "an extension without its vote"),
         (vec![&asked, &extension(6)], "an extension of another vote"),
@@ -186,6 +201,12 @@ async fn without_an_approval_only_harmless_messages_are_signed() {
         (vec![&extension(5), &asked], "the vote second"),
         (vec![&asked, &extension(5), &extension(5)], "too many"),
         (vec![TRIAL, &later], "a vote with a trial"),
+        (vec![&asked, TRIAL], "a trial with a vote"),
+        (vec![&[TRIAL, b"!"].concat()], "more than a trial"),
+        (vec![&raw_bytes(CHAIN), &later], "a vote with raw bytes"),
+        (vec![&raw_bytes("chain-2")], "raw bytes of another chain"),
+        (vec![&vote_sign_bytes("chain-2", &vote(5, 1, 1))], "a vote of another chain"),
+        (vec![&asked, &vote_extension_sign_bytes(CHAIN, &next_round)], "an extension of another round"),
         (vec![b"any bytes"], "unknown bytes"),
         (vec![&asked[1..]], "half a vote"),
         (vec![], "nothing"),
@@ -238,7 +259,7 @@ async fn without_a_durable_watermark_no_share_is_given_until_a_restart() {
     let (world, asked) = (World::new(), bytes(5, 1, 1));
     world.approve(&asked);
     world.disk.inject(Fault::from_now(Operation::SyncData, "share", FaultKind::Io));
-    for messages in [&[&asked[..]], &[&asked[..]], &[TRIAL]] {
+    for messages in [&[&asked[..]], &[&asked[..]], &[TRIAL], &[&raw_bytes(CHAIN)[..]]] {
         let refused = world.ask(messages).await;
         assert!(matches!(refused, Err(NoShare::Watermark(LocalRefusal::Failed { .. }))), "{refused:?}");
     }
@@ -277,4 +298,141 @@ fn timestamps_are_compared_too() {
     };
     assert_eq!(of(1).payload, of(2).payload);
     assert_eq!(of(2).timestamp, Timestamp { seconds: 2, nanos: 0 });
+}
+
+fn raw_bytes(chain: &str) -> Vec<u8> {
+    let (raw_bytes, unique_id) = (b"parts".to_vec(), b"commitment".to_vec());
+    raw_bytes_sign_bytes(&SignBytesRequest { value: chain.into(), raw_bytes, unique_id })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_key_that_is_not_active_signs_only_trials() {
+    let (world, asked, raw) = (World::new(), bytes(5, 1, 1), raw_bytes(CHAIN));
+    assert_eq!(world.ask(&[&raw]).await, Err(NoShare::NotDescribed));
+    world.tell(&asked, |view| view.active = false);
+    for messages in [&[&raw[..]][..], &[&asked, &extension(5)]] {
+        assert_eq!(world.ask(messages).await, Err(NoShare::NotActive));
+        assert_eq!(world.ask_as(Caller::ThisSigner, messages).await, Err(NoShare::NotActive));
+    }
+    world.ask(&[TRIAL]).await.unwrap();
+    world.tell(&asked, |view| (view.approved, view.content) = (None, None));
+    world.ask(&[&raw]).await.unwrap();
+    assert!(matches!(world.ask(&[&asked]).await, Err(NoShare::NotApproved { .. })));
+}
+
+/// Otherwise, one request of another signer could stop this share for all heights below it.
+#[tokio::test(start_paused = true)]
+async fn a_request_without_an_approval_leaves_no_mark() {
+    let (world, asked) = (World::new(), bytes(5, 1, 1));
+    world.approve(&asked);
+    world.ask(&[&bytes(900, 1, 1)]).await.unwrap_err();
+    world.ask(&[&bytes(900, 1, 1), &extension(900)]).await.unwrap_err();
+    world.ask(&[&bytes(5, 2, 1), &extension(5)]).await.unwrap_err();
+    let delta = SignerId::parse("delta").unwrap();
+    world.approve(&bytes(6, 1, 1));
+    world.ask_as(Caller::Cosigner(&delta), &[&bytes(6, 1, 1)]).await.unwrap_err();
+    world.approve(&asked);
+    world.ask(&[&asked]).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_share_waits_through_older_news_at_its_height() {
+    let (world, asked) = (World::new(), bytes(5, 1, 1));
+    let prevote = vote_sign_bytes(CHAIN, &Vote { msg_type: SignedMsgType::Prevote.into(), ..vote(5, 1, 1) });
+    world.approve(&bytes(4, 1, 1));
+    let news = async {
+        let pause = || tokio::time::sleep(Duration::from_millis(150));
+        pause().await;
+        world.approve(&prevote);
+        pause().await;
+        world.tell(&asked, |view| view.content = None);
+        pause().await;
+        world.approve(&asked);
+    };
+    let messages: [&[u8]; 1] = [&asked];
+    tokio::join!(world.ask(&messages), news).0.unwrap();
+    assert!(matches!(world.ask(&[&prevote]).await, Err(NoShare::Passed { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_share_that_was_given_is_known_after_a_power_cut() {
+    let (asked, other, beta) = (bytes(5, 1, 1), bytes(5, 2, 1), SignerId::parse("beta").unwrap());
+    for caller in [Caller::ThisSigner, Caller::Cosigner(&beta)] {
+        for messages in [&[&asked[..]][..], &[&asked, &extension(5)]] {
+            let world = World::new();
+            world.approve(&bytes(4, 1, 1));
+            let refused = world.ask_as(caller, &[&bytes(4, 1, 1)]).await;
+            assert!(matches!(refused, Err(NoShare::Watermark(_))), "at the floor: {refused:?}");
+            assert!(!world.lost.load(Ordering::Relaxed), "a refusal is no failure of the disk");
+            world.approve(&asked);
+            world.ask_as(caller, messages).await.unwrap();
+            let (disk, path) =
+                (world.disk.durable_copy(Path::new(STATE)), share_path_of(Path::new(STATE), &name()));
+            let reopened = Watermark::open_at(&disk, &path, &name(), world.key).unwrap();
+            let Some(Cosigned::Guarded { position, content }) = parse(&other) else { panic!("a vote") };
+            let refused = reopened.check(Mark { position, payload: content.payload });
+            assert!(matches!(refused, Err(LocalRefusal::Conflict { .. })), "{caller:?}: {refused:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_signer_that_does_not_run_gives_no_share_for_a_vote() {
+    let (mut world, asked) = (World::new(), bytes(5, 1, 1));
+    world.approve(&asked);
+    world.lock = None;
+    assert_eq!(world.ask(&[&asked]).await, Err(NoShare::NotRunning), "another process may have the disk");
+
+    let mut world = World::new();
+    world.view = watch::channel(None).0;
+    assert_eq!(world.ask(&[&asked]).await, Err(NoShare::NotRunning), "no news can come");
+
+    let mut world = World::new();
+    world.approve(&asked);
+    Arc::get_mut(&mut world.split).unwrap().link.get_mut().unwrap().watermark = None;
+    assert_eq!(world.ask(&[&asked]).await, Err(NoShare::NotRunning), "no watermark");
+    assert_eq!(world.ask(&[&raw_bytes(CHAIN)]).await, Err(NoShare::NotRunning));
+    world.ask(&[TRIAL]).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_write_that_hangs_keeps_the_state_directory_locked() {
+    let (mut world, asked) = (World::new(), bytes(5, 1, 1));
+    world.approve(&asked);
+    world.gate.set_closed(true);
+    let (split, gate) = (Arc::clone(&world.split), Arc::clone(&world.gate));
+    let mut asking =
+        tokio::spawn(async move { split.allow(Caller::ThisSigner, vec![asked]).await.map(drop) });
+    let (hangs, hanging) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || {
+        gate.wait_for_a_sync();
+        hangs.send(())
+    });
+    tokio::select! {
+        answer = &mut asking => panic!("an answer before the sync: {answer:?}"),
+        waited = hanging => waited.unwrap(),
+    }
+    world.lock = None;
+    let is_locked = world.disk.lock(&Path::new(STATE).join("lock")).is_err();
+    let has_answered = asking.is_finished();
+    world.gate.set_closed(false);
+    assert!(is_locked && !has_answered, "locked: {is_locked}, answered: {has_answered}");
+    asking.await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_set_of_each_message_has_the_size_of_the_threshold() {
+    let (world, asked) = (World::new(), bytes(5, 1, 1));
+    world.approve(&asked);
+    let one = world.split.begin(b"m", &[]).unwrap().1;
+    let allowed = world.split.allow(Caller::ThisSigner, vec![asked, extension(5)]).await.unwrap();
+    allowed.check_set(&[vec![one], vec![one]], 0).unwrap();
+    for before in [vec![vec![one]], vec![vec![one], vec![]], vec![vec![one, one], vec![one]]] {
+        allowed.check_set(&before, 0).unwrap_err();
+    }
+    let allowed = world.split.allow(Caller::ThisSigner, vec![raw_bytes(CHAIN)]).await.unwrap();
+    allowed.check_set(&[vec![one, one]], 0).unwrap_err();
+    let link = world.split.link().unwrap();
+    assert!(link.timeout > link.patience(1) && link.patience(1) > link.patience(2));
+    assert!(link.patience(6) > link.timeout / 2, "the last of seven signers has time too");
 }

@@ -162,3 +162,7 @@ impl dealer_server::Dealer for Inbox {
         is_known.then(|| Response::new(Delivered {})).ok_or_else(stranger)
     }
 }
+
+#[cfg(test)]
+#[path = "letters_tests.rs"]
+mod tests;

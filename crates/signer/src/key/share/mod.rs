@@ -6,6 +6,8 @@
 
 mod ask;
 mod cosigner;
+#[cfg(test)]
+mod cosigning_tests;
 mod deal;
 mod give;
 mod letters;

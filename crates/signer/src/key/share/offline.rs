@@ -81,6 +81,7 @@ pub(super) fn read_share(file: &Path) -> Result<Share, KeyFileError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::key::credential::tests::secret_file;
     use std::os::unix::fs::PermissionsExt as _;
 
     /// An operator who kept only shares gets a key file that signs as the old one.
@@ -111,5 +112,30 @@ mod tests {
         // It can be split again.
         let again = split_key_file(&joined, 2, 2).unwrap();
         assert_eq!(again.public_key, split.public_key);
+    }
+
+    #[test]
+    fn share_files_are_private_checked_together_and_keep_their_threshold() {
+        let scratch = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| secret_file(scratch.path(), name, text);
+        let whole = write("whole.key", &BASE64.encode([5; 32]));
+        let files_of = |key: &Path, name: &str| -> Vec<PathBuf> {
+            let texts = split_key_file(key, 3, 4).unwrap().texts;
+            texts.iter().enumerate().map(|(at, text)| write(&format!("{name}{at}"), text)).collect()
+        };
+        let mut files = files_of(&whole, "first");
+        assert_eq!(files.len(), 4);
+        join_share_files(&files[..2]).map(drop).unwrap_err();
+        let [joined, again] = [(); 2].map(|()| join_share_files(&files[1..]).unwrap());
+        assert_ne!(joined.texts, again.texts, "the bytes for nonces are random");
+        let second = files_of(&write("joined.key", &joined.texts[0]), "second");
+        assert_eq!(read_share(&second[0]).unwrap().public_key(), &joined.public_key);
+
+        files[3].clone_from(&second[3]);
+        assert!(matches!(check_share_files(&files, 3), Err(SharesError::Shares(DealError::DoNotFit))));
+        std::fs::set_permissions(&files[3], std::fs::Permissions::from_mode(0o640)).unwrap();
+        assert!(matches!(read_share(&files[3]), Err(KeyFileError::Permissions { .. })));
+        assert!(matches!(check_share_files(&files, 3), Err(SharesError::Key(_))));
+        assert!(matches!(join_share_files(&files), Err(SharesError::Key(_))));
     }
 }

@@ -4,6 +4,7 @@
 #[path = "../../../tests/signers/rig/mod.rs"]
 mod rig;
 mod secp256k1;
+mod stores;
 
 use super::*;
 use crate::adapter::cometbft::Request;

@@ -375,3 +375,75 @@ async fn a_start_opens_the_key_and_tries_it() {
     let error = open().unwrap_err().to_string();
     assert!(error.contains("key val in transit, version 1 is unusable: it is sealed"), "{error}");
 }
+
+/// An agent replaces the file while the signer runs.
+#[test]
+fn each_problem_of_the_token_file_may_pass() {
+    let rig = Rig::new();
+    let (mut vault, file) = (rig.vault("val", 1), rig.directory.path().join("token"));
+    let mut is_repeated = || matches!(vault.sign(b"a vote"), Err(StoreError::Interrupted(_)));
+    for text in ["", "t0ken\nt0ken", "t0\u{7}ken"] {
+        rig.write_token(text);
+        assert!(is_repeated(), "{text:?}");
+    }
+    rig.write_token("t0ken-1");
+    std::fs::set_permissions(&file, std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
+    assert!(is_repeated(), "others can read it");
+    std::fs::remove_file(file).unwrap();
+    assert!(is_repeated(), "no file");
+    rig.write_token("t0ken-1 \n");
+    signs(&mut vault, 1);
+}
+
+#[test]
+fn only_a_version_that_is_archived_can_come_back() {
+    let rig = Rig::new();
+    rig.set(Some(|| {
+        let data = json!({"type": "ed25519", "keys": {"5": {}}, "min_available_version": 2, "min_decryption_version": 4});
+        Said::Json(200, json!({ "data": data }))
+    }));
+    let is_final = |version| matches!(rig.vault("val", version).public_key(), Err(StoreError::Refused(_)));
+    assert_eq!([1, 2, 3, 4, 5].map(is_final), [true, false, false, true, true]);
+    rig.set(Some(|| Said::Json(500, json!({"errors": ["less than the minimum encryption key version"]}))));
+    let found = rig.vault("val", 1).sign(b"a vote");
+    assert!(matches!(&found, Err(StoreError::Unavailable(why)) if why.contains("min_encryption_version=1")));
+}
+
+#[test]
+fn requests_go_to_the_configured_mount() {
+    let address = serve(|asked| {
+        assert_eq!(asked.header("x-vault-request"), Some("true"));
+        Said::Json(400, json!({"errors": [asked.what]}))
+    });
+    let fields =
+        fields(&format!("address = '{address}'\nmount = '/a/b/'\nkey_name = 'k'\nkey_version = 1")).unwrap();
+    assert!(StoreFields::token(&fields, true).is_none(), "an agent has the token");
+    let mut vault = Vault { fields, server: None };
+    assert_eq!(unavailable(vault.public_key()), "HTTP status 400: GET /v1/a/b/keys/k");
+    assert_eq!(unavailable(vault.sign(b"a vote")), "HTTP status 400: POST /v1/a/b/sign/k");
+}
+
+#[test]
+fn a_token_is_renewed_only_if_that_is_wanted_and_possible() {
+    const HOUR: u64 = 3_600;
+    let look = |renews, renewable: bool, ttl: u64, renewal: u16| {
+        let created = unix_seconds(SystemTime::now()) - 86_400;
+        let address = serve(move |asked| match asked.what.as_str() {
+            "GET /v1/auth/token/lookup-self" => Said::Json(
+                200,
+                json!({"data": {"ttl": ttl, "renewable": renewable, "creation_time": created, "path": "auth/token/create"}}),
+            ),
+            _ => Said::Json(renewal, json!({"auth": {"lease_duration": HOUR}})),
+        });
+        let key = fields(&format!("address = '{address}'\nkey_name = 'k'\nkey_version = 1")).unwrap();
+        let token = key.look_at_token(renews).ok()?;
+        Some((token.ends_in.map(|left| left.as_secs()), token.look_again.as_secs()))
+    };
+    assert_eq!(look(true, true, 60, 200), Some((None, HOUR / 3)));
+    assert_eq!(look(true, true, HOUR + 3, 200), Some((Some(HOUR), HOUR / 3)), "at its maximum");
+    assert_eq!(look(true, true, HOUR - 1, 200), Some((Some(HOUR), HOUR / 3)), "rounding is no extension");
+    assert_eq!(look(true, true, 60, 403), None, "the renewal failed");
+    assert_eq!(look(false, true, 60, 403), Some((Some(60), 20)));
+    assert_eq!(look(true, false, 60, 403), Some((Some(60), 20)));
+    assert_eq!(look(true, true, 0, 403), Some((None, HOUR)));
+}

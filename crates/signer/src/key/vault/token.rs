@@ -131,4 +131,14 @@ mod tests {
         assert_eq!(look_again(30), Duration::from_secs(10));
         assert_eq!(look_again(20 * DAY), Duration::from_secs(HOUR));
     }
+
+    #[test]
+    fn a_new_token_is_checked_again_soon_and_a_period_needs_renewals() {
+        let path = "auth/token/create".to_owned();
+        let periodic = TokenInfo { ttl: 2 * DAY, period: 2 * DAY, path, ..TokenInfo::default() };
+        assert_eq!(ends_in(&periodic, None, DAY), Some(2), "it is not renewable");
+        assert_eq!(periodic.token(None, Duration::from_secs(1)).look_again, Duration::from_secs(60));
+        let ending = TokenInfo { ttl: 1, ..periodic };
+        assert_eq!(ending.token(None, Duration::from_secs(DAY)).look_again, Duration::from_secs(1));
+    }
 }

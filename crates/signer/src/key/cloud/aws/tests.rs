@@ -1,6 +1,7 @@
 //! Tests with a server on this machine. They never send a request to AWS.
 
 use super::*;
+use crate::key::cloud::service::Kind;
 use crate::key::cloud::{CloudSecrets, CloudStore, load_with};
 use crate::key::credential::tests::secret_file;
 use crate::key::folder::{KeyFailure, ValidatorKey};
@@ -237,6 +238,12 @@ fn the_role_of_a_container_or_an_instance_is_used_when_it_is_named() {
     assert_eq!(account.user(AwsLogin::Metadata, &pod).unwrap(), "POD t");
     let instance = [("AWS_EC2_METADATA_SERVICE_ENDPOINT", metadata.as_str())];
     assert_eq!(account.user(AwsLogin::Metadata, &instance).unwrap(), "INSTANCE t");
+    let count = AtomicUsize::new(0);
+    account.say(move |_| {
+        (count.fetch_add(1, Ordering::Relaxed) == 0)
+            .then(|| Said::Json(400, json!({"__type": "ExpiredToken"})))
+    });
+    assert_eq!(account.user(AwsLogin::Metadata, &instance).unwrap(), "INSTANCE t, INSTANCE t");
 }
 
 #[test]
@@ -291,4 +298,73 @@ fn regions_have_their_own_endpoints() {
     assert_eq!(endpoint("sts", "cn-north-1").unwrap(), "https://sts.cn-north-1.amazonaws.com.cn");
     assert!(endpoint("sts", "").unwrap_err().reason.contains("AWS_REGION"));
     assert!(endpoint("sts", "a.example/").unwrap_err().reason.contains("is not an AWS region"));
+}
+
+/// A filter that is lost would load keys that another signer uses.
+#[test]
+fn each_filter_and_the_region_of_the_environment_are_in_a_signed_request() {
+    let address = serve(|asked| {
+        let filters = json!([
+            {"Key": "name", "Values": ["a", "b"]},
+            {"Key": "tag-key", "Values": ["c", "d"]},
+            {"Key": "tag-value", "Values": ["e", "f"]},
+        ]);
+        let fits = asked.body["Filters"] == filters && asked.header("x-amz-security-token") == Some("t");
+        let status = if fits && asked.is_signed_for("secretsmanager", "s") { 200 } else { 400 };
+        Said::Json(status, json!({"SecretList": []}))
+    });
+    let (ours, other) = (Some("eu-central-1"), Some("us-east-1"));
+    for (configured, region, default) in [(ours, other, other), (None, ours, other), (None, None, ours)] {
+        let (access_key_id, session_token) = ("AKID".to_owned(), Some("t".into()));
+        let store = CloudStore::Aws(AwsSecrets {
+            region: configured.map(str::to_owned),
+            endpoint: Some(address.clone()),
+            login: AwsLogin::Specified { access_key_id, secret_access_key: "s".into(), session_token },
+            prefixes: vec!["a".to_owned(), "b".to_owned()],
+            tag_names: vec!["c".to_owned(), "d".to_owned()],
+            tag_values: vec!["e".to_owned(), "f".to_owned()],
+        });
+        let variable = |name: &str| if name == "AWS_REGION" { region } else { default }.map(str::to_owned);
+        assert_eq!(load_with(&[CloudSecrets { store, name: None }], &variable).unwrap().len(), 0);
+    }
+}
+
+#[test]
+fn the_home_directory_comes_last_and_a_named_file_is_private() {
+    let (account, home) = (Account::new(&[("one", KEYS[0])]), tempfile::tempdir().unwrap());
+    std::fs::create_dir(home.path().join(".aws")).unwrap();
+    let text = |id: &str| format!("[default]\naws_access_key_id = {id}\naws_secret_access_key = s\n");
+    secret_file(home.path(), ".aws/credentials", &text("HOME"));
+    let path = secret_file(home.path(), "named", &text("NAMED"));
+    let all = [
+        ("HOME", home.path().to_str().unwrap()),
+        ("AWS_SHARED_CREDENTIALS_FILE", path.to_str().unwrap()),
+        ("AWS_ACCESS_KEY_ID", "VARIABLE"),
+        ("AWS_SECRET_ACCESS_KEY", "s"),
+    ];
+    let user = |count: usize| account.user(AwsLogin::Environment, &all[..count]).unwrap();
+    assert_eq!([1, 2, 3, 4].map(user), ["HOME -", "NAMED -", "NAMED -", "VARIABLE -"]);
+    std::fs::set_permissions(&path, std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
+    let named = AwsLogin::File { path: path.clone(), profile: "default".to_owned() };
+    assert!(account.user(named, &all).unwrap_err().contains("chmod 600"));
+    account.say(|_| Some(Said::Json(400, json!({"__type": "ExpiredTokenException"}))));
+    assert!(account.user(AwsLogin::Environment, &all).unwrap_err().contains("renew the credentials"));
+}
+
+#[test]
+fn an_issuer_of_credentials_that_is_busy_is_no_lasting_failure() {
+    let folder = tempfile::tempdir().unwrap();
+    let token = secret_file(folder.path(), "token", "a.b");
+    for code in ["Throttling", "IDPCommunicationError"] {
+        let sts = serve(move |_| Said::Text(400, format!("<Error><Code>{code}</Code></Error>")));
+        let variable = |name: &str| match name {
+            "AWS_WEB_IDENTITY_TOKEN_FILE" => Some(token.display().to_string()),
+            "AWS_ROLE_ARN" => Some("role".to_owned()),
+            "AWS_ENDPOINT_URL_STS" => Some(sts.clone()),
+            _ => None,
+        };
+        let credentials = Credentials::new(&AwsLogin::Environment, "eu-central-1".to_owned(), &variable);
+        let failure = credentials.current().map(drop).unwrap_err();
+        assert!(matches!(failure.kind, Kind::Busy { .. }), "{failure:?}");
+    }
 }

@@ -5,6 +5,7 @@ use crate::key::cloud::{CloudSecrets, CloudStore, load_with};
 use crate::key::credential::tests::secret_file;
 use crate::key::stand_in::{Asked, Said, serve};
 use serde_json::json;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 const KEY: &str = "0x25295f0d1d592a90b333e26e85149708208e9f8e8bc18f6c77bd62f8ad7a6866";
 
@@ -141,4 +142,55 @@ fn vaults_have_their_own_endpoints() {
     assert!(vault("a.example/", None).address().is_err());
     assert_eq!(vault("v", None).resource(), "https://vault.azure.net");
     assert_eq!(vault("v", Some("https://v.vault.azure.cn/")).resource(), "https://vault.azure.cn");
+}
+
+/// Secrets with only some of the tags may belong to another signer.
+#[test]
+fn a_secret_needs_each_tag_and_the_configured_identity_gets_a_new_token() {
+    let issued = AtomicUsize::new(0);
+    let address = serve(move |asked| {
+        let listed = |name: &str, tags: Value| json!({ "id": format!("x/{name}"), "tags": tags });
+        let is_ours = asked.what.ends_with("&client_id=c")
+            || asked.what.starts_with("POST /t/") && asked.text.starts_with("client_id=c&");
+        match asked.header("authorization") {
+            None if is_ours => Said::Json(
+                200,
+                json!({ "access_token": (issued.fetch_add(1, Ordering::Relaxed) % 2).to_string() }),
+            ),
+            Some("Bearer 1") => Said::Json(
+                200,
+                json!({ "value": [
+                    listed("first", json!({"a": "1"})),
+                    listed("second", json!({"b": "2"})),
+                    listed("swapped", json!({"a": "2", "b": "1"})),
+                    listed("none", Value::Null),
+                    listed("both", json!({"a": "1", "b": "2", "c": "3"})),
+                ] }),
+            ),
+            _ => Said::Json(401, json!({})),
+        }
+    });
+    let folder = tempfile::tempdir().unwrap();
+    let (file, client) = (secret_file(folder.path(), "token", "a.b"), Some("c".to_owned()));
+    let variable = |name: &str| match name {
+        "AZURE_POD_IDENTITY_AUTHORITY_HOST" | "AZURE_AUTHORITY_HOST" => Some(address.clone()),
+        "AZURE_TENANT_ID" | "AZURE_CLIENT_ID" => Some("other".to_owned()),
+        _ => None,
+    };
+    for login in [
+        AzureLogin::ManagedIdentity { client: client.clone() },
+        AzureLogin::FederatedToken { tenant: Some("t".to_owned()), client, file: Some(file) },
+    ] {
+        let secrets = AzureSecrets {
+            vault: "v".to_owned(),
+            endpoint: Some(address.clone()),
+            login,
+            authority: None,
+            ca_file: None,
+            timeout: None,
+            tags: [("a", "1"), ("b", "2")].map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        };
+        let store = secrets.open(&variable);
+        assert_eq!(store.list(&store.connect().unwrap()).unwrap(), ["both"], "{:?}", secrets.login);
+    }
 }

@@ -4,8 +4,10 @@ use super::*;
 use crate::key::cloud::{CloudSecrets, CloudStore, load_with};
 use crate::key::credential::tests::secret_file;
 use crate::key::stand_in::{Asked, Said, serve};
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 const KEY: &str = "0x25295f0d1d592a90b333e26e85149708208e9f8e8bc18f6c77bd62f8ad7a6866";
 /// Made for these tests. It belongs to no account.
@@ -179,4 +181,33 @@ fn a_token_is_signed_as_by_others() {
          l5iEA1gl-JZlbU4PA40H4am38rgOl_todtYAOkWPsXI8pYPfatOhBqiCNk5fp_OG6qUbc7LeUGh535VuNVOprhjJyO\
          RrRP2dni2CqTU7vnbgCxZDQLuYsaxCBxaUbjZA-b510TXRTDZ4pU1Zjdt35IP1sJHCIbJB5A"
     );
+}
+
+#[test]
+fn a_service_account_states_valid_claims_and_renews_a_rejected_token() {
+    let issued = AtomicUsize::new(0);
+    let address = serve(move |asked| {
+        if asked.what != "POST /token" {
+            let status = if asked.header("authorization") == Some("Bearer 1") { 200 } else { 401 };
+            return Said::Json(status, json!({}));
+        }
+        let claims = URL_SAFE_NO_PAD.decode(asked.text.split('.').nth(1).unwrap()).unwrap();
+        let claims: Value = serde_json::from_slice(&claims).unwrap();
+        let (now, at) = (time::OffsetDateTime::now_utc().unix_timestamp(), claims["iat"].as_i64().unwrap());
+        let expected = json!({
+            "iss": "a@b", "scope": "https://www.googleapis.com/auth/cloud-platform", "iat": at, "exp": at + 3_600,
+            "aud": format!("http://{}/token", asked.header("host").unwrap()),
+        });
+        let status = if claims == expected && (now - 300..=now).contains(&at) { 200 } else { 400 };
+        Said::Json(status, json!({ "access_token": issued.fetch_add(1, Ordering::Relaxed).to_string() }))
+    });
+    let account = json!({
+        "type": "service_account", "client_email": "a@b", "private_key_id": "k1", "private_key": PRIVATE_KEY,
+        "token_uri": format!("{address}/token"),
+    });
+    let folder = tempfile::tempdir().unwrap();
+    let login = GoogleLogin::File(Some(file(&folder, "account", &account)));
+    let other = file(&folder, "other", &json!({}));
+    let variables = [("GOOGLE_APPLICATION_CREDENTIALS", other.to_str().unwrap())];
+    assert_eq!(load(&address, login, &variables), Ok((0, Vec::new())));
 }

@@ -1,0 +1,70 @@
+//! What alpha makes of the letters in its inbox.
+
+use super::dealer_server::Dealer as _;
+use super::*;
+use interlock_client::fake_guard::Pki;
+use interlock_proto::{Identity, Role};
+use std::net::SocketAddr;
+use tokio::time::Instant;
+
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// The sender, the round and the only item. Round 0: the sender gives up.
+type Sent = (&'static str, u32, u8);
+
+async fn deliver(inbox: &Inbox, (from, round, item): Sent) -> Result<(), Code> {
+    let failure = if round == 0 { "no disk".to_owned() } else { String::new() };
+    let mut request = Request::new(Letter { round, items: vec![vec![item]], failure });
+    request.extensions_mut().insert(Identity::new(from, Role::Signer).unwrap());
+    inbox.deliver(request).await.map(drop).map_err(|status| status.code())
+}
+
+/// The letters arrive one a second. Returns the items of round 1 or the error, and the seconds that the round took.
+async fn first_round(letters: &[Sent]) -> (Result<Vec<u8>, String>, u64) {
+    let tls = Pki::new().files("alpha", Role::Signer).load().unwrap();
+    let bind = || Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0)));
+    let silent = bind().await.unwrap();
+    let address = silent.local_addr().unwrap().to_string();
+    let cosigner = |name| Arc::new(Cosigner::new(&SignerId::parse(name).unwrap(), &address, &tls).unwrap());
+    let cosigners = ["beta", "gamma"].map(cosigner);
+    let mut rounds = Rounds::open(bind().await.unwrap(), tls, &cosigners, PATIENCE);
+    let (inbox, since) = (rounds.inbox.clone(), Instant::now());
+    assert_eq!(deliver(&inbox, ("delta", 1, 9)).await, Err(Code::PermissionDenied));
+    assert_eq!(deliver(&inbox, ("beta", ROUNDS_MAX + 1, 9)).await, Err(Code::InvalidArgument));
+    let arriving = async {
+        for letter in letters {
+            sleep(Duration::from_secs(1)).await;
+            deliver(&inbox, *letter).await.unwrap();
+        }
+    };
+    let round = async { (rounds.exchange(|_| Items::new()).await, since.elapsed().as_secs()) };
+    let ((got, seconds), ()) = tokio::join!(round, arriving);
+    (
+        got.map(|got| got.into_values().flatten().flatten().collect()).map_err(|error| error.to_string()),
+        seconds,
+    )
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_round_ends_with_the_letters_of_all_signers() {
+    for (letters, what) in [
+        ([("beta", 1, 1), ("beta", 1, 1), ("gamma", 1, 2)], "a letter that is sent again"),
+        ([("gamma", 1, 2), ("gamma", 2, 7), ("beta", 1, 1)], "a signer that is ahead"),
+        ([("beta", 1, 1), ("beta", 0, 0), ("gamma", 1, 2)], "a signer that gives up after its letter"),
+    ] {
+        assert_eq!(first_round(&letters).await, (Ok(vec![1, 2]), 3), "{what}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_round_names_the_signer_that_gave_up_started_again_or_is_silent() {
+    for (letters, expected, seconds) in [
+        (&[("gamma", 0, 0)][..], "signer gamma gave up: no disk", 1),
+        (&[("gamma", 1, 1), ("gamma", 1, 2), ("beta", 1, 1)], "signer gamma gave up: it started again", 2),
+        (&[("beta", 1, 1), ("gamma", 2, 2)], "signer gamma did not take part within 10 s", 10),
+    ] {
+        let (found, took) = first_round(letters).await;
+        assert!(found.as_ref().is_err_and(|error| error.starts_with(expected)), "{found:?}");
+        assert_eq!(took, seconds, "{expected}");
+    }
+}
