@@ -10,7 +10,7 @@ use super::load::{LoadedFolder, load_all};
 use super::web3signer::{LoadedCount, ReloadStatus};
 use super::{EthereumError, Standing};
 use crate::key::{Key, KeyFolder, LoadedKeys, ValidatorKey};
-use crate::sign::{SharedKey, SharedSigner};
+use crate::sign::{Refused, SharedKey, SharedSigner};
 use crate::watermark::validators::{KeyNotes, Marks, raised};
 use interlock_client::LeaderClient;
 use interlock_core::ethereum::EthereumRecord;
@@ -57,6 +57,10 @@ pub(crate) struct Keys {
     marks: Lock<BTreeMap<KeyId, Arc<Mutex<EthereumRecord>>>>,
     /// Marks of keys that do not sign: when this signer pinned the cluster, it did not know them, or knew less of them.
     left_out: Lock<Marks>,
+    /// Keys that this signer may have signed with, even if their marks no longer show it.
+    used: Lock<BTreeSet<KeyId>>,
+    /// Validators that their client has disabled.
+    disabled: Lock<BTreeSet<PublicKey>>,
     failures: Lock<usize>,
     absent: Lock<Absent>,
     /// The folders when their keys were loaded.
@@ -113,6 +117,8 @@ impl Keys {
             key_map: RwLock::default(),
             marks: Lock::new(marks),
             left_out: Lock::new(left_out),
+            used: Lock::new(noted.used),
+            disabled: Lock::default(),
             failures: Lock::new(loaded.failures.len()),
             absent: Lock::new(Absent::new(noted.given_up)),
             loaded_folders: Lock::new(loaded_folders),
@@ -163,6 +169,7 @@ impl Keys {
     /// The client of these validators has disabled them, so this signer need not have them.
     fn give_up(&self, disabled: &BTreeSet<PublicKey>) {
         lock(&self.absent).give_up(disabled.iter().map(|key| self.id(key)));
+        lock(&self.disabled).clone_from(disabled);
     }
 
     /// Checks absent keys at the start, and then from time to time.
@@ -340,6 +347,13 @@ impl Keys {
         }
     }
 
+    /// Writes the marks of a key that comes to this signer. It is then neither left out nor given up.
+    async fn write_marks(&self, key: KeyId, newest: EthereumRecord) -> Result<(), Refused> {
+        let (marks, is_used) = (Marks::from([(key, newest)]), lock(&self.used).contains(&key));
+        // `signer enroll --again` may lower marks that only an enrollment wrote.
+        if is_used { self.path.write(&marks).await } else { self.path.enroll(&marks).await }
+    }
+
     /// Creates the marks of a new key.
     async fn enroll(
         &self,
@@ -348,7 +362,7 @@ impl Keys {
     ) -> Result<Arc<LoadedKey>, EthereumError> {
         let id = self.id(&secret.public_key.to_core());
         let newest = lock(&self.left_out).get(&id).map_or(newest, |known| raised(known, &newest));
-        let written = self.path.enroll(&Marks::from([(id, newest)])).await;
+        let written = self.write_marks(id, newest).await;
         written.map_err(|refused| EthereumError::Lost { reason: refused.to_string() })?;
         lock(&self.marks).entry(id).or_insert_with(|| Arc::new(Mutex::new(newest)));
         lock(&self.left_out).remove(&id);
@@ -364,15 +378,22 @@ impl Keys {
         store: impl FnOnce() -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
         let public_key = secret.public_key.to_core();
+        if lock(&self.disabled).contains(&public_key) {
+            return Err(
+                "the validator is disabled in its client: enable it there, then reload the keys".to_owned()
+            );
+        }
+        let id = self.id(&public_key);
+        let was_expected = lock(&self.absent).keys().contains(&id);
         let key = match self.enrolled(secret) {
             Ok(key) => {
                 let mut marks = key.shared.newest.lock().await;
                 let both = raised(&marks, &newest);
                 if both != *marks {
-                    let written = self.path.write(&Marks::from([(key.shared.key.id(), both)])).await;
-                    written.map_err(|refused| refused.to_string())?;
-                    *marks = both;
+                    lock(&self.used).insert(id);
                 }
+                self.write_marks(id, both).await.map_err(|refused| refused.to_string())?;
+                *marks = both;
                 drop(marks);
                 key
             }
@@ -381,7 +402,13 @@ impl Keys {
                 self.enroll(*secret, newest).await.map_err(|error| error.to_string())?
             }
         };
-        interlock_host::blocking(store).await.map_err(|error| error.to_string())??;
+        let stored = interlock_host::blocking(store).await.unwrap_or_else(|error| Err(error.to_string()));
+        // The key has marks now, but it did not arrive. So it must not count as missing.
+        if stored.is_err() && !was_expected {
+            lock(&self.absent).give_up([id]);
+            self.path.give_up(id).await.map_err(|refused| refused.to_string())?;
+        }
+        stored?;
         let mut key_map = KeyMap::clone(&self.key_map());
         key_map.insert(public_key, key);
         self.install(key_map);

@@ -62,6 +62,8 @@ pub(super) async fn load_all(
         all.left_out.extend(loaded.left_out);
         all.disabled.extend(loaded.disabled);
     }
+    // A disabled validator may sign elsewhere, so its copy in another folder must not sign either.
+    all.keys.retain(|key, _| !all.disabled.contains(key));
     log_files(&all.failures, &all.left_out);
     Ok((all, states))
 }
