@@ -137,4 +137,17 @@ mod tests {
         compare(&mut absent);
         assert_eq!((absent.keys(), absent.used()), (vec![used, idle], vec![used]));
     }
+
+    #[test]
+    fn a_key_that_came_back_is_missed_again() {
+        let key = KeyId([1; 32]);
+        let mut absent = Absent::default();
+        absent.compare([key].into_iter(), &BTreeSet::new());
+        absent.give_up([key]);
+        assert_eq!(absent.keys(), []);
+        for (here, missed) in [(None, None), (Some(key), None), (None, Some(key))] {
+            absent.compare([key].into_iter(), &here.into_iter().collect());
+            assert_eq!(absent.keys().first().copied(), missed);
+        }
+    }
 }

@@ -274,6 +274,7 @@ fn one_cluster<'a>(guarded: impl Iterator<Item = &'a Guarded>) -> Result<Option<
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_client::GetKeyError;
     use interlock_core::ethereum::{AttestationMark, BlockMark};
 
     /// A restored cluster can know later attestations, but not the last block. Another signer could then sign a second
@@ -297,5 +298,39 @@ mod tests {
         };
         assert!(knows_less(record(99, 9)) && knows_less(record(500, 3)));
         assert!(!knows_less(record(100, 4)) && !knows_less(record(101, 5)));
+    }
+
+    /// The guard cluster can fail in the middle of an enrollment. That says nothing about the remaining keys.
+    #[test]
+    fn a_key_without_an_answer_is_never_left_out() {
+        let (key, marks) = (KeyId([1; 32]), Marks::from([(KeyId([1; 32]), EthereumRecord::default())]));
+        let keys = BTreeMap::from([(key, PublicKey::new(&[1; 48]).unwrap())]);
+        let malformed = interlock_proto::ConversionError::Missing { field: "key" };
+        for (error, is_left_out) in [
+            (GetKeyError::Unavailable { message: "no leader".to_owned() }, false),
+            (GetKeyError::Malformed(malformed), false),
+            (GetKeyError::Refused { message: "not registered".to_owned(), is_key_missing: false }, true),
+        ] {
+            for repin in [false, true] {
+                let found = Answers::from([(key, Err(NotGuarded::NoAnswer(error.clone())))]);
+                let (others, refused) = without_refused(found, &keys, &marks, repin);
+                assert_eq!((others.is_empty(), !refused.is_empty()), (is_left_out, is_left_out), "{error}");
+            }
+        }
+    }
+
+    #[test]
+    fn all_answers_must_be_of_one_cluster() {
+        let guarded = |cluster| Guarded {
+            cluster: ClusterId([cluster; 16]),
+            name: "eth-0".to_owned(),
+            state: KeyState::Active,
+            newest: EthereumRecord::default(),
+            was_removed: false,
+        };
+        assert_eq!(one_cluster([1, 1, 1].map(guarded).iter()).unwrap(), Some(ClusterId([1; 16])));
+        for clusters in [[2, 1, 1], [1, 2, 1], [1, 1, 2]] {
+            one_cluster(clusters.map(guarded).iter()).unwrap_err();
+        }
     }
 }

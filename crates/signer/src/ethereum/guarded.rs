@@ -144,3 +144,30 @@ fn guarded(cluster: ClusterId, wire: v1::Key, signer: &SignerId) -> Result<Guard
     let (state, was_removed) = (KeyState::of(&wire), wire.removed_version.is_some());
     Ok(Guarded { cluster, name: wire.name, state, newest, was_removed })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Operators copy the command, and cannot lower its numbers afterwards.
+    #[test]
+    fn the_command_for_a_cluster_that_knows_less_has_what_this_signer_signed() {
+        let epochs = Some(ClaimedEpochs { source_epoch: 18, target_epoch: 20 });
+        let ours = Newest(EthereumClaim { slot: Some(700), epochs });
+        assert_eq!(ours.record().claim(), ours.0);
+        let guard = Box::new(Newest(EthereumClaim { slot: Some(600), epochs: None }));
+        let text =
+            NotGuarded::KnowsLess { name: "eth-0".to_owned(), ours: Box::new(ours), guard }.to_string();
+        assert!(text.contains("knows only slot 600 and epochs none"), "{text}");
+        assert!(text.contains("key import eth-0 --at-slot 700 --at-epochs 18/20 "), "{text}");
+    }
+
+    #[test]
+    fn a_key_is_usable_only_by_its_own_signers() {
+        let signers = vec!["alpha".to_owned(), "beta-2".to_owned(), "gamma".to_owned()];
+        let wire = v1::Key { signers, shared: true, ..v1::Key::default() };
+        let read = |signer| guarded(ClusterId([1; 16]), wire.clone(), &SignerId::parse(signer).unwrap());
+        read("gamma").unwrap();
+        assert!(matches!(read("beta"), Err(NotGuarded::NotRegistered { .. })));
+    }
+}

@@ -183,4 +183,25 @@ mod tests {
         std::fs::write(&path, "vc AB:CD").unwrap();
         assert!(fingerprints(&path).unwrap_err().to_string().contains("line 1"));
     }
+
+    /// The file has the certificates of a client, of an intermediate CA and of the root CA. The first one is valid
+    /// from December 2026 for a year.
+    #[test]
+    fn a_certificate_of_an_intermediate_ca_is_accepted_until_it_expires() {
+        let pem = include_str!("client_chain.pem");
+        let chain: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes()).map(Result::unwrap).collect();
+        let root = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&root, &pem[pem.rfind("-----BEGIN").unwrap()..]).unwrap();
+        let provider = Arc::new(ring::default_provider());
+        let authorities = Some(issued_by(root.path(), &provider).unwrap());
+        let clients = ClientAuth { fingerprints: BTreeSet::new(), authorities, provider };
+        let verify = |intermediates, seconds| {
+            let now = UnixTime::since_unix_epoch(std::time::Duration::from_secs(seconds));
+            clients.verify_client_cert(&chain[0], intermediates, now)
+        };
+        verify(&chain[1..2], 1_800_000_000).unwrap();
+        verify(&chain[1..2], 1_840_000_000).unwrap_err();
+        verify(&[], 1_800_000_000).unwrap_err();
+        assert_eq!(clients.root_hint_subjects().len(), 1, "a client with several certificates can choose");
+    }
 }

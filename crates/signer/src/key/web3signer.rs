@@ -270,17 +270,5 @@ fn needed<T>(field: &str, value: Option<T>) -> Result<T, String> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Web3Signer reads this setting in milliseconds for Vault, and in seconds for Azure.
-    #[test]
-    fn the_timeout_of_azure_is_in_seconds() {
-        let text = "type: azure-secret\nclientId: c\nclientSecret: s\ntenantId: t\nvaultName: v\nsecretName: n\ntimeout: 5\n";
-        let document = parse(Path::new("keys.yaml"), text).unwrap().remove(0);
-        let CloudStore::Azure(secrets) = document.azure_secret(Path::new(".")).unwrap().store else {
-            panic!("another store")
-        };
-        assert_eq!(secrets.timeout, Some(Duration::from_secs(5)));
-    }
-}
+#[path = "web3signer_tests.rs"]
+mod tests;

@@ -326,9 +326,11 @@ mod tests {
         assert_eq!(check_time(&network, &attestation(400_000), at(6)), Ok(()));
         let refused = check_time(&network, &attestation(400_000), at(7)).unwrap_err().to_string();
         assert!(refused.starts_with("S7 ") && refused.contains("7 hours ahead"), "{refused}");
+        check_time(&network, &attestation(400_000), at(6) - Duration::from_secs(1)).unwrap_err();
         let block =
             EthereumIntent::Block { slot: 400_000 * 32, signing_root: interlock_core::Digest([1; 32]) };
         assert!(check_time(&network, &block, at(7)).is_err());
+        assert_eq!(check_time(&network, &block, at(6)), Ok(()));
         assert_eq!(check_time(&network, &attestation(0), at(7)), Ok(()));
         assert_eq!(check_time(&network, &attestation(400_000), SystemTime::UNIX_EPOCH), Ok(()), "no clock");
         let config = "PRESET_BASE: minimal\nGENESIS_FORK_VERSION: '0x00000001'\nCAPELLA_FORK_VERSION: '0x03000001'\n\
@@ -364,5 +366,15 @@ mod tests {
         assert!(since.elapsed() >= BULK_PAUSE, "it rests, for as long as it may");
         drop(urgent);
         assert_eq!(bulk.urgent.load(Ordering::Relaxed), 0);
+
+        // Clients that hang up end no thread.
+        for _ in 0..4 * processors() {
+            let (key, message) = (Arc::clone(&key), Harmless::Ethereum(message));
+            let answer = oneshot::channel().0;
+            bulk.requests.send(BulkRequest { key, message, answer }).await.unwrap();
+        }
+        let signing = bulk.sign(key, Harmless::Ethereum(message));
+        let signed = timeout_at(Instant::now() + 40 * BULK_PAUSE, signing).await.expect("it goes on");
+        assert_eq!(signed.unwrap().len(), 96);
     }
 }

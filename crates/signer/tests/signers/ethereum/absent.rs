@@ -3,7 +3,7 @@
 use super::*;
 
 /// Waits until the signer is healthy or not, with this number of missing keys.
-async fn wait_for_health(signer: &EthereumSigner, status: u16, missing: usize) {
+pub(super) async fn wait_for_health(signer: &EthereumSigner, status: u16, missing: usize) {
     let expected = format!(r#""keys-missing":{missing}"#);
     let settled = async {
         loop {

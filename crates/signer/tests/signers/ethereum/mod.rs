@@ -1,9 +1,17 @@
 //! Validator clients of Ethereum ask two signers that share their keys, over HTTP.
 
 mod absent;
+mod enrollment;
+mod health;
+mod imports;
 mod kept;
 mod key_manager;
+mod reloads;
+mod server;
 mod shares;
+mod signing;
+mod support;
+
 use interlock_checker::{Begin, Bytes, Check, Clock, Event, FORMAT, Floors, History, Scheme, Signed};
 use interlock_client::fake_guard::{CLUSTER, FakeGuard, Inner, PATIENCE};
 use interlock_core::command::AddKey;

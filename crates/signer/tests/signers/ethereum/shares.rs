@@ -8,7 +8,7 @@ use blstrs::{G2Affine, G2Projective, Scalar};
 use interlock_chains::ethereum::{Network, SignRequest};
 
 const SUITE: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_POP_";
-const PASSWORD: &str = "00112233445566778899aabbccddeeff";
+pub(super) const PASSWORD: &str = "00112233445566778899aabbccddeeff";
 
 /// A validator's key, and the shares 1 to 4 of it, of which any three can sign.
 struct Split {
@@ -42,7 +42,7 @@ fn public_key(share: &SecretKey) -> String {
 }
 
 /// A keystore with the fields that both programs write. The key of the cipher needs only a few rounds.
-fn keystore(share: &SecretKey) -> Value {
+pub(super) fn keystore(share: &SecretKey) -> Value {
     let (salt, iv) = ([7; 32], [9; 16]);
     let key: [u8; 32] = pbkdf2::pbkdf2_hmac_array::<Sha256, 32>(PASSWORD.as_bytes(), &salt, 16);
     let mut secret = share.to_bytes();
