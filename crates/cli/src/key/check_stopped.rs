@@ -170,6 +170,7 @@ mod tests {
     fn a_chain_that_needs_the_key_is_told_apart() {
         assert!(no_blocks_text(60, (10, 10)).contains("has 10 of 10 voting power"));
         assert!(no_blocks_text(60, (34, 100)).contains("stands still without it"));
+        assert!(no_blocks_text(60, (1, 3)).contains("stands still"), "a block needs more than two thirds");
         for other in [(33, 100), (0, 0), (0, 7)] {
             assert!(no_blocks_text(60, other).ends_with("ask another node"));
         }

@@ -53,4 +53,30 @@ mod tests {
             None
         );
     }
+
+    #[test]
+    fn the_later_of_block_and_attestation_counts() {
+        let network = Network::named("gnosis").unwrap();
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(network.time_of(1_000).unwrap());
+        let waits_for = |slot: u64, target_epoch: u64| {
+            let attestation = v1::EthereumAttestationPosition { source_epoch: 0, target_epoch };
+            let kinds = [
+                v1::position::Kind::EthereumBlock(v1::EthereumBlockPosition { slot }),
+                v1::position::Kind::EthereumAttestation(attestation),
+            ];
+            let mark = |kind| v1::Mark { position: Some(v1::Position { kind: Some(kind) }), payload: None };
+            let key = v1::Key {
+                protocol: "ethereum".to_owned(),
+                state: "frozen".to_owned(),
+                chain_id: network.genesis_validators_root().to_string(),
+                marks: kinds.map(mark).into(),
+                ..v1::Key::default()
+            };
+            future_watermark(&key, now).unwrap_or_default()
+        };
+        assert_eq!(waits_for(1_002 * 16 - 1, 1_001), "");
+        for (slot, target_epoch) in [(1_002 * 16, 900), (900 * 16, 1_002)] {
+            assert!(waits_for(slot, target_epoch).contains("before epoch 1002,"), "{slot} {target_epoch}");
+        }
+    }
 }

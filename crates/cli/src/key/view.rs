@@ -430,4 +430,26 @@ mod tests {
         let wire = v1::Key { lease: None, ..wire() };
         assert!(KeyView::read(&wire).unwrap_err().to_string().contains("key.lease"));
     }
+
+    #[test]
+    fn a_watermark_in_the_future_is_critical_whatever_the_node_reports() {
+        let network = interlock_chains::ethereum::Network::named("mainnet").unwrap();
+        let position = interlock_core::Position::EthereumBlock { slot: 900_000_000 };
+        let position = Some(interlock_proto::any_position_to_wire(position));
+        let warning =
+            v1::KeyTrouble { kind: "no_standby".into(), severity: "warning".into(), text: "t".into() };
+        for (condition, count) in [(None, 1), (Some(v1::KeyCondition { troubles: vec![warning] }), 2)] {
+            let key = v1::Key {
+                protocol: "ethereum".into(),
+                chain_id: network.genesis_validators_root().to_string(),
+                marks: vec![v1::Mark { position, payload: None }],
+                approved: None,
+                condition,
+                ..wire()
+            };
+            let view = KeyView::read(&key).unwrap();
+            assert!(view.cannot_sign() && view.has_trouble("future_watermark"), "{view:?}");
+            assert_eq!(view.troubles.unwrap().len(), count);
+        }
+    }
 }

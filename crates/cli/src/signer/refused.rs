@@ -52,6 +52,10 @@ pub(super) fn report_ethereum_keys(enrolled: &EnrolledKeys, state_dir: &Path) ->
                 --eip3076 {HISTORY_FILE} --reason \"signed before the restore\"` there, then repeat this command",
             file.display()
         ));
+        output::note(
+            "the file has only these keys: the import reports all other keys as \"not in the file\", and then ends with \
+                IL-0250. This is expected: only other refusals need a fix",
+        );
     }
     output::note("these keys do not sign here until they are enrolled; the others do");
     Err(CliError::SomeRefused {
@@ -95,5 +99,36 @@ mod tests {
         let text = std::fs::read_to_string(state_dir.path().join(HISTORY_FILE)).unwrap();
         let claims = Interchange::parse(&text, genesis_validators_root).unwrap().claims();
         assert_eq!(claims, BTreeMap::from([(key(1), claim(Some(300))), (key(2), claim(None))]));
+    }
+
+    #[test]
+    fn the_file_has_every_key_that_is_behind_and_no_other() {
+        let key = |number: u8| PublicKey::new(&[number; 48]).unwrap();
+        let claim = |number: u8| EthereumClaim { slot: Some(number.into()), epochs: None };
+        let behind = |number: u8| {
+            let (ours, guard) = (Box::new(Newest(claim(number))), Box::new(Newest(claim(0))));
+            RefusedKey {
+                public_key: key(number),
+                reason: NotGuarded::KnowsLess { name: "eth".into(), ours, guard },
+            }
+        };
+        let unknown = RefusedKey { public_key: key(99), reason: NotGuarded::Unknown };
+        let genesis_validators_root = Digest([9; 32]);
+        let (cluster, refused) = (ClusterId([1; 16]), vec![unknown]);
+        let mut enrolled =
+            EnrolledKeys { cluster, genesis_validators_root, enrolled: 2, already: 1, failures: 0, refused };
+        let state_dir = tempfile::tempdir().unwrap();
+        let error = report_ethereum_keys(&enrolled, state_dir.path()).unwrap_err();
+        assert!(matches!(error, CliError::SomeRefused { refused: 1, keys: 4 }), "{error}");
+
+        // More keys than are shown. The file of an earlier try is replaced.
+        enrolled.refused.extend((1..=12).map(behind));
+        std::fs::write(state_dir.path().join(HISTORY_FILE), " x".repeat(9_000)).unwrap();
+        report_ethereum_keys(&enrolled, state_dir.path()).unwrap_err();
+        let text = std::fs::read_to_string(state_dir.path().join(HISTORY_FILE)).unwrap();
+        let claims = Interchange::parse(&text, genesis_validators_root).unwrap().claims();
+        assert_eq!(claims, (1..=12).map(|number| (key(number), claim(number))).collect());
+        let error = report_ethereum_keys(&enrolled, &state_dir.path().join("missing")).unwrap_err();
+        assert!(matches!(error, CliError::CannotWrite { .. }), "{error}");
     }
 }

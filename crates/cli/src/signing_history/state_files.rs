@@ -140,4 +140,21 @@ mod tests {
         let error = newest(&[signed], &[5; 32]).unwrap_err().to_string();
         assert!(error.contains("belongs to another key"), "{error}");
     }
+
+    #[test]
+    fn at_one_height_round_and_step_decide_in_any_order_of_the_files() {
+        for [first, second] in [[0, 1], [1, 0]] {
+            let pair =
+                |texts: [&str; 2]| newest(&[state(9, texts[first]), state(9, texts[second])], &[5; 32]);
+            let last = pair([HORCRUX, r#""round":1,"step":1"#]).unwrap().unwrap();
+            assert_eq!(last.position, Position { height: 9, round: 1, step: Step::Proposal });
+            assert!(last.may_be_late, "the older file may have missed the next height");
+            let last = pair([COMETBFT, r#""round":0,"step":2"#]).unwrap().unwrap();
+            assert_eq!((last.position.step, last.may_be_late), (Step::Precommit, false));
+            let other_key = r#""round":0,"step":2,"signature":"AAAA","signbytes":"00""#;
+            pair([COMETBFT, other_key]).unwrap_err();
+        }
+        let never = state(0, r#""round":0,"step":0"#);
+        assert_eq!(newest(&[never, state(9, COMETBFT)], &[5; 32]).unwrap().unwrap().position.height, 9);
+    }
 }

@@ -128,4 +128,34 @@ mod tests {
         write(&format!("watermark_v2/{CHAIN}.json"), "{}");
         assert!(whole().unwrap_err().contains("no signature of tz1"));
     }
+
+    #[test]
+    fn the_newest_of_all_signers_counts_and_no_damaged_file_is_passed_over() {
+        let scratch = tempfile::tempdir().unwrap();
+        let write = |signer: &str, kind: &str, level: u32| {
+            let directory = scratch.path().join(signer);
+            std::fs::create_dir_all(&directory).unwrap();
+            let text = format!(r#"{{"{CHAIN}":{{"{KEY}":{{"level":{level},"round":0}}}}}}"#);
+            std::fs::write(directory.join(format!("{kind}_high_watermarks")), text).unwrap();
+            directory
+        };
+        write("one", "block", 7);
+        write("two", "block", 5);
+        let (one, two) = (write("one", "attestation", 8), write("two", "attestation", 9));
+        std::fs::write(one.join("secret_keys"), "no watermark").unwrap();
+        let at = |level| Some(LevelRound { level, round: 0 });
+        let expected = TezosClaim { block: at(7), attestation: at(9), ..TezosClaim::default() };
+        let orders = [[one.clone(), two.clone()], [two.clone(), one.clone()]];
+        for paths in &orders {
+            assert_eq!(read_all(paths), Ok(expected));
+        }
+        read_all(&[two.clone(), one.join("secret_keys")]).unwrap_err();
+        std::fs::write(two.join("preattestation_high_watermarks"), "{").unwrap();
+        for paths in &orders {
+            assert!(read_all(paths).unwrap_err().contains("preattestation_high_watermarks"));
+        }
+        std::fs::create_dir(one.join(OF_SIGNATORY)).unwrap();
+        std::fs::write(one.join(OF_SIGNATORY).join(format!("{CHAIN}.json")), "{").unwrap();
+        assert!(read_all(&[one]).unwrap_err().contains(OF_SIGNATORY));
+    }
 }

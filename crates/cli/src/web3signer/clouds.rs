@@ -148,6 +148,15 @@ mod tests {
             ..AwsSecretsConfig::default()
         };
         assert_eq!(config, expected);
+        let filters =
+            "--aws-secrets-tag-names-filter=n --aws-secrets-tag-values-filter=v --aws-secrets-tag=x=y";
+        let config =
+            aws(&format!("eth2 --aws-secrets-enabled --aws-secrets-auth-mode=ENVIRONMENT {filters}"));
+        let (tag_names, tag_values) = (texts(&["n", "x"]), texts(&["v", "y"]));
+        assert_eq!(
+            config.unwrap(),
+            AwsSecretsConfig { tag_names, tag_values, ..AwsSecretsConfig::default() }
+        );
         assert_eq!(aws("eth2 --aws-secrets-region=r").unwrap(), AwsSecretsConfig::default());
         assert!(aws("eth2 --aws-secrets-enabled --aws-secrets-auth-mode=metadata").unwrap().metadata);
         let error = aws("eth2 --aws-secrets-enabled --aws-secrets-region=r").unwrap_err();
@@ -201,6 +210,23 @@ mod tests {
         assert_eq!(config, expected);
         let managed = azure("--azure-vault-auth-mode=SYSTEM_ASSIGNED_MANAGED_IDENTITY").unwrap();
         assert_eq!(managed, AzureSecretsConfig { managed_identity: true, ..usual });
+        let of_user = "--azure-vault-auth-mode=user_assigned_managed_identity";
+        let config = azure(&format!(
+            "{of_user} --azure-client-id=c --azure-response-timeout=7 --Xazure-endpoint-override=e \
+             --Xazure-authority-host-override=h --Xazure-trust-certificate-override=f"
+        ));
+        let expected = AzureSecretsConfig {
+            client_id: text("c"),
+            timeout_s: Some(7),
+            endpoint: text("e"),
+            authority_host: text("h"),
+            ca_file: Some("f".into()),
+            ..managed
+        };
+        assert_eq!(config.unwrap(), expected);
+        for wrong in [of_user, "--azure-vault-auth-mode=other", "--azure-tenant-id=t --azure-client-id=c"] {
+            azure(wrong).unwrap_err();
+        }
         assert!(azure("--azure-tenant-id=t").unwrap_err().to_string().contains("--azure-client-id"));
     }
 }

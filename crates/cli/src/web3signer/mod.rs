@@ -142,15 +142,20 @@ fn https(options: &Options) -> Result<Option<HttpsConfig>, CliError> {
 mod tests {
     use super::*;
 
+    /// The configuration with these options, if `signer.toml` has these settings in `[ethereum]`.
+    fn configured(settings: &str, line: &str) -> Result<SignerConfig, CliError> {
+        let head = "state_dir = 's'\nguard = []\n[tls]\nca = 'a'\ncert = 'b'\nkey = 'c'\n[ethereum]\n";
+        let mut config: SignerConfig = toml::from_str(&format!("{head}{settings}")).unwrap();
+        let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        apply_options(&Options::read(&arguments)?, &mut config).map(|()| config)
+    }
+
+    fn taken(line: &str) -> Result<SignerConfig, CliError> {
+        configured("yield_ms = 7", line)
+    }
+
     #[test]
     fn the_options_become_the_configuration() {
-        let text =
-            "state_dir = 's'\nguard = []\n[tls]\nca = 'a'\ncert = 'b'\nkey = 'c'\n[ethereum]\nyield_ms = 7\n";
-        let taken = |line: &str| {
-            let mut config: SignerConfig = toml::from_str(text).unwrap();
-            let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            apply_options(&Options::read(&arguments)?, &mut config).map(|()| config)
-        };
         let config = taken("eth2").unwrap();
         let usual = EthereumConfig {
             key_configurations: Some(".".into()),
@@ -179,5 +184,59 @@ mod tests {
         assert!(ethereum.listen.ip().is_loopback() && ethereum.gloas_epoch == Some(7));
         let error = taken("--http-listen-host= eth2").unwrap_err().to_string();
         assert!(error.contains("--http-listen-host") && error.contains("name of this machine"), "{error}");
+    }
+
+    #[test]
+    fn each_option_about_access_opens_only_what_it_names() {
+        let ethereum = |line: &str| taken(line).unwrap().ethereum.unwrap();
+        let hosts = ethereum("--http-host-allowlist=a --metrics-host-allowlist=b eth2");
+        assert_eq!([hosts.allowed_hosts, hosts.metrics_hosts], [["a"], ["b"]]);
+        for (option, expected) in [
+            ("--tls-known-clients-file=known", [true, false, false]),
+            ("--tls-allow-ca-clients", [false, true, false]),
+            ("--tls-allow-any-client", [false, false, true]),
+            ("--tls-allow-any-client=false --tls-allow-ca-clients=false", [false, false, false]),
+        ] {
+            let https = ethereum(&format!("--tls-keystore-file=server.pem {option} eth2")).https.unwrap();
+            let accepted = [https.known_clients.is_some(), https.client_ca.is_some(), https.any_client];
+            assert_eq!((accepted, https.key), (expected, "server.pem".into()), "{option}");
+        }
+        let metrics = taken("--metrics-enabled --metrics-host=0.0.0.0 --metrics-port=7 eth2").unwrap();
+        assert_eq!((metrics.listen.http, metrics.listen.plain_http), ("0.0.0.0:7".parse().ok(), true));
+        assert_eq!(metrics.ethereum.unwrap().listen, "127.0.0.1:9000".parse().unwrap());
+        assert!(!taken("--metrics-port=7 eth2").unwrap().listen.plain_http);
+        assert_eq!(ethereum("--idle-connection-timeout-seconds=7 eth2").idle_timeout_s, 7);
+        for wrong in ["--http-listen-port=65536 eth2", "eth2 --Xnetwork-gloas-fork-epoch=soon"] {
+            taken(wrong).unwrap_err();
+        }
+    }
+
+    #[test]
+    fn keys_come_only_from_the_places_that_were_named() {
+        let ethereum = |line: &str| taken(line).unwrap().ethereum.unwrap();
+        let keystores = "eth2 --keystores-path=k --keystores-passwords-path=p";
+        let both = ethereum(&format!("--key-config-path=c {keystores}"));
+        let places = [both.key_configurations, both.keystores, both.passwords];
+        assert_eq!((places, both.key_manager), (["c", "k", "p"].map(|name| Some(name.into())), false));
+        let managed = ethereum(&format!("{keystores} --key-manager-api-enabled"));
+        assert_eq!((managed.key_configurations, managed.key_manager), (Some(".".into()), true));
+        assert_eq!(ethereum("--key-config-path=c eth2").key_configurations, Some("c".into()));
+    }
+
+    #[test]
+    fn settings_without_an_option_stay_as_the_file_has_them() {
+        let settings = "gloas_epoch = 5\ngenesis_validators_root = 'ab'\n[ethereum.aws_secrets]\nregion = 'r'\n\
+                        [ethereum.google_secrets]\nproject = 'p'\n[ethereum.azure_secrets]\nvault = 'v'\n";
+        let ethereum = |line: &str| configured(settings, line).unwrap().ethereum.unwrap();
+        let kept = ethereum("eth2");
+        assert_eq!((kept.gloas_epoch, kept.genesis_validators_root.as_deref()), (Some(5), Some("ab")));
+        assert_eq!(kept.aws_secrets.unwrap().region.as_deref(), Some("r"));
+        assert_eq!(kept.google_secrets.unwrap().project.as_deref(), Some("p"));
+        assert_eq!(kept.azure_secrets.unwrap().vault, "v");
+        let changed = ethereum("eth2 --Xnetwork-gloas-fork-epoch=7 --gcp-secrets-enabled --gcp-project-id=q");
+        assert_eq!(
+            (changed.gloas_epoch, changed.google_secrets.unwrap().project),
+            (Some(7), Some("q".into()))
+        );
     }
 }

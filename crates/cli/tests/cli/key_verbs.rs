@@ -1,6 +1,7 @@
 //! Keys of every protocol, their settings, and their imports and exports: runs each command on a healthy guard cluster.
 
 use crate::guard::{Guard, Running, guard_section, tls, write_node};
+use crate::support::Ended;
 use serde_json::json;
 use std::process::Command;
 
@@ -362,15 +363,20 @@ fn the_interchange_of_an_ethereum_client_comes_in_and_goes_out() {
     assert_eq!(guard.json("key show eth"), before, "what we say is covered already");
 }
 
-/// Runs a command on a terminal, as a person does, and answers its question with no.
-fn declined(guard: &Guard, line: &str) -> String {
-    let ended = guard.scratch.run_with(line, |command| {
+/// Runs a command on a terminal, as a person does. If it asks a question, the answer is no.
+pub(crate) fn answered_no(guard: &Guard, line: &str) -> Ended {
+    guard.scratch.run_with(line, |command| {
         let mut terminal = Command::new("sh");
         terminal.args(["-c", "echo n | script --quiet --return --command \"$*\" /dev/null", "sh"]);
         terminal.arg(command.get_program()).args(command.get_args());
         terminal.current_dir(command.get_current_dir().unwrap()).env("NO_COLOR", "1");
         *command = terminal;
-    });
+    })
+}
+
+/// Runs a command that must ask for a confirmation, and does not get it.
+pub(crate) fn declined(guard: &Guard, line: &str) -> String {
+    let ended = answered_no(guard, line);
     assert!(ended.code == 2 && ended.stdout.contains("error IL-0150: "), "{line}: {ended:?}");
     ended.stdout
 }

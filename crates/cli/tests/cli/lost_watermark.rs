@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 const FILE_BYTES_MAX: u64 = 3 * 4096;
 
 /// Makes a write beyond the limit an error, as on a full disk. Otherwise a signal would end the process.
-fn without_signal(command: &mut Command) {
+pub(crate) fn without_signal(command: &mut Command) {
     let mut shell = Command::new("sh");
     shell
         .args(["-c", "trap '' XFSZ; exec \"$0\" \"$@\""])

@@ -443,4 +443,18 @@ mod tests {
         assert_eq!(of_block(9).joined(of_block(5)), of_block(9));
         assert_eq!(of_block(5).joined(of_block(9)), of_block(9));
     }
+
+    #[test]
+    fn a_given_epoch_is_never_in_the_future_and_excludes_only_the_slots_before_it() {
+        for (name, slots) in [("mainnet", 32), ("gnosis", 16)] {
+            let network = Network::named(name).unwrap();
+            let last_second = network.time_of(501).unwrap() - 1;
+            let at = |epoch| floor(epoch, Some(network.clone()), last_second);
+            for (given, first) in [(None, 500), (Some(500), 500), (Some(498), 498)] {
+                let epochs = Some(ClaimedEpochs { source_epoch: 0, target_epoch: first - 1 });
+                assert_eq!(at(given).unwrap(), EthereumClaim { slot: Some(first * slots - 1), epochs });
+            }
+            assert!(at(Some(501)).unwrap_err().to_string().contains("is in epoch 500"));
+        }
+    }
 }

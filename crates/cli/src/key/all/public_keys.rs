@@ -155,6 +155,7 @@ mod tests {
             format!("0X{}\n0x{two}\n0x{two}", one.to_uppercase()),
             format!(r#"["0x{one}", "0x{two}"]"#),
             format!(r#"["0x{one}", "0x{two}",]"#),
+            format!(r#"[{{"public_key": "{one}"}}, {{"voting_public_key": "{two}"}}]"#),
             format!(r#"[{{"pubkey": "{one}", "amount": 32000000000}}, {{"pubkey": "{two}"}}]"#),
             format!(
                 r#"{{"data": [{{"validating_pubkey": "0x{one}"}}, {{"validating_pubkey": "0x{two}"}}]}}"#
@@ -171,6 +172,12 @@ mod tests {
             (format!(r#"["0x{one}", "sEcReT"]"#), "a value is not a public key"),
             (format!("[\"0x{one}\"\n \"sEcReT\"]"), "wrong JSON at line 2"),
             (String::new(), "no public key"),
+            ("[]".to_owned(), "no public key"),
+            // A private key has 32 bytes.
+            (format!("0x{one}\n0x{}", &two[..64]), "line 2 is not a public key"),
+            (format!("0x{one},0x{two}00"), "line 1 is not a public key"),
+            (format!(r#"["0x{one}", 7, "0x{two}"]"#), "a value is not a public key"),
+            (format!(r#"[{{"pubkey": "{one}"}}, {{"key": "{two}"}}]"#), "a value is not a public key"),
         ] {
             let problem = read(&list).unwrap_err().to_string();
             assert!(problem.contains(cause) && !problem.contains("sEcReT"), "{list}: {problem}");

@@ -150,11 +150,21 @@ mod tests {
         }
 
         fn apply(&mut self, action: Action) {
+            let verdict = self.decide(action);
+            assert!(!matches!(verdict, Verdict::Denied(_)), "{verdict:?}");
+        }
+
+        fn refuse(&mut self, action: Action) {
+            let verdict = self.decide(action);
+            assert!(matches!(verdict, Verdict::Denied(_)), "{verdict:?}");
+        }
+
+        fn decide(&mut self, action: Action) -> &Verdict {
             let at = LogPosition { log_index: self.decided.len() as u64 + 1, item: 0 };
             let command = Command { cluster: CLUSTER, key: self.key, action };
             let verdict = self.state.apply(at, &command);
-            assert!(!matches!(verdict, Verdict::Denied(_)), "{verdict:?}");
             self.decided.push((command.action, verdict));
+            &self.decided.last().unwrap().1
         }
 
         fn attest(&mut self, target_epoch: u64) {
@@ -204,5 +214,46 @@ mod tests {
         assert_eq!(attested_when_frozen(&trail.decided, 4), None, "a newer change is missing");
         assert_eq!(attested_when_frozen(&trail.decided[3..], 3), None, "the attestation is missing");
         assert_eq!(attested_when_frozen(&trail.decided[4..], 3), None, "the freeze is missing");
+    }
+
+    #[test]
+    fn the_highest_of_all_attestations_and_imports_before_the_freeze_counts() {
+        let mut trail = Trail::new();
+        trail.attest(7);
+        trail.attest(9);
+        trail.freeze(1);
+        assert_eq!(attested_when_frozen(&trail.decided, 2), Some(9));
+
+        let mut trail = Trail::new();
+        trail.import(1, 8);
+        trail.import(2, 12);
+        // This import changes the record, but only its block.
+        let claim = Claim::Ethereum(EthereumClaim { slot: Some(400), epochs: None });
+        let reason = Reason::parse("block").unwrap();
+        trail.apply(Action::Import { expected_version: 3, claim, jump_confirmed: false, reason });
+        trail.freeze(4);
+        assert_eq!(attested_when_frozen(&trail.decided, 5), Some(12));
+    }
+
+    #[test]
+    fn blocks_and_refused_commands_do_not_count() {
+        let mut trail = Trail::new();
+        trail.attest(9);
+        let holder = Holder { signer: SignerId::parse("alpha").unwrap(), incarnation: Incarnation([1; 16]) };
+        let intent = Intent::Ethereum(EthereumIntent::Block { slot: 300, signing_root: Digest([9; 32]) });
+        trail.apply(Action::Approve { holder, epoch: Epoch(1), intent });
+        let reason = Reason::parse("late").unwrap();
+        let (expected_version, claim) = (77, claim(20));
+        trail.refuse(Action::Import {
+            expected_version,
+            claim,
+            jump_confirmed: false,
+            reason: reason.clone(),
+        });
+        trail.freeze(1);
+        trail.import(2, 12);
+        trail.refuse(Action::Freeze { expected_version, reason });
+        assert_eq!(attested_when_frozen(&trail.decided, 3), Some(9));
+        assert_eq!(attested_when_frozen(&trail.decided, 2), None, "the key was read before the import");
     }
 }

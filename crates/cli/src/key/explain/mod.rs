@@ -184,4 +184,40 @@ mod tests {
         empty.now = None;
         assert!(CaseView::read(&empty).is_err());
     }
+
+    #[test]
+    fn the_request_is_for_exactly_the_position_of_the_flags() {
+        use clap::Parser as _;
+        let asked = |name: &str, flags: &str| {
+            let line = format!("interlock key explain val {flags}");
+            let command = crate::args::Cli::try_parse_from(line.split(' ')).unwrap().command;
+            let crate::args::Command::Key(crate::key::args::KeyCommand::Explain(args)) = command else {
+                panic!("another command")
+            };
+            let position = args.request(protocol(name).unwrap()).ok()?.position;
+            let position = interlock_proto::any_position_from_wire(position.as_ref()).unwrap();
+            Some(serde_json::to_string(&AtView::from(position)).unwrap())
+        };
+        for (name, flags, expected) in [
+            ("cometbft", "--height 7", Some(r#"{"height":7,"round":0,"step":"prevote"}"#)),
+            (
+                "cometbft",
+                "--height 7 --round 2 --step precommit",
+                Some(r#"{"height":7,"round":2,"step":"precommit"}"#),
+            ),
+            ("ethereum", "--slot 7", Some(r#"{"slot":7}"#)),
+            ("ethereum", "--epochs 7/8", Some(r#"{"source_epoch":7,"target_epoch":8}"#)),
+            ("ethereum", "--slot 7 --epochs 7/8", None),
+            ("tezos", "--level 7", Some(r#"{"kind":"block","level":7,"round":0}"#)),
+            (
+                "tezos",
+                "--level 7 --round 2 --kind attestation",
+                Some(r#"{"kind":"attestation","level":7,"round":2}"#),
+            ),
+            ("generic", "--position 7/8", Some(r#"{"numbers":[7,8,0]}"#)),
+            ("generic", "--position 1/2/3/4", None),
+        ] {
+            assert_eq!(asked(name, flags).as_deref(), expected, "{flags}");
+        }
+    }
 }

@@ -358,4 +358,46 @@ mod tests {
         assert_eq!(notes.len(), 2, "{notes:?}");
         assert!(notes[0].contains("--slashing-protection-db-url") && notes[0].contains("guard cluster"));
     }
+
+    #[test]
+    fn a_refused_option_is_refused_in_the_environment_and_in_the_file_too() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (name, value, part) in [
+            ("slashing-protection-enabled", "false", "never signs without"),
+            ("slashing-protection-enabled", "off", "true or false"),
+            ("commit-boost-api-enabled", "true", "that it understands"),
+            ("postgres-keystore-enabled", "yes", "PostgreSQL"),
+        ] {
+            let variable = format!("WEB3SIGNER_ETH2_{}", name.replace('-', "_").to_uppercase());
+            assert!(read("eth2", &[(&variable, value)]).unwrap_err().contains(part), "{variable}");
+            std::fs::write(file.path(), format!("eth2.{name}: \"{value}\"\n")).unwrap();
+            let error = read(&format!("--config-file={} eth2", file.path().display()), &[]).unwrap_err();
+            assert!(error.contains(part), "{name}: {error}");
+        }
+        for wrong in ["http-host-alowlist: a\n", "eth2.netwrk: hoodi\n", "[broken\n"] {
+            std::fs::write(file.path(), wrong).unwrap();
+            read(&format!("--config-file={} eth2", file.path().display()), &[]).unwrap_err();
+        }
+        read(&format!("--config-file={}.missing eth2", file.path().display()), &[]).unwrap_err();
+    }
+
+    #[test]
+    fn a_list_has_all_values_of_its_first_source_and_no_others() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "http-host-allowlist: '*'\nmetrics-host-allowlist: '*'\nhttp-cors-origins: [e, f]\n\
+                    tls-allow-any-client: true\n";
+        std::fs::write(file.path(), text).unwrap();
+        let line = "--http-host-allowlist a b --tls-allow-any-client false eth2";
+        let variables = [
+            ("WEB3SIGNER_HTTP_HOST_ALLOWLIST", "*"),
+            ("WEB3SIGNER_METRICS_HOST_ALLOWLIST", "c, d,"),
+            ("WEB3SIGNER_HTTP_CORS_ORIGINS", ""),
+        ];
+        let options = read(&format!("--config-file={} {line}", file.path().display()), &variables).unwrap();
+        assert_eq!(options.hosts("--http-host-allowlist", &["x"]), ["a", "b"]);
+        assert_eq!(options.hosts("--metrics-host-allowlist", &["x"]), ["c", "d"]);
+        assert_eq!(options.list("--metrics-host-allowlist"), ["c", "d"]);
+        assert_eq!(options.hosts("--http-cors-origins", &["x"]), ["e", "f"]);
+        assert!(!options.is_on("--tls-allow-any-client").unwrap());
+    }
 }
