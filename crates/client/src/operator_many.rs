@@ -4,7 +4,7 @@
 //! unknown outcome are simply requested again.
 
 use crate::leader::{CallOutcome, Repeat};
-use crate::operator::{Change, OperatorClient, OperatorError, answered, change_of, read_of};
+use crate::operator::{Change, OperatorClient, OperatorError, answered, change_of, no_outcome, read_of};
 use interlock_proto::v1::operator_client::OperatorClient as Rpc;
 use interlock_proto::{CHANGES_MAX, v1};
 use std::time::Duration;
@@ -20,6 +20,15 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The outcome of the change for each key, in order.
 pub type Changes = Vec<Result<Change, OperatorError>>;
 
+/// The error of a call that follows answered calls. It must not say that nothing changed.
+fn interrupted(error: OperatorError) -> OperatorError {
+    let cause = match error {
+        OperatorError::Unavailable { message } | OperatorError::Unknown { message } => message,
+        other => other.to_string(),
+    };
+    OperatorError::Unknown { message: format!("only some of the keys have an outcome: {cause}") }
+}
+
 impl OperatorClient {
     /// Sends changes until each has an outcome. Each call has as many as are allowed.
     async fn change_many<T, F, Fut>(&self, changes: Vec<T>, call: F) -> Result<Changes, OperatorError>
@@ -32,24 +41,37 @@ impl OperatorClient {
         for chunk in changes.chunks(CHANGES_MAX) {
             let mut limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
             limits.deadline += ATTEMPT_TIMEOUT;
+            let mut decided: Changes = vec![Err(no_outcome()); chunk.len()];
+            let mut open: Vec<usize> = (0..chunk.len()).collect();
+            // A change without an outcome may have been applied.
+            let mut is_repeat = false;
             loop {
-                let call = |channel| call(Rpc::new(channel), chunk.to_vec());
-                let (answer, after_unknown) = answered(self.leader.call(limits, call).await)?;
-                let is_whole = answer.changes.len() == chunk.len()
-                    && answer.changes.iter().all(|change| change.outcome.is_some());
-                if is_whole || Instant::now() + RETRY_PAUSE >= limits.deadline {
-                    let outcome = |answer| change_of(CallOutcome::Answered { answer, after_unknown });
-                    outcomes.extend(answer.changes.into_iter().map(outcome));
+                let call =
+                    |channel| call(Rpc::new(channel), open.iter().map(|at| chunk[*at].clone()).collect());
+                let (answer, after_unknown) = match answered(self.leader.call(limits, call).await) {
+                    Ok((answer, after_unknown)) => (answer, after_unknown || is_repeat),
+                    Err(error) if is_repeat || !outcomes.is_empty() => return Err(interrupted(error)),
+                    Err(error) => return Err(error),
+                };
+                // Outcomes belong to keys by their order, so any other number of them decides nothing.
+                if answer.changes.len() == open.len() {
+                    for (at, answer) in std::mem::take(&mut open).into_iter().zip(answer.changes) {
+                        if answer.outcome.is_some() {
+                            decided[at] = change_of(CallOutcome::Answered { answer, after_unknown });
+                        } else {
+                            open.push(at);
+                        }
+                    }
+                }
+                if open.is_empty() || Instant::now() + RETRY_PAUSE >= limits.deadline {
                     break;
                 }
+                is_repeat = true;
                 tokio::time::sleep(RETRY_PAUSE).await;
             }
+            outcomes.extend(decided);
         }
-        if outcomes.len() == changes.len() {
-            return Ok(outcomes);
-        }
-        let message = format!("{} outcomes for {} keys", outcomes.len(), changes.len());
-        Err(OperatorError::Unknown { message })
+        Ok(outcomes)
     }
 
     /// Notes in each request whether its key was removed before. So a copy of the request that arrives after another

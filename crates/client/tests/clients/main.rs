@@ -3,6 +3,12 @@
 
 mod approvals;
 mod leases;
+mod many_keys;
+mod operators;
+mod outcomes;
+mod scripted;
+mod session_messages;
 mod sessions;
 mod together;
+mod values;
 mod windows;
