@@ -396,3 +396,87 @@ async fn an_expired_certificate_comes_in_no_more_and_revokes_no_less() {
     std::fs::write(&node_files.ca, authority.issuer.pem() + &authority.list(2, &[&expired])).unwrap();
     assert!(matches!(server.look(), Look::Renewed { closed: 1 }));
 }
+
+#[tokio::test]
+async fn while_our_own_files_are_unusable_the_old_certificate_serves_and_no_revocation_is_taken_back() {
+    let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new());
+    let files = |stem| files(directory.path(), stem);
+    let (own, ca) = (files("node"), authority.issuer.pem());
+    let signers = [("alpha", 2), ("beta", 3)].map(|(name, serial)| {
+        let issued = authority.issue(&format!("{name}.signer.interlock"), serial, YEAR);
+        place(&files(name), &ca, &issued);
+        (files(name).load().unwrap(), issued)
+    });
+    let [(alpha, _), (beta, stolen)] = &signers;
+    let spoils: [fn(&TlsFiles); 3] = [
+        |own| std::fs::remove_file(&own.key).unwrap(),
+        |own| std::fs::set_permissions(&own.key, std::fs::Permissions::from_mode(0o644)).unwrap(),
+        |own| write_private(&own.key, &KeyPair::generate().unwrap().serialize_pem()),
+    ];
+    for spoil in spoils {
+        place(&own, &ca, &authority.issue("1.node.interlock", 1, YEAR));
+        let server = own.load().unwrap();
+        let open = crate::guarded::Open::new(vec![stolen.certificate.der().clone()], None);
+        server.keep_for_test(&open);
+        spoil(&own);
+        std::fs::write(&own.ca, ca.clone() + &authority.list(2, &[stolen])).unwrap();
+        assert!(matches!(server.look(), Look::TrustRenewed { closed: 1, .. }));
+        let status = server.status();
+        assert_eq!((status.renewals, status.refused, status.closed), (1, 1, 1));
+        for older in [ca.clone() + &authority.list(1, &[]), ca.clone(), String::new()] {
+            std::fs::write(&own.ca, older).unwrap();
+            assert!(matches!(server.look(), Look::Refused(_)));
+        }
+        connect(&server, alpha).await.unwrap();
+        connect(&server, beta).await.unwrap_err();
+    }
+}
+
+/// An alarm starts when the problem has lasted for some time.
+#[test]
+fn a_problem_keeps_the_time_when_it_was_first_found() {
+    let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new());
+    let (files, issued) =
+        (files(directory.path(), "alpha"), authority.issue("alpha.signer.interlock", 7, YEAR));
+    let now = || OffsetDateTime::now_utc().unix_timestamp();
+    place(&files, &authority.issuer.pem(), &issued);
+    let (material, began) = (files.load().unwrap(), now());
+    let since = || {
+        material.look();
+        material.status().problem_since
+    };
+    std::fs::remove_file(&files.key).unwrap();
+    let first = since().unwrap();
+    assert!((began..=now()).contains(&first));
+    while now() == first {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    std::fs::remove_file(&files.cert).unwrap();
+    assert_eq!(since(), Some(first));
+    place(&files, &authority.issuer.pem(), &issued);
+    assert_eq!(since(), None);
+    std::fs::remove_file(&files.key).unwrap();
+    assert!(since() > Some(first));
+}
+
+#[tokio::test]
+async fn files_are_checked_again_and_again_even_after_a_refusal() {
+    let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new());
+    let (files, issued) =
+        (files(directory.path(), "alpha"), authority.issue("alpha.signer.interlock", 7, YEAR));
+    place(&files, &authority.issuer.pem(), &issued);
+    let material = files.load().unwrap();
+    std::fs::write(&files.ca, "").unwrap();
+    let _fresh = tokio::spawn(material.clone().keep_fresh(Duration::from_millis(5)));
+    let followed = async {
+        while material.status().refused < 2 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        let stolen = authority.issue("beta.signer.interlock", 8, YEAR);
+        std::fs::write(&files.ca, authority.issuer.pem() + &authority.list(1, &[&stolen])).unwrap();
+        while material.status().revoked == 0 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(30), followed).await.expect("the new list is used");
+}
