@@ -6,6 +6,7 @@ mod common;
 use common::{CLUSTER, directory, expected, options, spec};
 use interlock_core::ClusterId;
 use interlock_disk::{LockError, SimDisk, checksummed};
+use interlock_store::identity::read_expected;
 use interlock_store::wal::WalOpenError;
 use interlock_store::{Expected, FormatError, IdentityError, Store, StoreOpenError, format};
 use std::path::Path;
@@ -51,9 +52,36 @@ fn a_new_file_system_is_an_empty_directory() {
     std::fs::write(repaired.join("#12"), "perhaps the state of a node").unwrap();
     let refused = format(data.disk.as_ref(), &data.path, &spec(CLUSTER), &options().wal).unwrap_err();
     assert!(matches!(refused, FormatError::NotEmpty { .. }), "{refused}");
+    assert!(matches!(identity_error(data.open()), IdentityError::Incomplete { .. }));
     std::fs::remove_file(repaired.join("#12")).unwrap();
     data.format();
     data.open().unwrap();
+}
+
+/// Most users may not list `lost+found`. The administrator may, so a file takes its place here.
+#[test]
+fn only_lost_and_found_is_passed_over_if_it_is_empty_or_cannot_be_listed() {
+    let data = directory();
+    std::fs::create_dir_all(data.path.join("log")).unwrap();
+    std::fs::write(data.path.join("lost+found"), []).unwrap();
+    let refused = format(data.disk.as_ref(), &data.path, &spec(CLUSTER), &options().wal).unwrap_err();
+    assert!(matches!(&refused, FormatError::NotEmpty { found, .. } if found == "log"), "{refused}");
+    std::fs::remove_dir(data.path.join("log")).unwrap();
+    data.format();
+    data.open().unwrap();
+}
+
+#[test]
+fn the_identity_of_a_running_node_can_be_checked() {
+    let data = directory();
+    data.format();
+    let running = data.open().unwrap();
+    let read = |node_id, cluster| {
+        read_expected(data.disk.as_ref(), &data.path, Expected { node_id, cluster_id: Some(cluster) })
+    };
+    assert_eq!(read(1, CLUSTER).unwrap().incarnation, running.identity.incarnation);
+    assert!(matches!(read(2, CLUSTER), Err(IdentityError::OtherNode { .. })));
+    assert!(matches!(read(1, ClusterId([8; 16])), Err(IdentityError::OtherCluster { .. })));
 }
 
 #[test]

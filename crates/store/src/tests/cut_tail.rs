@@ -1,4 +1,4 @@
-//! After an unsynced tail was cut off, a new record must not bring back the data behind the cut.
+//! Only an unsynced tail is cut off. Afterwards, a new record must not bring back the data behind the cut.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -9,12 +9,16 @@ use interlock_disk::SimDisk;
 use super::life::{OWNER, create_log, wal_options};
 use super::support::recording_hook;
 use crate::fatal::{Fatal, FatalError};
-use crate::wal::{Kind, PlantedBug, Record, ReplayedRecord, Submission, Wal};
+use crate::wal::{Kind, PlantedBug, Record, ReplayedRecord, Submission, Wal, WalOpenError};
 
 const SEGMENT: &str = "/log/00000000000000000001.wal";
 
 /// The log, and the votes that it was opened with.
 fn open(disk: &SimDisk) -> (Wal, Vec<u8>) {
+    try_open(disk).unwrap()
+}
+
+fn try_open(disk: &SimDisk) -> Result<(Wal, Vec<u8>), WalOpenError> {
     let mut votes = Vec::new();
     let mut visit = |record: ReplayedRecord<'_>| {
         votes.extend(record.payload.first().filter(|_| record.kind == Kind::Vote));
@@ -22,8 +26,8 @@ fn open(disk: &SimDisk) -> (Wal, Vec<u8>) {
     };
     let (options, fatal) = (wal_options(PlantedBug::None), Fatal::new(recording_hook().0));
     let (directory, disk) = (PathBuf::from("/log"), Arc::new(disk.clone()));
-    let wal = Wal::open(disk, directory, OWNER, &options, fatal, &mut visit, channel().0).unwrap();
-    (wal, votes)
+    let wal = Wal::open(disk, directory, OWNER, &options, fatal, &mut visit, channel().0)?;
+    Ok((wal, votes))
 }
 
 /// Writes votes of the same length together, and waits for their sync.
@@ -68,4 +72,27 @@ fn a_vote_behind_a_cut_does_not_return_with_the_next_record() {
         cut_off += u32::from(written.is_ok());
     }
     assert!(cut_off > 0, "no crash left what this is about");
+}
+
+/// The second vote states that the first is durable. Nothing states that of the second.
+#[test]
+fn the_last_record_that_is_stated_to_be_durable_is_never_cut_off() {
+    let damaged = |vote: u8| {
+        let disk = SimDisk::new();
+        create_log(&disk, &wal_options(PlantedBug::None));
+        let (wal, _) = open(&disk);
+        write(&wal, &[1]).unwrap();
+        write(&wal, &[2]).unwrap();
+        drop(wal);
+        let bytes = disk.contents(Path::new(SEGMENT)).unwrap();
+        let at = |vote: u8| bytes.windows(24).rposition(|bytes| bytes == [vote; 24]).unwrap();
+        // As after a power cut: the markers behind the second vote are missing.
+        let end = at(2) + 24;
+        disk.damage(Path::new(SEGMENT), end as u64, &vec![0; bytes.len() - end]);
+        disk.damage(Path::new(SEGMENT), at(vote) as u64, &[9]);
+        disk
+    };
+    let refused = try_open(&damaged(1)).map(|(_, votes)| votes);
+    assert!(matches!(refused, Err(WalOpenError::AcknowledgedDamaged { .. })), "{refused:?}");
+    assert_eq!(open(&damaged(2)).1, [1]);
 }

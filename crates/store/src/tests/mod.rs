@@ -1,5 +1,6 @@
 //! Tests that need private items: openraft's storage tests, power cuts, planted bugs, damage.
 
+mod batches;
 mod cut_tail;
 mod damage;
 mod interleavings;
