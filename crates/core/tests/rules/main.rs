@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test stops at the first surprise")]
 
 mod build;
+mod claims;
 mod conflict;
 mod encoding;
 mod ethereum;

@@ -3,7 +3,7 @@
 //! Every run uses the same sequences. `INTERLOCK_PROPERTY_SEED` (a number) selects others, `PROPTEST_CASES` runs more.
 
 use crate::build::{CLUSTER, COMETBFT, ETHEREUM, GENERIC, Machine, add_key, holder, key_id, reason};
-use crate::steps::{Step, step};
+use crate::steps::{Step, operator_step, step};
 use crate::world::World;
 use interlock_core::book::RULES_NEWEST;
 use interlock_core::{Action, Command, Epoch, KeyId, Policy, Rule};
@@ -15,13 +15,17 @@ use std::collections::BTreeSet;
 const SEQUENCES: u32 = 800;
 const COMMANDS_MAX: usize = 120;
 
-/// Most sequences start with a cluster that can sign: windows are in force, and two keys each have a holder or are
-/// shared. Some sequences have a backup from before the keys were added.
-fn prepare(world: &mut World, keys: [u8; 2], (window_heights, shared, has_backup): (u64, bool, bool)) {
-    for expected_rules in 1..RULES_NEWEST {
+fn raise_rules(world: &mut World, to: u32) {
+    for expected_rules in 1..to {
         let raise = Action::RaiseRules { expected_rules, rules: expected_rules + 1 };
         world.apply(&Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action: raise });
     }
+}
+
+/// Most sequences start with a cluster that can sign: windows are in force, and two keys each have a holder or are
+/// shared. Some sequences have a backup from before the keys were added.
+fn prepare(world: &mut World, keys: [u8; 2], (window_heights, shared, has_backup): (u64, bool, bool)) {
+    raise_rules(world, RULES_NEWEST);
     if has_backup {
         world.back_up();
     }
@@ -74,6 +78,29 @@ fn random_commands_get_the_verdicts_of_the_oracle() {
     runner.run(&(keys, prepared, steps), run).unwrap();
     let all: BTreeSet<_> = Rule::ALL.iter().copied().filter(|rule| *rule != Rule::InvariantKept).collect();
     assert_eq!(reached.into_inner(), all, "a rule that no sequence reaches is not tested");
+}
+
+#[test]
+fn commands_of_operators_get_the_verdicts_of_the_oracle_under_each_rule_version() {
+    let config = Config { cases: SEQUENCES, failure_persistence: None, ..Config::default() };
+    let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &seed()));
+    let reached = RefCell::new(BTreeSet::new());
+    let key = prop_oneof![Just(GENERIC), 0_u8..4];
+    let steps = prop::collection::vec(operator_step(), 1..60);
+    let run = |(key, rules, steps): (u8, u32, Vec<Step>)| {
+        let mut world = World::new();
+        raise_rules(&mut world, rules);
+        for step in &steps {
+            world.take((key + u8::from(step.second_key)) % 4, step);
+        }
+        world.finish();
+        reached.borrow_mut().extend(world.reached);
+        Ok(())
+    };
+    runner.run(&(key, 1..=RULES_NEWEST, steps), run).unwrap();
+    for rule in [Rule::HistoryStated, Rule::KeyUnused, Rule::StateFits, Rule::RulesInForce, Rule::Advance] {
+        assert!(reached.borrow().contains(&rule), "{rule}");
+    }
 }
 
 /// The audit chain differs if two histories end in the same records.

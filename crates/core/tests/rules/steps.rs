@@ -184,6 +184,38 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
     )
 }
 
+/// Mostly commands of operators, with restores in between. So keys are often removed, added again, and quarantined.
+pub(crate) fn operator_step() -> impl Strategy<Value = Step> {
+    let policy =
+        || {
+            (prop::option::of(Just(8_000)), prop::bool::weighted(0.2)).prop_map(|(lease_ttl_ms, shared)| {
+                Policy { max_jump_heights: 200, lease_ttl_ms, shared, ..Policy::default() }
+            })
+        };
+    let flaw = prop::sample::select(vec![0_u8, 6, 7, 8, 9, 9]);
+    let verb = prop_oneof![
+        8 => (message(), flaw, policy()).prop_map(|(message, flaw, policy)| Verb::Add { message, flaw, policy }),
+        4 => Just(Verb::Remove),
+        1 => Just(Verb::BackUp),
+        2 => Just(Verb::Restore),
+        5 => prop::bool::weighted(0.3).prop_map(Verb::LiftQuarantine),
+        4 => (message(), any::<bool>(), 0_u8..2)
+            .prop_map(|(message, confirmed, flaw)| Verb::Import { message, confirmed, flaw }),
+        4 => policy().prop_map(Verb::SetPolicy),
+        2 => any::<bool>().prop_map(Verb::Freeze),
+        3 => Just(Verb::Unfreeze),
+        3 => Just(Verb::Acquire(0, 1)),
+        1 => Just(Verb::Handover(1, 1, 0)),
+        3 => Just(Verb::Release(None, GiveBack::Nothing)),
+        2 => message().prop_map(|message| Verb::Approve(None, message)),
+        1 => any::<Index>().prop_map(Verb::Again),
+    ];
+    let behind = prop_oneof![14 => Just(0_i8), 2 => -1_i8..2];
+    (prop::bool::weighted(0.2), prop::bool::weighted(0.03), verb, behind).prop_map(
+        |(second_key, wrong_cluster, verb, behind)| Step { second_key, wrong_cluster, verb, behind },
+    )
+}
+
 fn guess(current: u64, behind: i8) -> u64 {
     current.saturating_add_signed(-i64::from(behind))
 }
