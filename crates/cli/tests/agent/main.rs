@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test ends where its set-up fails")]
 
 mod chains;
+mod checks;
 mod examples;
 mod faults;
 mod host;

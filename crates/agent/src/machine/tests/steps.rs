@@ -362,3 +362,106 @@ fn a_lost_watchdog_fences_and_a_unit_is_cleaned_at_the_start() {
     let story = Story::new(settings);
     assert!(matches!(story.effects[0], Effect::Terminate { .. }), "{:?}", story.effects);
 }
+
+const FREE: Seen = Seen { epoch: Epoch(2), holder: SeenHolder::Nobody, ..OURS };
+
+fn runs_check(effects: &[Effect]) -> bool {
+    effects.iter().any(|effect| matches!(effect, Effect::RunHook { hook: Hook::Check, .. }))
+}
+
+#[test]
+fn a_host_is_ready_only_after_its_validator_its_hook_and_its_check() {
+    let ended = |hook, worked| Input::HookEnded { hook, worked };
+    let (started, stood_by) = (Input::Started, ended(Hook::OnStandby, true));
+    let (fit, unfit) = (ended(Hook::Check, true), ended(Hook::Check, false));
+    for (inputs, is_checked, is_ready) in [
+        (&[started, stood_by, fit][..], true, true),
+        (&[stood_by, started, unfit, fit], true, true),
+        (&[started, stood_by], true, false),
+        (&[started, stood_by, fit, unfit], true, false),
+        (&[started, fit], false, false),
+        (&[stood_by, fit], false, false),
+        (&[started, stood_by, fit, Input::Ended], true, false),
+        (&[started, stood_by, fit, Input::StepDown], true, false),
+    ] {
+        for (seen, if_ready) in [(FREE, State::Acquiring), (OURS, State::Gaining)] {
+            let mut story = Story::new(settings(Mode::Identity, Owner::Child));
+            let call = story.call();
+            let effects: Vec<Effect> = inputs.iter().flat_map(|input| story.tell(10, *input)).collect();
+            assert_eq!(runs_check(&effects), is_checked, "{inputs:?}");
+            story.tell(20, Input::Renewed { call, sent: at(0), seen });
+            assert_eq!(story.machine.state() == if_ready, is_ready, "{inputs:?}, {seen:?}");
+        }
+    }
+}
+
+#[test]
+fn a_stopped_key_is_not_taken_and_its_holder_steps_down() {
+    let mut story = Story::plain(Mode::Run);
+    story.renewed(0, 10, Seen { active: false, ..FREE });
+    assert_eq!(story.machine.state(), State::Standby);
+    let mut story = Story::active(Mode::Run);
+    story.tell(1_000, Input::Tick);
+    story.renewed(1_000, 1_010, Seen { active: false, ..OURS });
+    assert!(matches!(story.machine.state(), State::Demoting { why: Why::Inactive, .. }));
+}
+
+#[test]
+fn a_stop_waits_for_the_answer_to_an_acquisition_and_gives_a_grant_back() {
+    for is_granted in [false, true] {
+        let mut story = Story::plain(Mode::Run);
+        story.renewed(0, 10, FREE);
+        let call = story.call();
+        let stale =
+            [Input::NotAcquired { call: call - 1 }, Input::Acquired { call: call - 1, epoch: Epoch(2) }];
+        for input in [Input::Stop, stale[0], stale[1]] {
+            assert_eq!(
+                (story.tell(20, input), story.machine.state()),
+                (vec![], State::Acquiring),
+                "{input:?}"
+            );
+        }
+        let effects = if is_granted {
+            let effects = story.tell(30, Input::Acquired { call, epoch: Epoch(3) });
+            assert!(matches!(effects[..], [Effect::Release { epoch: Epoch(3), .. }]), "{effects:?}");
+            let release = story.call();
+            assert_eq!(story.tell(40, Input::ReleaseEnded { call }), [], "the end of another call");
+            story.tell(50, Input::ReleaseEnded { call: release })
+        } else {
+            story.tell(30, Input::NotAcquired { call })
+        };
+        assert_eq!(effects, [Effect::Finish]);
+    }
+}
+
+#[test]
+fn a_failed_acquisition_or_renewal_is_followed_by_a_renewal() {
+    for acquires in [false, true] {
+        let mut story = Story::plain(Mode::Run);
+        if acquires {
+            story.renewed(0, 10, FREE);
+        }
+        let call = story.call();
+        story.tell(20, if acquires { Input::NotAcquired { call } } else { Input::NotRenewed { call } });
+        assert!(story.machine.wake_at() <= at(1_020));
+        let effects = story.tell(1_020, Input::Tick);
+        assert!(matches!(effects[..], [Effect::Renew { fit: true, .. }]), "{effects:?}");
+    }
+}
+
+#[test]
+fn a_validator_that_ends_gives_its_lease_back_and_its_host_pauses() {
+    for is_demoting in [false, true] {
+        let mut story = Story::active(Mode::Run);
+        if is_demoting {
+            story.tell(100, Input::StepDown);
+        }
+        let effects = story.tell(200, Input::Ended);
+        let is_released =
+            matches!(effects[..], [Effect::RunUntil(Moment::NEVER), Effect::Release { epoch: Epoch(3), .. }]);
+        assert!(is_released, "{effects:?}");
+        let call = story.call();
+        let effects = story.tell(300, Input::ReleaseEnded { call });
+        assert!(matches!(effects[..], [Effect::Renew { fit: false, .. }]), "{effects:?}");
+    }
+}
