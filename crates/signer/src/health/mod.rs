@@ -30,6 +30,8 @@ pub(crate) struct KeyBoard {
 struct Faults {
     /// Stays set until the process ends.
     watermark: AtomicBool,
+    /// The watermark that failed is the share watermark of a split key.
+    shares: AtomicBool,
     disk: AtomicBool,
     key_store: AtomicBool,
 }
@@ -79,7 +81,7 @@ impl KeyBoard {
     /// Sets or clears one fault, and reports whether the key is still healthy.
     fn set_fault(&self, fault: &AtomicBool, has_fault: bool) {
         fault.store(has_fault, Ordering::Release);
-        let Faults { watermark, disk, key_store } = &*self.faults;
+        let Faults { watermark, disk, key_store, .. } = &*self.faults;
         // Read inside the change, because only one change runs at a time. So the last value written is never out of
         // date.
         let is_fit = || ![watermark, disk, key_store].iter().any(|fault| fault.load(Ordering::Acquire));
@@ -104,6 +106,16 @@ impl KeyBoard {
     /// Whether the watermark fault is set, so this process cannot use the key any more.
     pub(crate) fn is_lost(&self) -> bool {
         self.faults.watermark.load(Ordering::Acquire)
+    }
+
+    /// Notes that the share watermark failed, so this process never writes to it again.
+    pub(crate) fn lose_shares(&self) {
+        self.faults.shares.store(true, Ordering::Release);
+    }
+
+    /// Whether the share watermark failed.
+    pub(crate) fn has_lost_shares(&self) -> bool {
+        self.faults.shares.load(Ordering::Acquire)
     }
 
     /// The health that heartbeats report now.
@@ -207,3 +219,6 @@ impl Drop for Connected {
         self.board.change(|health| health.node_connected = connections.load(Ordering::Acquire) > 0);
     }
 }
+
+#[cfg(test)]
+mod tests;

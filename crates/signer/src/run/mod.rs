@@ -22,7 +22,7 @@ use crate::adapter::cometbft::{ChainWatch, CometAdapter};
 use crate::config::{KeyConfig, KeyProtocol, NodeConfig, SignerConfig};
 use crate::health::{KeyBoard, Probe, WatermarkLost, boards};
 use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SignatureLog, SigningState};
-use crate::watermark::{Watermark, path_of, read_record};
+use crate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_client::{
     Channels, Guard, LOOK_EVERY, LeaderClient, SessionIdentity, SessionSettings, Sessions, TlsMaterial,
     Window,
@@ -242,7 +242,9 @@ fn random<const N: usize>() -> Result<[u8; N], StartError> {
 /// look damaged. At the next check it is whole again.
 fn is_startable(disk: &dyn Disk, config: &SignerConfig, paths: &[Arc<LeasedSigner>]) -> bool {
     let would_open = |(key, path): (&KeyConfig, &Arc<LeasedSigner>)| {
-        let public = match path.key.store_works() {
+        // A start needs only the share file of a split key, and no trial signature.
+        let is_split = path.key.split().is_some();
+        let public = match path.key.store_works().filter(|_| !is_split) {
             // The key store is not opened a second time, because many devices allow only one connection.
             Some(works) if *works.borrow() => path.key.id(),
             Some(_) => return false,
@@ -251,7 +253,11 @@ fn is_startable(disk: &dyn Disk, config: &SignerConfig, paths: &[Arc<LeasedSigne
                 Err(_) => return false,
             },
         };
-        if path.board.is_lost() {
+        if is_split && path.board.is_lost() && !path.board.has_lost_shares() {
+            // This process still gives its share to other holders.
+            Watermark::open(disk, &config.state_dir, &key.name, public).is_ok()
+                && read_record(disk, &share_path_of(&config.state_dir, &key.name)).is_ok()
+        } else if path.board.is_lost() {
             Watermark::open(disk, &config.state_dir, &key.name, public).is_ok()
                 && open_shares(disk, config, key, &path.key).is_ok()
         } else {
@@ -361,3 +367,6 @@ fn start_adapters(
     };
     Ok(config.keys.iter().zip(paths).map(open).collect())
 }
+
+#[cfg(test)]
+mod tests;

@@ -48,6 +48,7 @@ pub(super) fn connect(
             state_lock: Arc::downgrade(state_lock),
             lost: Box::new(move |reason| {
                 if let Some(path) = of_key.upgrade() {
+                    path.board.lose_shares();
                     path.lose_watermark(reason);
                 }
             }),

@@ -176,3 +176,55 @@ fn an_answer_of_an_older_lease_does_not_count_for_this_one() {
     world.order(E3);
     assert_eq!(world.drained(), None);
 }
+
+#[test]
+fn a_node_that_is_behind_does_not_end_the_height() {
+    let mut world = World::new();
+    world.sign(at(8, Prevote));
+    world.order(E3);
+    world.sign(at(7, Precommit));
+    assert_eq!(world.drained(), None);
+    world.sign(at(8, Precommit));
+    assert_eq!(world.drained(), Some(E3));
+
+    let mut world = World::new();
+    world.sign(at(7, Precommit));
+    assert!(world.enter(at(8, Prevote), 0));
+    world.drain.leave(E3, None);
+    world.order(E3);
+    assert_eq!(world.drained(), None, "the newest precommit is of the height before");
+}
+
+#[test]
+fn a_precommit_ends_the_height_only_after_the_last_request_in_progress() {
+    let mut world = World::new();
+    assert!(world.enter(at(7, Prevote), 0));
+    world.sign(at(7, Precommit));
+    world.order(E3);
+    assert!(world.drain.is_ordered());
+    assert_eq!(world.drain.state().held_back, None);
+    world.drain.leave(E3, Some(at(7, Prevote)));
+    assert_eq!(world.drained(), Some(E3));
+}
+
+#[test]
+fn a_new_lease_begins_without_the_heights_and_the_order_of_the_old_one() {
+    let (mut world, next) = (World::new(), Epoch(4));
+    world.sign(at(9, Precommit));
+    world.order(E3);
+    assert!(world.drain.enter(at(7, Prevote), next, world.start));
+    world.drain.leave(next, Some(at(7, Prevote)));
+    world.drain.order(DrainOrder { epoch: next, until: world.time(2_000) }, Some(next), world.start);
+    assert_eq!(world.drained(), None);
+    assert!(!world.drain.enter(at(8, Prevote), next, world.start));
+    assert_eq!(world.drained(), Some(next));
+}
+
+#[test]
+fn leaving_an_older_lease_opens_no_newer_one() {
+    let mut world = World::new();
+    world.drain.leave_for_good(E3);
+    world.drain.leave_for_good(Epoch(1));
+    assert_eq!([2, 3, 4].map(|epoch| world.drain.has_left(Epoch(epoch))), [true, true, false]);
+    assert!(!world.drain.enter(at(7, Prevote), Epoch(2), world.start) && !world.enter(at(7, Prevote), 0));
+}

@@ -220,3 +220,22 @@ async fn a_drained_holder_that_gets_the_lease_anew_goes_on() {
     sender.send(view("alpha", 4, 9)).unwrap();
     assert_eq!(waiting.await.unwrap().result, Ok(Epoch(4)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_refusal_is_final_only_if_the_holder_has_passed_the_position() {
+    let precommit = Position { step: Step::Precommit, ..position(10) };
+    let standby = view("beta", 3, 9).unwrap();
+    for (known, may_change) in [
+        (KeyView { signed: Some(position(9)), ..standby.clone() }, true),
+        (KeyView { signed: Some(precommit), ..standby.clone() }, false),
+        (KeyView { approved: Some(precommit), ..standby.clone() }, false),
+        (KeyView { holder: None, approved: None, ..standby.clone() }, true),
+        (KeyView { holder: None, approved: Some(position(11)), ..standby }, false),
+    ] {
+        let ((_view, view), (_gate, gate)) = (watch::channel(Some(known.clone())), watch::channel(shut().1));
+        let waited = wait_on(view, gate, None).await;
+        assert!(waited.result.is_err() && waited.may_change == may_change, "{known:?}");
+    }
+    let stopping = wait_on(watch::channel(view("beta", 3, 9)).1, open_gate(), None).await;
+    assert!(stopping.may_change, "the next process may sign");
+}

@@ -101,3 +101,6 @@ impl Refused {
 fn is_about_the_lease(rule: u32) -> bool {
     [Rule::HolderMatches, Rule::EpochCurrent].iter().any(|of_lease| of_lease.number() == rule)
 }
+
+#[cfg(test)]
+mod leased_tests;

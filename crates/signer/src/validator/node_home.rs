@@ -157,5 +157,8 @@ mod tests {
         assert_eq!(locking_process(locks, 0xfe10, 42), Some(77));
         assert_eq!(locking_process(locks, 0xfe00, 42), None);
         assert_eq!(locking_process(locks, 0xfe10, 43), None, "it waits");
+        // Linux keeps the high bits of a minor number above the major number.
+        let large = "1: POSIX  ADVISORY  WRITE 79 103:12c:42 0 EOF\n";
+        assert_eq!(locking_process(large, 0x0011_032c, 42), Some(79));
     }
 }

@@ -118,3 +118,124 @@ fn a_node_that_tells_nothing_about_its_key_is_refused() {
     let error = refused(&path("moved.json")).to_string();
     assert!(error.contains("looks like a private key file"), "{error}");
 }
+
+#[test]
+fn every_step_travels_to_another_machine_unchanged() {
+    let (home, mut steps) = (home(5, 5), Vec::new());
+    let (state, file) = (home.path().join("data/priv_validator_state.json"), home.path().join("v.json"));
+    for (height, round, step) in [("0", 0, 0), ("7", 2, 1), ("8", 3, 2), ("9", 4, 3)] {
+        fs::write(&state, json!({"height": height, "round": round, "step": step}).to_string()).unwrap();
+        let read = Validator::read(home.path()).unwrap();
+        fs::write(&file, read.to_json()).unwrap();
+        assert_eq!(Validator::read(&file).unwrap(), read);
+        steps.push(read.last_signed.map(|last| last.position.step));
+    }
+    assert_eq!(steps, [None, Some(Step::Proposal), Some(Step::Prevote), Some(Step::Precommit)]);
+}
+
+#[test]
+fn a_file_that_was_changed_on_its_way_is_refused() {
+    let home = home(5, 5);
+    let whole: Value = serde_json::from_str(&Validator::read(home.path()).unwrap().to_json()).unwrap();
+    let file = home.path().join("validator.json");
+    let with = |field: &str, value: Option<Value>| {
+        let mut changed = whole.as_object().unwrap().clone();
+        changed.remove(field);
+        changed.extend(value.map(|value| (field.to_owned(), value)));
+        fs::write(&file, Value::Object(changed).to_string()).unwrap();
+        refused(&file)
+    };
+    let other = BASE64.encode(SigningKey::from_bytes(&[6; 32]).verifying_key().as_bytes());
+    assert!(matches!(with("public_key", Some(other.into())), ValidatorError::OtherKey));
+    assert!(matches!(with("last_signed", Some(json!({"height": "x"}))), ValidatorError::LastSigned(_)));
+    assert!(matches!(with("last_signed", None), ValidatorError::File(_)), "absent is not never");
+    assert!(matches!(with("height", Some(9.into())), ValidatorError::File(_)));
+    fs::write(&file, whole.to_string() + &" ".repeat(4 * 1024 * 1024)).unwrap();
+    assert!(matches!(refused(&file), ValidatorError::Read { .. }));
+}
+
+#[test]
+fn a_signature_proves_only_its_own_position_and_key() {
+    let read = Validator::read(home(5, 5).path()).unwrap();
+    let (last, key) = (read.last_signed.unwrap(), read.public_key);
+    let (kept, other) = (last.signature.clone().unwrap(), SigningKey::from_bytes(&[6; 32]).verifying_key());
+    assert!(is_by(&kept, key.as_bytes()) && !is_by(&kept, other.as_bytes()) && !is_by(&kept, &[5; 7]));
+    for (height, round, step) in
+        [(4712, 1, Step::Precommit), (4711, 2, Step::Precommit), (4711, 1, Step::Prevote)]
+    {
+        let position = interlock_core::cometbft::Position { height, round, step };
+        let claim = claim_of(&LastSigned { position, ..last.clone() }, key.as_bytes(), CHAIN);
+        let signed = Some(ClaimedMessage { position, content: None, block: None });
+        assert_eq!(claim, CometbftClaim { floor_height: height - 1, signed });
+    }
+    let late = claim_of(&LastSigned { may_be_late: true, ..last }, key.as_bytes(), CHAIN);
+    assert_eq!(late.floor_height, 4712, "a signature does not show that the file is the newest");
+}
+
+/// Files at the default places may be left from an earlier time.
+#[test]
+fn the_settings_of_cometbft_and_of_sei_say_where_the_files_are() {
+    let common = "genesis_file = 'g.json'\ndb_dir = 'databases'\n";
+    for (files, remote) in [
+        (
+            "priv_validator_key_file = 'k.json'\npriv_validator_state_file = 's.json'\n",
+            "priv_validator_laddr",
+        ),
+        ("[priv-validator]\nkey-file = 'k.json'\nstate-file = 's.json'\n", "laddr"),
+    ] {
+        let (moved, home) = (home(6, 6), home(5, 5));
+        let (expected, path) = (Validator::read(moved.path()).unwrap(), |name: &str| home.path().join(name));
+        fs::rename(moved.path().join("config/priv_validator_key.json"), path("k.json")).unwrap();
+        fs::rename(moved.path().join("data/priv_validator_state.json"), path("s.json")).unwrap();
+        fs::write(path("g.json"), r#"{"chain_id":"chain-2"}"#).unwrap();
+        fs::write(path("config/config.toml"), format!("{common}{files}")).unwrap();
+        let chain_id = ChainId::parse("chain-2").unwrap();
+        assert_eq!(Validator::read(home.path()).unwrap(), Validator { chain_id, ..expected });
+
+        let databases = ["a.db", "m.db", "z.db"].map(|name| path("databases").join(name));
+        let locks = databases.map(|database| {
+            fs::create_dir_all(&database).unwrap();
+            fs::File::create(database.join("LOCK")).unwrap()
+        });
+        for lock in locks {
+            lock.lock().unwrap();
+            assert!(matches!(refused(home.path()), ValidatorError::Runs { .. }));
+            lock.unlock().unwrap();
+        }
+        fs::write(path("config/config.toml"), format!("{common}{files}{remote} = 'unix://s'\n")).unwrap();
+        assert!(matches!(refused(home.path()), ValidatorError::RemoteSigner { .. }));
+    }
+}
+
+#[test]
+fn an_empty_setting_is_the_default_and_unreadable_settings_are_not() {
+    let home = home(5, 5);
+    let (expected, settings) =
+        (Validator::read(home.path()).unwrap(), home.path().join("config/config.toml"));
+    fs::write(&settings, "priv_validator_state_file = ''\ngenesis_file = ''\n").unwrap();
+    assert_eq!(Validator::read(home.path()).unwrap(), expected);
+    fs::write(home.path().join("config/genesis.json"), "{}").unwrap();
+    assert!(matches!(refused(home.path()), ValidatorError::Genesis { .. }));
+    fs::write(&settings, "priv_validator_laddr = ").unwrap();
+    assert!(matches!(refused(home.path()), ValidatorError::NoHome(_)));
+    fs::remove_file(&settings).unwrap();
+    assert!(matches!(refused(home.path()), ValidatorError::NoHome(_)));
+}
+
+#[test]
+fn secp256k1_keys_are_read_and_lookalikes_are_not() {
+    let key = k256::ecdsa::SigningKey::from_slice(&[5; 32]).unwrap();
+    for (kind, is_compressed) in [
+        ("/cosmos.crypto.secp256k1.PubKey", true),
+        ("tendermint/PubKeySecp256k1", true),
+        ("comet/PubKeySecp256k1Uncompressed", false),
+    ] {
+        let point = key.verifying_key().to_encoded_point(is_compressed);
+        let text = json!({"type": kind, "value": BASE64.encode(point.as_bytes())}).to_string();
+        assert_eq!(parse_public_key(&text).unwrap().as_bytes(), point.as_bytes());
+    }
+    let private = json!({"type": "tendermint/PrivKeySecp256k1", "value": BASE64.encode([5; 32])});
+    assert_eq!(parse_public_key(&private.to_string()), Err(PublicKeyError::Private));
+    let longer = [&[1, 2][..], SigningKey::from_bytes(&[5; 32]).verifying_key().as_bytes()].concat();
+    assert_eq!(parse_public_key(&BASE64.encode(longer)), Err(PublicKeyError::Length(34)));
+}

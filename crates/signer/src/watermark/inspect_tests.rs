@@ -2,6 +2,7 @@
 
 use super::validators::{Journal, Marks, Owner};
 use super::*;
+use crate::watermark::tests::{mark, name, new_watermark};
 use crate::watermark::{Mark, NewWatermark, Watermark, path_of};
 use interlock_core::cometbft::{Position, Step};
 use interlock_core::ethereum::{AttestationMark, BlockMark, ClaimedEpochs, EthereumClaim};
@@ -77,4 +78,100 @@ fn whatever_a_signer_leaves_is_read_for_all_its_keys() {
         let damaged = read_watermarks(&disk, path).unwrap_err().to_string();
         assert!(damaged.contains(&file.display().to_string()), "{damaged}");
     }
+}
+
+/// Writes a watermark into the root directory. Its newest position is a prevote at `height`.
+fn write(disk: &SimDisk, file: &str, key: u8, (floor_height, height): (u64, Option<u64>), by_kind: bool) {
+    let approved = height.map(|height| mark(height, 1));
+    let content = NewWatermark { key: KeyId([key; 32]), by_kind, ..new_watermark(7, floor_height, approved) };
+    Watermark::create_at(disk, &root().join(file), &name(), content).unwrap();
+}
+
+fn root() -> &'static Path {
+    Path::new("/")
+}
+
+fn claim(floor_height: u64, height: Option<u64>) -> Claim {
+    let signed = |height| ClaimedMessage { position: mark(height, 1).position, content: None, block: None };
+    Claim::Cometbft(CometbftClaim { floor_height, signed: height.map(signed) })
+}
+
+fn set_signer(disk: &SimDisk, file: &str, key: u8, signer: Option<&str>) {
+    let mut watermark = Watermark::open_at(disk, &root().join(file), &name(), KeyId([key; 32])).unwrap();
+    watermark.record.signer = signer.map(|signer| signer.parse().unwrap());
+    watermark.write().unwrap();
+}
+
+#[test]
+fn two_files_of_one_key_give_the_higher_of_each_value_in_any_order() {
+    for (one, other, floor_height, height, level) in [
+        ((5, Some(9)), (3, Some(12)), 5, Some(12), 12),
+        ((5, Some(12)), (3, Some(9)), 5, Some(12), 12),
+        ((14, None), (3, Some(9)), 14, Some(9), 14),
+        ((14, Some(9)), (3, None), 14, Some(9), 14),
+        ((5, None), (3, None), 5, None, 5),
+    ] {
+        let tezos = Claim::Tezos(TezosClaim { floor_level: Some(level), ..TezosClaim::default() });
+        for (by_kind, expected) in [(false, claim(floor_height, height)), (true, tezos)] {
+            for [first, second] in [[one, other], [other, one]] {
+                let disk = SimDisk::new();
+                write(&disk, "a.watermark", 1, first, by_kind);
+                write(&disk, "b.watermark", 1, second, by_kind);
+                let found = read_watermarks(&disk, root()).unwrap();
+                assert_eq!((found.len(), &found[0].claim), (1, &expected), "{first:?} {second:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_directory_gives_every_key_and_is_not_changed() {
+    let disk = SimDisk::new();
+    write(&disk, "a.watermark", 1, (5, Some(9)), false);
+    write(&disk, "b.watermark", 2, (6, None), false);
+    write(&disk, "c.watermark", 3, (7, Some(20)), false);
+    for other in ["lock", "noise.key", "validators.journal.tmp"] {
+        disk.create(&root().join(other)).unwrap();
+    }
+    let before = disk.operations();
+    let found = read_watermarks(&disk, root()).unwrap();
+    let found: Vec<_> =
+        found.into_iter().map(|found| (found.key.0[0], found.cluster.0[0], found.claim)).collect();
+    assert_eq!(found, [(1, 7, claim(5, Some(9))), (2, 7, claim(6, None)), (3, 7, claim(7, Some(20)))]);
+    assert_eq!(disk.operations(), before);
+    disk.create(&root().join("validators.journal")).unwrap();
+    assert!(matches!(read_watermarks(&disk, root()), Err(WatermarkError::Unreadable { .. })));
+}
+
+#[test]
+fn any_file_of_another_signer_is_noticed_and_an_older_file_has_none() {
+    let (disk, files) = (SimDisk::new(), ["a.watermark", "b.watermark", "c.watermark", "d.watermark"]);
+    for file in files {
+        write(&disk, file, 1, (5, None), false);
+    }
+    for older in [files[3], files[0]] {
+        set_signer(&disk, older, 1, None);
+        assert_eq!(read_watermarks(&disk, root()).unwrap()[0].signer, "alpha".parse().ok());
+    }
+    for file in files {
+        set_signer(&disk, file, 1, Some("beta"));
+        let found = read_watermarks(&disk, root());
+        assert!(matches!(found, Err(WatermarkError::SeveralSigners { .. })), "{file}");
+        set_signer(&disk, file, 1, Some("alpha"));
+    }
+}
+
+#[test]
+fn a_copy_of_a_journal_is_read_under_any_name() {
+    let (disk, copy) = (SimDisk::new(), Path::new("/copy"));
+    let (cluster, signer) = (ClusterId([3; 16]), SignerId::parse("beta").unwrap());
+    let owner = Owner { cluster, signer, genesis_validators_root: Digest([2; 32]) };
+    let marks = Marks::from([(KeyId([1; 32]), EthereumRecord::default())]);
+    Journal::create(&disk, root(), &owner, &marks).unwrap();
+    disk.rename(&validators::journal_path(root()), copy).unwrap();
+    let found = read_watermarks(&disk, copy).unwrap();
+    assert_eq!((found.len(), found[0].key, found[0].cluster), (1, KeyId([1; 32]), cluster));
+    disk.open(copy).unwrap().set_size(100_000).unwrap();
+    let error = read_watermarks(&disk, copy).unwrap_err().to_string();
+    assert!(error.contains("cut short"), "{error}");
 }

@@ -144,3 +144,129 @@ fn after_a_failed_write_nothing_is_written_any_more() {
         }
     }
 }
+
+/// A new journal, and its writer.
+fn created() -> (SimDisk, Journal) {
+    let disk = SimDisk::new();
+    Journal::create(&disk, path(), &first()).unwrap();
+    let (journal, _) = open(&disk).unwrap();
+    (disk, journal)
+}
+
+/// The value of each key after a power cut.
+fn durable(disk: &SimDisk) -> [u64; 3] {
+    let (_, records) = open(&disk.durable_copy(Path::new("/"))).unwrap();
+    [0, 1, 2].map(|key| value(&records, key))
+}
+
+fn cut_to(disk: &SimDisk, length: u64) {
+    disk.open(path()).unwrap().set_size(length).unwrap();
+}
+
+#[test]
+fn a_copy_that_ends_after_a_write_that_grew_the_file_is_refused() {
+    let disk = SimDisk::new();
+    Journal::create(&disk, path(), &first()).unwrap();
+    let (mut journal, _) = Journal::open(Arc::new(disk.clone()), path()).unwrap();
+    journal.write(Records::from([(KeyId([9; 32]), vec![9; 2_200_000])])).unwrap();
+    let grown = journal.open.end;
+    journal.write(record(1, 6)).unwrap();
+    assert_eq!(value(&read(&disk, path()).unwrap(), 1), 6);
+    cut_to(&disk, grown);
+    assert!(matches!(read(&disk, path()), Err(JournalError::Damaged { .. })));
+    // A power cut during that write leaves the same file, so the signer itself starts with it.
+    assert!(Journal::open(Arc::new(disk), path()).unwrap().1.contains_key(&KeyId([9; 32])));
+}
+
+#[test]
+fn a_signer_refuses_a_cut_file_that_no_power_cut_explains() {
+    let (disk, mut journal) = created();
+    journal.write(record(1, 1)).unwrap();
+    let whole = disk.contents(path()).unwrap().len() as u64;
+    for length in (0..whole).rev().step_by(512) {
+        cut_to(&disk, length);
+        assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })), "{length} of {whole}");
+    }
+}
+
+#[test]
+fn frames_count_only_in_their_order() {
+    let (disk, mut journal) = created();
+    journal.write(record(1, 5)).unwrap();
+    journal.open.next -= 1;
+    journal.write(record(1, 4)).unwrap();
+    assert_eq!(durable(&disk), [0, 5, 0], "an older frame is not the newest");
+
+    let (disk, mut journal) = created();
+    journal.open.next += 1;
+    journal.write(record(1, 5)).unwrap();
+    assert!(matches!(open(&disk), Err(JournalError::Damaged { .. })), "a frame is missing");
+}
+
+#[test]
+fn a_whole_frame_with_an_incomplete_record_is_damage() {
+    let body = [&[1; 32][..], &9_u32.to_le_bytes(), &[0; 4]].concat();
+    let frame = checksummed([&MAGIC[..], &0_u64.to_le_bytes(), &40_u32.to_le_bytes(), &body].concat());
+    assert_eq!(replay(&frame, SMALL, Cut::MayBeACrash), Err("a record is malformed"));
+}
+
+#[test]
+fn a_file_that_cannot_be_read_is_not_missing() {
+    let (disk, _) = created();
+    disk.make_unreadable(path(), 0..3 * PAGE_BYTES);
+    assert!(matches!(open(&disk), Err(JournalError::Disk(_))));
+}
+
+#[test]
+fn what_a_start_has_read_is_on_disk() {
+    let (disk, mut journal) = created();
+    disk.inject(Fault { once: true, ..Fault::from_now(Operation::SyncData, "journal", FaultKind::Io) });
+    journal.write(record(1, 1)).unwrap_err();
+    let before = disk.operations();
+    journal.write(record(1, 2)).unwrap_err();
+    assert_eq!(disk.operations(), before);
+    disk.kill_process();
+    assert_eq!(value(&open(&disk).unwrap().1, 1), 1);
+    assert_eq!(durable(&disk), [0, 1, 0]);
+}
+
+#[test]
+fn the_file_stays_short_and_keeps_the_keys_that_do_not_change() {
+    let (disk, mut journal) = created();
+    journal.write(record(0, 7).into_iter().chain(record(2, 8)).collect()).unwrap();
+    for value in 1..=60 {
+        journal.write(record(1, value)).unwrap();
+        assert_eq!(durable(&disk), [7, value, 8]);
+        assert!(disk.contents(path()).unwrap().len() < 128 * 1024, "after {value} writes");
+    }
+}
+
+#[test]
+fn without_room_for_a_second_file_writes_go_on_and_compaction_follows_later() {
+    let (disk, mut journal) = created();
+    let length = || disk.contents(path()).unwrap().len();
+    disk.inject(Fault::from_now(Operation::Create, "tmp", FaultKind::Full));
+    for value in 1..=40 {
+        journal.write(record(1, value)).unwrap();
+    }
+    let long = length();
+    assert_eq!(durable(&disk), [0, 40, 0]);
+    disk.clear_faults();
+    for value in 41..=60 {
+        journal.write(record(1, value)).unwrap();
+    }
+    assert!(length() < long);
+    assert_eq!(durable(&disk), [0, 60, 0]);
+}
+
+/// It is unknown which of both files has the name after a power cut.
+#[test]
+fn a_compacted_file_that_does_not_get_its_name_stops_all_writes() {
+    for operation in [Operation::Rename, Operation::SyncDir] {
+        let (disk, mut journal) = created();
+        disk.inject(Fault { once: true, ..Fault::from_now(operation, "", FaultKind::Io) });
+        let failed = (1..=40).find(|value| journal.write(record(1, *value)).is_err()).unwrap();
+        journal.write(record(1, 99)).unwrap_err();
+        assert_eq!(durable(&disk), [0, failed, 0]);
+    }
+}

@@ -33,6 +33,8 @@ pub(crate) fn take_over(
             Err(error) if !error.is_not_found() => return Err(unusable(name)(error)),
             _ => {}
         }
+        // Without this, a power cut may keep the second rename and lose the first.
+        disk.sync_dir(state_dir).map_err(unusable(name))?;
         disk.rename(file, &path_of(state_dir, name)).map_err(unusable(name))?;
         disk.sync_dir(state_dir).map_err(unusable(name))?;
     }
@@ -62,3 +64,7 @@ pub(crate) fn find_renamed(
     }
     Ok(found)
 }
+
+#[cfg(test)]
+#[path = "renamed_tests.rs"]
+mod tests;

@@ -6,23 +6,23 @@ use interlock_core::cometbft::Step;
 use interlock_disk::sim::{Fault, FaultKind};
 use interlock_disk::{Operation, SimDisk};
 
-const KEY: KeyId = KeyId([4; 32]);
-const FLOOR: u64 = 5;
+pub(super) const KEY: KeyId = KeyId([4; 32]);
+pub(super) const FLOOR: u64 = 5;
 
-const fn mark(height: u64, payload: u8) -> Mark {
+pub(super) const fn mark(height: u64, payload: u8) -> Mark {
     Mark { position: Position { height, round: 0, step: Step::Prevote }, payload: Digest([payload; 32]) }
 }
 
-fn name() -> KeyName {
+pub(super) fn name() -> KeyName {
     KeyName::parse("val").unwrap()
 }
 
-fn new_watermark(cluster: u8, floor_height: u64, approved: Option<Mark>) -> NewWatermark {
+pub(super) fn new_watermark(cluster: u8, floor_height: u64, approved: Option<Mark>) -> NewWatermark {
     let (signer, cluster) = (SignerId::parse("alpha").unwrap(), ClusterId([cluster; 16]));
     NewWatermark { signer, cluster, key: KEY, floor_height, approved, by_kind: false }
 }
 
-fn enrolled(approved: Option<Mark>) -> SimDisk {
+pub(super) fn enrolled(approved: Option<Mark>) -> SimDisk {
     let disk = SimDisk::new();
     disk.create_dir(Path::new("/state")).unwrap();
     disk.sync_dir(Path::new("/")).unwrap();
@@ -31,18 +31,18 @@ fn enrolled(approved: Option<Mark>) -> SimDisk {
     disk
 }
 
-fn open(disk: &SimDisk) -> Watermark {
+pub(super) fn open(disk: &SimDisk) -> Watermark {
     Watermark::open(disk, Path::new("/state"), &name(), KEY).unwrap()
 }
 
 #[derive(Clone, Copy)]
-enum End {
+pub(super) enum End {
     Signed,
     Withdrawn,
     Kept,
 }
 
-fn run(watermark: &mut Watermark, mark: Mark, end: End) {
+pub(super) fn run(watermark: &mut Watermark, mark: Mark, end: End) {
     let attempt = watermark.begin(mark).unwrap();
     match end {
         End::Signed => watermark.signed(attempt),
@@ -52,14 +52,14 @@ fn run(watermark: &mut Watermark, mark: Mark, end: End) {
 }
 
 #[derive(Debug, PartialEq)]
-enum Says {
+pub(super) enum Says {
     Passes,
     Below,
     Conflict,
     Floor,
 }
 
-fn says(watermark: &Watermark, asked: Mark) -> Says {
+pub(super) fn says(watermark: &Watermark, asked: Mark) -> Says {
     match watermark.check(asked) {
         Ok(()) => Says::Passes,
         Err(LocalRefusal::Below { .. }) => Says::Below,
@@ -207,7 +207,7 @@ fn pinning_a_restored_guard_keeps_the_local_watermark_and_only_raises_it() {
     assert_eq!(says(&open(&disk), mark(FLOOR, 1)), Says::Floor, "a lower floor lowers nothing");
 }
 
-fn begins_again(disk: &SimDisk, cluster: u8, floor_height: u64, approved: Option<Mark>) -> bool {
+pub(super) fn begins_again(disk: &SimDisk, cluster: u8, floor_height: u64, approved: Option<Mark>) -> bool {
     open(disk).begin_again(&name(), new_watermark(cluster, floor_height, approved)).unwrap()
 }
 
@@ -320,7 +320,7 @@ fn in_window(watermark: &mut Watermark, mark: Mark) {
     watermark.sign_in_window(mark);
 }
 
-fn enter_window(watermark: &mut Watermark, up_to_height: u64) {
+pub(super) fn enter_window(watermark: &mut Watermark, up_to_height: u64) {
     watermark.enter_window(up_to_height).write(()).unwrap();
 }
 
