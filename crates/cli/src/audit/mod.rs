@@ -288,4 +288,10 @@ mod tests {
         assert_eq!(time_of(1_795_498_687_123), "2026-11-24 05:38:07.123Z");
         assert_eq!(time_of(u64::MAX), u64::MAX.to_string());
     }
+
+    #[test]
+    fn a_follower_continues_inside_the_same_log_entry() {
+        let record = v1::AuditRecord { log_index: 7, item: 2, ..v1::AuditRecord::default() };
+        assert_eq!(place_after(&record), LogPosition { log_index: 7, item: 3 });
+    }
 }

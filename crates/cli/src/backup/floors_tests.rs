@@ -63,3 +63,135 @@ fn a_chain_is_stated_with_its_number() {
         assert!(parse_pair("--chain-height", wrong).is_err(), "{wrong}");
     }
 }
+
+#[test]
+fn a_clock_that_equals_the_backup_or_has_no_backup_to_compare_is_used() {
+    let now = 1_776_168_380;
+    for saved_at in [Some(now), None] {
+        let mut found = Evidence::default();
+        clock(&mut found, &state(&["gnosis"]), saved_at, now).unwrap();
+        let genesis_validators_root = Network::named("gnosis").unwrap().genesis_validators_root();
+        let expected = FloorSource::Epoch { genesis_validators_root, epoch: 1_714_695, slots_per_epoch: 16 };
+        assert_eq!(found.sources, [expected]);
+    }
+}
+
+#[derive(clap::Parser)]
+struct Line {
+    #[command(flatten)]
+    floors: FloorFlags,
+}
+
+fn flags(line: &str) -> FloorFlags {
+    <Line as clap::Parser>::try_parse_from(["restore"].into_iter().chain(line.split_whitespace()))
+        .unwrap()
+        .floors
+}
+
+/// The sources of these flags, or the text of the error.
+async fn gathered(line: &str) -> Result<Vec<FloorSource>, String> {
+    let found = flags(line).gather(&state(&["gnosis"]), None).await.map_err(|error| error.to_string())?;
+    assert_eq!(found.from.len(), found.sources.len());
+    Ok(found.sources)
+}
+
+#[test]
+fn each_flag_alone_is_a_source() {
+    assert!(flags("").is_empty() && flags("--network-config c").is_empty());
+    for line in [
+        "--watermark w",
+        "--claims c",
+        "--comet-rpc u",
+        "--chain-height a=1",
+        "--chain-epoch a=1 --network-config c",
+        "--clock",
+        "--bump-heights 1",
+    ] {
+        assert!(!flags(line).is_empty(), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn every_stated_height_counts_and_the_clock_only_on_request() {
+    assert_eq!(gathered("").await.unwrap(), []);
+    let head = |chain: &str, height| FloorSource::Head { chain_id: chain.to_owned(), height };
+    let heights = gathered("--chain-height a=7 --chain-height b=9 --chain-height a=8").await.unwrap();
+    assert_eq!(heights, [head("a", 7), head("b", 9), head("a", 8)]);
+    assert!(gathered("--chain-height a=7 --chain-height b").await.unwrap_err().contains("CHAIN=NUMBER"));
+    assert!(gathered("--chain-height a=7 --watermark absent").await.unwrap_err().contains("absent"));
+
+    let epoch_now = || {
+        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap().as_secs();
+        // Gnosis began at this second, and has epochs of 80 s.
+        (now + 600 - 1_638_993_340) / 80
+    };
+    for (line, rest) in [("--clock", None), ("--bump-heights 5", Some(FloorSource::Bump { heights: 5 }))] {
+        let before = epoch_now();
+        let sources = gathered(line).await.unwrap();
+        let FloorSource::Epoch { epoch, .. } = sources[0] else { panic!("{line}: {sources:?}") };
+        assert!((before..=epoch_now()).contains(&epoch), "{line}: {epoch}");
+        assert_eq!(sources.get(1), rest.as_ref());
+    }
+}
+
+#[tokio::test]
+async fn a_stated_epoch_is_only_for_a_network_that_is_not_built_in() {
+    let scratch = tempfile::tempdir().unwrap();
+    let file = scratch.path().join("config.yaml");
+    let config = "PRESET_BASE: minimal\nGENESIS_FORK_VERSION: '0x10000001'\nCAPELLA_FORK_VERSION: '0x40000001'\n\
+                  SECONDS_PER_SLOT: 6\n";
+    std::fs::write(&file, config).unwrap();
+    let line = |epochs: &str| format!("--network-config {} --chain-epoch {epochs}", file.display());
+    let (five, six) = ("05".repeat(32), "06".repeat(32));
+    let epoch = |root, epoch| FloorSource::Epoch {
+        genesis_validators_root: Digest([root; 32]),
+        epoch,
+        slots_per_epoch: 8,
+    };
+    let both = gathered(&line(&format!("{five}=70 --chain-epoch 0x{six}=90"))).await.unwrap();
+    assert_eq!(both, [epoch(5, 70), epoch(6, 90)]);
+    let gnosis = hex::encode(Network::named("gnosis").unwrap().genesis_validators_root().0);
+    for (name, part) in [("gnosis", "use --clock"), (&gnosis, "use --clock"), (&five[2..], "64 hex digits")] {
+        let error = gathered(&line(&format!("{name}=70"))).await.unwrap_err();
+        assert!(error.contains(part), "{error}");
+    }
+    std::fs::write(&file, "PRESET_BASE: minimal\n").unwrap();
+    assert!(gathered(&line(&format!("{five}=70"))).await.unwrap_err().contains("config.yaml"));
+}
+
+#[tokio::test]
+async fn every_line_of_a_signing_history_is_read_or_the_file_is_refused() {
+    let scratch = tempfile::tempdir().unwrap();
+    let file = scratch.path().join("claims");
+    let read = async |text: &str| {
+        std::fs::write(&file, text).unwrap();
+        gathered(&format!("--chain-height a=1 --claims {}", file.display())).await
+    };
+    let line = |name: &str, rest: &str| format!("{{\"name\":\"{name}\",\"protocol\":\"cometbft\"{rest}}}\n");
+    let exported = |state: &str| {
+        format!(
+            ",\"at_height\":9,\"state\":\"{state}\",\"cluster_id\":\"{}\",\"log_index\":4",
+            "01".repeat(16)
+        )
+    };
+    let first = line("a", ",\"at_height\":7,\"by_hand\":true");
+    let text = format!("{first} \n{}{}", line("b", ",\"at_height\":8"), line("a", &exported("frozen")));
+    let claim = |key: &str, height, origin| FloorSource::Claim {
+        key: key.parse().unwrap(),
+        claim: Claim::Cometbft(interlock_core::cometbft::CometbftClaim::floor(height)),
+        origin,
+    };
+    let export = ClaimOrigin::Export {
+        cluster: ClusterId([1; 16]),
+        log_index: 4,
+        state: interlock_core::StateName::Frozen,
+    };
+    let expected =
+        [claim("a", 7, ClaimOrigin::ByHand), claim("b", 8, ClaimOrigin::Unknown), claim("a", 9, export)];
+    assert_eq!(read(&text).await.unwrap()[..3], expected);
+    for wrong in ["{\"name\":".to_owned(), line("b", ""), line("b", &exported("asleep"))] {
+        let error = read(&format!("{first}\n{wrong}")).await.unwrap_err();
+        assert!(error.contains("line 3: "), "{wrong}: {error}");
+    }
+    assert!(read("\n \n").await.unwrap_err().contains("no signing history"));
+}

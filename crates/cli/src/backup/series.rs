@@ -75,8 +75,9 @@ fn is_ours(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use interlock_core::State;
-    use interlock_disk::SimDisk;
+    use interlock_core::{Action, Command, KeyId, LogPosition, State};
+    use interlock_disk::sim::{Fault, FaultKind};
+    use interlock_disk::{Operation, SimDisk};
     use interlock_node::{BackupOrigin, write_backup};
     use time::Duration;
 
@@ -85,6 +86,7 @@ mod tests {
     fn directory() -> SimDisk {
         let disk = SimDisk::new();
         disk.create_dir(Path::new(DIRECTORY)).unwrap();
+        disk.sync_dir(Path::new("/")).unwrap();
         disk
     }
 
@@ -144,5 +146,79 @@ mod tests {
         let pruned = add(&disk, &day(0), 1);
         assert_eq!(pruned.removed, [Path::new(DIRECTORY).join(day(9))]);
         assert_eq!(disk.list(Path::new(DIRECTORY)).unwrap(), ["guard-2026-11-24T053807Z.backup"]);
+    }
+
+    /// Saves a backup that contains the log up to this entry.
+    fn save(disk: &SimDisk, at_day: u32, log_index: u64) -> PathBuf {
+        let mut state = State::genesis(cluster(3));
+        let action = Action::RaiseRules { expected_rules: 1, rules: 2 };
+        let command = Command { cluster: cluster(3), key: KeyId::of_cluster(cluster(3)), action };
+        state.apply(LogPosition { log_index, item: 0 }, &command);
+        let origin = BackupOrigin {
+            node_id: 1,
+            saved_at_unix_seconds: u64::from(at_day) * 86_400,
+            saved_by: "operator ops".to_owned(),
+            program: "0.1.0".to_owned(),
+        };
+        let path = Path::new(DIRECTORY).join(day(at_day.into()));
+        write_backup(disk, &path, &Backup::of(state, origin).encode()).unwrap();
+        path
+    }
+
+    fn keep(disk: &SimDisk, new: &Path, count: usize) -> Result<Pruned, (PathBuf, BackupError)> {
+        prune(disk, new, cluster(3), NonZeroUsize::new(count).unwrap())
+    }
+
+    #[test]
+    fn the_backups_with_the_shortest_log_go_first_whatever_their_date() {
+        // The day and the newest log entry of each backup, from the first to go to the last.
+        let backups = [(900, 5), (2, 20), (3, 20), (1, 50)];
+        for (count, surplus) in [(1, 4), (2, 3), (3, 2), (4, 1), (5, 0), (6, 0)] {
+            let disk = directory();
+            let paths = backups.map(|(at_day, log_index)| save(&disk, at_day, log_index));
+            let new = save(&disk, 4, 60);
+            assert_eq!(keep(&disk, &new, count).unwrap().removed, paths[..surplus], "keep {count}");
+            let durable = disk.durable_copy(Path::new(DIRECTORY));
+            assert_eq!(durable.list(Path::new(DIRECTORY)).unwrap().len(), 5 - surplus, "keep {count}");
+        }
+    }
+
+    #[test]
+    fn files_that_stay_do_not_count_as_kept_backups() {
+        let disk = directory();
+        let good = save(&disk, 0, 5);
+        write(&disk, &day(1), b"damaged");
+        write(&disk, &day(2), &bytes(4));
+        let pruned = keep(&disk, &save(&disk, 3, 9), 2).unwrap();
+        assert_eq!((pruned.removed.len(), pruned.unreadable.len()), (0, 1));
+        Backup::read(&disk, &good).unwrap();
+    }
+
+    #[test]
+    fn a_directory_that_cannot_be_read_or_changed_is_an_error() {
+        keep(&directory(), &Path::new("/absent").join(day(0)), 1).unwrap_err();
+        for operation in [Operation::Remove, Operation::SyncDir] {
+            let disk = directory();
+            let (old, new) = (save(&disk, 0, 5), save(&disk, 1, 9));
+            disk.inject(Fault::from_now(operation, "", FaultKind::Io));
+            let (path, _) = keep(&disk, &new, 1).unwrap_err();
+            assert_eq!(path, if operation == Operation::Remove { old } else { DIRECTORY.into() });
+        }
+    }
+
+    #[test]
+    fn a_copy_that_an_operator_named_is_not_part_of_the_series() {
+        assert!(is_ours(&name(OffsetDateTime::UNIX_EPOCH)));
+        for other in [
+            "guard-2026-11-24T053807Z.backup.keep",
+            "guard-2026-11-24T053807Z-keep.backup",
+            "old-guard-2026-11-24T053807Z.backup",
+            "2026-11-24T053807Z.backup",
+            "guard-2026-11-24T053807Z",
+            "guard-2026-11-24.backup",
+            "guard-keep-me-noTpleaseZ.backup",
+        ] {
+            assert!(!is_ours(other), "{other}");
+        }
     }
 }

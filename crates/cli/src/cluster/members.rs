@@ -220,4 +220,31 @@ mod tests {
         assert!(even_voters_warning(4).unwrap().starts_with("4 voters tolerate 1 failed, like 3 voters"));
         assert_eq!([0, 1, 3, 5].map(even_voters_warning), [const { None }; 4]);
     }
+
+    #[test]
+    fn every_member_is_shown_with_its_role_and_its_own_numbers() {
+        use v1::MemberRole::{Joining, Learner, Leaving, Unspecified, Voter};
+        let member = |(node_id, role): (u64, v1::MemberRole)| v1::Member {
+            node_id,
+            role: role.into(),
+            peer_address: "p:1".into(),
+            client_address: "c:2".into(),
+            silent_ms: (node_id > 1).then_some(30),
+            behind_entries: (node_id > 1).then_some(4),
+            disk: None,
+        };
+        let members = (1..).zip([Voter, Learner, Joining, Leaving, Unspecified]).map(member).collect();
+        let view = read(v1::MembersResponse { cluster_id: vec![7; 16], node_id: 1, members, highest_id: 9 });
+        let text = draw(&view.unwrap()).split_whitespace().collect::<Vec<_>>().join(" ");
+        let expected = "1 voter p:1 c:2 - - 2 learner p:1 c:2 30 4 3 joining p:1 c:2 30 4 4 leaving p:1 c:2 30 4 \
+                        5 unknown p:1 c:2 30 4 highest used ID 9";
+        assert!(text.ends_with(expected), "{text}");
+    }
+
+    #[test]
+    fn only_the_last_stage_is_called_done() {
+        use v1::ChangeStage::{CatchingUp, Done, Joint, Learner, NewVoters, Prepared, Unspecified};
+        let names = [Unspecified, Prepared, Learner, CatchingUp, Joint, NewVoters, Done].map(stage_name);
+        assert_eq!(names, ["unknown", "prepared", "learner", "catching-up", "joint", "new-voters", "done"]);
+    }
 }

@@ -90,3 +90,31 @@ fn view(path: &Path, facts: CertificateFacts, revoked: &BTreeSet<String>, now: i
         fingerprint: facts.fingerprint,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_state_of_a_certificate_names_its_worst_problem() {
+        let scratch = tempfile::tempdir().unwrap();
+        let authority = crate::pki::create_authority(scratch.path(), 100).unwrap();
+        let identity = crate::pki::parse_identity("signer", "alpha").unwrap();
+        let leaf = crate::pki::issue_certificate(scratch.path(), &identity, 100).unwrap();
+        for (path, well) in [(authority, "authority"), (leaf, "good")] {
+            let shown = |left_seconds: i64, is_revoked: bool| {
+                let (_, facts) = all_of(&path).unwrap().remove(0);
+                let revoked =
+                    BTreeSet::from([if is_revoked { facts.serial.clone() } else { "01".to_owned() }]);
+                let now = facts.until_unix_seconds - left_seconds;
+                let view = view(&path, facts, &revoked, now);
+                (view.state, view.days_left)
+            };
+            assert_eq!(shown(31 * DAY_SECONDS, false), (well, 31));
+            assert_eq!(shown(29 * DAY_SECONDS, false), ("expires soon", 29));
+            assert_eq!(shown(1, false), ("expires soon", 0));
+            assert_eq!(shown(-1, false), ("expired", -1));
+            assert_eq!(shown(1, true), ("revoked", 0));
+        }
+    }
+}

@@ -115,6 +115,13 @@ mod tests {
             ("[\"fra\"]", "[\"nyc\"]", "\"nyc\" is not a site"),
             ("[\"fra\"]", "[]", "name the site of each signer"),
             ("fsync_ms = 2", "fsync_ms = 2\nnodes = [4]", "4 guard nodes"),
+            ("fsync_ms = 2", "fsync_ms = 2\nnodes = [3, 7, 9]", "9 guard nodes"),
+            ("fsync_ms = 2", "fsync_ms = -2", "fsync_ms is -2"),
+            ("fsync_ms = 2", "fsync_ms = 3600001", "fsync_ms is 3600001"),
+            ("[\"fra\"]", "[\"fra\", \"nyc\"]", "\"nyc\" is not a site"),
+            ("\"fra ams\"", "\"fra fra\"", "does not name two sites"),
+            ("\"fra ams\"", "\"fra ams par\"", "does not name two sites"),
+            ("\"fra ams\" = 8\n", "", "the round trip \"ams fra\" is missing"),
             ("block_time_ms = 1000", "block_time_ms = 0", "block_time_ms is 0"),
             ("fsync_ms", "fsync", "fsync"),
         ] {

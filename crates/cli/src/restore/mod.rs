@@ -167,3 +167,6 @@ pub(crate) fn report_restored(restored: &interlock_node::Restored, evidence: &ba
         restored.cluster
     ));
 }
+
+#[cfg(test)]
+mod tests;

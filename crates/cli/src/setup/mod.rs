@@ -275,4 +275,6 @@ fn report_created(args: &SetupArgs, shares: &[Share]) {
 }
 
 #[cfg(test)]
+mod contents_tests;
+#[cfg(test)]
 mod tests;

@@ -4,7 +4,7 @@ use super::*;
 use crate::output::OutputFormat;
 use crate::setup::args::SignerArg;
 
-fn args(dir: PathBuf) -> SetupArgs {
+pub(super) fn args(dir: PathBuf) -> SetupArgs {
     let guard = |id: u64| GuardArg { id, host: format!("10.0.{id}.1"), region: Some(format!("r{id}")) };
     SetupArgs {
         dir,
@@ -297,6 +297,12 @@ fn what_cannot_be_a_cluster_is_refused_before_anything_is_made() {
         assert_eq!(fs::read_dir(scratch.path()).unwrap().count(), 0);
     };
     refused(&|args| args.guards.truncate(2), "there are 2");
+    refused(&|args| args.guards.push("4=10.0.4.1".parse().unwrap()), "there are 4");
+    refused(&|args| args.guards[2].host = "10.0.1.1".to_owned(), "its own ID and host");
+    refused(&|args| args.operators.push("ops".to_owned()), "is repeated");
+    for path in ["/a\"b", "/a\\b", "/a\nb"] {
+        refused(&|args| args.data_dir = path.into(), "absolute");
+    }
     refused(&|args| args.guards[1].id = 1, "its own ID and host");
     refused(&|args| args.guards[1].host = "10.0.1.1".to_owned(), "its own ID and host");
     refused(&|args| args.signers[1].name = "alpha".to_owned(), "is repeated");

@@ -4,6 +4,9 @@ use crate::guard::Guard;
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::Stdio;
+use std::time::{Duration, Instant};
+
+const PATIENCE: Duration = Duration::from_secs(60);
 
 const KEYS: [&str; 2] =
     ["jLkUSWVMpJ9OaiVN3Dr9TXmN8Pf0QHPmpKiS5kRb5TA=", "7LkUSWVMpJ9OaiVN3Dr9TXmN8Pf0QHPmpKiS5kRb5TA="];
@@ -110,5 +113,70 @@ fn a_directory_that_is_no_nodes_has_no_trail() {
     std::fs::create_dir(guard.scratch.path("empty")).unwrap();
     for (command, directory) in [("verify", "empty"), ("export", "nowhere")] {
         guard.refused(&format!("audit {command} --data-dir {directory}"), 2, "IL-0061");
+    }
+}
+
+const REPORT: &str = "report --from 2020-01-01 --to 2200-01-01";
+
+#[test]
+fn a_long_trail_is_read_to_its_end() {
+    let guard = Guard::start();
+    guard.json("cluster raise-rules --newest");
+    let before = guard.json("audit verify")["records"].as_u64().unwrap();
+    let keys: String = (0..1_010).map(|number| format!("0xa5{number:04x}{:090}\n", 0)).collect();
+    guard.scratch.write("keys", &keys);
+    guard.json("key add-all --network mainnet --public-keys keys --never-signed --signer alpha");
+    for source in ["--config operator.toml", "--data-dir data"] {
+        let run = |command: &str| guard.scratch.run(&format!("audit {command} {source}")).stdout;
+        let deadline = Instant::now() + PATIENCE;
+        // The node writes its audit trail after it has answered.
+        while lines(&run("verify --output json"))[0]["records"] != before + 1_010 {
+            assert!(Instant::now() < deadline, "{source}: {}", run("verify"));
+        }
+        assert_eq!(run("export").lines().count() as u64, before + 1_010, "{source}");
+        assert!(run(REPORT).contains(&format!("\n{} records of ", before + 1_010)), "{source}");
+    }
+}
+
+#[test]
+fn no_command_passes_over_a_damaged_or_missing_record() {
+    let mut guard = guard_with_two_keys();
+    assert_eq!(guard.node.take().unwrap().end(), 0);
+    let segment = segment(&guard);
+    let whole = std::fs::read(&segment).unwrap();
+    let next = |at: usize| at + 8 + u32::from_le_bytes(whole[at..at + 4].try_into().unwrap()) as usize;
+    let (second, third) = (next(64), next(next(64)));
+    let mut damaged = whole.clone();
+    damaged[second + 20] ^= 1;
+    let without_second = [&whole[..second], &whole[third..]].concat();
+    for (bytes, commands) in [(damaged, &["verify", "export", REPORT][..]), (without_second, &[REPORT])] {
+        std::fs::write(&segment, bytes).unwrap();
+        for command in commands {
+            let ended = guard.scratch.run(&format!("audit {command} --data-dir data"));
+            assert!(ended.code == 5 && ended.stderr.contains("error IL-0060: "), "{command}: {ended:?}");
+        }
+    }
+}
+
+#[test]
+fn a_follower_of_one_key_sees_each_of_its_records_once() {
+    let guard = guard_with_two_keys();
+    let mut follow =
+        guard.scratch.command("audit tail --config operator.toml --key one --limit 1 --follow --output json");
+    let mut child = follow.stdout(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
+    let output = BufReader::new(child.stdout.take().unwrap()).lines();
+    let (sender, records) = std::sync::mpsc::channel();
+    std::thread::spawn(move || output.map_while(Result::ok).try_for_each(|line| sender.send(line)));
+    let mut seen = vec![records.recv_timeout(PATIENCE)];
+    for (verb, reason) in [("unfreeze", "thawed"), ("retire", "ended")] {
+        for key in ["two", "one"] {
+            guard.scratch.run(&format!("key {verb} {key} --reason {reason}-{key} --config operator.toml"));
+        }
+        seen.push(records.recv_timeout(PATIENCE));
+    }
+    child.kill().unwrap();
+    child.wait().unwrap();
+    for (record, reason) in seen.into_iter().zip(["drill", "thawed-one", "ended-one"]) {
+        assert!(record.as_ref().unwrap().contains(reason), "{reason}: {record:?}");
     }
 }

@@ -8,7 +8,7 @@ const PUBLIC_KEY: &str = "jLkUSWVMpJ9OaiVN3Dr9TXmN8Pf0QHPmpKiS5kRb5TA=";
 const FROM: &str = "--from 2026-01-01";
 
 /// The current time, in a form that the command reads.
-fn now() -> String {
+pub(crate) fn now() -> String {
     let now = time::OffsetDateTime::now_utc();
     now.format(&time::format_description::well_known::Rfc3339).unwrap()
 }

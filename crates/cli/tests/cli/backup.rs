@@ -306,3 +306,28 @@ fn damage_to_a_backup_is_found_by_verify_and_by_restore() {
     assert!(named.contains("remove cluster_id"), "{named}");
     assert!(!scratch.path("data-restored").exists());
 }
+
+#[test]
+fn older_backups_are_removed_only_on_request_and_after_a_new_one_is_saved() {
+    let guard = Guard::start();
+    let scratch = &guard.scratch;
+    guard.json("backup save --out backup");
+    let old = ["guard-2020-01-01T000000Z.backup", "guard-2020-01-02T000000Z.backup"];
+    for directory in ["all", "two"] {
+        std::fs::create_dir(scratch.path(directory)).unwrap();
+        for name in old {
+            std::fs::copy(scratch.path("backup"), scratch.path(directory).join(name)).unwrap();
+        }
+    }
+    assert!(guard.json("backup save --dir all").get("removed").is_none());
+    assert_eq!(scratch.names("all").len(), 3);
+    guard.refused("backup save --dir two --keep 1 --config viewer.toml", 1, "IL-0044");
+    assert_eq!(scratch.names("two"), old);
+
+    scratch.write("two/guard-2020-01-03T000000Z.backup", "damaged");
+    let saved = scratch.run("backup save --dir two --keep 2 --config operator.toml");
+    assert!(saved.code == 0 && saved.stderr.contains("not removed: two/guard-2020-01-03"), "{saved:?}");
+    let names = scratch.names("two");
+    assert_eq!((names.len(), names[0].as_str()), (3, old[1]));
+    guard.refused("backup save --dir backup --config operator.toml", 2, "IL-0005");
+}

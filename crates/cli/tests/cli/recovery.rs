@@ -50,7 +50,7 @@ fn contents(root: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 /// Replaces the node of `Guard::start` by three nodes.
-fn three_nodes() -> (Guard, BTreeMap<u64, Running>, String) {
+pub(crate) fn three_nodes() -> (Guard, BTreeMap<u64, Running>, String) {
     let mut guard = Guard::start();
     drop(guard.node.take());
     let scratch = &guard.scratch;

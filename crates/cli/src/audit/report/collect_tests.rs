@@ -241,3 +241,107 @@ fn any_number_of_double_signs_takes_little_memory_and_is_counted() {
     assert_eq!((found.double_signs.len(), found.unlisted), (DOUBLE_SIGNS_MAX, 5));
     assert_eq!(found.double_sign_requests, heights);
 }
+
+/// A node whose key was added at 100 ms, and then frozen and unfrozen at these times.
+fn changed_at(times: &[u64]) -> Node {
+    let mut node = Node::new();
+    for ms in times {
+        if node.trail.len() % 2 == 1 { node.freeze(*ms, "a") } else { node.unfreeze(*ms, "b") }
+    }
+    node
+}
+
+#[test]
+fn the_ends_of_the_period_are_exact() {
+    let is_complete = |times: &[u64], end| {
+        let mut trail = changed_at(times).trail;
+        let removed = trail.remove(0);
+        trail[0].before = Some(removed.record.chain);
+        report(&trail, end).missing.is_empty()
+    };
+    assert_eq!([1_000, 1_001].map(|oldest| is_complete(&[oldest], CURRENT)), [true, false]);
+    assert_eq!([2_000, 1_999].map(|now_ms| is_complete(&[900], End { now_ms, ..CURRENT })), [true, false]);
+    let stale = End { is_current: false, ..CURRENT };
+    assert_eq!([2_000, 1_999, 950].map(|newest| is_complete(&[900, newest], stale)), [true, false, false]);
+    assert!(is_complete(&[900, 2_100, 1_900], stale), "the clock was set back after the period");
+}
+
+#[test]
+fn a_clock_that_was_set_back_hides_no_record_from_the_check() {
+    let node = changed_at(&[1_100, 2_500, 1_200, 2_600, 2_700]);
+    let breaks = |place: usize| {
+        let mut trail = node.trail.clone();
+        trail[place].record.command.action = Action::Freeze { expected_version: 1, reason: reason("other") };
+        report(&trail, CURRENT).chain.unwrap().break_count
+    };
+    assert_eq!([1, 2, 3, 4, 5].map(breaks), [1, 1, 1, 0, 0]);
+    let found = node.report(CURRENT);
+    let newest = &node.trail[3].record;
+    assert_eq!((found.records, found.newest), (2, Some((newest.at, newest.chain))));
+}
+
+#[test]
+fn a_record_without_a_time_belongs_to_the_period_of_the_one_before() {
+    let mut node = changed_at(&[0, 1_500, 0, 2_500, 0]);
+    for place in [1, 3, 5] {
+        node.trail[place].record.applied_at_ms = None;
+    }
+    let found = node.report(CURRENT);
+    assert_eq!(found.changes.iter().map(|change| change.place.log_index).collect::<Vec<_>>(), [3, 4]);
+}
+
+#[test]
+fn double_signs_of_two_keys_are_listed_apart_in_the_order_of_the_log() {
+    let mut node = Node::new();
+    node.grant(1_000, "alpha", "operator ops: start", None);
+    for (height, block) in [(11, 1), (11, 2), (12, 1), (12, 2), (12, 3)] {
+        node.sign(1_100, "alpha", height, block);
+    }
+    node.sign(1_200, "beta", 13, 1);
+    node.sign(1_200, "beta", 14, 1);
+    let mut other = node.trail[3].clone();
+    (other.record.command.key, other.record.at.log_index) = (KeyId([0; 32]), 20);
+    node.trail.push(other);
+    let found = node.report(CURRENT);
+    let listed: Vec<_> = found
+        .double_signs
+        .iter()
+        .map(|found| (found.place.log_index, found.place.key_name.as_deref(), found.what.requests))
+        .collect();
+    assert_eq!(listed, [(4, Some("val"), 1), (6, Some("val"), 2), (20, None, 1)]);
+    assert_eq!((found.double_sign_requests, found.refusals[0].requests), (4, 2));
+}
+
+#[test]
+fn a_broken_chain_and_refused_double_signs_reach_the_reader() {
+    use crate::audit::report::other_nodes::Comparison;
+    use crate::audit::report::problem;
+    use crate::audit::report::view::{ReportView, draw};
+    let mut node = Node::new();
+    node.grant(1_000, "alpha", "operator ops: start", None);
+    for block in [1, 2, 3] {
+        node.sign(1_100, "alpha", 11, block);
+    }
+    let others = |differs_on: &[u64]| Comparison {
+        same_on: vec![2],
+        differs_on: differs_on.into(),
+        unknown_on: vec![4],
+    };
+    assert_eq!(problem(&node.report(CURRENT), &others(&[])), None);
+    assert!(problem(&node.report(CURRENT), &others(&[3])).unwrap().contains("guard node 3"));
+
+    node.trail.remove(2);
+    let found = node.report(CURRENT);
+    assert!(problem(&found, &others(&[])).unwrap().contains("the record at 4.0"));
+    let view = ReportView::new(PERIOD, Some(1), found, others(&[3]));
+    let json = serde_json::to_value(&view).unwrap();
+    let chain = &json["chain"];
+    assert!(chain["holds"] == false && chain["break_count"] == 1 && chain["gap_count"] == 0, "{json}");
+    assert!(json["double_sign_requests"] == 2 && json["unlisted_requests"] == 0, "{json}");
+    let text = draw(&view).split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in
+        ["BROKEN at 1 place(s)", "ANOTHER DIGEST on guard node 3", "val height 11 round 0 prevote alpha 2"]
+    {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}

@@ -81,7 +81,8 @@ mod tests {
         comparison.add(3, at, digest, Some(&record(1, &[0; 32])));
         comparison.add(4, at, digest, Some(&record(2, digest.as_bytes())));
         comparison.add(5, at, digest, None);
-        let expected = Comparison { same_on: vec![2], differs_on: vec![3], unknown_on: vec![4, 5] };
+        comparison.add(6, at, digest, Some(&v1::AuditRecord { log_index: 8, ..record(1, &[0; 32]) }));
+        let expected = Comparison { same_on: vec![2], differs_on: vec![3], unknown_on: vec![4, 5, 6] };
         assert_eq!(comparison, expected);
         let text = comparison.to_string();
         assert!(

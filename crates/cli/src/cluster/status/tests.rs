@@ -150,3 +150,167 @@ fn keys_that_do_not_sign_come_first_and_each_has_its_holder_and_standbys() {
     let first = &json["keys"][0];
     assert_eq!((&first["key_name"], &first["standbys"]), (&"val".into(), &serde_json::json!(["beta"])));
 }
+
+/// An answer of a cluster with the voters 1 to `voters`, and the learners 8 and 9.
+fn among(voters: u64, (node_id, term, leader, leader_heard): (u64, u64, u64, Option<bool>)) -> NodeReport {
+    let mut report = report(node_id, 7, term, Some(leader));
+    let answer = report.status.as_mut().unwrap();
+    let member = |node_id| v1::MemberStatus { node_id, voter: node_id <= voters, ..Default::default() };
+    answer.members = (1..=voters).chain([8, 9]).map(member).collect();
+    answer.leader_heard = leader_heard;
+    report
+}
+
+#[test]
+fn only_voters_that_follow_this_leader_in_this_term_confirm_it() {
+    let (yes, no) = (Some(true), Some(false));
+    // Each answer is a node, its term, its leader, and whether it had contact with the leader.
+    for (voters, answers, confirmed) in [
+        (5, &[(1, 3, 1, yes)][..], true),
+        (5, &[(2, 3, 1, yes)], false),
+        (5, &[(2, 3, 1, yes), (3, 3, 1, yes)], true),
+        (5, &[(2, 3, 1, yes), (3, 3, 1, no)], false),
+        (5, &[(2, 3, 1, yes), (3, 2, 1, yes)], false),
+        (5, &[(2, 3, 1, yes), (3, 3, 4, yes)], false),
+        (5, &[(2, 3, 1, yes), (8, 3, 1, yes), (9, 3, 1, yes)], false),
+        (4, &[(2, 3, 1, yes)], false),
+        (4, &[(2, 3, 1, yes), (3, 3, 1, yes)], true),
+        (3, &[(8, 3, 1, yes)], false),
+        (3, &[(2, 3, 1, None)], false),
+        (3, &[(1, 3, 1, yes), (3, 9, 1, no)], true),
+        (3, &[(1, 2, 1, no), (2, 3, 2, yes)], true),
+        (3, &[(1, 2, 1, yes), (2, 3, 2, yes)], false),
+    ] {
+        let reports = || answers.iter().map(|answer| among(voters, *answer));
+        for reports in [reports().collect::<Vec<_>>(), reports().rev().collect()] {
+            assert_eq!(is_confirmed(&reports), confirmed, "{voters} voters: {answers:?}");
+            let view = read(reports).unwrap();
+            assert_eq!((view.confirmed, view.confirm().is_ok()), (confirmed, confirmed), "{answers:?}");
+        }
+    }
+    assert!(!is_confirmed(&[silent(1)]));
+}
+
+#[test]
+fn an_outage_and_two_clusters_have_their_own_errors() {
+    let error = |reports| read(reports).and_then(|view| view.confirm()).unwrap_err();
+    let outage = error(vec![among(5, (2, 3, 1, Some(true))), among(5, (8, 3, 1, Some(true))), silent(3)]);
+    assert_eq!(outage.code().to_string(), "IL-0180");
+    assert!(outage.to_string().contains("(1 of 5 voters answered)"), "{outage}");
+    let third_differs = vec![silent(4), heard(1, 1, true), heard(2, 1, true), report(3, 8, 3, Some(1))];
+    for reports in [vec![heard(1, 1, true), heard(2, 2, true)], third_differs] {
+        assert_eq!(error(reports).code().to_string(), "IL-0182");
+    }
+}
+
+#[test]
+fn the_signers_are_those_that_the_leader_sees() {
+    let reports = [1, 2, 3].map(|node_id| {
+        let mut report = heard(node_id, 2, true);
+        let answer = report.status.as_mut().unwrap();
+        answer.signers = vec![v1::SignerStatus { signer: format!("at-{node_id}"), ..Default::default() }];
+        let lost = v1::DisconnectedSigner { signer: format!("not-at-{node_id}"), ..Default::default() };
+        answer.disconnected_signers = vec![lost];
+        report
+    });
+    let view = read(reports.into()).unwrap();
+    assert_eq!((&*view.signers[0].signer, &*view.disconnected_signers[0].signer), ("at-2", "not-at-2"));
+}
+
+#[test]
+fn the_problems_of_every_node_and_signer_are_shown() {
+    let mut reports = vec![heard(1, 1, true), heard(2, 1, true)];
+    let signer = |name: &str| v1::SignerStatus {
+        signer: name.into(),
+        problems: vec!["first".into(), "second".into()],
+        ..v1::SignerStatus::default()
+    };
+    reports[0].status.as_mut().unwrap().signers = vec![signer("alpha"), signer("beta")];
+    let second = reports[1].status.as_mut().unwrap();
+    (second.admitted, second.last_log_index, second.applied_index) = (Some(false), 12, 11);
+    second.certificate_problem = "half copied".into();
+    let certificate = |owner: &str, expires_at| v1::CertificateStatus { owner: owner.into(), expires_at };
+    second.certificates = vec![certificate("node", i64::MAX), certificate("authority", 5)];
+    let text = draw(&read(reports).unwrap()).split_whitespace().collect::<Vec<_>>().join(" ");
+    for part in [
+        "2 127.0.0.1:2 yes follower, not admitted yet 3 12 11",
+        "node 2: the certificate of the CA has expired",
+        "node 2: new certificates not used: half copied",
+        "signer beta: second",
+    ] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+/// An active key of alpha and beta. Alpha holds its lease.
+fn held_key(name: &str) -> v1::Key {
+    v1::Key {
+        key_id: vec![1; 32],
+        name: name.into(),
+        state: "active".into(),
+        signers: vec!["alpha".into(), "beta".into()],
+        lease: Some(v1::Lease {
+            holder: Some(v1::Holder { signer: "alpha".into(), incarnation: vec![3; 16] }),
+            epoch: 4,
+        }),
+        condition: Some(v1::KeyCondition::default()),
+        ..v1::Key::default()
+    }
+}
+
+fn troubled(kind: &str, severity: &str) -> v1::KeyCondition {
+    let trouble = v1::KeyTrouble { kind: kind.into(), severity: severity.into(), text: kind.into() };
+    v1::KeyCondition { troubles: vec![trouble] }
+}
+
+#[test]
+fn a_standby_is_ready_only_if_nothing_is_missing() {
+    let standbys = |change: fn(&mut v1::Key, &mut v1::SignerStatus)| {
+        let serves = |key| v1::KeyHealth {
+            key_id: vec![key; 32],
+            fit: true,
+            node_connected: true,
+            ..Default::default()
+        };
+        let signer = |name: &str| v1::SignerStatus {
+            signer: name.into(),
+            keys: vec![serves(2), serves(1)],
+            ..v1::SignerStatus::default()
+        };
+        let (mut key, mut beta) = (held_key("val"), signer("beta"));
+        change(&mut key, &mut beta);
+        let signers =
+            [signer("alpha"), beta, signer("unregistered")].map(|signer| read_signer(&signer).unwrap());
+        KeyStatus::of(&key, &signers).unwrap().standbys
+    };
+    assert_eq!(standbys(|_, _| {}), ["beta"]);
+    assert_eq!(standbys(|_, beta| beta.keys[0].fit = false), ["beta"], "that is another key");
+    let changes: [fn(&mut v1::Key, &mut v1::SignerStatus); 8] = [
+        |_, beta| beta.keys[1].fit = false,
+        |_, beta| beta.keys[1].node_connected = false,
+        |_, beta| beta.keys.truncate(1),
+        |_, beta| beta.problems.push("enrolled in another cluster".into()),
+        |_, beta| beta.signer = "gamma".into(),
+        |key, _| key.shared = true,
+        |key, _| key.state = "quarantined".into(),
+        |key, _| key.condition = Some(troubled("no_standby", "warning")),
+    ];
+    for (number, change) in changes.into_iter().enumerate() {
+        assert_eq!(standbys(change), [""; 0], "change {number}");
+    }
+}
+
+#[test]
+fn a_long_list_of_keys_hides_none_that_cannot_sign() {
+    let mut wire: Vec<v1::Key> = (0..23).map(|number| held_key(&format!("k{number}"))).collect();
+    wire[21].condition = Some(troubled("holder_gone", "critical"));
+    wire[22].state = "frozen".into();
+    let all: Vec<_> = wire.iter().map(|key| KeyStatus::of(key, &[]).unwrap()).collect();
+    let text = keys::draw(Some(&all), false);
+    let first: Vec<_> = text.lines().skip(1).take(3).map(|line| line.split(' ').next().unwrap()).collect();
+    assert_eq!(first, ["k21", "k22", "k0"]);
+    assert!(text.ends_with("\n3 more keys: run `interlock key list`\n"), "{text}");
+    assert!(!keys::draw(Some(&all[..20]), false).contains("more keys"));
+    assert!(keys::draw(Some(&all[..1]), true).contains("at least 0 more keys"));
+    assert_eq!(keys::draw(None, false), "keys: not known\n");
+}

@@ -1,0 +1,150 @@
+//! What a restore tells the operator before it creates the cluster, and afterwards.
+
+use super::survey::tests::{CLUSTER, comet, export, keys_in_each_state, state, survey, watermark};
+use super::*;
+use interlock_core::{ClusterId, KeyId, StateName};
+use std::path::Path;
+
+const NEW: ClusterId = ClusterId([2; 16]);
+
+/// The configuration of node 3 with these members.
+fn config(data_dir: &Path, ids: &[u64]) -> NodeConfig {
+    let member = |id: &u64| {
+        format!(
+            "[[member]]\nid = {id}\npeer_address = \"node-{id}:7400\"\nclient_address = \"node-{id}:7401\"\n"
+        )
+    };
+    let head = format!(
+        "node_id = 3\ndata_dir = \"{}\"\n[tls]\nca = \"a\"\ncert = \"b\"\nkey = \"c\"\n\
+         [listen]\npeers = \"127.0.0.1:7400\"\nclients = \"127.0.0.1:7401\"\n",
+        data_dir.display()
+    );
+    toml::from_str(&(head + &ids.iter().map(member).collect::<String>())).unwrap()
+}
+
+/// The commands and file lines of all steps.
+fn lines(file: &Path, members: &[u64], survey: &Survey) -> Vec<String> {
+    let text = next_steps::draw(&next_steps(NEW, file, &config(Path::new("/data"), members), survey));
+    text.lines().filter_map(|line| line.strip_prefix("     ")).map(str::to_owned).collect()
+}
+
+/// Each `interlock key` command as its verb and its key.
+fn key_commands(survey: &Survey) -> Vec<String> {
+    let lines = lines(Path::new("new.toml"), &[3], survey);
+    let command = |line: &String| Some(line.strip_prefix("interlock key ")?.split_once(" --")?.0.to_owned());
+    lines.iter().filter_map(command).collect()
+}
+
+#[test]
+fn the_steps_come_in_the_order_of_work_with_the_values_of_the_new_cluster() {
+    let sources =
+        vec![export("gone", CLUSTER, 9, StateName::Retired), watermark(KeyId([9; 32]), "alpha", 77)];
+    let survey = survey(&state(&[("val", comet("a")), ("gone", comet("b"))]), sources);
+    let expected = format!(
+        r#"interlock node start --config new.toml
+[[guard]]
+id = 3
+address = "node-3:7401"
+# cluster_id = "{NEW}"
+# key {unknown} signed up to height 77
+interlock signer enroll --repin
+interlock key retire gone --reason "as before the loss"
+interlock key lift-quarantine val --attestation "HOW YOU KNOW THAT NOTHING ELSE SIGNS"
+interlock signer start
+interlock node format --join --cluster-id {NEW} --config node.toml
+interlock node start --config node.toml
+interlock cluster add 5 --peer-address node-5:7400 --client-address node-5:7401
+interlock node format --join --cluster-id {NEW} --config node.toml
+interlock node start --config node.toml
+interlock cluster add 6 --peer-address node-1:7400 --client-address node-1:7401
+[[guard]]
+id = 5
+address = "node-5:7401"
+[[guard]]
+id = 6
+address = "node-1:7401""#,
+        unknown = KeyId([9; 32])
+    );
+    assert_eq!(lines(Path::new("new.toml"), &[1, 3, 5], &survey).join("\n"), expected);
+}
+
+#[test]
+fn nodes_are_added_with_rising_ids() {
+    let lines = lines(Path::new("new.toml"), &[7, 2, 3, 5, 1], &survey(&state(&[]), Vec::new()));
+    let added =
+        lines.iter().filter_map(|line| line.strip_prefix("interlock cluster add ")?.split(':').next());
+    let expected =
+        [(5, 5), (7, 7), (8, 1), (9, 2)].map(|(id, host)| format!("{id} --peer-address node-{host}"));
+    assert_eq!(added.collect::<Vec<_>>(), expected);
+}
+
+#[test]
+fn only_keys_that_signed_until_the_loss_are_lifted() {
+    let first = keys_in_each_state();
+    assert_eq!(key_commands(&survey(&first, Vec::new())), ["lift-quarantine active"]);
+    let second = first.restored_as(ClusterId([5; 16]), &"flood".parse().unwrap());
+    assert_eq!(key_commands(&survey(&second, Vec::new())), ["lift-quarantine active"]);
+    let later = |name: &str, state| key_commands(&survey(&first, vec![export(name, CLUSTER, 8, state)]));
+    assert_eq!(later("active", StateName::Active), ["lift-quarantine active"]);
+    assert_eq!(later("active", StateName::Frozen), ["freeze active"]);
+    assert_eq!(later("frozen", StateName::Retired), ["retire frozen", "lift-quarantine active"]);
+}
+
+#[test]
+fn a_stopped_key_among_many_is_stopped_again_and_never_lifted() {
+    let names: Vec<String> = (10..24).map(|number| format!("k{number}")).collect();
+    let state = state(&names.iter().map(|name| (name.as_str(), comet("a"))).collect::<Vec<_>>());
+    let retired = |name: &String| export(name, CLUSTER, 99, StateName::Retired);
+    for name in &names {
+        let commands = key_commands(&survey(&state, vec![retired(name)]));
+        assert_eq!(commands[0], format!("retire {name}"));
+        assert!(!commands.contains(&format!("lift-quarantine {name}")), "{commands:?}");
+    }
+    let commands = key_commands(&survey(&state, names.iter().map(retired).collect()));
+    assert!(commands.iter().all(|command| command.starts_with("retire ")), "{commands:?}");
+}
+
+#[test]
+fn the_service_of_the_package_starts_with_the_new_configuration() {
+    let scratch = tempfile::tempdir().unwrap();
+    let directory = scratch.path().canonicalize().unwrap().join("etc/interlock");
+    std::fs::create_dir_all(&directory).unwrap();
+    let steps = |name: &str| {
+        std::fs::write(directory.join(name), "").unwrap();
+        let lines = lines(&directory.join(name), &[3, 4], &survey(&state(&[]), Vec::new()));
+        lines.join("\n").replace(directory.to_str().unwrap(), "DIR")
+    };
+    let start = "chown -R interlock: DIR /data\nsystemctl enable --now interlock-node\n";
+    let rename = "mv DIR/new.toml DIR/node.toml\n";
+    assert!(steps("new.toml").starts_with(&format!("{rename}{start}")));
+    assert!(steps("node.toml").starts_with(start));
+    let text = steps("new.toml");
+    assert!(text.starts_with(&format!("mv DIR/node.toml DIR/old-node.toml\n{rename}{start}")), "{text}");
+
+    let enroll = "runuser -u interlock -- interlock signer enroll --repin --config /etc/interlock/signer.toml\n\
+                  systemctl enable --now interlock-signer\n";
+    let join = format!(
+        r"sed -i -e '/^cluster_id/d' -e '/^\[\[member\]\]/,/^$/d' /etc/interlock/node.toml
+chown -R interlock: /etc/interlock
+runuser -u interlock -- interlock node format --join --cluster-id {NEW} --config /etc/interlock/node.toml
+systemctl enable --now interlock-node
+interlock cluster add 4 "
+    );
+    assert!(text.contains(&format!("{enroll}{join}")), "{text}");
+}
+
+#[test]
+fn each_mistake_in_the_configuration_is_named() {
+    let scratch = tempfile::tempdir().unwrap();
+    for unused in [scratch.path(), &scratch.path().join("absent")] {
+        assert_eq!(required_changes(&config(unused, &[1, 3])), [""; 0]);
+    }
+    std::fs::write(scratch.path().join("identity"), "").unwrap();
+    let mut config = config(scratch.path(), &[1, 2]);
+    config.cluster_id = Some(CLUSTER.to_string());
+    let changes = required_changes(&config);
+    assert_eq!(changes.len(), 3, "{changes:?}");
+    for (change, part) in changes.iter().zip(["remove cluster_id", "set data_dir", "addresses of node 3"]) {
+        assert!(change.contains(part), "{changes:?}");
+    }
+}

@@ -1,0 +1,118 @@
+//! Changes of the guard nodes, and what commands say while some of them are lost.
+
+use crate::audit_report::now;
+use crate::guard::{Guard, Running, write_node};
+use crate::recovery::three_nodes;
+use crate::support::Ended;
+use interlock_testkit::ports::free_port;
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+/// One field of each member.
+fn column(view: &Value, field: &str) -> Value {
+    view["members"].as_array().unwrap().iter().map(|member| member[field].clone()).collect()
+}
+
+/// Repeats a command until its answer is as expected. An election can come between any two commands.
+fn until(guard: &Guard, line: &str, is_expected: impl Fn(&Ended, &Value) -> bool) -> (Ended, Value) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let ended = guard.scratch.run(&format!("{line} --config operator.toml --output json"));
+        let view = serde_json::from_str(&ended.stdout).unwrap_or_default();
+        if is_expected(&ended, &view) {
+            return (ended, view);
+        }
+        assert!(Instant::now() < deadline, "{line}: {ended:?}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
+
+#[test]
+fn a_node_that_does_not_run_stays_a_learner_and_can_be_moved_and_removed() {
+    let guard = Guard::start();
+    let [peers, clients, new_peers, new_clients] =
+        std::array::from_fn(|_| format!("127.0.0.1:{}", free_port().unwrap()));
+    let add = format!("cluster add 5 --peer-address {peers} --client-address {clients}");
+    let added = guard.json(&format!("{add} --one-step"));
+    assert_eq!((&added["stage"], column(&added, "role")), (&json!("learner"), json!(["voter", "learner"])));
+    let learner = &added["members"][1];
+    assert!(learner["peer_address"] == *peers && learner["client_address"] == *clients, "{added}");
+    assert_eq!(guard.json(&format!("{add} --one-step"))["stage"], "catching-up");
+
+    let addresses = format!("--peer-address {new_peers} --client-address {new_clients}");
+    let moved = guard.json(&format!("cluster set-address 5 {addresses}"));
+    let learner = &moved["members"][1];
+    assert!(moved["stage"] == "done" && learner["peer_address"] == *new_peers, "{moved}");
+
+    let started = Instant::now();
+    let replace = format!("cluster replace 5 6 {addresses} --timeout 1 --config operator.toml");
+    let message = guard.refused(&replace, 3, "IL-0074");
+    assert!(message.contains("node 6") && started.elapsed() >= Duration::from_secs(1), "{message}");
+    assert_eq!(column(&guard.json("cluster remove 6"), "node_id"), json!([1, 5]));
+    let removed = guard.json("cluster remove 5");
+    assert!(removed["stage"] == "done" && removed["highest_id"] == 6, "{removed}");
+    assert_eq!(column(&removed, "id"), json!([1]));
+    // To wait does not give a viewer more rights.
+    guard.refused("cluster raise-rules --wait 86400 --config viewer.toml", 1, "IL-0044");
+}
+
+#[test]
+fn a_dead_voter_is_replaced_and_the_rules_wait_for_it() {
+    let (guard, mut nodes, _) = three_nodes();
+    let scratch = &guard.scratch;
+    drop(nodes.remove(&3));
+    assert_eq!(scratch.run("pki issue --dir pki --role node --name 4").code, 0);
+    let clients = write_node(scratch, "node-4", 4, "data-4", &[]);
+    let read = |name: &str| std::fs::read_to_string(scratch.path(name)).unwrap();
+    let config: toml::Table = toml::from_str(&read("node-4.toml")).unwrap();
+    let peers = config["listen"]["peers"].as_str().unwrap();
+    let format = format!("node format --join --cluster-id {} --config node-4.toml", guard.cluster_id);
+    assert_eq!(scratch.run(&format).code, 0);
+    nodes.insert(4, Running::start(scratch, "node start --config node-4.toml", "node-4.log"));
+    scratch.write(
+        "operator.toml",
+        &format!("{}[[guard]]\nid = 4\naddress = \"{clients}\"\n", read("operator.toml")),
+    );
+
+    until(&guard, "cluster raise-rules", |ended, _| ended.code == 1 && ended.stderr.contains("node 3"));
+    std::thread::scope(|scope| {
+        let waiting = scope.spawn(|| guard.json("cluster raise-rules --newest --wait 55"));
+        let replace = format!("cluster replace 3 4 --peer-address {peers} --client-address {clients}");
+        let (_, replaced) = until(&guard, &replace, |ended, _| ended.code == 0);
+        assert_eq!((&replaced["stage"], column(&replaced, "id")), (&json!("done"), json!([1, 2, 4])));
+        assert_eq!(column(&replaced, "role"), json!(["voter", "voter", "voter"]));
+        assert!(waiting.join().unwrap()["rules"].as_u64() >= Some(6));
+    });
+    let (removed, _) = until(&guard, "cluster remove 4", |ended, _| ended.code == 0);
+    assert!(removed.stderr.contains("2 voters tolerate no failure"), "{removed:?}");
+}
+
+#[test]
+fn a_node_without_its_majority_does_not_answer_for_the_cluster() {
+    let (guard, mut nodes, _) = three_nodes();
+    until(&guard, "cluster raise-rules", |ended, _| ended.code == 0);
+    // Each node applies the change at its own time, so the period ends when all have it.
+    for node in 1..=3 {
+        let verify = format!("audit verify --node {node}");
+        let (_, view) = until(&guard, &verify, |_, view| view["records"].as_u64() > Some(0));
+        assert_eq!(view["node_id"], node);
+    }
+    let report = format!("audit report --from 2020-01-01 --to {} --node 2", now());
+    let (_, whole) =
+        until(&guard, &report, |ended, view| ended.code == 0 && view["chain"]["unknown_on"] == json!([]));
+    assert_eq!((&whole["node_id"], &whole["chain"]["same_on"]), (&json!(2), &json!([1, 3])));
+    let change = &whole["changes"][0];
+    assert!(change["kind"] == "rules-raised" && change["key_id"].is_null(), "{whole}");
+
+    nodes.retain(|id, _| *id == 2);
+    let (_, status) = until(&guard, "cluster status", |ended, view| {
+        ended.code == 3 && ended.stderr.contains("IL-0180") && view.is_object() && view["leader"].is_null()
+    });
+    assert!(status["confirmed"] == false && status["keys"].is_null(), "{status}");
+    let (_, alone) = until(&guard, &report, |ended, _| ended.code == 5 && ended.stderr.contains("IL-0062"));
+    assert_eq!((&alone["complete"], &alone["chain"]["unknown_on"]), (&json!(false), &json!([1, 3])));
+    until(&guard, "audit tail", |ended, _| ended.stderr.contains("UNCONFIRMED: node 2 knows no leader"));
+    let started = Instant::now();
+    assert_eq!(guard.scratch.run("cluster status --wait 1 --config operator.toml").code, 3);
+    assert!(started.elapsed() >= Duration::from_secs(1));
+}
