@@ -1,12 +1,14 @@
 //! Tests of signers with fake guard nodes. A validator node sends requests over its socket.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod baker_requests;
 mod doors;
 mod drain;
 mod enrolled;
 mod ethereum;
 mod health;
 mod rig;
+mod several;
 mod sign_path;
 mod slow_disk;
 mod split;

@@ -1,0 +1,103 @@
+//! `enroll --repin` after a restore of the guard cluster.
+
+use super::{RESTORED, World, names, reason};
+use ed25519_dalek::SigningKey;
+use interlock_client::fake_guard::CLUSTER;
+use interlock_core::{Action, ClusterId, State};
+use interlock_disk::Operation;
+use interlock_disk::sim::{Fault, FaultKind};
+use interlock_signer::{EnrollError, Repinned, Signer, StartError, WatermarkError, repin_on};
+use std::sync::Arc;
+
+impl World {
+    pub(super) async fn repin(&self) -> Result<Repinned, EnrollError> {
+        repin_on(&self.disk, &self.config).await
+    }
+
+    fn clusters(&self) -> [ClusterId; 3] {
+        ["val", "two", "three"].map(|name| self.cluster_of(name))
+    }
+}
+
+#[tokio::test]
+async fn every_key_is_pinned_once_and_learns_what_the_new_cluster_knows() {
+    let mut world = World::of_three().await;
+    world.enroll().await;
+    assert!(matches!(world.repin().await, Err(EnrollError::AlreadyPinned { cluster: CLUSTER })));
+    world.add("new", 50);
+    world.config.keys.rotate_right(1);
+    world.restore(&world.backup());
+    world.raise_floor("two", 25);
+    let Repinned { enrolled, refused } = world.repin().await.unwrap();
+    assert_eq!((names(&enrolled), refused.len()), (vec!["val", "two", "three"], 0));
+    assert_eq!((world.clusters(), world.durable("two.watermark").0), ([RESTORED; 3], 25));
+    assert!(matches!(world.repin().await, Err(EnrollError::AlreadyPinned { cluster: RESTORED })));
+    world.config.keys.truncate(1);
+    assert!(matches!(world.repin().await, Err(EnrollError::Watermark(WatermarkError::Missing { .. }))));
+    assert_eq!(world.watermarks(), 3);
+}
+
+#[tokio::test]
+async fn a_cluster_that_knows_less_is_pinned_only_for_a_retired_key() {
+    let world = World::of_three().await;
+    let backup = world.backup();
+    world.raise_floor("two", 25);
+    world.raise_floor("three", 35);
+    world.enroll().await;
+    world.restore(&backup);
+    world.change("two", |expected_version| Action::Retire { expected_version, reason: reason() });
+    let Repinned { enrolled, refused } = world.repin().await.unwrap();
+    assert_eq!((names(&enrolled), world.clusters()), (vec!["val", "two"], [RESTORED, RESTORED, CLUSTER]));
+    assert_eq!(world.durable("two.watermark").0, 25);
+    let [EnrollError::KnowsLess { command, .. }] = &refused[..] else { panic!("{refused:?}") };
+    assert!(command.contains("import three") && command.ends_with("--at-height 35"), "{command}");
+
+    let error = Signer::start_on(Arc::new(world.disk.clone()), &world.config, None).await.unwrap_err();
+    assert!(matches!(&error, StartError::TwoClusters { key, .. } if key.as_str() == "three"), "{error}");
+    let Repinned { enrolled, refused } = world.repin().await.unwrap();
+    assert_eq!((enrolled.len(), refused.len()), (0, 1), "the refusal is not hidden by the pinned keys");
+}
+
+#[tokio::test]
+async fn a_key_that_is_another_one_in_the_new_cluster_stops_no_other_key() {
+    let world = World::of_three().await;
+    world.enroll().await;
+    for (cluster, chain, seed, signer) in
+        [(1, "chain-2", 20, "alpha"), (2, "chain-1", 21, "alpha"), (3, "chain-1", 20, "beta")]
+    {
+        let guard = &world.rig.guard;
+        guard.shared.inner().state = State::genesis(ClusterId([cluster; 16]));
+        let public = |seed| SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes();
+        guard.add_key("val", "chain-1", &public(42), &["alpha"], 4);
+        guard.add_key("two", chain, &public(seed), &[signer], 20);
+        guard.add_key("three", "chain-1", &public(30), &["alpha"], 30);
+        let Repinned { refused, .. } = world.repin().await.unwrap();
+        assert_eq!((world.clusters(), refused.len()), ([guard.cluster(), CLUSTER, guard.cluster()], 1));
+    }
+}
+
+#[tokio::test]
+async fn a_pin_that_is_not_on_disk_is_an_error() {
+    let world = World::of_three().await;
+    world.enroll().await;
+    world.restore(&world.backup());
+    // Opening the file syncs it twice.
+    world
+        .disk
+        .inject(Fault { after: 2, ..Fault::from_now(Operation::SyncData, "two.watermark", FaultKind::Io) });
+    assert!(matches!(world.repin().await, Err(EnrollError::Watermark(WatermarkError::Unusable { .. }))));
+    world.disk.clear_faults();
+    world.disk.power_cut(1);
+    world.repin().await.unwrap();
+    assert_eq!(world.clusters(), [RESTORED; 3]);
+}
+
+/// Otherwise the operator would be told to add keys again that the cluster has.
+#[tokio::test]
+async fn a_cluster_without_a_leader_is_an_error_of_the_whole_command() {
+    let world = World::new().await;
+    world.enroll().await;
+    world.rig.guard.set_leader(None);
+    tokio::time::pause();
+    assert!(matches!(world.repin().await, Err(EnrollError::Guard { .. })));
+}
