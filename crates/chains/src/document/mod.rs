@@ -205,6 +205,7 @@ mod tests {
             (" \n", "is empty"),
             ("{\"height\": \"sEcReT", "ends in line 1"),
             ("sEcReT", "wrong JSON at line 1"),
+            ("{\"height\": \"1\"}\n{\"height\": \"sEcReT\"}", "wrong JSON at line 2"),
             ("{}", "field height is missing"),
             ("{\"height\": \"sEcReT\", \"height\": \"1\"}", "field height is repeated"),
             ("{\"height\": \"1\",\n\"sEcReT\": 1}", "line 2"),

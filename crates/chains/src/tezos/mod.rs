@@ -21,3 +21,6 @@ use blake2::{Blake2b256, Digest as _};
 pub fn digest(message: &[u8]) -> [u8; 32] {
     Blake2b256::digest(message).into()
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,11 +1,16 @@
 //! Bytes that other signers of a split key ask for. A vote or a proposal must never pass as a message that needs no
 //! approval.
 
-use crate::build::{STAMP, block, chain_id, parse_proposal, parse_vote, precommit, prevote, proposal};
-use interlock_chains::cometbft::{Cosigned, parse_cosigned, parse_sign_bytes};
+use crate::build::{
+    CHAIN, STAMP, block, chain_id, nil, parse_proposal, parse_vote, precommit, prevote, proposal,
+};
+use interlock_chains::cometbft::{Cosigned, claimed_message, parse_cosigned, parse_sign_bytes};
 use interlock_core::ChainId;
-use interlock_core::cometbft::{CometbftIntent, Content, Position, Step, Timestamp};
-use interlock_privval::SignBytesRequest;
+use interlock_core::cometbft::{ClaimedMessage, CometbftIntent, Content, Position, Step, Timestamp};
+use interlock_privval::{
+    BlockId, Proposal, SignBytesRequest, Vote, proposal_sign_bytes, raw_bytes_sign_bytes,
+    vote_extension_sign_bytes, vote_sign_bytes,
+};
 
 const TIME: Timestamp = Timestamp { seconds: STAMP.seconds, nanos: STAMP.nanos };
 
@@ -54,4 +59,49 @@ fn other_chains_and_other_bytes_are_refused() {
         assert_eq!(parse_cosigned(&chain_id(), &bytes[1..]), None);
     }
     assert_eq!(parse_cosigned(&chain_id(), b""), None);
+}
+
+#[test]
+fn signed_bytes_claim_the_position_content_and_block_of_their_request() {
+    let check = |bytes: Vec<u8>, intent: &CometbftIntent| {
+        let content = Some(Content { payload: intent.payload, timestamp: intent.timestamp });
+        let expected = ClaimedMessage { position: intent.position, content, block: intent.block };
+        assert_eq!(claimed_message(&chain_id(), &bytes), Some(expected));
+        assert_eq!(parse_cosigned(&chain_id(), &bytes), guarded(intent));
+        assert_eq!(claimed_message(&ChainId::parse("chain-8").unwrap(), &bytes), None);
+    };
+    for vote in [prevote(), nil(prevote()), precommit(b""), nil(precommit(b""))] {
+        for round in [0, 7] {
+            let vote = Vote { round, ..vote.clone() };
+            check(vote_sign_bytes(CHAIN, &vote), parse_vote(vote).unwrap().cometbft_intent());
+        }
+    }
+    for (round, pol_round) in [(0, -1), (7, 0), (7, 3)] {
+        let proposal = Proposal { round, pol_round, ..proposal() };
+        check(proposal_sign_bytes(CHAIN, &proposal), parse_proposal(proposal).unwrap().cometbft_intent());
+    }
+}
+
+/// A round of 2^32 + 1 must not pass for round 1, whose approval is for other bytes.
+#[test]
+fn bytes_that_no_node_would_ask_for_are_refused() {
+    let with_wide_round = |mut bytes: Vec<u8>| {
+        let round = bytes.windows(9).position(|field| field == [0x19, 1, 0, 0, 0, 0, 0, 0, 0]).unwrap();
+        bytes[round + 5] = 1;
+        bytes
+    };
+    let without_id = SignBytesRequest { value: CHAIN.into(), raw_bytes: vec![1], unique_id: Vec::new() };
+    for bytes in [
+        with_wide_round(vote_sign_bytes(CHAIN, &prevote())),
+        with_wide_round(proposal_sign_bytes(CHAIN, &proposal())),
+        with_wide_round(vote_extension_sign_bytes(CHAIN, &precommit(b"price"))),
+        vote_extension_sign_bytes(CHAIN, &Vote { height: 0, ..precommit(b"price") }),
+        vote_extension_sign_bytes(CHAIN, &Vote { round: -1, ..precommit(b"price") }),
+        vote_sign_bytes(CHAIN, &Vote { msg_type: 3, ..prevote() }),
+        proposal_sign_bytes(CHAIN, &Proposal { block_id: BlockId::default(), ..proposal() }),
+        [proposal_sign_bytes(CHAIN, &proposal()), vec![0]].concat(),
+        raw_bytes_sign_bytes(&without_id),
+    ] {
+        assert_eq!(parse_cosigned(&chain_id(), &bytes), None, "{}", hex::encode(&bytes));
+    }
 }

@@ -1,7 +1,7 @@
 //! State files of CometBFT and tmkms. Their steps differ by one, so the formats must never be confused.
 
 use interlock_chains::cometbft::{
-    StateFileError, StateForm, StateWriter, end_of_height, read_last_signed, read_state_file,
+    KeptSignature, StateFileError, StateForm, StateWriter, end_of_height, read_last_signed, read_state_file,
     write_state_file,
 };
 use interlock_core::cometbft::{Position, Step};
@@ -131,4 +131,63 @@ fn what_is_written_reads_back() {
             assert_eq!(read_state_file(form, &write_state_file(form, position)), Ok(position));
         }
     }
+}
+
+#[test]
+fn a_written_file_has_the_numbers_of_its_signer_and_is_recognized() {
+    for (step, number) in [(Step::Proposal, 1), (Step::Prevote, 2), (Step::Precommit, 3)] {
+        let of_cometbft = serde_json::json!({"height": "36", "round": 4, "step": number});
+        let of_tmkms =
+            serde_json::json!({"height": "36", "round": "4", "step": number - 1, "block_id": null});
+        for (writer, expected) in [(StateWriter::Cometbft, of_cometbft), (StateWriter::Tmkms, of_tmkms)] {
+            let text = write_state_file(writer.form(), at(36, 4, step));
+            assert_eq!(serde_json::from_str::<serde_json::Value>(&text).unwrap(), expected);
+            assert_eq!(StateWriter::of(&text), Ok(writer));
+        }
+    }
+    assert_eq!(Some(end_of_height(9)), at(9, 2_147_483_647, Step::Precommit));
+}
+
+#[test]
+fn a_signature_is_kept_only_with_its_bytes_and_never_hides_the_position() {
+    let kept = |signature: &[u8], sign_bytes: &[u8]| {
+        Some(KeptSignature { signature: signature.to_vec(), sign_bytes: sign_bytes.to_vec() })
+    };
+    for (rest, expected) in [
+        (r#""signature":"AQL/","signbytes":"0A0b""#, kept(&[1, 2, 255], &[10, 11])),
+        (r#""signature":"!","signbytes":"x""#, kept(&[], &[])),
+        (r#""signature":"AQL/""#, None),
+        (r#""signbytes":"0A0b""#, None),
+    ] {
+        let text = format!(r#"{{"height":"36","round":4,"step":2,{rest}}}"#);
+        let last = read_last_signed(StateForm::Cometbft, &text).unwrap().unwrap();
+        assert_eq!((Some(last.position), last.signature), (at(36, 4, Step::Prevote), expected), "{rest}");
+    }
+}
+
+#[test]
+fn any_one_field_of_horcrux_keeps_its_file_from_being_read_as_that_of_tmkms() {
+    for field in ["nonce_public", "ephemeral_public", "vote_ext_signature", "signature", "signbytes"] {
+        let state = |rest: &str| format!(r#"{{"height":"36","step":2,"{field}":"00",{rest}}}"#);
+        let text = state(r#""round":"4""#);
+        assert_eq!(StateWriter::of(&text), Ok(StateWriter::Horcrux), "{field}");
+        assert!(matches!(tmkms(&text), Err(StateFileError::OtherForm { other: "Horcrux", .. })), "{field}");
+        let mixed = state(r#""round":"4","block_id":{"hash":"00"}"#);
+        assert_eq!(StateWriter::of(&mixed), Err(StateFileError::Unrecognized), "{field}");
+        assert!(matches!(cometbft(&mixed), Err(StateFileError::OtherForm { .. })), "{field}");
+    }
+}
+
+#[test]
+fn only_three_zeros_mean_that_nothing_was_signed() {
+    assert_eq!(tmkms(r#"{"height":"36","round":"0","step":0}"#), Ok(at(36, 0, Step::Proposal)));
+    assert!(matches!(
+        tmkms(r#"{"height":"0","round":"1","step":0}"#),
+        Err(StateFileError::Impossible { .. })
+    ));
+    for round in ["", "+1", "-1", "2147483648", "4294967296"] {
+        let text = format!(r#"{{"height":"36","round":"{round}","step":1}}"#);
+        assert_eq!(tmkms(&text), Err(StateFileError::Round), "{round}");
+    }
+    assert_eq!(cometbft(r#"{"height":"36","round":4294967296,"step":1}"#), Err(StateFileError::Round));
 }

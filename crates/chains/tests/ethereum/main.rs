@@ -5,5 +5,8 @@
 mod conformance;
 mod ethereum_vectors;
 mod files;
+mod forks;
+mod forms;
 mod lenient;
 mod requests;
+mod streams;

@@ -389,4 +389,29 @@ mod tests {
         }
         assert_eq!(read(&BYTES, "[\"1\",2]").unwrap(), read(&BYTES, "\"0x0102\"").unwrap());
     }
+
+    #[test]
+    fn the_end_mark_of_a_bitlist_is_not_hashed() {
+        static LIMITED: Kind = Kind::Bitlist(at_most(512));
+        static UNLIMITED: Kind = Kind::Bitlist(Limit::Progressive);
+        for bits in [0_usize, 1, 7, 8, 9, 255, 256, 257, 512] {
+            let mut content = vec![0_u8; bits.div_ceil(8)];
+            for bit in (0..bits).filter(|bit| bit % 3 != 1) {
+                content[bit / 8] |= 1 << (bit % 8);
+            }
+            let mut marked = content.clone();
+            marked.resize(bits / 8 + 1, 0);
+            marked[bits / 8] |= 1 << (bits % 8);
+            for (kind, width) in [(&LIMITED, Width::Leaves(2)), (&UNLIMITED, Width::Progressive)] {
+                let mut tree = Tree::new(width);
+                tree.push_bytes(&content);
+                let expected = hash(&tree.root(), &number(u64::try_from(bits).unwrap()));
+                assert_eq!(
+                    read(kind, &format!("\"0x{}\"", hex::encode(&marked))).unwrap(),
+                    expected,
+                    "{bits}"
+                );
+            }
+        }
+    }
 }
