@@ -183,3 +183,11 @@ fn extension_signature_is_for_precommits_of_a_block_only() {
     assert!(!Vote { block_id: BlockId::default(), ..vote.clone() }.needs_extension_signature());
     assert!(SignedVoteResponse::signed(vote).vote.extension.is_empty());
 }
+
+/// A 1.x node reads only the type and the bytes, and older nodes only the key.
+#[test]
+fn a_secp256k1_key_is_named_for_nodes_of_every_version() {
+    let found = PubKeyResponse::found(PublicKey { kind: Some(PublicKeyKind::Secp256k1(vec![2; 33])) });
+    let (key, name) = ("02".repeat(33), hex::encode("secp256k1"));
+    assert_eq!(hex::encode(found.encode_to_vec()), format!("0a231221{key}1a21{key}2209{name}"));
+}

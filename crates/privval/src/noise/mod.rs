@@ -146,3 +146,6 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for NoiseConnection<S> {
         Pin::new(&mut self.get_mut().0).poll_shutdown(cx)
     }
 }
+
+#[cfg(test)]
+mod tests;
