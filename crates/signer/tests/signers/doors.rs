@@ -2,10 +2,10 @@
 
 use crate::rig::{CHAIN, Node, Rig, precommit, prevote};
 use ed25519_dalek::SigningKey;
-use interlock_client::fake_guard::PATIENCE;
+use interlock_client::fake_guard::{Answer, Inner, PATIENCE};
 use interlock_core::Incarnation;
-use interlock_privval::{Message, NoiseId, SignVoteRequest, Timestamp, Vote};
-use interlock_signer::{Severity, Signer, Surroundings, enroll, examine};
+use interlock_privval::{Message, NoiseId, PingRequest, SignBytesRequest, SignVoteRequest, Timestamp, Vote};
+use interlock_signer::{Severity, Signer, Surroundings, Undecided, enroll, examine};
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -287,5 +287,184 @@ async fn three_nodes_behind_one_signer_get_the_same_signatures() {
         let other = second.vote(precommit(height, 2, b"")).await.unwrap_err();
         assert!(other.contains("R11") || other.contains("S7"), "{other}");
     }
+    // The lock rule tells the nodes apart by their names.
+    for (height, name, node) in [(8, "second", &mut second), (9, "third", &mut third)] {
+        node.vote(prevote(height, 1)).await.unwrap();
+        let asked = format!("{:?}", rig.guard.shared.inner().asked.last().unwrap());
+        assert!(asked.contains(&format!("{name:?}")), "{asked}");
+    }
     running.shutdown().await;
+}
+
+fn request(height: i64) -> Message {
+    let (vote, chain_id) = (Some(prevote(height, 1)), CHAIN.to_owned());
+    Message::SignVoteRequest(SignVoteRequest { vote, chain_id, skip_extension_signing: false })
+}
+
+/// Waits until each guard node has had about five more heartbeats.
+async fn heartbeats(rig: &Rig) {
+    let before = rig.guard.shared.inner().heartbeats;
+    rig.guard.wait("heartbeats", |inner| (inner.heartbeats > before + 15).then_some(())).await;
+}
+
+fn has_node(inner: &Inner) -> bool {
+    inner.sessions.values().flat_map(|(_, keys)| keys).any(|key| key.node_connected)
+}
+
+/// The system accepts a connection for a node that has another signer. Such a standby is not ready.
+#[tokio::test]
+async fn over_a_unix_socket_a_node_counts_as_connected_from_its_first_request() {
+    let rig = Rig::new().await;
+    let mut node = Node::bind_at(&format!("unix://{}", rig.path("node.sock").display())).await;
+    let _signer = rig.start("alpha", &node.address()).await;
+    node.accept().await;
+    heartbeats(&rig).await;
+    assert!(!has_node(&rig.guard.shared.inner()));
+    node.ask(Message::PingRequest(PingRequest {})).await;
+    rig.guard.wait("the node", |inner| has_node(inner).then_some(())).await;
+}
+
+/// A node sends a ping after 3.3 s. If its machine is lost, nothing closes the connection.
+#[tokio::test]
+async fn a_node_that_misses_three_pings_is_dialled_again() {
+    let rig = Rig::new().await;
+    let (_signer, mut node) = rig.start_holder("alpha").await;
+    for silence_s in [4, 4, 4, 11] {
+        node.ask(Message::PingRequest(PingRequest {})).await;
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(silence_s)).await;
+        tokio::time::resume();
+    }
+    node.lost().await;
+    node.accept().await;
+    assert!(matches!(node.ask(Message::PingRequest(PingRequest {})).await, Message::PingResponse(_)));
+}
+
+#[tokio::test]
+async fn a_shutdown_answers_the_running_request_and_begins_no_other() {
+    let rig = Rig::new().await;
+    let (signer, mut node) = rig.start_holder("alpha").await;
+    rig.guard.script(1, Answer::Late(Duration::from_millis(200)));
+    node.send(request(5)).await;
+    node.send(request(6)).await;
+    rig.guard.wait("the request", |inner| (!inner.asked.is_empty()).then_some(())).await;
+    signer.shutdown().await;
+    let Message::SignedVoteResponse(reply) = node.receive().await else { panic!("not a vote") };
+    assert_eq!((reply.error, reply.vote.height), (None, 5));
+    node.lost().await;
+    assert_eq!(rig.tap("alpha").len(), 1);
+}
+
+/// A signer without the lease, whose chain needs every vote.
+async fn asking_again(rig: &Rig) -> (Signer, Node) {
+    let mut node = Node::bind().await;
+    let mut config = rig.config("alpha", &node.address());
+    config.keys[0].undecided = Undecided::AskAgain;
+    config.timing.hold_ms = 0;
+    let signer = rig.start_with("alpha", &config).await;
+    node.accept().await;
+    (signer, node)
+}
+
+#[tokio::test]
+async fn a_held_vote_outlasts_a_slow_failover_and_malformed_requests_are_not_held() {
+    let rig = Rig::new().await;
+    rig.grant("beta", Incarnation([7; 16]));
+    let (signer, mut node) = asking_again(&rig).await;
+    assert!(node.vote(prevote(-5, 1)).await.unwrap_err().contains("height -5"));
+    node.send(request(5)).await;
+    heartbeats(&rig).await;
+    rig.grant("alpha", signer.holder().incarnation);
+    let Message::SignedVoteResponse(reply) = node.receive().await else { panic!("not a vote") };
+    assert_eq!((reply.error, reply.vote.height), (None, 5));
+
+    let raw = SignBytesRequest { value: "chain-2".into(), raw_bytes: vec![1], unique_id: vec![b'i'] };
+    let Message::SignBytesResponse(reply) = node.ask(Message::SignBytesRequest(raw)).await else {
+        panic!("no bytes")
+    };
+    assert!(reply.signature.is_empty() && reply.error.unwrap().description.contains("chain-2"));
+}
+
+/// The audit trail records each refusal, so repeated requests would fill it.
+#[tokio::test]
+async fn a_held_vote_of_a_frozen_key_is_not_asked_for_again_and_delays_no_shutdown() {
+    let logged = Logged::default();
+    let _logging = tracing::subscriber::set_default(logged.clone());
+    let rig = Rig::new().await;
+    let (signer, mut node) = asking_again(&rig).await;
+    rig.grant("alpha", signer.holder().incarnation);
+    node.vote(prevote(5, 1)).await.unwrap();
+    rig.guard.freeze(rig.key_id);
+    heartbeats(&rig).await;
+    let asked = rig.guard.shared.inner().asked.len();
+    node.send(request(6)).await;
+    heartbeats(&rig).await;
+    // One request may go to each guard node, if an answer is late.
+    assert!(rig.guard.shared.inner().asked.len() <= asked + 3);
+    tokio::join!(signer.shutdown(), node.lost());
+    assert_eq!(rig.tap("alpha").len(), 1);
+    assert!(!logged.0.lock().unwrap().iter().any(|line| line.contains("timeout at shutdown")));
+}
+
+/// The RPC of a node of this chain, which has caught up. Without a chain, it closes each connection.
+async fn rpc(chain: Option<&'static str>, height: u64) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let sync_info = serde_json::json!({"latest_block_height": height.to_string(), "catching_up": false});
+    let body = serde_json::json!({"node_info": {"network": chain}, "sync_info": sync_info});
+    let answer = chain.map(|_| format!("HTTP/1.0 200 OK\r\n\r\n{body}")).unwrap_or_default();
+    tokio::spawn(async move {
+        loop {
+            let (mut stream, _) = listener.accept().await.unwrap();
+            let _request = stream.read(&mut [0; 1024]).await;
+            let _gone = stream.write_all(answer.as_bytes()).await;
+        }
+    });
+    url
+}
+
+#[tokio::test]
+async fn nodes_that_say_nothing_of_the_chain_do_not_hide_those_that_do() {
+    let rig = Rig::new().await;
+    let socket = |number: usize| format!("unix://{}", rig.path(&format!("{number}.sock")).display());
+    let mut config = rig.config("alpha", &socket(9));
+    let answers = [(None, 0), (Some("chain-2"), 900), (Some(CHAIN), 40), (Some(CHAIN), 50), (None, 0)];
+    for (number, (chain, height)) in answers.into_iter().enumerate() {
+        let (name, address) = (format!("node-{number}").parse().unwrap(), socket(number).parse().unwrap());
+        let rpc_address = Some(rpc(chain, height).await);
+        config.keys[0].nodes.push(interlock_signer::NodeConfig { name, address, rpc_address });
+    }
+    let _signer = rig.start_with("alpha", &config).await;
+    let highest = |inner: &Inner| {
+        inner
+            .sessions
+            .values()
+            .flat_map(|(_, keys)| keys)
+            .find_map(|key| key.chain_height.filter(|at| *at > 40))
+    };
+    assert_eq!(rig.guard.wait("the height of the chain", highest).await, 50);
+}
+
+#[tokio::test]
+async fn a_node_that_reads_no_answers_is_dialled_again() {
+    let rig = Rig::new().await;
+    let listener = UnixListener::bind(rig.path("node.sock")).unwrap();
+    let _signer = rig.start("alpha", &format!("unix://{}", rig.path("node.sock").display())).await;
+    let accept = || tokio::time::timeout(PATIENCE, listener.accept());
+    let (mut deaf, _) = accept().await.unwrap().unwrap();
+    // Pings, until the answers fill the socket and the signer closes it.
+    let pings = async { while deaf.write_all(&[2, 0x3a, 0].repeat(1_000)).await.is_ok() {} };
+    let time_passes = async {
+        loop {
+            sleep(Duration::from_millis(20)).await;
+            tokio::time::pause();
+            tokio::time::advance(Duration::from_secs(1)).await;
+            tokio::time::resume();
+        }
+    };
+    tokio::select! {
+        closed = tokio::time::timeout(10 * PATIENCE, pings) => closed.expect("it did not hang up"),
+        () = time_passes => {}
+    }
+    accept().await.expect("it did not dial again").unwrap();
 }

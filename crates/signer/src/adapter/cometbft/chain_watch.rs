@@ -138,5 +138,30 @@ mod tests {
         assert_eq!(combined(&[status(5, true)]), health(true, Some(5)));
         assert_eq!(combined(&[status(5, true), status(9, false)]), health(false, Some(9)));
         assert_eq!(combined(&[status(5, true), status(9, true)]), health(true, Some(9)));
+        assert_eq!(combined(&[status(9, false), status(5, true)]), health(false, Some(9)));
+    }
+
+    /// The node of this watch cannot be asked, so only an earlier request can answer.
+    #[tokio::test(start_paused = true)]
+    async fn the_answer_to_an_earlier_request_is_too_old_and_the_node_is_asked_again() {
+        for delay in [Duration::ZERO, ANSWER_TIMEOUT / 2] {
+            let mut running = JoinSet::new();
+            running.spawn(async move {
+                tokio::time::sleep(delay).await;
+                Ok(status(5, false))
+            });
+            let node = WatchedNode { name: "node".parse().unwrap(), node: Err("absent".to_owned()), running };
+            let mut watch = ChainWatch {
+                key: "val".parse().unwrap(),
+                chain_id: "c-1".parse().unwrap(),
+                nodes: vec![node],
+                board: crate::health::boards(&[interlock_core::KeyId([1; 32])]).0.remove(0),
+                has_warned: false,
+            };
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            assert_eq!(watch.ask_all().await, [], "{delay:?}");
+            tokio::time::sleep(INTERVAL).await;
+            assert!(watch.nodes[0].ask(), "{delay:?}");
+        }
     }
 }

@@ -292,4 +292,14 @@ mod tests {
             assert_eq!(pause_after(&error, redial), expected, "{error}");
         }
     }
+
+    #[test]
+    fn over_noise_too_only_a_failed_lookup_makes_the_pause_longer() {
+        let redial = Duration::from_millis(100);
+        let peer_id = NoiseId::of(&SigningKey::from_bytes(&[1; 32]).verifying_key());
+        for (kind, expected) in [(ErrorKind::Other, LOOKUP_PAUSE), (ErrorKind::ConnectionRefused, redial)] {
+            let address = Address::Noise { peer_id, host: "node".to_owned(), port: 1 };
+            assert_eq!(pause_after(&DialError::Connect { address, source: kind.into() }, redial), expected);
+        }
+    }
 }

@@ -18,13 +18,18 @@ fn answer_of(block_time: &str, status: &str, catching_up: &str, height: &str) ->
 
 /// A node that gives this answer to one request.
 async fn node(answer: String) -> String {
+    node_with("/status", answer).await
+}
+
+/// Likewise, for a request of this path.
+async fn node_with(path: &'static str, answer: String) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         let (mut stream, _) = listener.accept().await.unwrap();
         let mut request = [0; 1024];
         let read = stream.read(&mut request).await.unwrap();
-        assert!(request[..read].starts_with(b"GET /status HTTP/1.1\r\n"));
+        assert!(request[..read].starts_with(format!("GET {path} HTTP/1.1\r\n").as_bytes()));
         stream.write_all(answer.as_bytes()).await.unwrap();
     });
     format!("http://{address}")
@@ -100,6 +105,7 @@ fn an_address_that_cannot_be_asked_is_refused_and_none_shows_its_path() {
     assert_eq!(shown("http://127.0.0.1:26657/"), "http://127.0.0.1:26657");
     assert_eq!(shown("https://rpc.example.org/s3cret"), "https://rpc.example.org/...");
     assert_eq!(shown("http://::1:26657"), "http://[::1]:26657");
+    assert_eq!(shown("https://::1:26657/s3cret"), "https://[::1]:26657/...");
 }
 
 #[tokio::test(start_paused = true)]
@@ -107,4 +113,34 @@ async fn a_node_that_does_not_answer_in_time_is_left() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", silent.local_addr().unwrap());
     assert_eq!(head(&url).await, Err("no answer within 5s".to_owned()));
+}
+
+#[tokio::test]
+async fn a_block_older_than_a_minute_shows_a_node_that_stands_still() {
+    for (age_s, is_witness) in [(30, true), (62, false)] {
+        let time = (OffsetDateTime::now_utc() - time::Duration::seconds(age_s)).format(&Rfc3339).unwrap();
+        let url = node(answer_of(&time, "200", "false", "\"123\"")).await;
+        assert_eq!(head(&url).await.is_ok(), is_witness, "{age_s} s");
+    }
+}
+
+#[tokio::test]
+async fn a_missing_field_has_no_default() {
+    for field in ["network", "catching_up", "latest_block_height", "latest_block_time"] {
+        let url = node(answer("200", "false", "\"123\"").replace(field, "other")).await;
+        assert!(head(&url).await.unwrap_err().contains(field), "{field}");
+    }
+}
+
+#[tokio::test]
+async fn commits_and_validators_are_asked_for_their_height_and_an_error_is_no_result() {
+    let http = |body: &Value| format!("HTTP/1.0 200 OK\r\n\r\n{body}");
+    for body in
+        [json!({"result": {"count": "1"}}), json!({"error": {"code": -32603}}), json!({"jsonrpc": "2.0"})]
+    {
+        let url = node_with("/commit?height=17", http(&body)).await;
+        assert_eq!(CometNode::at(&url).unwrap().commit(17).await.as_ref(), Ok(&body));
+        let url = node_with("/validators?height=17&page=2&per_page=100", http(&body)).await;
+        assert_eq!(CometNode::at(&url).unwrap().validators(17, 2).await, Ok(body));
+    }
 }

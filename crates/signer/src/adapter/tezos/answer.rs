@@ -46,3 +46,34 @@ pub(super) fn refused(refused: &Refused) -> Reply {
     let status = if is_temporary { StatusCode::INTERNAL_SERVER_ERROR } else { StatusCode::FORBIDDEN };
     error(status, is_temporary, &refused.to_string())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A baker gives up a message after a permanent error.
+    #[test]
+    fn only_what_can_never_be_signed_is_a_permanent_error() {
+        let text = || "reason".to_owned();
+        let (later, never, wrong) = ((500, "temporary"), (403, "permanent"), (400, "permanent"));
+        for (reply, (status, kind)) in [
+            (refused(&Refused::Unavailable(text())), later),
+            (refused(&Refused::Unknown(text())), later),
+            (refused(&Refused::Late), later),
+            (refused(&Refused::Busy), later),
+            (refused(&Refused::Internal(text())), later),
+            (refused(&Refused::NoLease { text: text(), may_change: true }), later),
+            (refused(&Refused::NoLease { text: text(), may_change: false }), never),
+            (malformed(&MessageError::Operation), never),
+            (malformed(&MessageError::OtherType { found: 5 }), never),
+            (malformed(&MessageError::OtherChain { asked: text(), ours: text() }), never),
+            (malformed(&MessageError::Empty), wrong),
+            (malformed(&MessageError::Malformed { kind: "block", problem: "it is cut short" }), wrong),
+            (unknown_key(), (404, "permanent")),
+        ] {
+            let body: Value = serde_json::from_str(&reply.body).unwrap();
+            let found = (reply.status.as_u16(), body[0]["kind"].as_str(), body[0]["id"].as_str());
+            assert_eq!(found, (status, Some(kind), Some("failure")), "{body}");
+        }
+    }
+}

@@ -1,0 +1,225 @@
+//! Every setting of `[ethereum]` reaches the part of the signer that uses it. No test here opens a key store.
+
+use super::limits_tests::{key, parse};
+use super::*;
+use crate::key::{
+    AwsLogin, AwsSecrets, AzureLogin, AzureSecrets, CloudSecrets, CloudStore, GoogleLogin, GoogleSecrets,
+    KeyFolder, Passwords,
+};
+use interlock_chains::ethereum::{ForkDate, Network};
+use interlock_core::Digest;
+use std::time::Duration;
+
+const KEYS: &str = "[ethereum]\nkey_configurations = 'keys'\n";
+
+/// `[ethereum]` of a file in this directory.
+fn resolved(directory: impl AsRef<Path>, sections: &str) -> EthereumConfig {
+    let mut config = parse(sections);
+    config.resolve_paths(directory.as_ref());
+    config.check_ethereum().unwrap().clone()
+}
+
+fn stores(config: &EthereumConfig) -> Result<Vec<CloudStore>, ConfigError> {
+    let store = |folder| match folder {
+        KeyFolder::Cloud(CloudSecrets { store, name: None }) => store,
+        other => panic!("{other:?}"),
+    };
+    Ok(config.folders()?.into_iter().map(store).collect())
+}
+
+fn texts(text: &str) -> Vec<String> {
+    text.split(' ').map(str::to_owned).collect()
+}
+
+#[test]
+fn by_default_only_this_machine_may_ask_and_none_may_manage_keys() {
+    let config = resolved("/etc/x", KEYS);
+    assert_eq!(config.listen.to_string(), "127.0.0.1:9000");
+    assert_eq!(config.allowed_hosts, ["localhost", "127.0.0.1"]);
+    assert!(config.allowed_origins.is_empty() && config.metrics_hosts.is_empty() && !config.key_manager);
+    assert_eq!((config.yields(), config.idle_timeout()), (Duration::ZERO, Duration::from_secs(30)));
+    assert_eq!(config.network().ok(), Network::named("mainnet"));
+    let config =
+        resolved("/etc/x", &format!("{KEYS}yield_ms = 1000\nidle_timeout_s = 2\nkey_manager = true"));
+    assert_eq!((config.yields(), config.idle_timeout()), (Duration::from_secs(1), Duration::from_secs(2)));
+}
+
+#[test]
+fn a_signer_of_ethereum_keys_gets_the_checks_of_every_signer() {
+    let leased = key("a", 1);
+    for (more, part) in [
+        (&*leased, "either this section or [[key]]"),
+        ("idle_timeout_s = 0", "idle_timeout_s is 0"),
+        ("passwords = 'p'", "keystores and passwords together"),
+        ("https = { cert = 'c', key = 'k', client_ca = 'ca', any_client = true }", "contradicts"),
+        ("[ethereum.aws_secrets]\nprofile = 'p'", "aws_secrets: "),
+        ("[ethereum.google_secrets]", "project is missing"),
+        ("[ethereum.azure_secrets]", "vault is missing"),
+        ("[listen]\nhttp = '0.0.0.0:7404'", "without encryption"),
+        ("[timing]\nanswer_deadline_ms = 4001", "timing.answer_deadline_ms"),
+    ] {
+        let error = parse(&format!("{KEYS}{more}")).check_ethereum().unwrap_err().to_string();
+        assert!(error.contains(part), "{more}: {error}");
+    }
+    assert!(matches!(parse(&format!("{KEYS}{leased}")).check(), Err(ConfigError::Ethereum { .. })));
+    assert!(matches!(parse(&leased).check_ethereum(), Err(ConfigError::Ethereum { .. })));
+}
+
+#[test]
+fn a_network_comes_from_its_name_or_file_and_the_configured_fork_counts() {
+    let directory = tempfile::tempdir().unwrap();
+    let yaml = "PRESET_BASE: minimal\nGENESIS_FORK_VERSION: 0x10000038\nCAPELLA_FORK_VERSION: 0x40000038\n\
+        SECONDS_PER_SLOT: 6\nGLOAS_FORK_EPOCH: 5\n";
+    std::fs::write(directory.path().join("config.yaml"), yaml).unwrap();
+    let root = Digest([0xab; 32]);
+    let of_file = |root: &str| format!("network = 'config.yaml'\ngenesis_validators_root = '{root}'\n");
+    for (settings, expected) in [
+        ("network = 'hoodi'\n".to_owned(), Network::named("hoodi").unwrap()),
+        (of_file(&root.to_string()), Network::from_config(yaml, root).unwrap()),
+        (of_file(&format!("0x{root}")), Network::from_config(yaml, root).unwrap()),
+    ] {
+        let network =
+            |more: &str| resolved(&directory, &format!("{KEYS}{settings}{more}")).network().unwrap();
+        assert_eq!(network(""), expected);
+        assert_eq!(network("gloas_epoch = 77").gloas(), ForkDate::Epoch(77));
+    }
+    let mut short = parse(&format!("{KEYS}{}", of_file("0xabab")));
+    short.resolve_paths(directory.path());
+    assert!(short.check_ethereum().unwrap_err().to_string().contains("not 64 hex digits"));
+}
+
+#[test]
+fn all_folders_are_used_and_begin_at_the_configuration_file() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = |name: &str| directory.path().join(name);
+    std::fs::create_dir(at("each")).unwrap();
+    for (name, passwords) in [("each", Passwords::Folder(at("each"))), ("one", Passwords::File(at("one")))] {
+        let settings =
+            format!("{KEYS}keystores = 'stores'\npasswords = '{name}'\nvalidator_client = 'client'");
+        let expected = [
+            KeyFolder::Configurations(at("keys")),
+            KeyFolder::Keystores { folder: at("stores"), passwords },
+            KeyFolder::ValidatorClient(at("client")),
+        ];
+        let folders = resolved(&directory, &settings).folders().unwrap();
+        assert_eq!(format!("{folders:?}"), format!("{expected:?}"));
+    }
+}
+
+#[test]
+fn https_accepts_exactly_the_configured_clients() {
+    let (known, authorities) = (Some(PathBuf::from("/etc/x/known")), Some(PathBuf::from("/etc/x/ca")));
+    for (settings, clients) in [
+        ("any_client = true", Clients::Any),
+        ("known_clients = 'known'", Clients::Certified { known: known.clone(), authorities: None }),
+        ("client_ca = 'ca'", Clients::Certified { known: None, authorities: authorities.clone() }),
+        ("known_clients = 'known'\nclient_ca = 'ca'", Clients::Certified { known, authorities }),
+    ] {
+        let config =
+            resolved("/etc/x", &format!("{KEYS}[ethereum.https]\ncert = 'c'\nkey = 'k'\n{settings}"));
+        let files = config.https.unwrap().files().unwrap();
+        assert_eq!(files.knows_clients(), !settings.contains("any_client"));
+        assert_eq!(files, HttpsFiles { certificate: "/etc/x/c".into(), key: "/etc/x/k".into(), clients });
+    }
+}
+
+/// Without its filters, a signer would load keys that belong to another signer.
+#[test]
+fn every_cloud_gets_its_own_filters_addresses_and_credentials() {
+    let config = resolved(
+        "/etc/x",
+        "[ethereum.aws_secrets]\nregion = 'r'\nendpoint = 'aws'\ncredentials_file = 'a'\nprofile = 'p'\n\
+         prefixes = ['one', 'two']\ntag_names = ['name']\ntag_values = ['value']\n\
+         [ethereum.google_secrets]\nproject = 'project'\nfilter = 'f'\nendpoint = 'google'\ncredentials_file = 'g'\n\
+         [ethereum.azure_secrets]\nvault = 'v'\ntags = { net = 'main' }\ntenant_id = 't'\nclient_id = 'c'\n\
+         client_secret_file = 's'\nendpoint = 'azure'\nauthority_host = 'login'\nca_file = 'ca'\ntimeout_s = 7",
+    );
+    let some = |text: &str| Some(text.to_owned());
+    let aws = AwsSecrets {
+        region: some("r"),
+        endpoint: some("aws"),
+        login: AwsLogin::File { path: "/etc/x/a".into(), profile: "p".to_owned() },
+        prefixes: texts("one two"),
+        tag_names: texts("name"),
+        tag_values: texts("value"),
+    };
+    let google = GoogleSecrets {
+        project: "project".to_owned(),
+        endpoint: some("google"),
+        login: GoogleLogin::File(Some("/etc/x/g".into())),
+        filter: some("f"),
+    };
+    let azure = AzureSecrets {
+        vault: "v".to_owned(),
+        endpoint: some("azure"),
+        login: AzureLogin::ClientSecretFile {
+            tenant: "t".into(),
+            client: "c".into(),
+            file: "/etc/x/s".into(),
+        },
+        authority: some("login"),
+        ca_file: Some("/etc/x/ca".into()),
+        timeout: Some(Duration::from_secs(7)),
+        tags: BTreeMap::from([("net".to_owned(), "main".to_owned())]),
+    };
+    assert_eq!(
+        stores(&config),
+        Ok(vec![CloudStore::Aws(aws), CloudStore::Google(google), CloudStore::Azure(azure)])
+    );
+}
+
+#[test]
+fn google_uses_the_account_of_the_instance_only_on_request() {
+    for (more, expected) in [("", GoogleLogin::File(None)), ("metadata = true", GoogleLogin::Metadata)] {
+        let found = stores(&resolved("/etc/x", &format!("[ethereum.google_secrets]\nproject = 'p'\n{more}")));
+        assert!(matches!(&found.unwrap()[..], [CloudStore::Google(google)] if google.login == expected));
+    }
+}
+
+#[test]
+fn an_access_key_of_the_command_line_is_the_only_login_to_aws() {
+    let with_key = |settings: &str| {
+        let mut config = resolved("/etc/x", &format!("[ethereum.aws_secrets]\n{settings}"));
+        config.aws_secrets.as_mut().unwrap().access_key = Some(("id".to_owned(), "secret".into()));
+        stores(&config)
+    };
+    let expected = AwsLogin::Specified {
+        access_key_id: "id".into(),
+        secret_access_key: "secret".into(),
+        session_token: None,
+    };
+    assert!(matches!(&with_key("").unwrap()[..], [CloudStore::Aws(aws)] if aws.login == expected));
+    for other in ["metadata = true", "credentials_file = 'f'"] {
+        assert!(with_key(other).unwrap_err().to_string().contains("use one of"), "{other}");
+    }
+}
+
+#[test]
+fn azure_has_one_login_with_the_configured_identity() {
+    let login = |settings: &str, secret: Option<&str>| {
+        let section =
+            "[ethereum.azure_secrets]\nvault = 'v'\ntenant_id = 't'\nclient_id = 'c'\ntimeout_s = 0";
+        let mut config = parse(&format!("{section}\n{settings}")).ethereum.unwrap();
+        config.resolve_paths(Path::new("/etc/x"));
+        config.azure_secrets.as_mut().unwrap().client_secret = secret.map(Into::into);
+        let Some(CloudStore::Azure(azure)) = stores(&config).ok()?.pop() else { panic!("another store") };
+        assert_eq!(azure.timeout, Some(Duration::from_secs(1)), "no answer comes in no time");
+        Some(azure.login)
+    };
+    let (tenant, client) = (Some("t".to_owned()), Some("c".to_owned()));
+    let [file, token, managed] =
+        ["client_secret_file = 's'", "federated_token_file = 'f'", "managed_identity = true"];
+    assert_eq!(login(managed, None), Some(AzureLogin::ManagedIdentity { client: client.clone() }));
+    assert_eq!(
+        login(token, None),
+        Some(AzureLogin::FederatedToken { tenant, client, file: Some("/etc/x/f".into()) })
+    );
+    let of_option = AzureLogin::ClientSecret { tenant: "t".into(), client: "c".into(), secret: "s".into() };
+    assert_eq!(login("", Some("s")), Some(of_option));
+    for other in [file, token, managed] {
+        assert_eq!(login(other, Some("s")), None, "{other}");
+    }
+    for other in [token, managed] {
+        assert_eq!(login(&format!("{file}\n{other}"), None), None, "{other}");
+    }
+}
