@@ -26,6 +26,8 @@ mod status_page;
 mod stopping;
 #[cfg(test)]
 mod test_nodes;
+#[cfg(test)]
+mod test_services;
 mod tls;
 mod wall_clock;
 mod webhook;

@@ -74,7 +74,7 @@ pub(crate) async fn nodes(count: u64) -> (Vec<RunningNode>, NodeFiles) {
     (running, dir)
 }
 
-fn authority(dir: &Path) -> Issuer<'static, KeyPair> {
+pub(crate) fn authority(dir: &Path) -> Issuer<'static, KeyPair> {
     let key = KeyPair::generate().unwrap();
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -82,7 +82,7 @@ fn authority(dir: &Path) -> Issuer<'static, KeyPair> {
     Issuer::new(params, key)
 }
 
-fn issue(dir: &Path, issuer: &Issuer<'static, KeyPair>, node_id: u64) -> TlsFiles {
+pub(crate) fn issue(dir: &Path, issuer: &Issuer<'static, KeyPair>, node_id: u64) -> TlsFiles {
     let name = Identity::node(node_id).dns_name();
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(vec![name.clone()]).unwrap().signed_by(&key, issuer).unwrap();
@@ -97,4 +97,13 @@ fn issue(dir: &Path, issuer: &Issuer<'static, KeyPair>, node_id: u64) -> TlsFile
         cert: file("pem", certificate.pem()),
         key: file("key", key.serialize_pem()),
     }
+}
+
+/// The settings of node 2 of two members, for commands that start no node.
+pub(crate) fn config_in(dir: &Path) -> NodeConfig {
+    let text = "node_id = 2\ndata_dir = ''\ntls = { ca = 'ca', cert = 'cert', key = 'key' }\n\
+        listen = { peers = '127.0.0.1:0', clients = '127.0.0.1:0' }\n\
+        [[member]]\nid = 1\npeer_address = 'a:1'\nclient_address = 'a:2'\n\
+        [[member]]\nid = 2\npeer_address = 'b:1'\nclient_address = 'b:2'";
+    NodeConfig { data_dir: dir.join("data"), ..toml::from_str(text).unwrap() }
 }

@@ -299,3 +299,7 @@ async fn freeze_if_unapproved(
         Err(error) => warn!(key = %name, %error, "key not frozen yet"),
     }
 }
+
+#[cfg(test)]
+#[path = "driver_tests.rs"]
+mod tests;

@@ -46,7 +46,11 @@ mod watch;
 #[cfg(test)]
 mod backoff_tests;
 #[cfg(test)]
+mod candidates_tests;
+#[cfg(test)]
 mod detector_tests;
+#[cfg(test)]
+mod look_tests;
 #[cfg(test)]
 mod signer_health_tests;
 #[cfg(test)]

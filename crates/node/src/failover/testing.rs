@@ -6,11 +6,15 @@ use super::detector::{Decision, Judgement, Memory, View};
 use super::stall::{Blame, Unsigned, unsigned};
 use crate::config::Failover;
 use crate::sessions::{KeyReport, Sessions, Table};
-use interlock_core::cometbft::{CometbftIntent, CometbftRecord, LastApproved, Position, Step, Timestamp};
+use interlock_core::cometbft::{
+    CometbftClaim, CometbftIntent, CometbftRecord, LastApproved, Position, Step, Timestamp,
+};
+use interlock_core::command::AddKey;
+use interlock_core::generic::GenericClaim;
 use interlock_core::intent::Watermark;
 use interlock_core::{
-    ChainId, ChainIdentity, Digest, Epoch, Holder, Incarnation, Intent, KeyId, KeyName, KeyRecord, KeyState,
-    NodeName, Policy, PublicKey, SignerId,
+    Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Digest, Epoch, Holder, Incarnation, Intent,
+    KeyId, KeyName, KeyRecord, KeyState, NodeName, Policy, PublicKey, Reason, SignerId,
 };
 use std::time::{Duration, Instant};
 
@@ -164,4 +168,58 @@ impl World {
 
 pub(crate) fn moves(to: Holder, cause: Cause) -> Plain {
     Plain::Move(to, cause)
+}
+
+pub(crate) const CLUSTER: ClusterId = ClusterId([1; 16]);
+
+pub(crate) fn reason(text: &str) -> Reason {
+    Reason::parse(text).unwrap()
+}
+
+/// The command that adds the key `key-NUMBER`, with the signers alpha and beta.
+pub(crate) fn add_key(number: u16, policy: Policy) -> Command {
+    let id = ChainId::parse("c").unwrap();
+    let (chain, claim) = if policy.shared || policy.lease_ttl_ms.is_some() {
+        (ChainIdentity::Generic(id), Claim::Generic(GenericClaim::default()))
+    } else {
+        (ChainIdentity::Cometbft(id), Claim::Cometbft(CometbftClaim::floor(0)))
+    };
+    let add = AddKey {
+        name: KeyName::parse(&format!("key-{number}")).unwrap(),
+        chain,
+        public_key: PublicKey::new(&number.to_be_bytes().repeat(16)).unwrap(),
+        signers: vec![holder("alpha", 1).signer, holder("beta", 1).signer],
+        claim,
+        policy,
+        removed_version: None,
+        old_cluster: None,
+    };
+    add.into_command(CLUSTER)
+}
+
+pub(crate) fn command(key: KeyId, action: Action) -> Command {
+    Command { cluster: CLUSTER, key, action }
+}
+
+/// The commands that raise a new cluster to this rule version.
+pub(crate) fn raise_rules(to: u32) -> Vec<Command> {
+    let raise = |rules| Action::RaiseRules { expected_rules: rules - 1, rules };
+    (2..=to).map(|rules| command(KeyId::of_cluster(CLUSTER), raise(rules))).collect()
+}
+
+/// The first lease of a key.
+pub(crate) fn acquire(holder: &Holder) -> Action {
+    Action::Acquire { holder: holder.clone(), expected_epoch: Epoch(0) }
+}
+
+pub(crate) fn freeze(expected_version: u64) -> Action {
+    Action::Freeze { expected_version, reason: reason("works") }
+}
+
+pub(crate) fn set_paused(expected_version: u64, is_paused: bool) -> Action {
+    Action::SetAutomation {
+        expected_version,
+        paused: is_paused.then(|| reason("works")),
+        reason: reason("works"),
+    }
 }

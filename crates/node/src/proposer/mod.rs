@@ -468,4 +468,6 @@ fn answer_all(answers: Vec<VerdictSender>, outcome: Result<Vec<Verdict>, Propose
 }
 
 #[cfg(test)]
+mod commands_tests;
+#[cfg(test)]
 mod tests;

@@ -10,6 +10,8 @@ mod door;
 mod lanes;
 mod network;
 mod peers;
+#[cfg(test)]
+mod peers_tests;
 mod region;
 mod rules;
 pub(crate) mod snapshot_in;

@@ -193,5 +193,9 @@ fn new_record(
 }
 
 #[cfg(test)]
+mod directory_tests;
+#[cfg(test)]
+mod protocols_tests;
+#[cfg(test)]
 #[path = "tests.rs"]
 mod tests;

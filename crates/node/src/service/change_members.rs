@@ -62,3 +62,19 @@ fn failure(own: u64, error: RaftError<TypeConfig, ClientWriteError<TypeConfig>>)
         error => Status::new(Code::Unknown, error.to_string()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_proto::not_committed_of;
+    use openraft::errors::{Fatal, ForwardToLeader};
+
+    #[test]
+    fn a_step_is_not_committed_only_if_it_was_never_appended() {
+        let forward = ForwardToLeader { leader_id: Some(3), ..ForwardToLeader::empty() };
+        let passed_on = failure(1, RaftError::APIError(ClientWriteError::ForwardToLeader(forward)));
+        assert_eq!(not_committed_of(&passed_on).unwrap().leader, Some(3));
+        let stopped = failure(1, RaftError::Fatal(Fatal::Stopped));
+        assert!(stopped.code() == Code::Unknown && not_committed_of(&stopped).is_none(), "{stopped}");
+    }
+}

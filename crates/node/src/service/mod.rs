@@ -29,6 +29,13 @@ mod session;
 mod status;
 mod unary;
 
+#[cfg(test)]
+mod candidates_tests;
+#[cfg(test)]
+mod guard_tests;
+#[cfg(test)]
+mod operator_tests;
+
 pub(crate) use condition::KeyChecks;
 pub(crate) use guard::GuardService;
 pub(crate) use membership::MembershipService;

@@ -8,6 +8,8 @@
 
 mod health;
 #[cfg(test)]
+mod reports_tests;
+#[cfg(test)]
 mod tests;
 
 pub(crate) use health::{KeyHealth, KeyReport};

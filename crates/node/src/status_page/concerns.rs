@@ -85,3 +85,46 @@ pub(super) fn concerns(checked: &CheckedCluster<'_>) -> (Vec<Concern>, usize) {
     all.truncate(CONCERNS_MAX);
     (all, more)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn well(scan: &Scan) -> CheckedCluster<'_> {
+        CheckedCluster {
+            leader: Some(1),
+            failing: Vec::new(),
+            members: &[],
+            scan,
+            alarms: Vec::new(),
+            paused_for_all: None,
+            certificates: Vec::new(),
+            tokens: Vec::new(),
+            undelivered: (0, "an old failure".to_owned()),
+        }
+    }
+
+    #[test]
+    fn one_lost_alarm_and_each_token_that_ends_soon_are_listed_with_the_worst_first() {
+        let scan = Scan::default();
+        assert_eq!(concerns(&well(&scan)), (vec![], 0));
+        let token = |signer: &str, days: i64| (signer.parse().unwrap(), days * SECONDS_A_DAY);
+        let checked = CheckedCluster {
+            failing: vec![("caught_up", "2000 entries behind".to_owned())],
+            tokens: vec![token("alpha", 0), token("beta", 13), token("gamma", 14)],
+            undelivered: (1, "it answered 404".to_owned()),
+            ..well(&scan)
+        };
+        let (found, _) = concerns(&checked);
+        let expected = [
+            (Severity::Critical, "it answered 404"),
+            (Severity::Warning, "caught_up"),
+            (Severity::Warning, "alpha has expired"),
+            (Severity::Warning, "beta expires in 13 days"),
+        ];
+        assert_eq!(found.len(), expected.len(), "{found:?}");
+        for (concern, (severity, text)) in found.iter().zip(expected) {
+            assert!(concern.severity == severity && concern.text.contains(text), "{concern:?}");
+        }
+    }
+}

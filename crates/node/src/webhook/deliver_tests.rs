@@ -1,8 +1,10 @@
 //! Sends posts to simulated servers of Slack, PagerDuty and Telegram on this machine.
 
 use super::*;
-use crate::config::Webhook;
+use crate::config::{NodeConfig, Webhook};
+use crate::test_nodes::config_in;
 use crate::webhook::message::Message;
+use crate::webhook::{TestWebhookError, test_webhook};
 use serde_json::Value;
 use std::path::Path;
 use std::sync::Arc;
@@ -12,7 +14,7 @@ use tokio::net::TcpListener;
 
 const SECRET: &str = "123456:s3cret-s3cret-s3cret";
 
-/// Starts a simulated server that gives these answers, one for each post. Then it returns the path, body and time of
+/// Starts a simulated server that gives these answers, one for each post. Then it returns the head, body and time of
 /// each request.
 async fn stand_in(answers: Vec<String>) -> (String, tokio::task::JoinHandle<Vec<(String, Value, Instant)>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -32,8 +34,8 @@ async fn stand_in(answers: Vec<String>) -> (String, tokio::task::JoinHandle<Vec<
                 }
                 assert!(read > 0, "the post broke off: {text}");
             };
-            let path = text.split(' ').nth(1).unwrap().to_owned();
-            got.push((path, body, Instant::now()));
+            let head = text.split_once("\r\n\r\n").unwrap().0.to_owned();
+            got.push((head, body, Instant::now()));
             stream.write_all(answer.as_bytes()).await.unwrap();
         }
         got
@@ -59,7 +61,7 @@ fn settings(directory: &Path, format: &str, url: &str) -> Webhook {
     .unwrap()
 }
 
-/// Sends an alarm and returns the requests that the simulated server got.
+/// Sends an alarm and returns the path, body and time of each request.
 async fn told(format: &str, path: &str, answers: Vec<String>) -> Vec<(String, Value, Instant)> {
     let directory = tempfile::tempdir().unwrap();
     let (tries, (url, got)) = (answers.len(), stand_in(answers).await);
@@ -77,7 +79,12 @@ async fn told(format: &str, path: &str, answers: Vec<String>) -> Vec<(String, Va
     assert_eq!((metrics.delivered.get(), metrics.given_up.get()), (1, 0), "{format}");
     let got = got.await.unwrap();
     assert_eq!(got.len(), tries);
-    got
+    let with_path = |(head, body, at): (String, Value, Instant)| {
+        let has_token = head.lines().skip(1).any(|header| header.contains(SECRET));
+        assert_eq!(has_token, format == "json", "only a program gets the secret as a bearer token: {head}");
+        (head.split(' ').nth(1).unwrap().to_owned(), body, at)
+    };
+    got.into_iter().map(with_path).collect()
 }
 
 #[tokio::test]
@@ -139,4 +146,148 @@ async fn a_lost_alarm_is_counted_for_operators() {
     got.await.unwrap();
     let (lost, why) = metrics.alarms.read(Instant::now());
     assert!(lost == 1 && why.ends_with("404 Not Found: no_service"), "{lost} {why}");
+}
+
+fn post_of(kind: &'static str, key: &str) -> Post {
+    let (alarm, key) = ((kind == "alarm").then_some("no_candidate"), Some(key.to_owned()));
+    let message = Message { id: "1".to_owned(), kind, alarm, key, text: "x".to_owned(), at_ms: None };
+    Post { messages: vec![message], ..Post::new("4f1e".to_owned(), 2) }
+}
+
+/// A delivery to a simulated server with these answers. It pauses for one second after the first failure.
+async fn delivery(format: &str, answers: Vec<String>) -> Delivery {
+    let (directory, (url, _got)) = (tempfile::tempdir().unwrap(), stand_in(answers).await);
+    let settings = Webhook { timeout_ms: 60_000, ..settings(directory.path(), format, &url) };
+    let ((poster, receiver), first_pause) = (settings.open().unwrap(), Duration::from_secs(1));
+    Delivery { poster, receiver, queue: Queue::default(), metrics: Arc::default(), first_pause, failed: 0 }
+}
+
+/// Tries the next post. Returns the pause in seconds, and the number of alarms that operators are warned of.
+async fn attempt(delivery: &mut Delivery) -> (Option<u64>, usize) {
+    let next = delivery.queue.take().expect("a post that waits");
+    let pause = delivery.deliver(next).await;
+    (pause.map(|pause| pause.as_secs()), delivery.metrics.alarms.read(Instant::now()).0)
+}
+
+#[tokio::test]
+async fn the_pause_doubles_up_to_its_limit_and_starts_again_after_a_success() {
+    let busy = |head: &str| answer(head, "{}");
+    // An empty answer is a connection that breaks.
+    let mut answers = vec![String::new(), busy("408 Late"), busy("429 Busy"), busy("502 Down")];
+    answers.extend(["503 Busy", "503 Busy", "503 Busy", "200 OK", "503 Busy"].map(busy));
+    answers.extend([120, 9_000, 0].map(|seconds| busy(&format!("429 Busy\r\nRetry-After: {seconds}"))));
+    let mut delivery = delivery("json", answers).await;
+    delivery.add(&post_of("alarm", "a"));
+    for seconds in [1, 2, 4, 8, 16, 30, 30] {
+        assert_eq!(attempt(&mut delivery).await, (Some(seconds), 1));
+    }
+    assert_eq!(attempt(&mut delivery).await, (None, 0));
+    delivery.add(&post_of("key_frozen", "a"));
+    for seconds in [1, 120, 300, 8] {
+        assert_eq!(attempt(&mut delivery).await, (Some(seconds), 0));
+    }
+}
+
+#[tokio::test]
+async fn a_rejected_post_is_dropped_alone_and_only_an_alarm_is_a_warning() {
+    let answers = ["400 Bad", "400 Bad", "200 OK"].map(|head| answer(head, "{}")).to_vec();
+    let mut delivery = delivery("json", answers).await;
+    for (kind, lost) in [("key_frozen", 0), ("alarm", 1)] {
+        delivery.add(&post_of(kind, "a"));
+        delivery.add(&post_of("key_unfrozen", kind));
+        assert_eq!(attempt(&mut delivery).await, (None, lost));
+    }
+    assert_eq!(attempt(&mut delivery).await, (None, 1), "a success brings no lost alarm back");
+    assert_eq!((delivery.metrics.given_up.get(), delivery.metrics.delivered.get()), (2, 1));
+    assert_eq!(delivery.queue.bodies().count(), 1);
+}
+
+#[tokio::test]
+async fn an_alarm_that_is_too_old_or_has_no_room_is_counted_as_lost() {
+    let mut delivery = delivery("json", vec![answer("503 Busy", "{}")]).await;
+    let (mut post, long_ago) =
+        (post_of("alarm", "a"), Instant::now().checked_sub(Duration::from_secs(3_600)));
+    delivery.queue.add(QueuedPost::new(b"{}".to_vec(), &post.messages, long_ago.unwrap()));
+    assert_eq!(attempt(&mut delivery).await, (Some(1), 1));
+    assert_eq!((delivery.metrics.given_up.get(), delivery.queue.bodies().count()), (1, 0));
+    delivery.queue.add(QueuedPost::new(vec![b' '; 8 * 1024 * 1024], &post.messages, Instant::now()));
+    post.messages[0].key = None;
+    delivery.add(&post);
+    assert_eq!((delivery.metrics.dropped.get(), delivery.metrics.alarms.read(Instant::now()).0), (1, 2));
+}
+
+const MOVED: &str = r#"{"ok":false,"error_code":400,"parameters":{"migrate_to_chat_id":-1007}}"#;
+
+#[tokio::test]
+async fn all_waiting_and_later_posts_go_to_the_new_chat() {
+    let mut delivery = delivery("telegram", vec![answer("400 Bad Request", MOVED)]).await;
+    delivery.add(&post_of("alarm", "a"));
+    delivery.add(&post_of("alarm", "b"));
+    assert_eq!(attempt(&mut delivery).await.0, None);
+    delivery.add(&post_of("alarm", "c"));
+    let chats =
+        delivery.queue.bodies().map(|body| serde_json::from_slice::<Value>(body).unwrap()["chat_id"].take());
+    assert_eq!(chats.collect::<Vec<_>>(), [-1007; 3]);
+}
+
+#[tokio::test]
+async fn alarms_overtake_what_waits_and_posts_that_come_during_a_pause_are_kept() {
+    let directory = tempfile::tempdir().unwrap();
+    let heads = ["503 Busy", "200 OK", "200 OK", "200 OK"];
+    let (url, got) = stand_in(heads.map(|head| answer(head, "{}")).to_vec()).await;
+    let connection = settings(directory.path(), "json", &url).open().unwrap();
+    let ((posts, waiting), metrics) = (mpsc::channel(2), Arc::new(WebhookMetrics::default()));
+    posts.send(post_of("key_unfrozen", "end")).await.unwrap();
+    posts.send(post_of("alarm", "first")).await.unwrap();
+    let running = tokio::spawn(run(connection, waiting, Duration::from_millis(100), Arc::clone(&metrics)));
+    let has_failed = async || (!metrics.alarms.read(Instant::now()).1.is_empty()).then_some(());
+    crate::test_nodes::eventually("a failed attempt", has_failed).await;
+    posts.send(post_of("alarm", "late")).await.unwrap();
+    drop(posts);
+    running.await.unwrap();
+    assert_eq!(metrics.delivered.get(), 3);
+    let got = got.await.unwrap();
+    assert_eq!(got[0].1["messages"][0]["key"], "first");
+    assert!(got[1].2 - got[0].2 >= Duration::from_millis(100));
+}
+
+#[tokio::test]
+async fn a_test_succeeds_only_if_the_receiver_took_the_message() {
+    let directory = tempfile::tempdir().unwrap();
+    let (moved, taken) = (answer("400 Bad Request", MOVED), answer("200 OK", "{}"));
+    let refused = answer("403 Forbidden", r#"{"description":"bot was kicked"}"#);
+    for (answers, why) in [
+        (vec![taken.clone()], None),
+        (vec![moved.clone(), taken], None),
+        (vec![refused.clone()], Some("bot was kicked")),
+        (vec![moved, refused], Some("bot was kicked")),
+        (vec![answer("503 Busy", "{}")], Some("503")),
+    ] {
+        let (url, got) = stand_in(answers).await;
+        let webhook = Some(settings(directory.path(), "telegram", &url));
+        let result = test_webhook(&NodeConfig { webhook, ..config_in(directory.path()) }).await;
+        assert_eq!(result.is_err(), why.is_some(), "{result:?}");
+        let said = result.unwrap_or_else(|error| error.to_string());
+        assert!(said.contains(why.unwrap_or(&url)) && !said.contains("s3cret"), "{said}");
+        let chats: Vec<Value> =
+            got.await.unwrap().iter().map(|(_, body, _)| body["chat_id"].clone()).collect();
+        assert_eq!(chats, [-100_500, -1007][..chats.len()]);
+    }
+    let missing = test_webhook(&config_in(directory.path())).await;
+    assert!(matches!(missing, Err(TestWebhookError::NotConfigured)), "{missing:?}");
+}
+
+#[tokio::test]
+async fn an_address_from_a_file_is_used_and_a_missing_file_is_an_error() {
+    let (directory, (url, got)) =
+        (tempfile::tempdir().unwrap(), stand_in(vec![answer("200 OK", "ok")]).await);
+    let file = directory.path().join("url");
+    let settings =
+        Webhook { url: None, url_file: Some(file.clone()), ..settings(directory.path(), "slack", &url) };
+    assert!(settings.open().unwrap_err().to_string().starts_with("webhook.url_file: "));
+    std::fs::write(&file, format!("{url}/services/s3cret\n")).unwrap();
+    settings.open().unwrap().0.post_json(b"{}".to_vec()).await.unwrap();
+    assert!(got.await.unwrap()[0].0.starts_with("POST /services/s3cret "));
+    let no_token = Webhook { token_file: Some(directory.path().join("missing")), ..Webhook::to(&url) };
+    assert!(no_token.open().unwrap_err().to_string().starts_with("webhook.token_file: "));
 }

@@ -185,6 +185,8 @@ impl AlarmPoster {
     async fn look(&mut self) {
         let now = Instant::now();
         if !self.cluster.raft.is_leader() {
+            // Another leader may report the end of these alarms. Then their next start is news.
+            self.recent = Recent::default();
             self.unsent.forget_sent(self.cluster.present_leader().await.is_some(), now);
             return;
         }
@@ -210,3 +212,8 @@ impl AlarmPoster {
         }
     }
 }
+
+#[cfg(test)]
+mod order_tests;
+#[cfg(test)]
+mod poster_tests;

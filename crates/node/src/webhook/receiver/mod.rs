@@ -69,8 +69,10 @@ impl Receiver {
             }
             Err(_) => answer.to_owned(),
         };
+        // Search the whole text, because the limit could cut a secret in two.
+        let has_secret = secret.is_some_and(|secret| said.contains(secret));
         let said = one_line(&said, REASON_MAX);
-        (!said.is_empty() && secret.is_none_or(|secret| !said.contains(secret))).then_some(said)
+        (!said.is_empty() && !has_secret).then_some(said)
     }
 
     /// The failure with the reason of the receiver, as one line without secrets.

@@ -128,3 +128,47 @@ fn pagerduty_is_left_alone_for_half_a_minute_after_too_many_events() {
     let pause = |status| Receiver::PagerDuty(token()).retry_after(status, "{}");
     assert_eq!((pause(429), pause(500)), (Some(Duration::from_secs(30)), None));
 }
+
+/// Bug: if the limit of the text cut a secret in two, its first part was logged.
+#[test]
+fn no_part_of_a_secret_is_in_the_reason_of_a_long_refusal() {
+    for receiver in [Receiver::PagerDuty(token()), Receiver::Telegram(ChatId::Number(1), token())] {
+        for before in [0, REASON_MAX - 31, REASON_MAX - 10] {
+            let said = format!("{}{}", "x".repeat(before), token().secret());
+            for answer in [json!({ "description": said }).to_string(), said] {
+                assert_eq!(receiver.reason(&answer), None, "{before}");
+            }
+        }
+    }
+}
+
+#[test]
+fn pagerduty_gets_each_message_once_as_its_own_request_and_alarms_first() {
+    let messages = vec![message("key_unfrozen", None, "found"), message("alarm", Some("not_voting"), "x")];
+    for (more, caught_up, last) in
+        [(3, false, "trigger interlock/4f1e/more"), (0, true, "resolve interlock/4f1e/more")]
+    {
+        let (post, mut queue) =
+            (Post { more, caught_up, ..post(messages.clone()) }, super::super::queue::Queue::default());
+        for request in Receiver::PagerDuty(token()).queued_posts(&post, Instant::now()) {
+            queue.add(request);
+        }
+        let events = std::iter::from_fn(|| {
+            let event: Value = serde_json::from_slice(&queue.take()?.1.body).unwrap();
+            Some(format!("{} {}", event["event_action"].as_str()?, event["dedup_key"].as_str()?))
+        });
+        let expected = ["trigger interlock/4f1e/val/not_voting", "resolve interlock/4f1e/val/frozen", last];
+        assert_eq!(events.collect::<Vec<_>>(), expected);
+    }
+}
+
+/// Telegram rejects a longer text, and counts an emoji twice.
+#[test]
+fn many_short_or_wide_messages_fit_into_a_text_of_telegram() {
+    for text in [String::new(), "\u{1f6a8}".repeat(100)] {
+        let post = post(vec![message("alarm", None, &text); 1_000]);
+        let body = &bodies(&Receiver::Telegram(ChatId::Number(1), token()), &post)[0];
+        let shown = body["text"].as_str().unwrap().replace("<b>", "").replace("</b>", "");
+        assert!((3_000..=4_096).contains(&shown.encode_utf16().count()), "{shown}");
+    }
+}

@@ -1,0 +1,153 @@
+//! The driver carries out the decisions of the failure detector. The test chooses the time of each look.
+
+use super::*;
+use crate::failover::testing::{CLUSTER, acquire, holder, intent, position, report, set_paused};
+use crate::raft::RegionAsker;
+use crate::sessions::KeyReport;
+use crate::test_services::LoneNode;
+use interlock_core::{Action, Epoch, KeyId, KeyState, Policy};
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+fn running(node: &LoneNode) -> (Running, mpsc::UnboundedReceiver<Event>) {
+    let asker = RegionAsker::new(node.tls.clone(), Arc::clone(&node.peers));
+    let driver = Driver {
+        raft: node.raft.clone(),
+        state: node.state.clone(),
+        sessions: Arc::clone(&node.sessions),
+        proposer: node.proposer.clone(),
+        leadership: node.leadership.clone(),
+        findings: Arc::clone(&node.findings),
+        settings: node.settings.clone(),
+        leader_patience: node.leader_patience,
+        drains: Arc::clone(&node.drains),
+        seeker: Arc::new(Seeker { cluster: Arc::clone(&node.cluster), hearing: node.hearing(), asker }),
+    };
+    let (events, results) = mpsc::unbounded_channel();
+    let (applied, detector) = (node.state.subscribe(), Detector::new(node.settings.clone(), Instant::now()));
+    let (seeking, failed_moves) = (JoinSet::new(), FailedMoves::default());
+    (Running { driver, applied, events, detector, seeking, failed_moves }, results)
+}
+
+async fn next(results: &mut mpsc::UnboundedReceiver<Event>) -> Event {
+    tokio::time::timeout(DEADLINE, results.recv()).await.expect("the result of a task").unwrap()
+}
+
+fn alarms(node: &LoneNode) -> Vec<(KeyId, AlarmKind)> {
+    node.findings.alarms.list().0.into_iter().map(|(key, kind, _)| (key, kind)).collect()
+}
+
+#[tokio::test]
+async fn every_key_gets_its_alarm_for_each_kind_of_problem() {
+    let (node, alpha) = (LoneNode::leader().await, holder("alpha", 1));
+    let mut keys = node.add_keys(2, Policy::default()).await;
+    keys.sort_unstable();
+    for key in &keys {
+        node.apply(*key, acquire(&alpha)).await;
+        let approve = Action::Approve { holder: alpha.clone(), epoch: Epoch(1), intent: intent(position(9)) };
+        node.apply(*key, approve).await;
+    }
+    let unwell = KeyReport { fit: false, chain_height: Some(50), ..report(Some(9)) };
+    node.connect(&alpha, &keys, unwell);
+    node.connect(&holder("alpha", 2), &keys, unwell);
+    let ((mut running, _results), start) = (running(&node), Instant::now());
+    for seconds in [0, 61, 72] {
+        running.look(start + Duration::from_secs(seconds)).await;
+    }
+    let kinds = [AlarmKind::NoCandidate, AlarmKind::SignerTwice, AlarmKind::NotVoting];
+    let expected: Vec<_> = keys.iter().flat_map(|key| kinds.map(|kind| (*key, kind))).collect();
+    assert_eq!(alarms(&node), expected);
+}
+
+#[tokio::test]
+async fn all_leases_of_a_look_move_and_only_failovers_are_counted() {
+    let (node, alpha, beta) = (LoneNode::leader().await, holder("alpha", 1), holder("beta", 1));
+    let keys = node.add_keys(1_030, Policy::default()).await;
+    node.apply(keys[0], acquire(&beta)).await;
+    node.connect(&alpha, &keys, report(None));
+    node.connect(&beta, &keys[..1], KeyReport { fit: false, ..report(None) });
+    let (mut running, mut results) = running(&node);
+    running.look(Instant::now()).await;
+    running.handle(next(&mut results).await, Instant::now()).await;
+    assert!(keys.iter().all(|key| node.record(*key).holder.as_ref() == Some(&alpha)));
+    let counts = node.findings.counts.all().into_iter().map(|(cause, count)| (cause, count.moves));
+    assert_eq!(counts.collect::<Vec<_>>(), [(Cause::Unfit, 1)]);
+
+    node.apply(keys[1], Action::Release { holder: alpha, epoch: Epoch(1), give_back: None }).await;
+    running.look(Instant::now()).await;
+    next(&mut results).await;
+    assert_eq!(node.record(keys[1]).epoch, Epoch(2), "the detector goes on with this key");
+}
+
+/// The approval rules refuse the failover, because the command says that it is automatic.
+#[tokio::test]
+async fn a_pause_stops_a_failover_that_was_decided_before_it() {
+    let (node, alpha) = (LoneNode::leader().await, holder("alpha", 1));
+    let key = node.add_keys(1, Policy::default()).await[0];
+    node.apply(key, acquire(&alpha)).await;
+    node.apply(KeyId::of_cluster(CLUSTER), set_paused(0, true)).await;
+    let ((mut running, mut results), since) = (running(&node), Instant::now());
+    running.move_leases(vec![LeaseMove {
+        key,
+        epoch: Epoch(1),
+        to: holder("beta", 1),
+        cause: Cause::Unfit,
+        since,
+    }]);
+    running.handle(next(&mut results).await, since).await;
+    assert_eq!((node.record(key).holder, node.findings.counts.all().len()), (Some(alpha), 0));
+}
+
+#[tokio::test]
+async fn a_failover_that_failed_is_tried_again_after_a_pause() {
+    let node = LoneNode::leader().await;
+    let key = node.add_keys(1, Policy::default()).await[0];
+    let ((mut running, _results), since) = (running(&node), Instant::now());
+    let step = LeaseMove { key, epoch: Epoch(0), to: holder("beta", 1), cause: Cause::Unfit, since };
+    for error in [not_tried(), ProposeError::Unknown("late".to_owned())] {
+        assert!(running.detector.health.mark_in_flight(key));
+        running.handle(Event::Moved(vec![(step.clone(), Err(error))]), since).await;
+        let attention = &mut running.detector.health.attention;
+        assert_eq!(
+            (attention.take(since, 9), attention.take(since + Duration::from_secs(2), 9)),
+            (vec![], vec![key])
+        );
+    }
+    assert_eq!(node.findings.counts.all().len(), 0);
+}
+
+#[tokio::test]
+async fn every_key_with_an_unapproved_signature_is_frozen_and_checked_again_later() {
+    let (node, alpha) = (LoneNode::leader().await, holder("alpha", 1));
+    let mut keys = node.add_keys(2, Policy::default()).await;
+    keys.sort_unstable();
+    for key in &keys {
+        node.apply(*key, acquire(&alpha)).await;
+        node.apply(*key, set_paused(1, true)).await;
+    }
+    node.connect(&alpha, &keys, KeyReport { signed: Some(position(3)), ..report(Some(3)) });
+    let follower = node.follower().await;
+    let reported = ReportedSignature { key: keys[0], by: alpha, signed: position(3) };
+    freeze_if_unapproved(&follower.raft, &node.state, &node.proposer, &node.findings, &reported).await;
+    assert_eq!((node.record(keys[0]).state, alarms(&node)), (KeyState::Active, vec![]), "it may be behind");
+
+    let (mut running, mut results) = running(&node);
+    running.look(Instant::now()).await;
+    for _ in &keys {
+        running.handle(next(&mut results).await, Instant::now()).await;
+    }
+    assert_eq!(alarms(&node), [keys[0], keys[1]].map(|key| (key, AlarmKind::SignedUnapproved)));
+    for key in keys {
+        assert!(matches!(node.record(key).state, KeyState::Frozen { .. }));
+        assert!(running.detector.health.mark_in_flight(key), "no command is in flight any more");
+    }
+}
+
+#[tokio::test]
+async fn a_node_counts_all_keys_that_a_connected_signer_could_sign_with() {
+    let node = LoneNode::leader().await;
+    let keys = node.add_keys(1_100, Policy::default()).await;
+    node.connect(&holder("alpha", 1), &keys[..1_090], report(None));
+    node.connect(&holder("beta", 1), &keys[1_000..], KeyReport { fit: false, ..report(None) });
+    assert_eq!(node.hearing().keys().await, 1_090);
+}

@@ -1,0 +1,130 @@
+//! Which process gets the lease in a failover by an operator.
+
+use super::candidates::check_still_there;
+use super::failover::failover;
+use crate::failover::testing::{acquire, freeze, holder, reason, report};
+use crate::sessions::KeyReport;
+use crate::test_services::LoneNode;
+use interlock_core::{Action, Epoch, Holder, KeyId, Policy};
+use interlock_proto::v1::failover_response::Outcome;
+use interlock_proto::{Identity, Role, not_committed_of, v1};
+use std::time::Instant;
+use tonic::{Code, Status};
+
+/// The first process of alpha has the lease, but no session.
+async fn held(policy: Policy) -> (LoneNode, KeyId) {
+    let node = LoneNode::leader().await;
+    let key = node.add_keys(1, policy).await[0];
+    node.apply(key, acquire(&holder("alpha", 1))).await;
+    (node, key)
+}
+
+fn request(to: Option<&str>, force: bool) -> v1::FailoverRequest {
+    let (name, to, reason) = ("key-0".to_owned(), to.map(str::to_owned), "drill".to_owned());
+    v1::FailoverRequest { name, to, force, reason, expected_epoch: Some(1), fencing_attestation: None }
+}
+
+async fn ask(node: &LoneNode, request: v1::FailoverRequest) -> Result<v1::FailoverResponse, Status> {
+    failover(node, &Identity::new("ops", Role::Operator).unwrap(), &request).await
+}
+
+#[tokio::test]
+async fn a_lease_goes_to_a_ready_process_and_only_with_force_to_one_that_is_just_connected() {
+    let (old, new, beta) = (holder("alpha", 1), holder("alpha", 2), holder("beta", 1));
+    let (well, unfit) = (report(None), KeyReport { fit: false, ..report(None) });
+    // The connected processes, the requested signer, force, and the holder afterwards. `None`: it is refused.
+    for (connected, to, force, expected) in [
+        (vec![(&old, well)], Some("alpha"), false, Some(&old)),
+        (vec![(&old, well)], Some("alpha"), true, Some(&old)),
+        (vec![(&old, well), (&new, well)], Some("alpha"), false, Some(&old)),
+        (vec![(&old, well), (&new, well)], Some("alpha"), true, Some(&new)),
+        (vec![(&new, well)], Some("alpha"), false, Some(&new)),
+        (vec![(&beta, well)], Some("alpha"), true, None),
+        (vec![(&old, well)], None, true, None),
+        (vec![(&new, unfit), (&beta, well)], None, true, Some(&beta)),
+        (vec![(&beta, unfit)], None, false, None),
+        (vec![(&old, well), (&beta, unfit)], None, true, Some(&beta)),
+        (vec![(&new, well), (&beta, unfit)], Some("beta"), false, None),
+        (vec![(&new, well), (&beta, unfit)], Some("beta"), true, Some(&beta)),
+    ] {
+        let (node, key) = held(Policy::default()).await;
+        for (process, report) in &connected {
+            node.connect(process, &[key], *report);
+        }
+        let answer = ask(&node, request(to, force)).await;
+        let case = format!("{connected:?} {to:?} {force}: {answer:?}");
+        let already = expected.map(|after| *after == old).ok_or(Code::FailedPrecondition);
+        assert_eq!(answer.map(|answer| answer.already).map_err(|status| status.code()), already, "{case}");
+        assert_eq!(node.record(key).holder.as_ref(), expected.or(Some(&old)), "{case}");
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_does_not_lead_answers_no_failover_from_its_own_record() {
+    let (node, key) = held(Policy::default()).await;
+    let follower = node.follower().await;
+    follower.connect(&holder("alpha", 1), &[key], report(None));
+    let is_passed_on =
+        async |request| not_committed_of(&ask(&follower, request).await.unwrap_err()).is_some();
+    assert!(is_passed_on(request(Some("alpha"), false)).await);
+    assert!(is_passed_on(request(Some("beta"), false)).await);
+    node.apply(key, freeze(1)).await;
+    assert!(is_passed_on(request(Some("beta"), false)).await);
+}
+
+#[tokio::test]
+async fn a_lease_stays_if_the_chosen_process_ends_during_the_drain() {
+    let ((node, key), alpha, beta) = (held(Policy::default()).await, holder("alpha", 1), holder("beta", 1));
+    node.connect(&alpha, &[key], report(None));
+    node.connect(&beta, &[key], report(None));
+    let mut drains = node.drains.subscribe();
+    let meanwhile = async {
+        drains.recv().await.unwrap();
+        node.sessions.closed(&beta, 1, Instant::now());
+        node.connect(&holder("beta", 2), &[key], report(None));
+        node.drains.finished(&alpha, key, Epoch(1));
+    };
+    let (answer, ()) = tokio::join!(ask(&node, request(Some("beta"), false)), meanwhile);
+    assert!(answer.unwrap_err().message().contains("became unavailable"));
+    assert_eq!((node.record(key).holder, node.drains.any()), (Some(alpha), false));
+    check_still_there(&node, key, &node.record(key), &holder("beta", 3)).unwrap_err();
+}
+
+#[tokio::test]
+async fn a_lease_that_moved_during_the_drain_is_not_taken_from_its_new_holder() {
+    let ((node, key), other) = (held(Policy::default()).await, holder("alpha", 2));
+    node.connect(&holder("alpha", 1), &[key], report(None));
+    node.connect(&holder("beta", 1), &[key], report(None));
+    let mut drains = node.drains.subscribe();
+    let meanwhile = async {
+        drains.recv().await.unwrap();
+        let (expected_epoch, to) = (Epoch(1), other.clone());
+        node.apply(key, Action::Handover { expected_epoch, to, reason: reason("forced"), grounds: None })
+            .await;
+    };
+    let (answer, ()) = tokio::join!(ask(&node, request(Some("beta"), false)), meanwhile);
+    let answer = answer.unwrap();
+    assert!(matches!(answer.outcome, Some(Outcome::Denied(_))) && !answer.already, "{answer:?}");
+    assert_eq!(node.record(key).holder, Some(other));
+}
+
+#[tokio::test]
+async fn only_a_complete_attestation_takes_an_identity_lease_before_its_time() {
+    let (node, key) = held(Policy { lease_ttl_ms: Some(600_000), ..Policy::default() }).await;
+    let (alpha, beta): (Holder, Holder) = (holder("alpha", 1), holder("beta", 1));
+    node.proposer.identity().look();
+    node.connect(&beta, &[key], report(None));
+    let forced = ask(&node, request(Some("beta"), true)).await.unwrap();
+    assert!(matches!(forced.outcome, Some(Outcome::NotRunOut(_))), "{forced:?}");
+    let fenced = |text: &str, expected_epoch| v1::FailoverRequest {
+        fencing_attestation: Some(text.to_owned()),
+        expected_epoch,
+        ..request(Some("beta"), false)
+    };
+    for incomplete in [fenced(" ", Some(1)), fenced("power off", None)] {
+        assert_eq!(ask(&node, incomplete).await.unwrap_err().code(), Code::InvalidArgument);
+    }
+    assert_eq!(node.record(key).holder, Some(alpha));
+    let moved = ask(&node, fenced("power off", Some(1))).await.unwrap();
+    assert_eq!((moved.drain(), node.record(key).holder), (v1::DrainOutcome::NotAsked, Some(beta)));
+}

@@ -1,0 +1,172 @@
+//! The data that services share, on one node with a simulated disk. The node has no ports and no failure detector, so
+//! only the test changes its leases and sessions.
+
+use crate::admission::CallerInfo;
+use crate::cluster::Cluster;
+use crate::config::Failover;
+use crate::failover::testing::{CLUSTER, add_key, command, raise_rules, reason};
+use crate::leadership::Leadership;
+use crate::proposer::Proposer;
+use crate::raft::{Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers, RulesAsker};
+use crate::service::Shared;
+use crate::sessions::KeyReport;
+use crate::test_nodes::{authority, eventually, issue};
+use interlock_core::book::RULES_NEWEST;
+use interlock_core::{Action, ClusterId, Command, Holder, KeyId, KeyRecord, Policy, State};
+use interlock_disk::SimDisk;
+use interlock_proto::{Identity, Role};
+use interlock_store::{
+    AuditOptions, Disk, Expected, FatalHook, FormatSpec, FoundingMember, StateHandle, Store, StoreOptions,
+};
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+use tonic::Request;
+
+/// No session becomes unreachable during a test, however busy the machine is.
+const HEARTBEAT_TIMEOUT_MS: u64 = 600_000;
+
+pub(crate) struct LoneNode {
+    pub(crate) shared: Arc<Shared>,
+    /// Sessions and streams end when this is dropped.
+    _stop: watch::Sender<bool>,
+}
+
+impl Deref for LoneNode {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.shared
+    }
+}
+
+impl LoneNode {
+    /// The leader of a new cluster with the newest rule version.
+    pub(crate) async fn leader() -> Self {
+        Self::with_rules(RULES_NEWEST).await
+    }
+
+    pub(crate) async fn with_rules(rules: u32) -> Self {
+        let node = Self::of(store(None), None).await.elected().await;
+        node.apply_all(raise_rules(rules)).await;
+        node
+    }
+
+    /// The leader of a cluster that continues another one without keys.
+    pub(crate) async fn restored() -> Self {
+        let state = State::genesis(ClusterId([9; 16])).restored_as(CLUSTER, &reason("lost"));
+        Self::of(store(Some(&state)), None).await.elected().await
+    }
+
+    /// A node that has applied the same as this one, but is not the leader and knows none.
+    pub(crate) async fn follower(&self) -> Self {
+        Self::of(store(None), Some(self.state.clone())).await
+    }
+
+    async fn of(store: Store, state: Option<StateHandle>) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let tls = crate::tls::load(&issue(dir.path(), &authority(dir.path()), 1), 1).unwrap();
+        let local = LocalNode { cluster: CLUSTER, node_id: 1, incarnation: [1; 16], run: 1, founders: 1 };
+        let (state, patience) = (state.unwrap_or(store.state), Duration::from_secs(60));
+        let peers = Arc::new(Peers::new(local, store.flushed, store.peers));
+        let network = PeerNetwork::new(Lanes::new(tls.clone(), patience), Arc::clone(&peers), Arc::default());
+        let config = Arc::new(openraft::Config::default().validate().unwrap());
+        let raft = openraft::Raft::new(1, config, network.clone(), store.log, store.machine).await.unwrap();
+        let (leadership, (stop, stopping)) = (Leadership::new(raft.clone()), watch::channel(false));
+        let proposer = Proposer::start(raft.clone(), leadership.clone(), state.clone(), Arc::default());
+        let leadership_asker = LeadershipAsker::new(raft.clone(), network);
+        let cluster = Cluster { local, raft, state, leadership, leadership_asker, leader_patience: patience };
+        let shared = Shared {
+            cluster: Arc::new(cluster),
+            audit: store.audit,
+            sessions: Arc::default(),
+            rules: RulesAsker::new(1, tls.clone(), Arc::clone(&peers)),
+            peers,
+            proposer,
+            findings: Arc::default(),
+            tls,
+            settings: Failover { heartbeat_timeout_ms: HEARTBEAT_TIMEOUT_MS, ..Failover::default() },
+            drains: Arc::default(),
+            region: String::new(),
+            started_at: Instant::now(),
+            stopping,
+        };
+        Self { shared: Arc::new(shared), _stop: stop }
+    }
+
+    async fn elected(self) -> Self {
+        if !self.raft.is_initialized().await.unwrap() {
+            self.raft.initialize(BTreeMap::from([(1, member().node(1))])).await.unwrap();
+        }
+        eventually("a leader", async || self.linearizable().await.ok()).await;
+        self
+    }
+
+    /// Commits commands that the approval rules accept.
+    pub(crate) async fn apply_all(&self, commands: Vec<Command>) {
+        // Commands are checked under the rules in force. Small parts are decided in time on a busy machine too.
+        let same_rules = commands.chunk_by(|one, _| !matches!(one.action, Action::RaiseRules { .. }));
+        for part in same_rules.flat_map(|some| some.chunks(200)) {
+            for verdict in self.proposer.propose_each(part.to_vec()).await {
+                let verdict = verdict.unwrap();
+                assert!(!verdict.is_denied(), "{verdict:?}");
+            }
+        }
+    }
+
+    pub(crate) async fn apply(&self, key: KeyId, action: Action) {
+        self.apply_all(vec![command(key, action)]).await;
+    }
+
+    /// Adds the keys `key-0`, `key-1` and so on.
+    pub(crate) async fn add_keys(&self, count: u16, policy: Policy) -> Vec<KeyId> {
+        let commands: Vec<Command> = (0..count).map(|number| add_key(number, policy)).collect();
+        let keys = commands.iter().map(|command| command.key).collect();
+        self.apply_all(commands).await;
+        keys
+    }
+
+    pub(crate) fn record(&self, key: KeyId) -> KeyRecord {
+        self.state.read(|applied| applied.state.key(key).cloned()).unwrap()
+    }
+
+    /// The log index of the newest applied entry.
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.state.read(|applied| applied.last_applied.unwrap().index)
+    }
+
+    /// Opens stream 1 of a process, with this report about each key.
+    pub(crate) fn connect(&self, process: &Holder, keys: &[KeyId], report: KeyReport) {
+        let reports: Vec<KeyReport> = keys.iter().map(|key| KeyReport { key: *key, ..report }).collect();
+        self.sessions.open(process, 1, "", Instant::now()).unwrap();
+        self.sessions.heard(process, 1, &reports, Instant::now());
+    }
+}
+
+/// No node connects to these addresses, because there is no other member.
+fn member() -> FoundingMember {
+    FoundingMember { id: 1, peer_address: "a:1".into(), client_address: "a:2".into() }
+}
+
+fn store(restored: Option<&State>) -> Store {
+    let mut options = StoreOptions::new(FatalHook::new(|error| panic!("{error}")));
+    options.audit = AuditOptions { index: false, ..AuditOptions::default() };
+    let (disk, path): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::new()), Path::new("/data"));
+    if let Some(state) = restored {
+        interlock_store::restore(&*disk, path, member(), 1, state, &options.wal).unwrap();
+    } else {
+        let spec = FormatSpec { cluster_id: CLUSTER, node_id: 1, incarnation: 1, members: vec![member()] };
+        interlock_store::format(&*disk, path, &spec, &options.wal).unwrap();
+    }
+    Store::open(disk, path, Expected { node_id: 1, cluster_id: None }, &options).unwrap()
+}
+
+/// A request as a handler gets it from a caller with this certificate.
+pub(crate) fn from<T>(name: &str, role: Role, message: T) -> Request<T> {
+    let mut request = Request::new(message);
+    request.extensions_mut().insert(CallerInfo::of(Identity::new(name, role).unwrap()));
+    request
+}
