@@ -87,6 +87,17 @@ fn each_time_is_read_from_its_own_setting() {
 }
 
 #[test]
+fn a_refused_rpc_address_does_not_show_its_secret() {
+    for address in
+        ["https://node/?key=s3cret", "tcp://node:26657/s3cret", "node/s3cret", "user:s3cret@node:26657"]
+    {
+        let error = parse(&format!("{}rpc_address = '{address}'\n", key("a", 1))).check().unwrap_err();
+        let shown = format!("{error} {error:?}");
+        assert!(shown.contains("key a, node n0: rpc_address") && !shown.contains("s3cret"), "{shown}");
+    }
+}
+
+#[test]
 fn every_key_and_every_node_is_checked() {
     let (a, b, c) = (key("a", 2), key("b", 2), key("c", 2));
     accepted(&[&a, &b, &c, &key("d", 8)]);

@@ -207,9 +207,9 @@ pub enum ConfigError {
     /// The name of the region is not a short label.
     #[error("region {found:?}: use 1 to {REGION_BYTES_MAX} letters, digits, '-', '_' and '.'")]
     Region { found: String },
-    /// The RPC address of a node is invalid.
-    #[error("key {key}, node {node}: rpc_address {address:?}: {problem}")]
-    RpcAddress { key: KeyName, node: NodeName, address: String, problem: String },
+    /// The RPC address of a node is invalid. It is not shown, because its path or query can have a secret.
+    #[error("key {key}, node {node}: rpc_address: {problem}")]
+    RpcAddress { key: KeyName, node: NodeName, problem: String },
     /// The settings of split keys do not fit together.
     #[error("split keys: {problem}")]
     Split { problem: String },
@@ -317,8 +317,8 @@ fn check_nodes(key: &KeyConfig) -> Result<(), ConfigError> {
     for node in &key.nodes {
         if let Some(address) = &node.rpc_address {
             rpc_address::check(address).map_err(|problem| {
-                let (key, node, address) = (key.name.clone(), node.name.clone(), address.clone());
-                ConfigError::RpcAddress { key, node, address, problem }
+                let (key, node) = (key.name.clone(), node.name.clone());
+                ConfigError::RpcAddress { key, node, problem }
             })?;
         }
     }

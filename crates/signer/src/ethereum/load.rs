@@ -75,12 +75,15 @@ pub(super) async fn public_keys(
 ) -> Result<(BTreeSet<PublicKey>, usize), EthereumError> {
     let named = read_each(folders, |folder, progress| folder.public_keys(progress)).await?;
     let (mut keys, mut failures, mut left_out) = (BTreeSet::new(), Vec::new(), Vec::new());
+    let mut all_disabled = BTreeSet::new();
     for named in named {
-        let NamedKeys { keys: found, failures: failed, left_out: others } = named;
+        let NamedKeys { keys: found, failures: failed, left_out: others, disabled } = named;
         keys.extend(found);
         failures.extend(failed);
         left_out.extend(others);
+        all_disabled.extend(disabled);
     }
+    keys.retain(|key| !all_disabled.contains(key));
     log_files(&failures, &left_out);
     Ok((keys, failures.len()))
 }

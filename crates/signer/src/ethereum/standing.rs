@@ -8,6 +8,7 @@ use interlock_client::{GuardSessions, LeaderClient, SessionIdentity, SessionSett
 use interlock_core::{ClusterId, Incarnation, KeyId};
 use interlock_disk::Disk;
 use interlock_proto::SESSION_KEYS_MAX;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -23,11 +24,15 @@ pub(crate) struct Standing {
     settings: SessionSettings,
     probe: (Duration, Duration),
     running: Mutex<Option<OpenSessions>>,
+    /// Keys that were not active when a session ended, with the log index of that state. A key stays here even if it is
+    /// removed, because a reload can bring it back. Locked only after `running`.
+    stopped: Mutex<BTreeMap<KeyId, u64>>,
 }
 
 #[derive(Debug)]
 struct OpenSessions {
     sessions: Sessions,
+    keys: Vec<KeyId>,
     boards: Vec<KeyBoard>,
     /// Validator clients connect for single requests, so each key always counts as connected.
     _connected: Vec<Connected>,
@@ -51,6 +56,7 @@ impl Standing {
             settings: session_settings(config),
             probe: (config.timing.probe_interval(), config.timing.probe_timeout()),
             running: Mutex::new(None),
+            stopped: Mutex::default(),
         }
     }
 
@@ -58,9 +64,37 @@ impl Standing {
         self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn stopped(&self) -> MutexGuard<'_, BTreeMap<KeyId, u64>> {
+        self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The log index at which the key was not active, if that is its newest known state. New sessions know nothing at
+    /// first, and their first update can come from a guard node that is behind.
+    fn stopped_at(&self, running: Option<&OpenSessions>, key: KeyId) -> Option<u64> {
+        let before = self.stopped().get(&key).copied();
+        let view = running.and_then(|run| run.sessions.view(key));
+        match view.and_then(|view| view.borrow().as_ref().map(|view| (view.log_index, view.active))) {
+            Some((at, is_active)) if before.is_none_or(|before| at > before) => (!is_active).then_some(at),
+            _ => before,
+        }
+    }
+
+    /// Keeps what these sessions know about stopped keys.
+    fn remember_stopped(&self, ending: &OpenSessions) {
+        for key in &ending.keys {
+            match self.stopped_at(Some(ending), *key) {
+                Some(log_index) => self.stopped().insert(*key, log_index),
+                None => self.stopped().remove(key),
+            };
+        }
+    }
+
     /// These keys sign from now on. Those that are `absent` should sign, but have no private key here.
     pub(crate) fn follow(&self, mut keys: Vec<KeyId>, absent: &[KeyId]) {
         let mut running = self.running();
+        if let Some(ending) = running.as_ref() {
+            self.remember_stopped(ending);
+        }
         // End the old sessions first, because a guard node accepts one session for each process.
         *running = None;
         let here = keys.len();
@@ -71,7 +105,7 @@ impl Standing {
         let (boards, health) = boards(&keys);
         boards.iter().skip(here).for_each(KeyBoard::absent);
         let connected = boards.iter().map(KeyBoard::connected).collect();
-        let identity = SessionIdentity { keys, ..self.identity.clone() };
+        let identity = SessionIdentity { keys: keys.clone(), ..self.identity.clone() };
         let sessions = Sessions::start(self.leader.clone(), identity, self.settings, health);
         let mut probing = JoinSet::new();
         let (every, patience) = self.probe;
@@ -82,13 +116,12 @@ impl Standing {
                 boards.iter().for_each(|board| board.set_disk_works(false));
             }
         }
-        *running = Some(OpenSessions { sessions, boards, _connected: connected, _probe: probing });
+        *running = Some(OpenSessions { sessions, keys, boards, _connected: connected, _probe: probing });
     }
 
     /// Whether the guard cluster lets this key sign, as far as this process knows.
     pub(crate) fn is_active(&self, key: KeyId) -> bool {
-        let view = self.running().as_ref().and_then(|run| run.sessions.view(key));
-        view.is_none_or(|view| view.borrow().as_ref().is_none_or(|view| view.active))
+        self.stopped_at(self.running().as_ref(), key).is_none()
     }
 
     /// The guard nodes that have a session with this signer.

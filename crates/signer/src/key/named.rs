@@ -17,6 +17,8 @@ pub(crate) struct NamedKeys {
     pub(crate) failures: Vec<KeyFailure>,
     /// Other files, and disabled validators. Nothing is wrong with them.
     pub(crate) left_out: Vec<KeyFailure>,
+    /// Validators that their client has disabled.
+    pub(crate) disabled: BTreeSet<PublicKey>,
 }
 
 /// The keystores that an operator wants to add to the guard cluster.
@@ -82,7 +84,7 @@ impl KeyFolder {
         keys.extend(loaded.keys.into_keys());
         failures.extend(loaded.failures);
         keys.retain(|key| !disabled.contains(key));
-        Ok(NamedKeys { keys, failures, left_out })
+        Ok(NamedKeys { keys, failures, left_out, disabled })
     }
 }
 

@@ -10,6 +10,7 @@ mod reloads;
 mod server;
 mod shares;
 mod signing;
+mod stopped;
 mod support;
 
 use interlock_checker::{Begin, Bytes, Check, Clock, Event, FORMAT, Floors, History, Scheme, Signed};

@@ -80,6 +80,20 @@ async fn a_disabled_validator_does_not_sign_with_a_copy_from_another_source() {
     assert_eq!(import(&signer, KEYS).await["status"], "imported");
 }
 
+/// `interlock key add-all` leaves it out, so the guard cluster need not know it.
+#[tokio::test]
+async fn a_disabled_validator_is_not_enrolled_with_a_copy_from_another_source() {
+    let world = World::new().await;
+    let mut config = world.patient();
+    ethereum(&mut config).validator_client = Some(world.path("client"));
+    world.write_key(KEYS);
+    for number in [0, KEYS] {
+        std::fs::write(world.write_client_key(number), "").unwrap();
+    }
+    let enrolled = enroll_ethereum(&config, false).await.unwrap();
+    assert_eq!((enrolled.enrolled, enrolled.failures, mark(&config, 0)), (KEYS - 1, 0, None));
+}
+
 #[tokio::test]
 async fn an_absent_key_is_missed_while_it_is_active_and_in_use() {
     let world = World::new().await;
