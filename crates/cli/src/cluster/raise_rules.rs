@@ -17,10 +17,14 @@ struct RulesView {
 }
 
 /// Raises the version by one step. New guard nodes start one after the other, and every voter must answer.
-async fn raise_with_retries(operator: &OperatorClient, until: Instant) -> Result<Rules, OperatorError> {
+async fn raise_with_retries(
+    operator: &OperatorClient,
+    until: Instant,
+    newest: bool,
+) -> Result<Rules, OperatorError> {
     loop {
         match operator.raise_rules().await {
-            Err(error) if Instant::now() < until && !matches!(error, OperatorError::NotAuthorised { .. }) => {
+            Err(error) if Instant::now() < until && may_repeat(&error, newest) => {
                 tokio::time::sleep(PAUSE).await;
             }
             other => return other,
@@ -31,7 +35,7 @@ async fn raise_with_retries(operator: &OperatorClient, until: Instant) -> Result
 pub(crate) async fn raise(args: &ClusterRaiseRulesArgs) -> Result<(), CliError> {
     let operator = connect(&args.operator)?;
     let until = Instant::now() + Duration::from_secs(args.wait);
-    let mut rules = raise_with_retries(&operator, until).await?;
+    let mut rules = raise_with_retries(&operator, until, args.newest).await?;
     let mut already = rules.already;
     let mut is_done = !args.newest;
     while !is_done {
@@ -39,7 +43,7 @@ pub(crate) async fn raise(args: &ClusterRaiseRulesArgs) -> Result<(), CliError> 
         if !rules.already {
             output::note(&format!("raised the rule version to {}", rules.version));
         }
-        let next = raise_with_retries(&operator, until).await?;
+        let next = raise_with_retries(&operator, until, args.newest).await?;
         already &= next.already;
         // If another operator raised the version at the same moment, `already` does not mean the newest version.
         is_done = next.version == rules.version;
@@ -51,4 +55,25 @@ pub(crate) async fn raise(args: &ClusterRaiseRulesArgs) -> Result<(), CliError> 
             if view.already { "was already in force: no voter knows a later version" } else { "is in force" };
         format!("rule version {} {what}\n", view.rules)
     })
+}
+
+/// After an unknown outcome, a second request could raise a second version, and no version can be taken back.
+fn may_repeat(error: &OperatorError, newest: bool) -> bool {
+    match error {
+        OperatorError::NotAuthorised { .. } => false,
+        OperatorError::Unknown { .. } => newest,
+        _ => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_outcome_is_repeated_only_if_every_version_is_wanted() {
+        let unknown = OperatorError::Unknown { message: String::new() };
+        assert!(may_repeat(&unknown, true) && !may_repeat(&unknown, false));
+        assert!(may_repeat(&OperatorError::Unavailable { message: String::new() }, false));
+    }
 }

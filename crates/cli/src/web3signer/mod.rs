@@ -67,9 +67,25 @@ fn configuration(options: &Options) -> Result<(PathBuf, SignerConfig), CliError>
     let path = ConfigKind::Signer.path(named.as_deref()).map_err(at_start)?;
     let (file, mut config) = ConfigFile::read::<SignerConfig>(&path).map_err(at_start)?;
     config.resolve_paths(file.directory());
+    if let Some(setting) = ignored_tls(options, &config)? {
+        output::note(&format!(
+            "{setting} has no effect without --tls-keystore-file: the signer serves plain HTTP to every client"
+        ));
+    }
     apply_options(options, &mut config)?;
     crate::signer::check_files(&file, &config).map_err(at_start)?;
     Ok((path, config))
+}
+
+/// A setting that would restrict the clients, if the options turned HTTPS on.
+fn ignored_tls(options: &Options, config: &SignerConfig) -> Result<Option<&'static str>, CliError> {
+    let settings = [
+        ("--tls-known-clients-file", options.get("--tls-known-clients-file").is_some()),
+        ("--tls-allow-ca-clients", options.is_on("--tls-allow-ca-clients")?),
+        ("[ethereum.https]", config.ethereum.as_ref().is_some_and(|ethereum| ethereum.https.is_some())),
+    ];
+    let is_plain = options.get("--tls-keystore-file").is_none();
+    Ok(settings.into_iter().find_map(|(name, is_set)| (is_plain && is_set).then_some(name)))
 }
 
 fn address(
@@ -208,6 +224,21 @@ mod tests {
         assert_eq!(ethereum("--idle-connection-timeout-seconds=7 eth2").idle_timeout_s, 7);
         for wrong in ["--http-listen-port=65536 eth2", "eth2 --Xnetwork-gloas-fork-epoch=soon"] {
             taken(wrong).unwrap_err();
+        }
+    }
+
+    #[test]
+    fn a_restriction_of_clients_without_https_is_named() {
+        let (plain, https) = (taken("eth2").unwrap(), taken("--tls-keystore-file=server.pem eth2").unwrap());
+        for (line, config, expected) in [
+            ("--tls-known-clients-file=known eth2", &plain, Some("--tls-known-clients-file")),
+            ("--tls-allow-ca-clients eth2", &plain, Some("--tls-allow-ca-clients")),
+            ("eth2", &https, Some("[ethereum.https]")),
+            ("--tls-allow-ca-clients=false eth2", &plain, None),
+            ("--tls-keystore-file=server.pem --tls-allow-ca-clients eth2", &https, None),
+        ] {
+            let arguments: Vec<String> = line.split(' ').map(str::to_owned).collect();
+            assert_eq!(ignored_tls(&Options::read(&arguments).unwrap(), config).unwrap(), expected, "{line}");
         }
     }
 

@@ -79,7 +79,7 @@ pub struct Webhook {
     /// Longest time for one attempt, in ms.
     #[serde(default = "timeout_ms")]
     pub timeout_ms: u64,
-    /// Pause after the first failed attempt, in ms. It doubles with each attempt, up to a minute.
+    /// Pause after the first failed attempt, in ms. It doubles with each attempt, up to 30 s.
     #[serde(default = "retry_first_ms")]
     pub retry_first_ms: u64,
 }
