@@ -19,6 +19,8 @@ use interlock_testkit::process::ProcessSpec;
 use interlock_testkit::wait::{Seen, wait_until};
 
 const DEADLINE: Duration = Duration::from_secs(30);
+/// The most that the router takes off a round trip.
+const CORRECTION_MAX: Duration = Duration::from_micros(600);
 const REQUIRE: &str = "INTERLOCK_REQUIRE_LAB";
 /// Set for the process that the last test kills.
 const VICTIM: &str = "INTERLOCK_LAB_VICTIM";
@@ -55,19 +57,15 @@ fn round_trips_are_within_a_tenth_of_what_was_asked() {
         for asked in [1, 20, 80].map(ms) {
             lab.rtt("a", "b", asked).unwrap();
             let samples = if asked < ms(50) { 60 } else { 15 };
-            // A busy machine makes a round trip longer, never shorter. So the shortest one shows the behavior of the
-            // network. The benchmark checks medians on a quiet machine.
+            // A busy machine makes a round trip longer, so the shortest one shows the behavior of the network. The
+            // benchmark checks medians on a quiet machine.
             let measured = wait_until("a round trip as asked", DEADLINE, || {
-                let tcp = lab.measure_tcp("a1", "b1", samples).unwrap();
-                let udp = lab.measure_udp("a2", "b1", samples).unwrap();
-                for rtt in [&tcp, &udp] {
-                    assert!(excess(rtt.min(), asked) > -0.1, "shorter than {asked:?}: {:?}", rtt.min());
-                }
-                let seen = format!("asked {asked:?}: TCP {:?}, UDP {:?} (shortest)", tcp.min(), udp.min());
-                match excess(tcp.min(), asked) < 0.1 && excess(udp.min(), asked) < 0.1 {
-                    true => Seen::Done(seen),
-                    false => Seen::Pending(seen),
-                }
+                let tcp = lab.measure_tcp("a1", "b1", samples).unwrap().min();
+                let udp = lab.measure_udp("a2", "b1", samples).unwrap().min();
+                let seen = format!("asked {asked:?}: TCP {tcp:?}, UDP {udp:?} (shortest)");
+                // The router subtracts its own delay, and it may have measured that while the machine was busier.
+                assert!(tcp.min(udp) + CORRECTION_MAX >= asked, "{seen}");
+                if excess(tcp.max(udp), asked) < 0.1 { Seen::Done(seen) } else { Seen::Pending(seen) }
             });
             eprintln!("{}", measured.unwrap());
         }
