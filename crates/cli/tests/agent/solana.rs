@@ -10,12 +10,13 @@ use std::path::Path;
 use std::time::Duration;
 
 /// Behaves like `agave-validator` of a release with Alpenglow. It answers before the voting thread knows the new
-/// identity, and it requires a vote history for the staked identity.
+/// identity, and it requires a vote history for the staked identity. It logs a vote even if it cannot sign it.
 const AGAVE_VALIDATOR: &str = r#"#!/bin/sh
 echo "$*" >> DIR/calls
 votes() {
   echo "voting $INTERLOCK_EPOCH" > DIR/identity
-  [ -e DIR/mute ] || echo "[2026-12-01 INFO  agave_votor::event_handler] PUB: Voting notarize for 5 HASH" >> DIR/validator.log
+  echo "[2026-12-01 INFO  agave_votor::event_handler] PUB: Voting notarize for 5 HASH" >> DIR/validator.log
+  [ -e DIR/mute ] || echo first >> DIR/ledger/vote_history-PUB.bin
 }
 case "$*" in
   "set-identity --help") echo "    --do-not-require-vote-history" ;;
@@ -332,6 +333,9 @@ fn agave_says_why_it_is_not_ready_and_why_it_does_not_vote() {
     std::fs::write(directory.path().join("ledger/vote_history-PUB.bin"), "votes\n").unwrap();
     let (gained, said) = run_agave(directory.path(), "gain", "SLOTS=1\n");
     assert!(gained && said.contains("Is --vote-account set?"), "{said}");
+    std::fs::remove_file(directory.path().join("mute")).unwrap();
+    let (gained, said) = run_agave(directory.path(), "gain", "SLOTS=1\n");
+    assert!(gained && !said.contains("has not voted"), "{said}");
 }
 
 /// Agave does not sync its record to the disk.
