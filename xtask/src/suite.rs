@@ -13,8 +13,8 @@ use interlock_testkit::{cometbft, software};
 
 use crate::power_cut::{self, PowerCutLayer};
 use crate::{
-    Format, Outcome, binaries, cargo, deadline, ethereum, helm, no_std, packages, real_chain, tidy, upgrade,
-    watch, workspace_root,
+    Format, Outcome, binaries, cargo, deadline, ethereum, helm, no_std, packages, real_chain, solana, tidy,
+    upgrade, watch, workspace_root,
 };
 
 /// Set for tests that need a chain. A missing toolchain is then a failure.
@@ -119,6 +119,10 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
         cuts("power cuts: xfs", &[PowerCutLayer::Xfs]);
         steps.extend(beside.join().expect("a step that runs beside others does not panic"));
     });
+    if options.full {
+        // Last and alone, because four validators need all processors.
+        steps.push(partly_within(FULL_LIMIT, "Solana", || solana::run(&solana::Options::default())));
+    }
     let (summary, outcome) = summarise(&steps, started.elapsed(), options.require_chains);
     println!("\n{summary}");
     outcome
@@ -167,10 +171,14 @@ fn beside(name: &'static str, words: &[String], limit: Duration) -> Step {
 }
 
 fn step(name: &'static str, task: impl FnOnce() -> Outcome<()>) -> Step {
+    step_within(LIMIT, name, task)
+}
+
+fn step_within(limit: Duration, name: &'static str, task: impl FnOnce() -> Outcome<()>) -> Step {
     eprintln!("\n==> {name}");
     let started = Instant::now();
-    let verdict = match deadline::within(LIMIT, std::process::id(), task) {
-        (_, true) => Verdict::Failed(format!("not done after {} s", LIMIT.as_secs())),
+    let verdict = match deadline::within(limit, std::process::id(), task) {
+        (_, true) => Verdict::Failed(format!("not done after {} s", limit.as_secs())),
         (Ok(()), false) => Verdict::Passed,
         (Err(error), false) => {
             eprintln!("{name} failed: {error}");
@@ -192,8 +200,16 @@ fn key_stores(missing: &[String]) -> Option<Step> {
 
 /// A step that may need something that this machine lacks, such as root or loop devices. It then names what is missing.
 fn partly(name: &'static str, task: impl FnOnce() -> Outcome<Option<String>>) -> Step {
+    partly_within(LIMIT, name, task)
+}
+
+fn partly_within(
+    limit: Duration,
+    name: &'static str,
+    task: impl FnOnce() -> Outcome<Option<String>>,
+) -> Step {
     let mut not_run = None;
-    let done = step(name, || task().map(|reason| not_run = reason));
+    let done = step_within(limit, name, || task().map(|reason| not_run = reason));
     match not_run {
         Some(reason) => Step { verdict: Verdict::NotRun(first_line(&reason)), ..done },
         None => done,

@@ -10,11 +10,15 @@ use crate::packages::is_there;
 use crate::release::Arch;
 use crate::{Outcome, cargo, workspace_root};
 
-/// The newest release that the compiler of this project builds. 4.3 needs Rust 1.97.
-pub(super) const VERSION: &str = "4.2.2";
+/// The release that the hooks are written for.
+pub(super) const VERSION: &str = "4.4.0";
+/// Agave asks for Rust 1.98, which is newer than the compiler of this project. A nightly build of 1.97 is enough.
+const TOOLCHAIN: &str = "nightly";
+/// The published Agave does not compile with its own release of this crate: `rocksdb.rs.txt` adds what it lacks.
+const ROCKSDB_VERSION: &str = "0.24.0";
 const PROGRAMS: [&str; 3] = ["agave-validator", "solana-genesis", "solana-keygen"];
 /// These crates run all the time. All others are not optimized, which halves the time of the build.
-const OPTIMIZED: [&str; 10] = [
+const OPTIMIZED: [&str; 14] = [
     "blake3",
     "blst",
     "blstrs",
@@ -23,8 +27,12 @@ const OPTIMIZED: [&str; 10] = [
     "reed-solomon-erasure",
     "ring",
     "sha2",
+    "solana-bls-signatures",
+    "solana-ed25519",
+    "solana-keypair",
     "solana-lattice-hash",
     "solana-sha256-hasher",
+    "solana-signature",
 ];
 const NEEDED: &str =
     "apt-get install g++ libclang-dev libprotobuf-dev libssl-dev libudev-dev pkg-config protobuf-compiler";
@@ -38,6 +46,9 @@ pub(super) fn programs() -> Outcome<Result<PathBuf, String>> {
     }
     if !is_there("protoc") {
         return Ok(Err(format!("Agave cannot be built here: {NEEDED}")));
+    }
+    if run_to_end(newer_cargo().arg("--version")).is_err() {
+        return Ok(Err(format!("Agave cannot be built here: rustup toolchain install {TOOLCHAIN}")));
     }
     eprintln!("building Agave {VERSION}; this takes an hour or more, once");
     write_workspace(&sources)?;
@@ -55,37 +66,56 @@ pub(super) fn programs() -> Outcome<Result<PathBuf, String>> {
 fn write_workspace(sources: &Path) -> Outcome<()> {
     fs::create_dir_all(sources)?;
     for name in PROGRAMS {
-        run_to_end(Command::new("cp").arg("-rT").arg(download(name)?).arg(sources.join(name)))?;
+        download(name, VERSION, sources)?;
     }
+    download("rocksdb", ROCKSDB_VERSION, sources)?;
     fs::copy(sources.join("agave-validator/Cargo.lock"), sources.join("Cargo.lock"))?;
     let optimized = OPTIMIZED.map(|name| format!("{name}.opt-level = 3\n")).concat();
     let manifest = format!(
-        "[workspace]\nresolver = \"2\"\nmembers = {PROGRAMS:?}\n\n[profile.release]\nopt-level = 0\ndebug = false\n\n\
-         [profile.release.package]\n{optimized}"
+        "[workspace]\nresolver = \"2\"\nexclude = [\"rocksdb\"]\nmembers = {PROGRAMS:?}\n\n\
+         [profile.release]\nopt-level = 0\ndebug = false\n\n[profile.release.package]\n{optimized}\n\
+         [patch.crates-io]\nrocksdb.path = \"rocksdb\"\n"
     );
     fs::write(sources.join("Cargo.toml"), manifest)?;
-    // The only change. Agave demands a limit of a million open files, but its own tests run without it.
-    let start = sources.join("agave-validator/src/commands/run/execute.rs");
-    let text = fs::read_to_string(&start)?;
-    Ok(fs::write(start, text.replace("enforce_ulimit_nofile: true", "enforce_ulimit_nofile: false"))?)
+    // The only change of Agave. It demands a limit of a million open files, but its own tests run without it.
+    edit(&sources.join("agave-validator/src/commands/run/execute.rs"), |text| {
+        text.replace("enforce_ulimit_nofile: true", "enforce_ulimit_nofile: false")
+    })?;
+    edit(&sources.join("rocksdb/src/db.rs"), |text| {
+        text.replace("pub fn write(", "pub fn write_owned(") + include_str!("rocksdb.rs.txt")
+    })
 }
 
-/// Returns the directory in which cargo has unpacked the crate.
-fn download(name: &str) -> Outcome<PathBuf> {
-    run_to_end(cargo().arg("info").arg(format!("{name}@{VERSION}")).current_dir(std::env::temp_dir()))?;
+fn edit(file: &Path, change: impl FnOnce(&str) -> String) -> Outcome<()> {
+    Ok(fs::write(file, change(&fs::read_to_string(file)?))?)
+}
+
+/// Copies the sources of a crate to a directory with its name.
+fn download(name: &str, version: &str, sources: &Path) -> Outcome<()> {
+    run_to_end(cargo().arg("info").arg(format!("{name}@{version}")).current_dir(std::env::temp_dir()))?;
     let home = std::env::home_dir().ok_or("no home directory; set HOME")?;
     let packages = std::env::var_os("CARGO_HOME").map_or_else(|| home.join(".cargo"), PathBuf::from);
     let registries = fs::read_dir(packages.join("registry/src"))?.flatten();
-    let mut unpacked = registries.map(|registry| registry.path().join(format!("{name}-{VERSION}")));
-    Ok(unpacked.find(|path| path.exists()).ok_or_else(|| format!("cargo has not unpacked {name}"))?)
+    let mut places = registries.map(|registry| registry.path().join(format!("{name}-{version}")));
+    let unpacked =
+        places.find(|path| path.exists()).ok_or_else(|| format!("cargo has not unpacked {name}"))?;
+    run_to_end(Command::new("cp").arg("-rT").arg(unpacked).arg(sources.join(name)))?;
+    Ok(())
+}
+
+fn newer_cargo() -> Command {
+    let mut command = Command::new("rustup");
+    command.args(["run", TOOLCHAIN, "cargo"]);
+    command
 }
 
 /// Uses protoc and OpenSSL of the system. With `ROCKSDB_LIB_DIR`, it also uses that RocksDB instead of compiling it.
 fn build(sources: &Path) -> Outcome<()> {
     let protobuf = format!("target.{}.protobuf-src.rustc-env.INSTALL_DIR=\"/usr\"", Arch::here().target());
-    let mut command = cargo();
+    let mut command = newer_cargo();
     command.args([
         "build",
+        "--ignore-rust-version",
         "--release",
         "--no-default-features",
         "--target-dir",

@@ -1,20 +1,24 @@
 //! Keys and genesis of a chain that runs Alpenglow, and the command line of its validators.
 //!
-//! The validator `boot` has 75 % of the stake, so the chain continues without the guarded one. But `boot` alone cannot
-//! finalize a slot in one round. If it does that, it has verified a vote of the guarded validator.
+//! The validator `boot` has 62 % of the stake, so the chain continues without the guarded one. Blocks spread only
+//! through staked validators. So `relay` has 30 %, and the hosts get blocks also while the guarded identity is away.
 
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use interlock_testkit::process::run_to_end;
+use rustix::process::{Pid, setpriority_process};
 
 use crate::Outcome;
 
 pub(super) const BOOT: &str = "boot";
+pub(super) const RELAY: &str = "relay";
+/// They share the guarded identity.
+pub(super) const HOSTS: [&str; 2] = ["alpha", "beta"];
 pub(super) const STAKED: &str = "staked";
-const BOOT_STAKE: &str = "750000000000000";
-const GUARDED_STAKE: &str = "250000000000000";
+const BOOT_STAKE: &str = "620000000000000";
+const OTHER_STAKES: [(&str, &str); 2] = [(RELAY, "300000000000000"), (STAKED, "80000000000000")];
 const BALANCE: &str = "500000000000";
 const TICKS_PER_SLOT: u64 = 8;
 /// These features would shorten the slots to 350, 300, 250 and 200 ms.
@@ -37,19 +41,19 @@ pub(super) struct Chain {
 }
 
 impl Chain {
-    /// `hosts` get identities without stake. They and `boot` get a ledger with the genesis.
-    pub(super) fn create(programs: &Path, home: &Path, hosts: &[&str], slot_ms: u64) -> Outcome<Self> {
+    /// The hosts get identities without stake. Each validator gets a ledger with the genesis.
+    pub(super) fn create(programs: &Path, home: &Path, slot_ms: u64) -> Outcome<Self> {
         let chain = Self { programs: programs.to_owned(), home: home.to_owned() };
-        for name in
-            [BOOT, "boot-vote", "boot-stake", STAKED, "staked-vote", "staked-stake"].iter().chain(hosts)
-        {
+        let staked =
+            [BOOT, RELAY, STAKED].map(|name| ["", "-vote", "-stake"].map(|of| format!("{name}{of}")));
+        for name in staked.iter().flatten().map(String::as_str).chain(HOSTS) {
             let mut new = chain.program("solana-keygen");
             run_to_end(
                 new.args(["new", "--silent", "--no-bip39-passphrase", "--outfile"]).arg(chain.key_file(name)),
             )?;
         }
         chain.write_genesis(slot_ms)?;
-        for host in hosts {
+        for host in HOSTS.into_iter().chain([RELAY]) {
             std::fs::create_dir_all(home.join(host))?;
             run_to_end(Command::new("cp").arg("-r").arg(chain.ledger(BOOT)).arg(chain.ledger(host)))?;
         }
@@ -62,13 +66,16 @@ impl Chain {
                 ["vote", "stake"].map(|account| self.public_key(&format!("{name}-{account}")));
             Ok([self.public_key(name)?, vote?, stake?, self.read_key("bls_pubkey", name)?])
         };
-        let [identity, vote, stake, bls] = accounts(STAKED)?;
-        let guarded = self.home.join("validators.yml");
-        let text = format!(
-            "validator_accounts:\n- balance_lamports: {BALANCE}\n  stake_lamports: {GUARDED_STAKE}\n  \
-             identity_account: {identity}\n  vote_account: {vote}\n  stake_account: {stake}\n  bls_pubkey: {bls}\n"
-        );
-        std::fs::write(&guarded, text)?;
+        let mut text = "validator_accounts:\n".to_owned();
+        for (name, lamports) in OTHER_STAKES {
+            let [identity, vote, stake, bls] = accounts(name)?;
+            text += &format!(
+                "- balance_lamports: {BALANCE}\n  stake_lamports: {lamports}\n  identity_account: {identity}\n  \
+                 vote_account: {vote}\n  stake_account: {stake}\n  bls_pubkey: {bls}\n"
+            );
+        }
+        let others = self.home.join("validators.yml");
+        std::fs::write(&others, text)?;
         let [identity, vote, stake, bls] = accounts(BOOT)?;
         let options = format!(
             "--cluster-type development --alpenglow --inflation none --slots-per-epoch 8192 --hashes-per-tick sleep \
@@ -79,7 +86,7 @@ impl Chain {
             slot_ms * 1_000 / TICKS_PER_SLOT
         );
         let mut genesis = self.program("solana-genesis");
-        genesis.args(options.split(' ')).arg("--validator-accounts-file").arg(guarded);
+        genesis.args(options.split(' ')).arg("--validator-accounts-file").arg(others);
         genesis.args(SHORTER_SLOTS.iter().flat_map(|feature| ["--deactivate-feature", feature]));
         run_to_end(genesis.arg("--ledger").arg(self.ledger(BOOT)))?;
         Ok(())
@@ -96,15 +103,32 @@ impl Chain {
         option("log", text(self.log(host)));
         option("bind-address", address.to_string());
         option("health-check-slot-distance", HEALTHY_WITHIN_SLOTS.to_string());
-        if host == BOOT {
-            option("vote-account", self.public_key("boot-vote")?);
-            words.push("--no-wait-for-vote-to-start-leader".to_owned());
-        } else {
-            option("vote-account", self.public_key("staked-vote")?);
-            option("authorized-voter", text(self.key_file(STAKED)));
+        if host != BOOT {
             option("entrypoint", format!("{boot}:8001"));
         }
+        if HOSTS.contains(&host) {
+            option("vote-account", self.public_key("staked-vote")?);
+            option("authorized-voter", text(self.key_file(STAKED)));
+        } else {
+            option("vote-account", self.public_key(&format!("{host}-vote"))?);
+            words.push("--no-wait-for-vote-to-start-leader".to_owned());
+        }
         Ok(words)
+    }
+
+    /// Gives the lowest priority to one thread of each validator of this chain. It waits for transactions in a busy
+    /// loop, and would take half of a small machine.
+    pub(super) fn calm(&self) -> Outcome<()> {
+        let threads = run_to_end(Command::new("ps").args(["-eLww", "-o", "tid,comm,args"]))?;
+        let ledgers = format!(" --ledger={}/", self.home.display());
+        for thread in
+            threads.lines().filter(|line| line.contains(" solBnkTxSched ") && line.contains(&ledgers))
+        {
+            let id = thread.split_whitespace().next().and_then(|id| Pid::from_raw(id.parse().ok()?));
+            // The validator may have ended meanwhile.
+            let _ = id.map(|id| setpriority_process(Some(id), 19));
+        }
+        Ok(())
     }
 
     pub(super) fn validator_program(&self) -> PathBuf {

@@ -15,14 +15,23 @@ use interlock_testkit::program::{self, Profile};
 use rustix::process::{Signal, kill_process};
 
 use crate::{Outcome, workspace_root};
-use chain::BOOT;
-use world::{HOSTS, World};
+use chain::{BOOT, HOSTS};
+use world::World;
+
+/// With 1 s, a validator that starts again does not catch up on two processors.
+const SLOT_MS: u64 = 2_000;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// Length of a slot. Solana has 400 ms, which needs more than two processors
-    #[arg(long, value_name = "MS", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(200..=2_000))]
+    #[arg(long, value_name = "MS", default_value_t = SLOT_MS, value_parser = clap::value_parser!(u64).range(200..=2_000))]
     slot_ms: u64,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self { slot_ms: SLOT_MS }
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -51,15 +60,15 @@ pub(crate) fn run(options: &Options) -> Outcome<Option<String>> {
     if home.exists() {
         std::fs::remove_dir_all(&home)?;
     }
-    let tried =
-        World::start(&interlock, &agave, &home, options.slot_ms).and_then(|world| try_faults(world, options));
+    let tried = World::start(&interlock, &agave, &home, options.slot_ms)
+        .and_then(|(world, first)| try_faults(world, first, options));
     tried.map_err(|error| format!("{error}\nlogs are in {}", home.display()))?;
     Ok(None)
 }
 
-fn try_faults(mut world: World, options: &Options) -> Outcome<()> {
+fn try_faults(mut world: World, first: &str, options: &Options) -> Outcome<()> {
     println!("Agave {}, slots of {} ms", agave::VERSION, options.slot_ms);
-    let [mut active, mut standby] = HOSTS;
+    let [mut active, mut standby] = if first == HOSTS[0] { HOSTS } else { [HOSTS[1], HOSTS[0]] };
     wait_until_counted(&mut world, active, SystemTime::UNIX_EPOCH)?;
     for fault in FAULTS {
         world.wait_for_health(standby)?;
@@ -112,9 +121,9 @@ fn wait_until_counted(world: &mut World, host: &str, since: SystemTime) -> Outco
     world.wait(&format!("the chain to count a vote of {host}"), |world| {
         let mut new = world.votes(host);
         new.retain(|vote| vote.at > since);
-        let fast = votes::finalized_fast(&world.chain.read_log(BOOT));
+        let counted = world.last_counted_slot()?;
         match new.first() {
-            Some(first) if new.iter().any(|vote| fast.contains(&vote.slot)) => Ok(*first),
+            Some(first) if new.iter().any(|vote| vote.slot == counted) => Ok(*first),
             _ => Err(format!("{} votes, none counted", new.len()).into()),
         }
     })

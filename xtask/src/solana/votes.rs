@@ -24,10 +24,11 @@ pub(super) fn read(log: &str, identity: &str) -> Vec<Vote> {
     log.lines().filter_map(vote).collect()
 }
 
-/// The slots that a validator finalized after one round of votes. That takes 80 % of the stake.
-pub(super) fn finalized_fast(log: &str) -> BTreeSet<u64> {
-    let fast = log.lines().filter(|line| line.ends_with(" fast: true"));
-    fast.filter_map(|line| first_number(line.split_once(": Finalized ")?.1)).collect()
+/// The last vote of `identity` in an answer to `getVoteAccounts`.
+pub(super) fn last_counted(answer: &str, identity: &str) -> Option<u64> {
+    let answer: serde_json::Value = serde_json::from_str(answer).ok()?;
+    let lists = ["current", "delinquent"].into_iter().filter_map(|list| answer["result"][list].as_array());
+    lists.flatten().find(|account| account["nodePubkey"] == identity)?["lastVote"].as_u64()
 }
 
 /// The slots for which more than one host has a vote.
@@ -79,11 +80,9 @@ mod tests {
     }
 
     #[test]
-    fn only_fast_finalizations_count() {
-        let log = log(&[
-            "B00t: Finalized Block { slot: 4, block_id: 9xQ } fast: true",
-            "B00t: Finalized Block { slot: 5, block_id: 9xQ } fast: false",
-        ]);
-        assert_eq!(finalized_fast(&log), BTreeSet::from([4]));
+    fn the_last_vote_is_that_of_the_identity_also_while_it_is_delinquent() {
+        let answer = r#"{"result":{"current":[{"nodePubkey":"B00t","lastVote":9}],
+            "delinquent":[{"nodePubkey":"Va1","lastVote":4}]}}"#;
+        assert_eq!(["B00t", "Va1", "Spare"].map(|key| last_counted(answer, key)), [Some(9), Some(4), None]);
     }
 }

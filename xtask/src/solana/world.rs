@@ -1,9 +1,9 @@
-//! The machines of the test: three guard nodes, the validator `boot`, and two hosts whose agents run Agave with the
-//! hooks of `deploy/agent/agave`. They have their own network, which reaches nothing else.
+//! The machines of the test: three guard nodes, the validators `boot` and `relay`, and two hosts whose agents run
+//! Agave with the hooks of `deploy/agent/agave`. They have their own network, which reaches nothing else.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -15,21 +15,22 @@ use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
 use rustix::process::Pid;
 
-use super::chain::{BOOT, Chain, HEALTHY_WITHIN_SLOTS, STAKED};
+use super::chain::{BOOT, Chain, HEALTHY_WITHIN_SLOTS, HOSTS, RELAY, STAKED};
 use super::votes::{self, Vote};
 use crate::{Outcome, workspace_root};
 
-pub(super) const HOSTS: [&str; 2] = ["alpha", "beta"];
 const GUARDS: [&str; 3] = ["guard-1", "guard-2", "guard-3"];
+/// Where each validator answers, on its own host.
+const RPC: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 8899);
 const KEY: &str = "solana-main";
 const TTL_MS: &str = "15000";
-/// Three validators keep a small machine busy. That must not start an election.
+/// Four validators keep a small machine busy. That must not start an election.
 const TIMING: &str = "\n[timing]\nheartbeat_interval_ms = 200\nelection_timeout_min_ms = 2000\n\
     election_timeout_max_ms = 3000\n\n[failover]\nheartbeat_timeout_ms = 3000\nbackoff_ms = 0\n";
 /// A validator that is not optimized needs minutes to start and to catch up.
 const DEADLINE: Duration = Duration::from_secs(600);
 /// Each check reads whole logs.
-const CHECK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 pub(super) struct World {
     /// By the name of their host.
@@ -41,30 +42,38 @@ pub(super) struct World {
 }
 
 impl World {
-    /// Returns when the first host votes.
-    pub(super) fn start(interlock: &Path, agave: &Path, home: &Path, slot_ms: u64) -> Outcome<Self> {
-        let hosts = GUARDS.into_iter().chain([BOOT]).chain(HOSTS).map(|name| HostPlan::new(name, "here"));
+    /// Returns when a host votes, with the name of this host.
+    pub(super) fn start(
+        interlock: &Path,
+        agave: &Path,
+        home: &Path,
+        slot_ms: u64,
+    ) -> Outcome<(Self, &'static str)> {
+        let hosts =
+            GUARDS.into_iter().chain([BOOT, RELAY]).chain(HOSTS).map(|name| HostPlan::new(name, "here"));
         let lab = Lab::start(&hosts.collect::<Vec<_>>(), 1)?;
         let files = ClusterFiles::create(interlock, home)?;
-        let chain = Chain::create(agave, home, &HOSTS, slot_ms)?;
+        let chain = Chain::create(agave, home, slot_ms)?;
         let identity = chain.public_key(STAKED)?;
         let mut world = Self { processes: BTreeMap::new(), lab, chain, files, identity };
         let guards = world.start_guards()?;
         world.start_process(BOOT, &world.validator(BOOT)?)?;
         world.wait_for_health(BOOT)?;
+        world.start_process(RELAY, &world.validator(RELAY)?)?;
         fs::create_dir(home.join("shared"))?;
-        let [first, second] = HOSTS;
+        // No host has a voting record yet. Hooks read their settings each time, so no restart is needed afterwards.
         for host in HOSTS {
             world.configure_agent(host, &guards)?;
+            world.configure_hooks(host, "WITHOUT_FILES=yes")?;
+            world.start_agent(host)?;
         }
-        // No host has a voting record yet. Hooks read their settings each time, so no restart is needed afterwards.
-        world.configure_hooks(first, "WITHOUT_FILES=yes")?;
-        world.start_agent(first)?;
-        world.wait("the first vote", |world| world.votes(first).first().map(drop).ok_or("none".into()))?;
-        world.configure_hooks(first, "")?;
-        world.configure_hooks(second, "")?;
-        world.start_agent(second)?;
-        Ok(world)
+        let first = world.wait("the first vote", |world| {
+            Ok(HOSTS.into_iter().find(|host| !world.votes(host).is_empty()).ok_or("none")?)
+        })?;
+        for host in HOSTS {
+            world.configure_hooks(host, "")?;
+        }
+        Ok((world, first))
     }
 
     /// Returns the cluster ID and the members.
@@ -163,12 +172,12 @@ impl World {
         Ok(Pid::from_raw(id.try_into()?).ok_or("process 0")?)
     }
 
-    /// The child of the agent that runs the validator. Hooks run the same program, but they are no direct children.
+    /// Hooks run the same program, but they name the ledger without `=`.
     pub(super) fn validator_process(&self, host: &str) -> Outcome<Pid> {
-        let agent = self.agent(host)?.as_raw_nonzero().to_string();
-        let child =
-            run_to_end(Command::new("pgrep").args(["--parent", &agent, "--exact", "agave-validator"]))?;
-        Ok(Pid::from_raw(child.trim().parse()?).ok_or("process 0")?)
+        let (program, ledger) = (self.chain.validator_program(), self.chain.ledger(host));
+        let line = format!("^{} .* --ledger={} ", program.display(), ledger.display());
+        let id = run_to_end(Command::new("pgrep").args(["--full", &line]))?;
+        Ok(Pid::from_raw(id.trim().parse()?).ok_or("process 0")?)
     }
 
     /// Kills the agent. Its watchdog and the kernel then kill the validator.
@@ -187,10 +196,16 @@ impl World {
         votes::read(&self.chain.read_log(host), &self.identity)
     }
 
+    /// The newest vote of the staked identity that the chain has recorded in its vote account.
+    pub(super) fn last_counted_slot(&self) -> Outcome<u64> {
+        let request = r#"{"jsonrpc":"2.0","id":1,"method":"getVoteAccounts"}"#;
+        let answer = self.lab.host(BOOT)?.within(|| http::post(RPC, "/", request))??;
+        Ok(votes::last_counted(&answer.body, &self.identity).ok_or(answer.body)?)
+    }
+
     pub(super) fn wait_for_health(&mut self, host: &str) -> Outcome<()> {
         self.wait(&format!("{host} to catch up"), |world| {
-            let health = || http::get((Ipv4Addr::LOCALHOST, 8899).into(), "/health");
-            let answer = world.lab.host(host)?.within(health)??.body;
+            let answer = world.lab.host(host)?.within(|| http::get(RPC, "/health"))??.body;
             if answer == "ok" { Ok(()) } else { Err(answer.into()) }
         })
     }
@@ -202,7 +217,7 @@ impl World {
             if let Err(ended) = self.processes.values_mut().try_for_each(Process::must_run) {
                 return Seen::Hopeless(ended.to_string());
             }
-            check(self).map_or_else(
+            self.chain.calm().and_then(|()| check(self)).map_or_else(
                 |pending| {
                     std::thread::sleep(CHECK_EVERY);
                     Seen::Pending(pending.to_string())

@@ -490,8 +490,8 @@ pub(crate) fn read_record(disk: &dyn Disk, path: &Path) -> Result<Summary, Water
 }
 
 #[cfg(test)]
-mod tests;
-#[cfg(test)]
 mod change_tests;
+#[cfg(test)]
+mod tests;
 #[cfg(test)]
 mod validators_tests;
