@@ -22,7 +22,8 @@ fn persistence_2022_a_chain_that_goes_back_is_refused_what_was_signed() {
 
     let listen = (0..2).map(|node| world.address(node).clone()).collect();
     let mut config = ChainConfig::new(CHAIN_ID, world.key.verifying_key(), listen);
-    config.precommit_wait_ms = 200;
+    // A height counts as signed only if its votes arrive in this time, also on a busy machine.
+    config.precommit_wait_ms = 2_000;
     let chain = world.runtime.block_on(Chain::start(config)).unwrap();
     let mut events = chain.events();
     world.runtime.block_on(chain.wait_until_connected(DEADLINE)).unwrap();

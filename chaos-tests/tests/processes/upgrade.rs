@@ -49,12 +49,6 @@ impl Upgrade {
         let old = older();
         let new = interlock();
         let mut world = World::created_by(old.as_deref().unwrap_or(new), SIGNERS.len());
-        // Only this test may move the lease, even on a busy machine.
-        for id in NODE_IDS {
-            let file = world.directory().join(format!("guard-{id}/node.toml"));
-            let text = std::fs::read_to_string(&file).unwrap();
-            std::fs::write(file, text.replace("[failover]", "[failover]\nstalled_ms = 0")).unwrap();
-        }
         world.cluster.start_all().unwrap();
         let seen = world.runtime.spawn(watch(world.chain().events()));
         world.begin();

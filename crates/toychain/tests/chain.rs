@@ -222,6 +222,8 @@ async fn a_killed_node_asks_no_more_and_the_other_goes_on() {
 
     chain.start_node(0).await.unwrap();
     chain.wait_until_connected(DEADLINE).await.unwrap();
+    // Otherwise node 1 may always ask first, and node 0 would get only repeats.
+    chain.stop_node(1).await.unwrap();
     let back_at = Instant::now();
     let from_zero = chain.first_signature_elsewhere(1, back_at, DEADLINE).await.unwrap();
     assert_eq!(from_zero.node, 0);

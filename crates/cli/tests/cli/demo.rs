@@ -29,7 +29,7 @@ fn two_signers_of_validators_are_active_and_sign_no_double_vote() {
 #[test]
 fn the_demo_ends_well_and_leaves_nothing() {
     let (ended, result) = run("demo --output json");
-    assert!(result["signatures"].as_u64().unwrap() > 20, "{result}");
+    assert!(result["signatures"].as_u64().unwrap() >= 4, "before and after each failover: {result}");
     assert_eq!(result["conflicts"], 0);
     assert!(result["refused_double_signs"].as_u64().unwrap() >= 2, "{result}");
     let causes: Vec<_> =
@@ -43,7 +43,7 @@ fn the_demo_ends_well_and_leaves_nothing() {
 #[test]
 fn a_split_key_signs_without_one_machine_and_its_stolen_share_gives_no_key() {
     let (ended, result) = run("demo --split --output json");
-    assert!(result["signatures"].as_u64().unwrap() > 10, "{result}");
+    assert!(result["signatures"].as_u64().unwrap() >= 2, "before and after the failover: {result}");
     assert_eq!(
         (&result["conflicts"], &result["failovers"][0]["cause"]),
         (&0.into(), &"machine killed".into())

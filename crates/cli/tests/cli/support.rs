@@ -7,8 +7,8 @@ use std::process::{Command, Stdio};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// No command of these tests takes longer, even on a busy machine. A command that hangs must not block the tests.
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// A command that hangs must not block the tests. The longest one is the demo, which gives up after four minutes.
+const TIMEOUT: Duration = Duration::from_secs(270);
 
 /// A scratch directory that commands run in.
 pub(crate) struct Scratch {
@@ -59,7 +59,10 @@ impl Scratch {
         while child.try_wait().unwrap().is_none() {
             if Instant::now() > deadline {
                 child.kill().unwrap();
-                panic!("`interlock {line}` did not end: {:?}", stderr.join());
+                panic!(
+                    "`interlock {line}` did not end: {}",
+                    String::from_utf8_lossy(&stderr.join().unwrap())
+                );
             }
             std::thread::sleep(Duration::from_millis(5));
         }

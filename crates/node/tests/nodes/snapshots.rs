@@ -39,16 +39,19 @@ async fn a_node_far_behind_catches_up_while_the_cluster_works() {
     let leader = cluster.leader().await;
     let at_return = applied(&cluster, leader).await.unwrap();
     cluster.start(behind).await;
-    eventually("a node that has caught up while others write", async || {
+    // The limit counts writes, not time: a busy machine slows the writers as much as the node.
+    for round in 0.. {
+        assert!(round < 100, "the node does not catch up while others write");
         for _ in 0..20 {
             alpha.heartbeat(height).await;
             approved(alpha.approve(&cluster, epoch, &prevote(height, 1, 100)).await);
             height += 1;
         }
-        let (newest, of_behind) = (applied(&cluster, leader).await?, applied(&cluster, behind).await?);
-        (of_behind > at_return + 60 && of_behind + 20 > newest).then_some(())
-    })
-    .await;
+        let both = applied(&cluster, leader).await.zip(applied(&cluster, behind).await);
+        if both.is_some_and(|(newest, of_behind)| of_behind > at_return + 60 && of_behind + 20 > newest) {
+            break;
+        }
+    }
     let request = v1::AuditTailRequest { count: 1000, key_id: None };
     let records = cluster.operator(behind).audit_tail(request).await.unwrap().into_inner().records;
     let missed = at_return - 50;

@@ -90,7 +90,8 @@ async fn frames_of_a_node_arrive_in_any_pieces() {
 /// Everyone knows the peer ID of a node. Only its signature over the key of this handshake proves it.
 #[tokio::test]
 async fn a_node_must_prove_the_identity_that_it_names() {
-    let proofs: [fn(&[u8]) -> Vec<u8>; 5] = [
+    type Prove = fn(&[u8]) -> Vec<u8>;
+    let proofs: [Prove; 5] = [
         |own| proof(NODE, 3, own),
         |_| proof(NODE, NODE, &[7; 32]),
         |own| proof(NODE, NODE, own)[..38].to_vec(),
