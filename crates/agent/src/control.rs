@@ -275,3 +275,65 @@ impl Control {
 fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::link::tests::{idle_link, plan};
+    use crate::machine::{Mode, Owner};
+
+    /// With its second watchdog, and a unit that may be active.
+    fn control(link: Option<Link>) -> Control {
+        let settings = crate::machine::tests::settings(Mode::Run, Owner::Unit);
+        let (to_self, notes) = std::sync::mpsc::channel();
+        Control {
+            settings,
+            plan: plan(),
+            machine: Machine::new(settings, Moment::now()).0,
+            calls: tokio::sync::mpsc::unbounded_channel().0,
+            notes,
+            to_self,
+            link,
+            generation: 2,
+            killing: None,
+            taken_over: false,
+            stopping: false,
+            finished: false,
+        }
+    }
+
+    #[test]
+    fn only_the_present_watchdog_confirms_a_kill_and_only_the_newest() {
+        let mut control = control(Some(idle_link()));
+        control.on_note(Note::WatchdogEnded { generation: 1 }).unwrap();
+        assert!(control.killing.is_none());
+        control.on_note(Note::WatchdogEnded { generation: 2 }).unwrap();
+        let &UnconfirmedKill { order: older, since, takeover_at } = control.killing.as_ref().unwrap();
+        assert_eq!(takeover_at.since(since), control.settings.timeline.kill_margin / 3);
+        control.step_machine(Input::WatchdogLost);
+        let newest = control.killing.as_ref().unwrap().order;
+        for (generation, order, gone) in [(1, newest, false), (2, older, false), (2, newest, true)] {
+            control.on_note(Note::Report { generation, report: Report::Gone { order } }).unwrap();
+            assert_eq!((control.killing.is_none(), control.machine.is_exposed()), (gone, !gone));
+        }
+        control.link.take().unwrap().close();
+    }
+
+    #[test]
+    fn an_unconfirmed_kill_is_given_up_only_after_long_and_if_the_agent_must_end() {
+        let long_ago = Moment::after_start(Duration::ZERO);
+        for (stop, since, gives_up) in
+            [(false, long_ago, false), (true, Moment::NEVER, false), (true, long_ago, true)]
+        {
+            let mut control = control(None);
+            control.on_note(Note::Input(if stop { Input::Stop } else { Input::StepDown })).unwrap();
+            control.on_note(Note::Input(Input::WatchdogLost)).unwrap();
+            let killing = control.killing.as_mut().unwrap();
+            assert!(killing.takeover_at <= Moment::now(), "nobody waits for an order that was not sent");
+            killing.since = since;
+            control.on_note(Note::Input(Input::WatchdogLost)).unwrap();
+            assert_eq!(matches!(control.watch_the_watchdog(), Err(ControlError::NotGone { .. })), gives_up);
+            assert!(control.machine.is_exposed() && !control.finished);
+        }
+    }
+}

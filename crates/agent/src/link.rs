@@ -148,3 +148,34 @@ fn read_reports(mut reports: ChildStdout, generation: u64, notes: &Sender<Note>)
     // The agent may have ended, so there may be no receiver.
     let _ended = notes.send(Note::WatchdogEnded { generation });
 }
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub(crate) fn plan() -> Plan {
+        let target = Target::Child { command: Vec::new(), directory: None };
+        let (key, signer, cluster) = (String::new(), String::new(), String::new());
+        Plan { target, hooks: std::collections::BTreeMap::new(), key, signer, cluster }
+    }
+
+    /// A link to a process that reads all orders and does nothing.
+    pub(crate) fn idle_link() -> Link {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
+        Link { orders: child.stdin.take().unwrap(), child, plan: plan(), unconfirmed: None }
+    }
+
+    #[test]
+    fn the_wait_counts_from_the_oldest_deadline_until_the_newest_is_confirmed() {
+        let (mut link, older) = (idle_link(), Moment::now());
+        link.send(&Order::Until(older)).unwrap();
+        let since = link.unconfirmed_since().unwrap();
+        link.send(&Order::Until(Moment::NEVER)).unwrap();
+        link.note_confirmation(&Report::Holds(older));
+        link.note_confirmation(&Report::Started);
+        assert_eq!(link.unconfirmed_since(), Some(since));
+        link.note_confirmation(&Report::Holds(Moment::NEVER));
+        assert_eq!(link.unconfirmed_since(), None);
+        link.close();
+    }
+}

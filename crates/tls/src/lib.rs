@@ -35,4 +35,6 @@ pub use renew::LOOK_EVERY;
 pub use trust::{RevokedSerial, revoked_in};
 
 #[cfg(test)]
+mod revocation_tests;
+#[cfg(test)]
 mod tests;

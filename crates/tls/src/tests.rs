@@ -13,18 +13,18 @@ use std::time::Duration;
 use time::OffsetDateTime;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-struct Authority {
-    issuer: CertifiedIssuer<'static, KeyPair>,
+pub(crate) struct Authority {
+    pub(crate) issuer: CertifiedIssuer<'static, KeyPair>,
 }
 
-struct Issued {
+pub(crate) struct Issued {
     certificate: rcgen::Certificate,
     key: KeyPair,
     serial: SerialNumber,
 }
 
 impl Authority {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self::named("first")
     }
 
@@ -37,7 +37,7 @@ impl Authority {
         Self { issuer }
     }
 
-    fn issue(&self, name: &str, serial: u64, ends_in: time::Duration) -> Issued {
+    pub(crate) fn issue(&self, name: &str, serial: u64, ends_in: time::Duration) -> Issued {
         self.issue_with(name, serial, |params| params.not_after = OffsetDateTime::now_utc() + ends_in)
     }
 
@@ -53,7 +53,7 @@ impl Authority {
         Issued { certificate, key, serial }
     }
 
-    fn list(&self, number: u64, revoked: &[&Issued]) -> String {
+    pub(crate) fn list(&self, number: u64, revoked: &[&Issued]) -> String {
         let now = OffsetDateTime::now_utc();
         let entry = |issued: &&Issued| RevokedCertParams {
             serial_number: issued.serial.clone(),
@@ -76,7 +76,7 @@ impl Authority {
     }
 }
 
-fn files(directory: &Path, stem: &str) -> TlsFiles {
+pub(crate) fn files(directory: &Path, stem: &str) -> TlsFiles {
     let file = |ending: &str| directory.join(format!("{stem}{ending}"));
     TlsFiles { ca: file("-ca.pem"), cert: file(".pem"), key: file(".key") }
 }
@@ -87,13 +87,13 @@ fn write_private(path: &Path, text: &str) {
     file.write_all(text.as_bytes()).unwrap();
 }
 
-fn place(files: &TlsFiles, ca: &str, issued: &Issued) {
+pub(crate) fn place(files: &TlsFiles, ca: &str, issued: &Issued) {
     std::fs::write(&files.ca, ca).unwrap();
     std::fs::write(&files.cert, issued.certificate.pem()).unwrap();
     write_private(&files.key, &issued.key.serialize_pem());
 }
 
-const YEAR: time::Duration = time::Duration::days(365);
+pub(crate) const YEAR: time::Duration = time::Duration::days(365);
 
 #[test]
 fn the_certificate_says_who_we_are_and_nothing_prints_the_key() {

@@ -14,6 +14,8 @@
 
 mod spawn;
 mod unit;
+#[cfg(test)]
+mod unit_tests;
 
 use crate::machine::{Hook, Why};
 use crate::message::{Lines, Order, Plan, Report, Target, line};

@@ -13,4 +13,5 @@ mod planned;
 mod signed;
 mod solana;
 mod units;
+mod watchdog;
 mod world;

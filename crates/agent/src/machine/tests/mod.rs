@@ -9,6 +9,7 @@ mod steps;
 mod world;
 
 use proptest::prelude::*;
+pub(crate) use world::settings;
 use world::{Plan, World};
 
 fn plans() -> impl Strategy<Value = Plan> {

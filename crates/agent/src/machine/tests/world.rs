@@ -103,7 +103,7 @@ pub(super) fn timeline() -> Timeline {
     config.timeline(Duration::from_millis(2_000)).unwrap()
 }
 
-pub(super) fn settings(mode: Mode, owner: Owner) -> Settings {
+pub(crate) fn settings(mode: Mode, owner: Owner) -> Settings {
     let limits = Limits {
         on_gain: Some(Duration::from_millis(2_000)),
         on_lose: Some(Duration::from_millis(1_000)),
