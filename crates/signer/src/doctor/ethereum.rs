@@ -233,6 +233,22 @@ mod tests {
         assert!(silent.len() == 1 && silent[0].0 == Severity::Warning, "{silent:?}");
     }
 
+    #[test]
+    fn in_each_state_a_key_is_a_warning_only_if_an_operator_can_let_it_sign_again() {
+        for (state, severity) in [
+            (KeyState::Active, Severity::Good),
+            (KeyState::Frozen, Severity::Warning),
+            (KeyState::Quarantined { frozen: false }, Severity::Warning),
+            (KeyState::Quarantined { frozen: true }, Severity::Warning),
+            (KeyState::Retired, Severity::Good),
+        ] {
+            let name = "eth-1".to_owned();
+            let found =
+                compared(&[Ok(Guarded { cluster: CLUSTER, name, state, newest: at(7), was_removed: false })]);
+            assert!(found.len() == 1 && found[0].0 == severity, "{state}: {found:?}");
+        }
+    }
+
     /// `interlock web3signer` needs no `[ethereum]`: the local watermarks show the network of the keys.
     #[tokio::test]
     async fn an_enrolled_signer_needs_no_section_of_its_own() {

@@ -13,6 +13,7 @@ mod sign_path;
 mod slow_disk;
 mod split;
 mod start;
+mod states;
 mod stopped;
 mod watched;
 mod windows;

@@ -205,3 +205,41 @@ async fn the_window_of_an_earlier_lease_is_neither_used_nor_mistaken_for_the_new
     assert_eq!((turn.window.up_to_height(), world.durable().reach_height()), (Some(14), 14));
     assert!(turn.may_have_window(Epoch(3)) && !turn.may_have_window(FIRST));
 }
+
+#[tokio::test]
+async fn a_refusal_because_of_an_unknown_window_is_retried_exactly_once() {
+    for is_reserved_again in [true, false] {
+        let world = World::new(AHEAD).await;
+        world.hear(|view| view.window_heights = 0);
+        world.guard.reserve_as(world.key, 5, 9);
+        if is_reserved_again {
+            world.sign(5, 1).await.unwrap();
+            assert_eq!((world.asked(), world.window().await.is_some()), (1, true));
+        } else {
+            world.guard.script_reserve(ReserveAnswer::Deny(Rule::JumpBounded));
+            let refused = world.sign(5, 1).await.unwrap_err();
+            assert!(matches!(&refused, Refused::Denied(by) if by.is(Rule::WindowRespected)), "{refused}");
+            assert_eq!(world.asked(), 2);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_request_that_gets_its_turn_too_late_is_not_signed_in_the_window() {
+    let world = World::in_window().await;
+    world.settle().await;
+    let turn = world.path.turn.lock().await;
+    tokio::time::pause();
+    let release = async {
+        for _ in 0..20 {
+            tokio::task::yield_now().await;
+        }
+        drop(turn);
+        // The node still waits, but an answer might not reach it any more.
+        tokio::time::advance(Duration::from_millis(world.path.timing.answer_deadline_ms - 25)).await;
+    };
+    let (answer, ()) = tokio::join!(world.sign(6, 1), release);
+    tokio::time::resume();
+    assert!(matches!(answer, Err(Refused::Late)), "{answer:?}");
+    world.sign(6, 2).await.unwrap();
+}

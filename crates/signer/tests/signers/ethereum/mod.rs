@@ -2,6 +2,7 @@
 
 mod absent;
 mod enrollment;
+mod folders;
 mod health;
 mod imports;
 mod kept;

@@ -1,8 +1,11 @@
 //! A signer does not forget that a key is stopped when its keys change.
 
 use super::absent::reload;
+use super::reloads::assert_missing;
 use super::support::*;
 use super::*;
+use crate::states::{lift_quarantine, one_in_each_state};
+use interlock_signer::NotGuarded;
 
 /// Asks for a voluntary exit, which needs no approval. Returns the status.
 async fn exit(world: &World, signer: &EthereumSigner, number: usize) -> u16 {
@@ -85,4 +88,70 @@ async fn the_copy_of_a_deleted_key_signs_nothing_while_the_key_is_frozen() {
     let refused = async { while status_of(&signer, KEYS, &attestation(EPOCH, 1)).await == 500 {} };
     timeout(PATIENCE, refused).await.expect("the guard cluster does not answer");
     assert_eq!(status_of(&signer, KEYS, &attestation(EPOCH, 1)).await, 412);
+}
+
+#[tokio::test]
+async fn in_each_state_but_active_a_key_signs_neither_an_exit_nor_a_vote() {
+    let world = World::new().await;
+    let config = world.enrolled().await;
+    one_in_each_state(&world.guard, CLUSTER, std::array::from_fn(id));
+    let signer = start(&config).await;
+    for (number, status) in [200, 412, 412, 412, 412].into_iter().enumerate().rev() {
+        wait_for_exit(&world, &signer, number, status).await;
+        assert_eq!(status_of(&signer, number, &attestation(EPOCH, 1)).await, status, "key {number}");
+    }
+}
+
+#[tokio::test]
+async fn in_each_state_a_key_is_deleted_only_if_it_is_frozen_or_retired() {
+    let world = World::new().await;
+    let signer = start(&world.enrolled().await).await;
+    for number in KEYS..KEYS + 5 {
+        world.add(number, attested(EPOCH));
+        assert_eq!(import(&signer, number).await["status"], "imported");
+    }
+    one_in_each_state(&world.guard, CLUSTER, std::array::from_fn(|index| id(KEYS + index)));
+    for (number, is_deleted) in (KEYS..).zip([false, true, false, true, true]) {
+        let (result, history) = delete(&signer, number).await;
+        if is_deleted {
+            assert_eq!(result["status"], "deleted", "key {number}: {result}");
+        } else {
+            assert_error(&result, "key freeze");
+        }
+        assert_eq!(history.as_array().unwrap().len(), usize::from(is_deleted), "key {number}");
+    }
+    assert_eq!(signer.key_count(), KEYS + 2);
+}
+
+#[tokio::test]
+async fn in_each_state_an_absent_key_is_missed_only_once_it_is_active() {
+    let world = World::new().await;
+    world.add(KEYS, NOTHING);
+    world.write_key(KEYS);
+    let config = world.enrolled().await;
+    one_in_each_state(&world.guard, CLUSTER, std::array::from_fn(id));
+    (0..5).for_each(|number| world.remove_key(number));
+    let signer = start(&config).await;
+    assert_missing(&signer, 1).await;
+    lift_quarantine(&world.guard, id(2));
+    lift_quarantine(&world.guard, id(3));
+    assert_missing(&signer, 2).await;
+    world.guard.unfreeze(id(1));
+    world.guard.unfreeze(id(3));
+    assert_missing(&signer, 4).await;
+}
+
+#[tokio::test]
+async fn in_each_state_but_retired_a_key_is_refused_by_a_repin_to_a_cluster_that_knows_less() {
+    let world = World::new().await;
+    let backup = world.backup();
+    (0..5).for_each(|number| world.raise(number, attested(EPOCH)));
+    let config = world.enrolled().await;
+    world.go_back(backup);
+    one_in_each_state(&world.guard, OTHER_CLUSTER, std::array::from_fn(id));
+    let refused = enroll_ethereum(&config, true).await.unwrap().refused;
+    assert!(refused.iter().all(|key| matches!(key.reason, NotGuarded::KnowsLess { .. })), "{refused:?}");
+    let refused: BTreeSet<_> = refused.iter().map(|key| KeyId::of(&mainnet(), &key.public_key)).collect();
+    assert_eq!(refused, (0..4).map(id).collect());
+    (0..5).for_each(|number| assert_eq!(mark(&config, number), Some(attested(EPOCH))));
 }

@@ -102,3 +102,16 @@ async fn a_key_that_may_have_signed_does_not_begin_again() {
     assert!(matches!(enroll_again(&world.config).await, Err(EnrollError::NothingAgain)));
     assert_eq!(heights(&RealDisk, &world.config.state_dir.join("two.watermark")), (20, Some(21)));
 }
+
+#[tokio::test]
+async fn a_key_that_the_cluster_does_not_know_is_reported_although_another_can_begin_again() {
+    let mut world = World::for_removals().await;
+    world.add("two", 20);
+    world.add("gone", 30);
+    enroll(&world.config).await.unwrap();
+    world.remove_and_add("two", 10);
+    world.change("gone", |expected_version| Action::Remove { expected_version, reason: reason() });
+    let error = enroll_again(&world.config).await.unwrap_err();
+    assert!(matches!(&error, EnrollError::Guard { key, .. } if key.as_str() == "gone"), "{error}");
+    assert_eq!(world.floor("gone.watermark"), 30);
+}

@@ -1,6 +1,7 @@
 //! `enroll --repin` after a restore of the guard cluster.
 
 use super::{RESTORED, World, names, reason};
+use crate::states::one_in_each_state;
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::CLUSTER;
 use interlock_core::{Action, ClusterId, State};
@@ -100,4 +101,29 @@ async fn a_cluster_without_a_leader_is_an_error_of_the_whole_command() {
     world.rig.guard.set_leader(None);
     tokio::time::pause();
     assert!(matches!(world.repin().await, Err(EnrollError::Guard { .. })));
+}
+
+/// A key in any other state can sign again, and then other signers rely on what the cluster knows.
+#[tokio::test]
+async fn in_each_state_but_retired_a_key_is_pinned_only_once_the_cluster_knows_enough() {
+    let mut world = World::of_three().await;
+    world.add("four", 31);
+    world.add("five", 32);
+    let (all, backup) = (["val", "two", "three", "four", "five"], world.backup());
+    for name in all {
+        world.raise_floor(name, 40);
+    }
+    world.enroll().await;
+    world.rig.guard.shared.inner().state = backup;
+    one_in_each_state(&world.rig.guard, RESTORED, all.map(|name| world.id(name)));
+    let Repinned { enrolled, refused } = world.repin().await.unwrap();
+    assert_eq!((names(&enrolled), refused.len()), (vec!["five"], 4));
+    assert!(refused.iter().all(|error| matches!(error, EnrollError::KnowsLess { .. })), "{refused:?}");
+    assert_eq!(all.map(|name| world.cluster_of(name)), [CLUSTER, CLUSTER, CLUSTER, CLUSTER, RESTORED]);
+
+    for name in &all[..4] {
+        world.raise_floor(name, 40);
+    }
+    assert_eq!(names(&world.repin().await.unwrap().enrolled), all[..4]);
+    assert_eq!(all.map(|name| world.durable(&format!("{name}.watermark")).0), [40; 5]);
 }
