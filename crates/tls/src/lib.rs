@@ -34,6 +34,8 @@ pub use owner::{CertificateFacts, OwnerError, certificates_in, facts_of, is_issu
 pub use renew::LOOK_EVERY;
 pub use trust::{RevokedSerial, revoked_in};
 
+#[cfg(all(test, target_os = "linux"))]
+mod connector_tests;
 #[cfg(test)]
 mod revocation_tests;
 #[cfg(test)]
