@@ -29,10 +29,8 @@ pub(crate) const SIGNERS: [&str; 2] = ["alpha", "beta"];
 /// The signers of a split key.
 pub(crate) const THREE_SIGNERS: [&str; 3] = ["alpha", "beta", "gamma"];
 
-/// For a busy machine. There the chain passes a holder that is well, so no holder counts as stalled.
-pub(crate) const PATIENT_SETTINGS: &str = "\n[failover]\nsession_grace_ms = 1000\nheartbeat_timeout_ms = 2000\n\
-    node_grace_ms = 1000\nstalled_ms = 0\n\
-    \n[timing]\nheartbeat_interval_ms = 100\nelection_timeout_min_ms = 600\nelection_timeout_max_ms = 1200\n";
+pub(crate) const PATIENT_SETTINGS: &str = "\n[failover]\nsession_grace_ms = 1000\nheartbeat_timeout_ms = 2000\nnode_grace_ms = 1000\n\
+     \n[timing]\nheartbeat_interval_ms = 100\nelection_timeout_min_ms = 600\nelection_timeout_max_ms = 1200\n";
 /// The chain waits only briefly for our vote, so heights also pass in tests in which the key stops signing.
 const PRECOMMIT_WAIT_MS: u64 = 400;
 
@@ -101,8 +99,10 @@ impl World {
             })
             .collect();
         let cluster = Cluster::create(program, directory.path(), plan, &signers).unwrap();
+        // On a busy machine, the chain passes a holder that is well. That must not move the lease.
+        let settings = PATIENT_SETTINGS.replace("[failover]", "[failover]\nstalled_ms = 0");
         for id in NODE_IDS {
-            append(&directory.path().join(format!("guard-{id}/node.toml")), PATIENT_SETTINGS);
+            append(&directory.path().join(format!("guard-{id}/node.toml")), &settings);
         }
         let taps = names.iter().map(|name| cluster.tap(name).unwrap().to_owned()).collect();
         Self { chain: Some(chain), cluster, runtime, key, addresses, taps, directory }
