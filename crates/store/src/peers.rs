@@ -350,14 +350,17 @@ mod tests {
     fn marks_survive_a_restart_once_they_were_saved() {
         let fixture = Fixture::new();
         fixture.book.hear(2, &process(1, mark(1, 1), mark(1, 1))).unwrap();
-        fixture.book.hear(2, &process(1, mark(1, 1), mark(3, 9))).unwrap();
+        // The second message brings nothing new, but the first one must still be saved.
+        for _ in 0..2 {
+            fixture.book.hear(2, &process(1, mark(1, 1), mark(3, 9))).unwrap();
+        }
         fixture.book.save().unwrap();
         let Fixture { directory: _kept, book } = fixture.reopen();
-        book.hear(2, &process(1, mark(1, 1), mark(3, 9))).unwrap();
         assert!(matches!(
             book.hear(2, &process(2, mark(3, 8), mark(3, 8))),
             Err(PeerRefused::RolledBack { .. })
         ));
+        book.hear(2, &process(1, mark(1, 1), mark(3, 9))).unwrap();
     }
 
     #[test]
