@@ -1,6 +1,6 @@
 //! The answers of a running signer to validator clients and key managers.
 
-use super::keys::Keys;
+use super::keys::{Keys, LoadedKey};
 use super::manager::Manager;
 use super::web3signer::{Answer, Check, CheckData, DeleteRequest, ImportRequest, Route, route};
 use crate::config::EthereumConfig;
@@ -20,6 +20,9 @@ use std::sync::Arc;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use tokio::time::Instant;
+
+/// Types that need no approval, but cannot be taken back. They are not urgent, so they wait for the state of their key.
+const FINAL_TYPES: [&str; 2] = ["VOLUNTARY_EXIT", "DEPOSIT"];
 
 /// What Web3Signer counts besides signatures.
 #[derive(Debug, Default)]
@@ -112,13 +115,16 @@ impl Api {
                 return Answer::from(&error);
             }
         };
-        let key_map = self.keys.key_map();
-        let key = parse_identifier(identifier).ok().and_then(|key| key_map.get(&key).cloned());
-        let Some(key) = key else {
+        if matches!(request, SignRequest::Harmless(message) if FINAL_TYPES.contains(&message.type_name()))
+            && let Some(key) = self.key(identifier)
+        {
+            self.keys.standing.wait_for_state(key.shared.key.id()).await;
+        }
+        // The key can be removed during the wait.
+        let Some(key) = self.key(identifier) else {
             self.counts.missing_key.add_one();
             return Answer::error(StatusCode::NOT_FOUND, "this signer does not have the key");
         };
-        drop(key_map);
         let signed = match request {
             SignRequest::Slashable(message) => {
                 let signed = path.sign(&key.shared, message).await;
@@ -147,6 +153,10 @@ impl Api {
                 Answer::from(&refused)
             }
         }
+    }
+
+    fn key(&self, identifier: &str) -> Option<Arc<LoadedKey>> {
+        self.keys.key_map().get(&parse_identifier(identifier).ok()?).cloned()
     }
 
     fn record(

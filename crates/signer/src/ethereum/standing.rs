@@ -13,6 +13,12 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+/// Longest wait for the state of a key. The client with the shortest timeout gives up after 3 s.
+const STATE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often a waiting request looks for the state. It cannot wait on one session, because a reload replaces them.
+const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
 /// The sessions with the guard nodes. They start again after each change of the keys.
 #[derive(Debug)]
@@ -90,7 +96,7 @@ impl Standing {
     }
 
     /// These keys sign from now on. Those that are `absent` should sign, but have no private key here.
-    pub(crate) fn follow(&self, mut keys: Vec<KeyId>, absent: &[KeyId]) {
+    pub(crate) fn follow(&self, keys: Vec<KeyId>, absent: &[KeyId]) {
         let mut running = self.running();
         if let Some(ending) = running.as_ref() {
             self.remember_stopped(ending);
@@ -98,7 +104,7 @@ impl Standing {
         // End the old sessions first, because a guard node accepts one session for each process.
         *running = None;
         let here = keys.len();
-        keys.extend(absent.iter().take(SESSION_KEYS_MAX.saturating_sub(here)));
+        let keys = with_absent(keys, absent);
         if keys.is_empty() {
             return;
         }
@@ -124,6 +130,20 @@ impl Standing {
         self.stopped_at(self.running().as_ref(), key).is_none()
     }
 
+    /// Waits until a guard node has described the key, or [`STATE_TIMEOUT`] has passed.
+    pub(crate) async fn wait_for_state(&self, key: KeyId) {
+        let deadline = Instant::now() + STATE_TIMEOUT;
+        while self.lacks_state(key) && Instant::now() < deadline {
+            sleep(LOOK_AGAIN).await;
+        }
+    }
+
+    /// Whether the key counts as active only because the present sessions have not described it yet.
+    fn lacks_state(&self, key: KeyId) -> bool {
+        let view = self.running().as_ref().and_then(|run| run.sessions.view(key));
+        view.is_some_and(|view| view.borrow().is_none()) && self.is_active(key)
+    }
+
     /// The guard nodes that have a session with this signer.
     pub(crate) fn sessions(&self) -> Option<GuardSessions> {
         self.running().as_ref().map(|run| run.sessions.open())
@@ -132,5 +152,26 @@ impl Standing {
     /// Whether the state directory is writable.
     pub(crate) fn disk_works(&self) -> bool {
         self.running().as_ref().and_then(|run| run.boards.first().map(KeyBoard::is_disk_fit)).unwrap_or(true)
+    }
+}
+
+/// Adds as many absent keys as fit. A guard node refuses a session with too many keys.
+fn with_absent(mut keys: Vec<KeyId>, absent: &[KeyId]) -> Vec<KeyId> {
+    let room = SESSION_KEYS_MAX.saturating_sub(keys.len());
+    keys.extend(absent.iter().take(room));
+    keys
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn absent_keys_follow_the_others_and_never_overfill_a_session() {
+        let (here, absent) = (KeyId([1; 32]), [KeyId([2; 32]), KeyId([3; 32])]);
+        let full = SESSION_KEYS_MAX;
+        for (count, added) in [(0, 2), (full - 2, 2), (full - 1, 1), (full, 0), (full + 1, 0)] {
+            assert_eq!(with_absent(vec![here; count], &absent)[count..], absent[..added], "{count}");
+        }
     }
 }

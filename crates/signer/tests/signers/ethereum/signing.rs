@@ -6,6 +6,7 @@ use interlock_client::fake_guard::Answer;
 use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
 use interlock_disk::{Operation, RealDisk};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 const SLOT: u64 = EPOCH * 32;
 
@@ -132,6 +133,49 @@ async fn a_request_gets_an_answer_but_no_signature_while_the_disk_hangs() {
     assert_refused_here(&signer, 0, &attestation(EPOCH + 1, 2)).await;
 }
 
+/// Stops the clock of this runtime until the work is done.
+async fn at_one_instant<T>(work: impl Future<Output = T>) -> T {
+    tokio::time::pause();
+    // A paused clock jumps forward whenever the runtime is idle.
+    let keep_busy = async {
+        let began = std::time::Instant::now();
+        while began.elapsed() < PATIENCE {
+            tokio::task::yield_now().await;
+        }
+    };
+    let done = tokio::select! {
+        done = Box::pin(work) => done,
+        () = keep_busy => panic!("it waits for the clock"),
+    };
+    tokio::time::resume();
+    done
+}
+
+#[tokio::test]
+async fn an_approved_request_is_not_signed_if_its_answer_might_come_too_late() {
+    let world = World::new().await;
+    world.raise(0, attested(EPOCH));
+    let (config, gate) = (world.enrolled().await, Arc::new(Gate::default()));
+    let disk = Arc::new(GatedDisk::new(RealDisk, &gate));
+    let signer = EthereumSigner::start_on(disk, &config, None).await.unwrap();
+    gate.set_closed(true);
+    let closed = Closed(gate);
+    let (what, body) =
+        (format!("POST /api/v1/eth2/sign/{}", world.key(0)), attestation(EPOCH + 1, 1).to_string());
+    let address = signer.address();
+    let asking = tokio::spawn(async move { ask(address, &what, &body).await });
+    world.guard.wait("a request", |inner| inner.asked.first().map(drop)).await;
+    let too_late = Instant::now() + Duration::from_millis(2_450);
+    sleep(Duration::from_millis(100)).await;
+    let answered = at_one_instant(async {
+        tokio::time::advance(too_late.saturating_duration_since(Instant::now())).await;
+        drop(closed);
+        asking.await.unwrap()
+    });
+    let (status, answer) = answered.await;
+    assert_eq!(status, 500, "{answer}");
+}
+
 /// The mark of a far request is written only after its approval. Until then, no other request may pass the check.
 #[tokio::test]
 async fn requests_for_one_key_wait_for_each_other() {
@@ -178,7 +222,12 @@ async fn harmless_messages_need_no_guard_cluster_but_a_key_that_was_not_stopped(
     (1..=3).for_each(|node| world.guard.set_up(node, false));
     let (signer, requests) = (start(&config).await, harmless(&world));
     for request in &requests {
-        assert_eq!(status_of(&signer, 0, request).await, 200, "{}", request["type"]);
+        let (kind, since) = (request["type"].as_str().unwrap(), Instant::now());
+        // Messages that cannot be taken back wait for a guard node first. Duties do not.
+        let is_final = ["VOLUNTARY_EXIT", "DEPOSIT"].contains(&kind);
+        let asking = status_of(&signer, 0, request);
+        let status = if is_final { hurry(asking).await } else { at_one_instant(asking).await };
+        assert_eq!((status, since.elapsed() >= Duration::from_secs(2)), (200, is_final), "{kind}");
     }
     world.guard.freeze(id(0));
     (1..=3).for_each(|node| world.guard.set_up(node, true));

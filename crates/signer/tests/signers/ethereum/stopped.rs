@@ -47,7 +47,7 @@ async fn a_frozen_key_signs_no_exit_after_a_reload_until_it_is_unfrozen() {
     set_reachable(&world, false);
     for _ in 0..2 {
         assert_eq!(reload(&signer).await["status"], "completed");
-        assert_eq!((exit(&world, &signer, 0).await, exit(&world, &signer, 1).await), (412, 200));
+        assert_eq!((exit(&world, &signer, 0).await, hurry(exit(&world, &signer, 1)).await), (412, 200));
     }
 
     // The first nodes that answer are behind. The second key shows when their updates have arrived.
@@ -65,7 +65,16 @@ async fn a_frozen_key_signs_no_exit_after_a_reload_until_it_is_unfrozen() {
     wait_for_exit(&world, &signer, 0, 200).await;
     set_reachable(&world, false);
     reload(&signer).await;
-    assert_eq!(exit(&world, &signer, 0).await, 200);
+    assert_eq!(hurry(exit(&world, &signer, 0)).await, 200);
+}
+
+#[tokio::test]
+async fn a_frozen_key_signs_no_exit_directly_after_a_start() {
+    let world = World::new().await;
+    let config = world.enrolled().await;
+    world.guard.freeze(id(0));
+    let signer = start(&config).await;
+    assert_eq!((exit(&world, &signer, 0).await, exit(&world, &signer, 1).await), (412, 200));
 }
 
 #[tokio::test]
