@@ -120,13 +120,18 @@ impl OperatorClient {
                 }
             };
             let Some(piece) = next else { return Ok(bytes) };
-            if bytes.len() + piece.data.len() > BACKUP_BYTES_MAX {
-                let message = format!("the backup is larger than {BACKUP_BYTES_MAX} bytes");
-                return Err(OperatorError::Unavailable { message });
-            }
-            bytes.extend_from_slice(&piece.data);
+            append(&mut bytes, &piece.data, BACKUP_BYTES_MAX)?;
         }
     }
+}
+
+fn append(backup: &mut Vec<u8>, piece: &[u8], bytes_max: usize) -> Result<(), OperatorError> {
+    if backup.len() + piece.len() > bytes_max {
+        let message = format!("the backup is larger than {bytes_max} bytes");
+        return Err(OperatorError::Unavailable { message });
+    }
+    backup.extend_from_slice(piece);
+    Ok(())
 }
 
 #[cfg(test)]
@@ -152,5 +157,13 @@ mod tests {
         let searched = client.leader.call(client.backup_limits(), no_leader).await;
         assert!(!matches!(searched, CallOutcome::Answered { .. }), "{searched:?}");
         assert!(began.elapsed() < 2 * patience, "{:?}", began.elapsed());
+    }
+
+    #[test]
+    fn the_limit_of_a_backup_counts_all_its_pieces() {
+        let mut backup = vec![1, 2];
+        append(&mut backup, &[3, 4], 4).unwrap();
+        append(&mut backup, &[5], 4).unwrap_err();
+        assert_eq!(backup, [1, 2, 3, 4]);
     }
 }

@@ -169,7 +169,7 @@ async fn keep_sessions(shared: Arc<Shared>, health: watch::Receiver<Vec<KeyHealt
 }
 
 async fn keep_session(shared: Arc<Shared>, node_id: u64, health: watch::Receiver<Vec<KeyHealth>>) {
-    let mut pause = REDIAL_MIN;
+    let mut pause = Duration::ZERO;
     let mut was_logged = false;
     loop {
         let mut session = Session::new(&shared, node_id, health.clone());
@@ -177,32 +177,43 @@ async fn keep_session(shared: Arc<Shared>, node_id: u64, health: watch::Receiver
         let end = session.run().await;
         shared.open.set(node_id, false);
         let channels = shared.leader.channels();
-        if session.welcomed {
-            // A leader moves the leases of a signer that is briefly disconnected. So reconnect the first time without a
-            // pause.
-            let lasted = began.elapsed() > REDIAL_MAX;
-            (pause, was_logged) = (if lasted { Duration::ZERO } else { REDIAL_MIN }, false);
-        }
+        was_logged &= !session.welcomed;
         match &end {
             SessionEnd::ShuttingDown => return,
             SessionEnd::WrongCluster { .. } | SessionEnd::WrongNode { .. } | SessionEnd::Refused(_) => {
                 channels.set_barred(node_id, true);
-                pause = REDIAL_MAX;
                 if !was_logged {
                     tracing::error!(node = node_id, "guard node not used: {end}");
                 }
             }
-            // Without a pause, two processes that replace each other's sessions would do so continuously.
             SessionEnd::Displaced(_) => {
-                pause = REDIAL_MAX;
                 tracing::error!(node = node_id, "session with guard node ended: {end}");
             }
             _ if was_logged => tracing::debug!(node = node_id, "session with guard node ended: {end}"),
             _ => tracing::warn!(node = node_id, "session with guard node ended: {end}"),
         }
         was_logged = true;
+        pause = redial_pause(pause, &end, session.welcomed.then(|| began.elapsed()));
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).clamp(REDIAL_MIN, REDIAL_MAX);
+    }
+}
+
+/// The pause before the next session. `lasted` is `None` if the node did not accept the session that ended.
+fn redial_pause(before: Duration, end: &SessionEnd, lasted: Option<Duration>) -> Duration {
+    match (end, lasted) {
+        // Without a pause, two processes that replace each other's sessions would do so continuously.
+        (
+            SessionEnd::Displaced(_)
+            | SessionEnd::WrongCluster { .. }
+            | SessionEnd::WrongNode { .. }
+            | SessionEnd::Refused(_),
+            _,
+        ) => REDIAL_MAX,
+        // A leader moves the leases of a signer that is briefly disconnected. So reconnect the first time without a
+        // pause.
+        (_, Some(lasted)) if lasted > REDIAL_MAX => Duration::ZERO,
+        (_, Some(_)) => REDIAL_MIN,
+        (_, None) => (before * 2).clamp(REDIAL_MIN, REDIAL_MAX),
     }
 }
 
@@ -431,5 +442,28 @@ fn ended_by(status: &tonic::Status) -> SessionEnd {
         // Only a node sends this, when another session of the same process replaces this one.
         tonic::Code::AlreadyExists => SessionEnd::Displaced(status.message().to_owned()),
         _ => SessionEnd::Unreachable(status_text(status)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_session_that_lasted_is_opened_again_without_a_pause() {
+        let after_ms = |before, end: &SessionEnd, lasted: Option<u64>| {
+            redial_pause(Duration::from_millis(before), end, lasted.map(Duration::from_millis)).as_millis()
+        };
+        let failing = [0, 50, 400, 800, 1_000].map(|before| after_ms(before, &SessionEnd::Closed, None));
+        assert_eq!(failing, [50, 100, 800, 1_000, 1_000]);
+        assert_eq!([1_000, 1_001].map(|lasted| after_ms(800, &SessionEnd::Closed, Some(lasted))), [50, 0]);
+        for end in [
+            SessionEnd::Displaced(String::new()),
+            SessionEnd::Refused(String::new()),
+            SessionEnd::WrongNode { configured: 1, answered: 2 },
+            SessionEnd::WrongCluster { pinned: ClusterId([1; 16]), answered: ClusterId([2; 16]) },
+        ] {
+            assert_eq!([None, Some(5_000)].map(|lasted| after_ms(0, &end, lasted)), [1_000; 2], "{end}");
+        }
     }
 }

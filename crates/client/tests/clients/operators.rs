@@ -7,6 +7,7 @@ use interlock_client::{Change, GuardEndpoint, KeySelector, OperatorClient, Opera
 use interlock_core::{Epoch, KeyId, Rule};
 use interlock_proto::v1::{change_response, failover_response, raise_rules_response};
 use interlock_proto::{MembersRefusal, Role, v1};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tonic::{Code, Status, Streaming};
 
@@ -219,6 +220,69 @@ async fn a_backup_is_all_its_pieces_or_an_error() {
         });
         let saved = nodes.operator().save_backup().await;
         assert_eq!(saved.clone().map_err(|_| word(&saved)), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_backup_that_stalls_is_an_error() {
+    let nodes = Nodes::start(1).await;
+    nodes.on_stream("SaveBackup", |_, _: Streaming<v1::SaveBackupRequest>| {
+        let pieces = stream::iter([Ok(v1::BackupChunk { data: vec![1] })]).chain(stream::pending());
+        std::future::ready(Ok(pieces.boxed())).boxed()
+    });
+    let client = nodes.operator();
+    let time_passes = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(200)).await;
+    };
+    let (saved, ()) = tokio::join!(tokio::time::timeout(30 * PATIENCE, client.save_backup()), time_passes);
+    assert_eq!(word(&saved.expect("it waits forever")), "unavailable");
+}
+
+/// After an error, the reader continues with another node. After the end, it stops.
+#[tokio::test]
+async fn events_name_their_node_and_a_broken_stream_is_not_their_end() {
+    let nodes = Nodes::start(3).await;
+    let (client, broken) = (nodes.operator(), Arc::new(tokio::sync::Notify::new()));
+    let breaks = Arc::clone(&broken);
+    nodes.on_stream("Events", move |node, mut requests: Streaming<v1::EventsRequest>| {
+        let breaks = Arc::clone(&breaks);
+        async move {
+            let since = requests.message().await?.unwrap().since_log_index.unwrap();
+            let event = v1::Event { log_index: since + node, ..Default::default() };
+            let end = stream::once(async move {
+                breaks.notified().await;
+                Err(lost())
+            });
+            let events = stream::iter([Ok(event)]).chain(end.take(usize::from(node == 3)));
+            if node == 1 { Err(lost()) } else { Ok(events.boxed()) }
+        }
+        .boxed()
+    });
+    let request = v1::EventsRequest { since_log_index: Some(10), ..Default::default() };
+    let mut events = client.events(None, &request).await.unwrap();
+    assert_eq!((events.node_id, events.next().await.unwrap().unwrap().log_index), (2, 12));
+    assert_eq!(events.next().await, Ok(None));
+    let mut events = client.events(Some(3), &request).await.unwrap();
+    assert_eq!((events.node_id, events.next().await.unwrap().unwrap().log_index), (3, 13));
+    broken.notify_one();
+    assert_eq!(word(&events.next().await), "unavailable");
+}
+
+#[tokio::test]
+async fn the_search_for_the_leader_follows_any_node_that_knows_it_and_ends_without_one() {
+    let nodes = Nodes::start(4).await;
+    for (known, expected) in [(Some(4), 4), (None, 1)] {
+        let asked = nodes.in_turn::<v1::FreezeKeyRequest, _>("FreezeKey", vec![Ok(changed())]);
+        nodes.on("NodeStatus", move |node, _: &v1::NodeStatusRequest| match node {
+            1 => Err(lost()),
+            _ => Ok(v1::NodeStatusResponse { leader: known.filter(|_| node == 3), ..Default::default() }),
+        });
+        let client = nodes.operator();
+        tokio::time::timeout(PATIENCE, client.seek_leader()).await.expect("the search does not end");
+        client.freeze(KEY, 7, "why").await.unwrap();
+        assert_eq!(asked.nodes()[0], expected);
     }
 }
 

@@ -174,19 +174,7 @@ pub async fn enroll_ethereum_again(config: &SignerConfig) -> Result<EnrolledKeys
     let is_unused =
         |key: &&KeyId| marks.contains_key(key) && !noted.used.contains(key) && !noted.left_out.contains(key);
     let unused = keys.keys().filter(is_unused).copied().collect();
-    // A key that was removed from the guard cluster permanently must not stop the others.
-    let (found, others): (BTreeMap<_, _>, _) =
-        read(&leader, &signer, unused).await.into_iter().partition(|(_, found)| found.is_ok());
-    let mut guarded = all_guarded(found, &keys)?;
-    guarded.retain(|key, guarded| guarded.was_removed && marks.get(key) != Some(&guarded.newest));
-    let has_no_answer =
-        |found: &Result<Guarded, NotGuarded>| found.as_ref().is_err_and(NotGuarded::is_unanswered);
-    if guarded.is_empty() || others.values().any(has_no_answer) {
-        all_guarded(others, &keys)?;
-    }
-    if guarded.is_empty() {
-        return Err(EthereumError::NothingAgain);
-    }
+    let guarded = added_again(read(&leader, &signer, unused).await, &keys, &marks)?;
     let answered = one_cluster(guarded.values())?.unwrap_or(owner.cluster);
     if answered != owner.cluster {
         return Err(EthereumError::OtherCluster { pinned: owner.cluster, answered });
@@ -202,6 +190,27 @@ pub async fn enroll_ethereum_again(config: &SignerConfig) -> Result<EnrolledKeys
         failures,
         refused: Vec::new(),
     })
+}
+
+/// The keys that were removed and added again with another history. An error if there is none, or an answer is missing.
+fn added_again(
+    answers: Answers,
+    keys: &BTreeMap<KeyId, PublicKey>,
+    marks: &Marks,
+) -> Result<BTreeMap<KeyId, Guarded>, EthereumError> {
+    // A key that was removed from the guard cluster permanently must not stop the others.
+    let (found, others): (BTreeMap<_, _>, _) = answers.into_iter().partition(|(_, found)| found.is_ok());
+    let mut guarded = all_guarded(found, keys)?;
+    guarded.retain(|key, guarded| guarded.was_removed && marks.get(key) != Some(&guarded.newest));
+    let has_no_answer =
+        |found: &Result<Guarded, NotGuarded>| found.as_ref().is_err_and(NotGuarded::is_unanswered);
+    if guarded.is_empty() || others.values().any(has_no_answer) {
+        all_guarded(others, keys)?;
+    }
+    if guarded.is_empty() {
+        return Err(EthereumError::NothingAgain);
+    }
+    Ok(guarded)
 }
 
 fn not_written(refusal: LocalRefusal) -> EthereumError {
@@ -332,5 +341,24 @@ mod tests {
         for clusters in [[2, 1, 1], [1, 2, 1], [1, 1, 2]] {
             one_cluster(clusters.map(guarded).iter()).unwrap_err();
         }
+    }
+
+    /// Otherwise, the command would report success, and some keys would keep their mistyped watermarks.
+    #[test]
+    fn no_key_begins_again_while_the_answer_for_another_is_missing() {
+        let again = Guarded {
+            cluster: ClusterId([1; 16]),
+            name: "eth-0".to_owned(),
+            state: KeyState::Active,
+            newest: EthereumRecord::default(),
+            was_removed: true,
+        };
+        let unanswered = NotGuarded::NoAnswer(GetKeyError::Unavailable { message: "no leader".to_owned() });
+        let mut answers =
+            Answers::from([(KeyId([1; 32]), Ok(again)), (KeyId([2; 32]), Err(NotGuarded::Unknown))]);
+        let begin = |answers| added_again(answers, &BTreeMap::new(), &Marks::new());
+        assert_eq!(begin(answers.clone()).unwrap().into_keys().collect::<Vec<_>>(), [KeyId([1; 32])]);
+        answers.insert(KeyId([3; 32]), Err(unanswered));
+        assert!(matches!(begin(answers), Err(EthereumError::NotGuarded { .. })));
     }
 }

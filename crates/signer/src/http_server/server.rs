@@ -141,9 +141,18 @@ pub(crate) struct Server {
 
 impl Server {
     /// Answers requests until `stop` is true. Then completes the running requests.
-    pub(crate) async fn run(self, handler: Arc<impl Handler>, mut stop: watch::Receiver<bool>) {
+    pub(crate) async fn run(self, handler: Arc<impl Handler>, stop: watch::Receiver<bool>) {
+        self.run_with(CONNECTIONS_MAX, handler, stop).await;
+    }
+
+    async fn run_with(
+        self,
+        connections_max: usize,
+        handler: Arc<impl Handler>,
+        mut stop: watch::Receiver<bool>,
+    ) {
         let Self { listener, https, hosts, origins, idle } = self;
-        let free_slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let free_slots = Arc::new(Semaphore::new(connections_max));
         let (hosts, origins) = (Arc::new(hosts), Arc::new(origins));
         let mut connections = JoinSet::new();
         loop {
@@ -273,6 +282,60 @@ impl<H: Handler> Connection<H> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_client::fake_guard::PATIENCE;
+    use tokio::io::AsyncWriteExt as _;
+    use tokio::net::TcpStream;
+    use tokio::sync::mpsc;
+    use tokio::time::Instant;
+
+    /// Reports each request. Never answers one for `/hang`.
+    struct Reporting(mpsc::Sender<String>);
+
+    impl Handler for Reporting {
+        const BODY_BYTES_MAX: usize = 1;
+
+        async fn answer(&self, asked: HttpRequest) -> Reply {
+            self.0.send(asked.path.clone()).await.unwrap();
+            if asked.path == "/hang" {
+                std::future::pending::<()>().await;
+            }
+            Reply { status: StatusCode::OK, content_type: "text/plain", body: String::new() }
+        }
+
+        fn reject(&self, why: Rejected) -> Reply {
+            panic!("{why:?}")
+        }
+    }
+
+    #[tokio::test]
+    async fn a_connection_over_the_limit_waits_and_a_request_that_hangs_does_not_prevent_the_shutdown() {
+        let listener = Listener::bind(([127, 0, 0, 1], 0).into()).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let (hosts, origins) = (Hosts::new(&["*".to_owned()]), Origins::new(&[]));
+        let server = Server { listener, https: None, hosts, origins, idle: 10 * PATIENCE };
+        let ((report, mut paths), (stop, stopping)) = (mpsc::channel(2), watch::channel(false));
+        let running = tokio::spawn(server.run_with(1, Arc::new(Reporting(report)), stopping));
+        let send = |path: &str| {
+            let request = format!("GET {path} HTTP/1.1\r\nHost: signer\r\n\r\n");
+            async move {
+                let mut stream = TcpStream::connect(address).await.unwrap();
+                stream.write_all(request.as_bytes()).await.unwrap();
+                stream
+            }
+        };
+        let first = send("/first").await;
+        assert_eq!(timeout(PATIENCE, paths.recv()).await.unwrap().unwrap(), "/first");
+        let _second = send("/hang").await;
+        timeout(Duration::from_millis(100), paths.recv()).await.unwrap_err();
+        drop(first);
+        assert_eq!(timeout(PATIENCE, paths.recv()).await.unwrap().unwrap(), "/hang");
+
+        tokio::time::pause();
+        let since = Instant::now();
+        stop.send_replace(true);
+        timeout(PATIENCE, running).await.expect("it does not stop").unwrap();
+        assert!(since.elapsed() >= Duration::from_secs(3), "a request can take 2.5 s");
+    }
 
     #[test]
     fn only_allowed_origins_are_answered() {

@@ -17,7 +17,7 @@ use interlock_chains::cometbft::{parse_sign_bytes, parse_sign_vote};
 use interlock_client::fake_guard::{Answer, CLUSTER, FakeGuard, PATIENCE};
 use interlock_client::{Channels, DrainOrder, Guard, KeyHealth, KeyView, LeaderClient, Window};
 use interlock_core::{ChainId, ChainIdentity, Epoch, Holder, Incarnation, Intent, KeyId, Protocol};
-use interlock_disk::sim::{Fault, FaultKind};
+use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
 use interlock_disk::{DirectoryLock, Disk as _, Operation, SimDisk};
 use interlock_privval::{
     BlockId, PartSetHeader, SignBytesRequest, SignVoteRequest, SignedMsgType, Timestamp, Vote,
@@ -26,6 +26,7 @@ use interlock_proto::{HolderSignature, HolderSignatures, Role};
 use std::os::fd::AsRawFd as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout};
 
@@ -74,6 +75,8 @@ struct World {
     guard: FakeGuard,
     key: KeyId,
     disk: SimDisk,
+    /// Holds the syncs of the watermark while it is closed.
+    syncs: Arc<Gate>,
     path: Arc<LeasedSigner>,
     view: watch::Sender<Option<KeyView>>,
     health: watch::Receiver<Vec<KeyHealth>>,
@@ -100,7 +103,9 @@ impl World {
             by_kind: false,
         };
         Watermark::create(&disk, Path::new("/"), &name, content).unwrap();
-        let watermark = Watermark::open(&disk, Path::new("/"), &name, key).unwrap();
+        let syncs = Arc::new(Gate::default());
+        let gated = GatedDisk::new(disk.clone(), &syncs);
+        let watermark = Watermark::open(&gated, Path::new("/"), &name, key).unwrap();
         let turn = SigningState { watermark, window: Window::new(CLUSTER, key, me.clone()), unsettled: None };
         let tls = guard.tls("alpha", Role::Signer).load().unwrap();
         let leader = LeaderClient::new(Channels::new(&guard.endpoints, &tls).unwrap());
@@ -126,7 +131,7 @@ impl World {
             undecided: Undecided::default(),
             state_lock: Arc::downgrade(&lock),
         });
-        Self { guard, key, disk, path, view, health, lock: Some(lock) }
+        Self { guard, key, disk, syncs, path, view, health, lock: Some(lock) }
     }
 
     /// Requests a prevote, and reports the answer like an adapter.
@@ -199,6 +204,32 @@ async fn an_unknown_outcome_leaves_a_mark_only_near_what_the_signer_or_the_guard
         assert!(matches!(world.sign(height, 1).await, Err(Refused::Unknown(_))));
         assert_eq!(world.durable().check(mark(height, 2)).is_err(), is_marked, "{approved:?} {height}");
     }
+}
+
+#[tokio::test]
+async fn an_approved_request_is_not_signed_if_its_answer_might_come_too_late() {
+    let world = World::new(0).await;
+    world.syncs.set_closed(true);
+    let slow_disk = async {
+        tokio::task::yield_now().await;
+        let too_late = Instant::now() + Duration::from_millis(world.path.timing.answer_deadline_ms - 45);
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        tokio::time::pause();
+        tokio::time::advance(too_late.saturating_duration_since(Instant::now())).await;
+        world.syncs.set_closed(false);
+        // A paused clock jumps forward whenever the runtime is idle.
+        let began = std::time::Instant::now();
+        while began.elapsed() < PATIENCE {
+            tokio::task::yield_now().await;
+        }
+    };
+    let answer = tokio::select! {
+        biased;
+        answer = world.sign(5, 1) => answer,
+        () = slow_disk => panic!("no answer"),
+    };
+    world.syncs.set_closed(false);
+    assert!(answer.as_ref().is_err_and(Refused::is_undecided), "{answer:?}");
 }
 
 #[tokio::test]
