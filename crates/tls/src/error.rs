@@ -1,5 +1,6 @@
 //! Why certificates cannot be used.
 
+use crate::damage::RESTORE;
 use crate::owner::OwnerError;
 use interlock_proto::{Identity, IdentityError};
 use std::io;
@@ -33,7 +34,7 @@ pub enum TlsError {
         mode: u32,
     },
     /// A certificate or a revocation list cannot be parsed.
-    #[error("malformed {what} {}: {reason}; issue a new one", path.display())]
+    #[error("malformed {what} {}: {reason}; {}", path.display(), remedy_for(what))]
     Malformed {
         /// Which of the files.
         what: &'static str,
@@ -45,12 +46,10 @@ pub enum TlsError {
     #[error("{} belongs to {found}, but this is {expected}: use the certificate of {expected}", path.display())]
     WrongOwner { path: PathBuf, found: Identity, expected: Identity },
     /// Certificate, key and CA do not match.
-    #[error("unusable certificate {}: {reason}; check that the key belongs to it",
-        path.display())]
+    #[error("unusable certificate {}: {reason}; correct [tls], or issue a new one", path.display())]
     Unusable {
         /// The certificate.
         path: PathBuf,
-        /// The TLS library's reason.
         reason: String,
     },
     /// A test connection with itself failed, so other connections would fail too.
@@ -64,7 +63,7 @@ pub enum TlsError {
         reason: String,
     },
     /// No CA in the same file signed this revocation list.
-    #[error("no CA in {} signed the revocation list in this file", path.display())]
+    #[error("no CA in {} signed the revocation list in this file; {}", path.display(), RESTORE)]
     ForeignList { path: PathBuf },
     /// The new revocation list is older than the current one, or is missing.
     #[error(
@@ -78,6 +77,11 @@ pub enum TlsError {
         /// The number of the new list, or "none".
         found: String,
     },
+}
+
+/// A new certificate does not repair the file of the CAs.
+fn remedy_for(what: &str) -> &'static str {
+    if what == "certificate" { "issue a new one" } else { RESTORE }
 }
 
 impl TlsError {

@@ -117,7 +117,14 @@ impl ServerCertVerifier for AnyServer {
 /// The reason with what to do. The text must be the same at each check of the files.
 pub(crate) fn describe(error: &Error) -> String {
     use CertificateError as Reason;
-    let Error::InvalidCertificate(reason) = error else { return error.to_string() };
+    let reason = match error {
+        Error::InvalidCertificate(reason) => reason,
+        Error::InvalidCertRevocationList(_) => {
+            return "the revocation list of its CA is not usable; check that the CA may sign such lists"
+                .to_owned();
+        }
+        _ => return "a test connection failed; issue it with `interlock pki issue`".to_owned(),
+    };
     match reason {
         Reason::Expired | Reason::ExpiredContext { .. } => "it has expired; renew it".to_owned(),
         Reason::NotValidYet | Reason::NotValidYetContext { .. } => {
@@ -130,6 +137,11 @@ pub(crate) fn describe(error: &Error) -> String {
         }
         Reason::UnknownIssuer => "no CA in the CA file issued it; use the right ca.pem, and add intermediate CAs to the certificate file"
             .to_owned(),
-        _ => error.to_string(),
+        Reason::BadSignature => {
+            "it is damaged, or another CA with the same name issued it; use the right ca.pem, or issue a new one"
+                .to_owned()
+        }
+        _ => "its names, algorithms or extensions are not supported; issue it with `interlock pki issue`"
+            .to_owned(),
     }
 }

@@ -12,6 +12,7 @@
 
 mod address;
 mod connector;
+mod damage;
 mod error;
 mod expiry;
 mod files;
@@ -36,6 +37,8 @@ pub use trust::{RevokedSerial, revoked_in};
 
 #[cfg(all(test, target_os = "linux"))]
 mod connector_tests;
+#[cfg(test)]
+mod damage_tests;
 #[cfg(test)]
 mod revocation_tests;
 #[cfg(test)]

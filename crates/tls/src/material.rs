@@ -5,6 +5,7 @@
 //! The identity in our certificate never changes, and no revocation is ever taken back.
 
 use crate::connector::Connector;
+use crate::damage;
 use crate::error::TlsError;
 use crate::expiry::{Expiry, Of, unix_seconds};
 use crate::files::{Contents, TlsFiles};
@@ -21,7 +22,7 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::rustls::client::danger::ServerCertVerifier as _;
-use tokio_rustls::rustls::client::{Resumption, WebPkiServerVerifier};
+use tokio_rustls::rustls::client::{Resumption, VerifierBuilderError, WebPkiServerVerifier};
 use tokio_rustls::rustls::crypto::ring::default_provider;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -307,12 +308,20 @@ impl TlsMaterial {
 
 fn owner(files: &TlsFiles, contents: &Contents) -> Result<Identity, TlsError> {
     let first = CertificateDer::from_pem_slice(&contents.cert)
-        .map_err(|error| malformed("certificate", files, error.to_string()))?;
+        .map_err(|error| malformed("certificate", files, damage::of_pem(&error)))?;
     owner_of(&first).map_err(|error| TlsError::of_owner(&files.cert, error))
 }
 
 fn malformed(what: &'static str, files: &TlsFiles, reason: String) -> TlsError {
     TlsError::Malformed { what, path: files.cert.clone(), reason }
+}
+
+fn unusable_trust(files: &TlsFiles, error: &VerifierBuilderError) -> TlsError {
+    let (what, reason) = match error {
+        VerifierBuilderError::InvalidCrl(_) => ("revocation list", "its format is not supported"),
+        _ => ("CA file", "it has no complete certificate"),
+    };
+    TlsError::Malformed { what, path: files.ca.clone(), reason: reason.to_owned() }
 }
 
 impl Current {
@@ -329,16 +338,18 @@ impl Current {
         trust.check_lists(&files.ca, known)?;
         let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&contents.cert)
             .collect::<Result<_, _>>()
-            .map_err(|error| malformed("certificate", files, error.to_string()))?;
+            .map_err(|error| malformed("certificate", files, damage::of_pem(&error)))?;
         // The library's error may contain text from the file, so it is dropped.
         let key = PrivateKeyDer::from_pem_slice(&contents.key).map_err(|_| TlsError::NotPem {
             what: "private key",
             path: files.key.clone(),
             expected: "PRIVATE KEY",
         })?;
-        let unusable = |reason: String| TlsError::Unusable { path: files.cert.clone(), reason };
-        let (clients, servers) = verifiers(&trust).map_err(unusable)?;
-        let tls = |error: Error| unusable(error.to_string());
+        let (clients, servers) = verifiers(&trust).map_err(|error| unusable_trust(files, &error))?;
+        let tls = |error: Error| TlsError::Unusable {
+            path: files.cert.clone(),
+            reason: damage::of_pair(&error).to_owned(),
+        };
         let server = Arc::new(server_config(&clients, chain.clone(), key.clone_key()).map_err(tls)?);
         let client = Arc::new(client_config(&servers, chain.clone(), key).map_err(tls)?);
         if let Err(Failure { role, error }) = handshake::check(owner, &server, &client, &servers) {
@@ -394,7 +405,9 @@ impl Current {
     }
 }
 
-fn verifiers(trust: &Trust) -> Result<(Arc<dyn ClientCertVerifier>, Arc<WebPkiServerVerifier>), String> {
+fn verifiers(
+    trust: &Trust,
+) -> Result<(Arc<dyn ClientCertVerifier>, Arc<WebPkiServerVerifier>), VerifierBuilderError> {
     let provider = Arc::new(default_provider());
     // A list only covers certificates of its own CA. For the other CAs, revocation is unknown.
     let clients =
@@ -402,14 +415,12 @@ fn verifiers(trust: &Trust) -> Result<(Arc<dyn ClientCertVerifier>, Arc<WebPkiSe
             .with_crls(trust.lists.iter().cloned())
             .only_check_end_entity_revocation()
             .allow_unknown_revocation_status()
-            .build()
-            .map_err(|error| error.to_string())?;
+            .build()?;
     let servers = WebPkiServerVerifier::builder_with_provider(Arc::clone(&trust.roots), provider)
         .with_crls(trust.lists.iter().cloned())
         .only_check_end_entity_revocation()
         .allow_unknown_revocation_status()
-        .build()
-        .map_err(|error| error.to_string())?;
+        .build()?;
     Ok((clients, servers))
 }
 

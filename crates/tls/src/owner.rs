@@ -1,5 +1,6 @@
 //! Reads certificates: their owner, number and dates.
 
+use crate::damage::{self, RESTORE};
 use interlock_proto::{Identity, IdentityError};
 use sha2::{Digest as _, Sha256};
 use tokio_rustls::rustls::pki_types::CertificateDer;
@@ -11,7 +12,7 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OwnerError {
     /// It is no certificate.
-    #[error("malformed: {0}")]
+    #[error("malformed: {0}; {remedy}", remedy = RESTORE)]
     Malformed(String),
     /// It has no DNS name at all.
     #[error("it has no DNS name")]
@@ -44,7 +45,7 @@ fn parse(der: &[u8]) -> Result<X509Certificate<'_>, OwnerError> {
     match X509Certificate::from_der(der) {
         Ok(([], certificate)) => Ok(certificate),
         Ok((rest, _)) => Err(OwnerError::Malformed(format!("{} bytes follow it", rest.len()))),
-        Err(error) => Err(OwnerError::Malformed(error.to_string())),
+        Err(_) => Err(OwnerError::Malformed(damage::CERTIFICATE.to_owned())),
     }
 }
 
@@ -64,8 +65,9 @@ pub fn owner_of(der: &[u8]) -> Result<Identity, OwnerError> {
 }
 
 fn owner(certificate: &X509Certificate<'_>) -> Result<Identity, OwnerError> {
-    let names =
-        certificate.subject_alternative_name().map_err(|error| OwnerError::Malformed(error.to_string()))?;
+    let names = certificate
+        .subject_alternative_name()
+        .map_err(|_| OwnerError::Malformed("its list of names is damaged".to_owned()))?;
     let names = names.iter().flat_map(|extension| &extension.value.general_names);
     let mut wrong = OwnerError::NoName;
     for name in names {
@@ -97,6 +99,8 @@ pub fn facts_of(der: &[u8]) -> Result<CertificateFacts, OwnerError> {
 /// The certificates in a PEM text, in DER.
 pub fn certificates_in(pem: &[u8]) -> Result<Vec<Vec<u8>>, OwnerError> {
     CertificateDer::pem_slice_iter(pem)
-        .map(|found| found.map(|der| der.to_vec()).map_err(|error| OwnerError::Malformed(error.to_string())))
+        .map(|found| {
+            found.map(|der| der.to_vec()).map_err(|error| OwnerError::Malformed(damage::of_pem(&error)))
+        })
         .collect()
 }

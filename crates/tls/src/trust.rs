@@ -1,5 +1,6 @@
 //! The trusted CAs and their revocation lists.
 
+use crate::damage::{self, RESTORE};
 use crate::error::TlsError;
 use crate::expiry::{Expiry, Of};
 use crate::owner::facts_of;
@@ -43,27 +44,26 @@ impl Trust {
     /// Parses the text of a file. Every list in it must be signed by a CA in it.
     pub(crate) fn parse(path: &Path, pem: &[u8]) -> Result<Self, TlsError> {
         let malformed = |what, reason: String| TlsError::Malformed { what, path: path.to_owned(), reason };
-        let authority = |reason: String| malformed("CA certificate", reason);
+        let authority = || malformed("CA certificate", damage::CERTIFICATE.to_owned());
         let list = |reason: String| malformed("revocation list", reason);
         let (mut roots, mut certificates) = (RootCertStore::empty(), Vec::new());
         let mut first_expiry = i64::MAX;
         for certificate in CertificateDer::pem_slice_iter(pem) {
-            let certificate = certificate.map_err(|error| authority(error.to_string()))?;
-            let facts = facts_of(&certificate).map_err(|error| authority(error.to_string()))?;
+            // The damaged block may also be a revocation list.
+            let certificate = certificate.map_err(|error| malformed("CA file", damage::of_pem(&error)))?;
+            let facts = facts_of(&certificate).map_err(|_| authority())?;
             first_expiry = first_expiry.min(facts.until_unix_seconds);
-            roots.add(certificate.clone()).map_err(|error| authority(error.to_string()))?;
+            roots.add(certificate.clone()).map_err(|_| authority())?;
             certificates.push(certificate);
         }
         let parsed: Vec<X509Certificate<'_>> = certificates
             .iter()
             .map(|der| X509Certificate::from_der(der).map(|(_, parsed)| parsed))
             .collect::<Result<_, _>>()
-            .map_err(|error| authority(error.to_string()))?;
+            .map_err(|_| authority())?;
         let mut newest: BTreeMap<Vec<u8>, InForce> = BTreeMap::new();
-        for der in CertificateRevocationListDer::pem_slice_iter(pem) {
-            let der = der.map_err(|error| list(error.to_string()))?;
-            let (_, parsed_list) =
-                CertificateRevocationList::from_der(&der).map_err(|error| list(error.to_string()))?;
+        for der in lists_in(pem).map_err(list)? {
+            let parsed_list = parse_list(&der).map_err(list)?;
             let issuer = parsed_list.issuer().as_raw();
             let signed = parsed.iter().any(|authority| {
                 authority.subject().as_raw() == issuer
@@ -112,6 +112,26 @@ impl Trust {
     }
 }
 
+/// The revocation lists in a PEM text.
+fn lists_in(pem: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, String> {
+    let lists = CertificateRevocationListDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
+    let lists = lists.map_err(|error| damage::of_pem(&error))?;
+    // The library skips a block without a correct BEGIN line. Its revocations would be lost.
+    let text = String::from_utf8_lossy(pem);
+    let markers = text.matches("X509 CRL-----").count();
+    if markers > 2 * lists.len() {
+        return Err("a revocation list has a damaged BEGIN or END line".to_owned());
+    }
+    Ok(lists)
+}
+
+fn parse_list(der: &[u8]) -> Result<CertificateRevocationList<'_>, String> {
+    match CertificateRevocationList::from_der(der) {
+        Ok(([], list)) => Ok(list),
+        _ => Err(damage::LIST.to_owned()),
+    }
+}
+
 /// Whether `number` is larger than `than`.
 fn is_newer(number: &[u8], than: &[u8]) -> bool {
     let significant =
@@ -123,12 +143,12 @@ fn is_newer(number: &[u8], than: &[u8]) -> bool {
 /// The entries of all revocation lists in a PEM text, and the highest of their numbers.
 ///
 /// # Errors
-/// A text that says what is wrong with a list.
+/// A text that says what is wrong with a list, and what to do.
 pub fn revoked_in(pem: &[u8]) -> Result<(Vec<RevokedSerial>, u64), String> {
     let (mut entries, mut newest) = (Vec::new(), 0);
-    for der in CertificateRevocationListDer::pem_slice_iter(pem) {
-        let der = der.map_err(|error| error.to_string())?;
-        let (_, list) = CertificateRevocationList::from_der(&der).map_err(|error| error.to_string())?;
+    let with_remedy = |cause: String| format!("{cause}; {RESTORE}");
+    for der in lists_in(pem).map_err(with_remedy)? {
+        let list = parse_list(&der).map_err(with_remedy)?;
         entries.extend(list.iter_revoked_certificates().map(|entry| RevokedSerial {
             serial: hex::encode(entry.raw_serial()),
             at_unix_seconds: entry.revocation_date.timestamp(),
@@ -136,7 +156,9 @@ pub fn revoked_in(pem: &[u8]) -> Result<(Vec<RevokedSerial>, u64), String> {
         let number = list.crl_number().map(|number| number.to_bytes_be()).unwrap_or_default();
         let number =
             number.iter().try_fold(0_u64, |sum, byte| sum.checked_mul(256).map(|sum| sum + u64::from(*byte)));
-        newest = newest.max(number.ok_or("its number does not fit 64 bits")?);
+        let too_high =
+            "the number of a revocation list does not fit 64 bits; use the tool that made this list";
+        newest = newest.max(number.ok_or(too_high)?);
     }
     Ok((entries, newest))
 }
