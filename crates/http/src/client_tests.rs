@@ -274,3 +274,41 @@ fn a_thread_can_wait_for_it() {
         assert_eq!(seen.blocking_recv().unwrap().0, connection);
     }
 }
+
+#[test]
+fn damaged_files_are_explained_in_plain_words() {
+    let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new());
+    let path = directory.path().join("ca.pem");
+    let (certificate, key) = authority.sign();
+    let (ca, chain, key) = (authority.pem(), certificate.pem(), key.serialize_pem());
+    for (ca, chain, expected) in [
+        (ca.clone() + &ca[..100], chain.clone(), "damaged or incomplete; restore"),
+        (ca.clone(), chain[..100].to_owned(), "damaged or incomplete; restore"),
+        (ca.clone(), String::new(), "has no certificate"),
+        (ca.clone(), authority.sign().0.pem(), "the key does not belong to it"),
+    ] {
+        std::fs::write(&path, ca).unwrap();
+        let certificate = Some(ClientCertificate { chain: chain.as_bytes(), key: key.as_bytes() });
+        let settings = Settings { authorities: Some(&path), certificate, ..SETTINGS };
+        let error = Client::new("https://localhost".parse().unwrap(), &settings).unwrap_err();
+        assert!(error.to_string().contains(expected), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_connection_that_was_idle_for_long_is_not_used_again() {
+    let (address, mut seen) = server(None, &[OK; 4]).await;
+    let client = client(&format!("http://{address}"), &SETTINGS);
+    for (idle, connection) in [(Duration::ZERO, 1), (IDLE_MAX / 2, 1), (IDLE_MAX / 2, 1), (IDLE_MAX, 2)] {
+        tokio::time::pause();
+        tokio::time::advance(idle).await;
+        tokio::time::resume();
+        assert_eq!(body(&client).await.unwrap(), "ok");
+        assert_eq!(seen.recv().await.unwrap().0, connection, "after {idle:?}");
+    }
+}
+
+#[test]
+fn a_secret_header_is_not_printed() {
+    assert!(!format!("{:?}", secret_header("t0ken").unwrap()).contains("t0ken"));
+}

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::pem::PemObject as _;
+use tokio_rustls::rustls::pki_types::pem::{self, PemObject as _};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore};
 
 /// Environment variable with the path of another file of public CAs. OpenSSL uses the same variable.
 const SYSTEM_FILE: &str = "SSL_CERT_FILE";
@@ -45,7 +45,7 @@ pub(crate) fn connector(
     let mut roots = RootCertStore::empty();
     let certificates = CertificateDer::pem_file_iter(&path).map_err(|error| unreadable(error.to_string()))?;
     for certificate in certificates {
-        let certificate = certificate.map_err(|error| unreadable(error.to_string()))?;
+        let certificate = certificate.map_err(|error| unreadable(pem_problem(&error)))?;
         // A file of the system may have a certificate that this library rejects. The others still count.
         let _skipped = roots.add(certificate);
     }
@@ -61,12 +61,30 @@ pub(crate) fn connector(
         Some(ClientCertificate { chain, key }) => {
             let unusable = |reason: String| TargetError::ClientCertificate { reason };
             let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<Vec<_>, _>>();
-            let chain = chain.map_err(|error| unusable(error.to_string()))?;
+            let chain = chain.map_err(|error| unusable(pem_problem(&error)))?;
             // The original error may quote the key, so it is not used.
             let key = PrivateKeyDer::from_pem_slice(key)
                 .map_err(|_| unusable("its key is not a PEM private key".to_owned()))?;
-            config.with_client_auth_cert(chain, key).map_err(|error| unusable(error.to_string()))?
+            config
+                .with_client_auth_cert(chain, key)
+                .map_err(|error| unusable(pair_problem(&error).to_owned()))?
         }
     };
     Ok(TlsConnector::from(Arc::new(config)))
+}
+
+/// The texts of the library have names of Rust types and lists of bytes.
+fn pem_problem(error: &pem::Error) -> String {
+    match error {
+        pem::Error::Io(_) => error.to_string(),
+        _ => "the file is damaged or incomplete; restore it from a good copy".to_owned(),
+    }
+}
+
+fn pair_problem(error: &Error) -> &'static str {
+    match error {
+        Error::InconsistentKeys(_) => "the key does not belong to it; configure the files of one certificate",
+        Error::NoCertificatesPresented => "its file has no certificate; configure a PEM file",
+        _ => "it or its key is damaged, or of a type that is not supported; issue a new one",
+    }
 }
