@@ -24,7 +24,7 @@ pub(super) fn why_locked(keystore: &Path) -> Option<String> {
                 return Some(format!("a running validator client uses it: {remedy}"));
             }
         }
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+        Err(error) if is_absent(&error) => {}
         Err(error) => {
             return Some(format!(
                 "a validator client may use it: {} cannot be read: {error}",
@@ -37,6 +37,11 @@ pub(super) fn why_locked(keystore: &Path) -> Option<String> {
     let locked = fcntl_lock(&file, FlockOperation::NonBlockingLockShared);
     matches!(locked, Err(Errno::AGAIN | Errno::ACCESS))
         .then(|| "a running validator client has locked it: stop that client".to_owned())
+}
+
+/// Whether this error proves that there is no lock file. A client of another user may have one that we cannot open.
+fn is_absent(error: &std::io::Error) -> bool {
+    error.kind() == std::io::ErrorKind::NotFound
 }
 
 fn lock_file(keystore: &Path) -> PathBuf {
@@ -94,6 +99,14 @@ mod tests {
         std::fs::remove_file(&lock).unwrap();
         std::os::unix::fs::symlink(&lock, &lock).unwrap();
         assert!(why_locked(&keystore).unwrap().contains("may use it"), "the lock cannot be read");
+    }
+
+    #[test]
+    fn a_lock_file_that_cannot_be_opened_is_not_absent() {
+        assert!(is_absent(&Errno::NOENT.into()));
+        for error in [Errno::ACCESS, Errno::PERM, Errno::IO, Errno::MFILE, Errno::STALE, Errno::INTR] {
+            assert!(!is_absent(&error.into()), "{error}");
+        }
     }
 
     #[test]

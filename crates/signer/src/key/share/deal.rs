@@ -132,7 +132,7 @@ pub(crate) async fn deal(
     let made = dealing.run(&mut rounds, old.as_ref(), &new_file).await;
     let replaced = made.and_then(|(public_key, signers)| {
         let old_file = old.is_some().then_some(old_file);
-        replace(dealing.file, &new_file, old_file.as_deref())
+        replace(&RealDisk, dealing.file, &new_file, old_file.as_deref())
             .map_err(|error| unconfirmed(&new_file, error.into()))?;
         Ok(NewShare {
             public_key,
@@ -146,12 +146,17 @@ pub(crate) async fn deal(
     replaced
 }
 
-fn replace(file: &Path, new_file: &Path, old_file: Option<&Path>) -> Result<(), DiskError> {
+fn replace(disk: &dyn Disk, file: &Path, new_file: &Path, old_file: Option<&Path>) -> Result<(), DiskError> {
     if let Some(old_file) = old_file {
-        RealDisk.rename(file, old_file)?;
+        disk.rename(file, old_file)?;
     }
-    RealDisk.rename(new_file, file)?;
-    RealDisk.sync_dir(file.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new(".")))
+    disk.rename(new_file, file)?;
+    disk.sync_dir(file.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new(".")))
+}
+
+/// The same file. A bare name has an empty parent, which cannot be synced.
+fn with_directory(file: &Path) -> PathBuf {
+    Path::new(".").join(file)
 }
 
 fn unconfirmed(file: &Path, source: DealingError) -> DealingError {
@@ -169,7 +174,7 @@ impl Dealing<'_> {
         let introduced = self.introduce(rounds, old).await?;
         let signers = order_of(&introduced);
         let share = self.make_share(rounds, &introduced, &signers, old).await?;
-        replace_file(&RealDisk, new_file, share.to_text().as_bytes())?;
+        replace_file(&RealDisk, &with_directory(new_file), share.to_text().as_bytes())?;
         if let Err(error) = self.try_all_sets(rounds, &signers, new_file).await {
             // No signer can finish without the last letter of this one.
             RealDisk.remove(new_file)?;

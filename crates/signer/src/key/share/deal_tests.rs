@@ -5,6 +5,7 @@ use crate::key::credential::tests::secret_file;
 use crate::key::share::listen::serve_on;
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::Pki;
+use interlock_disk::SimDisk;
 use interlock_proto::Role;
 use interlock_proto::cosigner::dealer_client::DealerClient;
 use interlock_proto::cosigner::dealer_server::{Dealer, DealerServer};
@@ -254,5 +255,40 @@ fn signers_without_a_usable_id_get_the_free_ones() {
             |id: Option<u16>| Introduction { split: String::new(), old: id.map(|id| (id, [1; 32])), run: 0 };
         let introduced = NAMES.map(signer).into_iter().zip(ids.map(introduction)).collect();
         assert_eq!(order_of(&introduced), expected.map(signer), "{ids:?}");
+    }
+}
+
+#[test]
+fn a_power_cut_loses_no_share_and_takes_no_replacement_back() {
+    let directory = Path::new("/keys");
+    let [file, new_file, old_file] = ["share", "share.new", "share.old"].map(|name| directory.join(name));
+    let (old, new) = (Some(b"old".to_vec()), Some(b"new".to_vec()));
+    for (has_old, steps) in [true, false].into_iter().flat_map(|has_old| (0..8).map(move |at| (has_old, at)))
+    {
+        let disk = SimDisk::new();
+        disk.create_dir(directory).unwrap();
+        disk.sync_dir(Path::new("/")).unwrap();
+        if has_old {
+            replace_file(&disk, &file, b"old").unwrap();
+        }
+        replace_file(&disk, &new_file, b"new").unwrap();
+        disk.cut_after(steps);
+        let replaced = replace(&disk, &file, &new_file, has_old.then_some(old_file.as_path()));
+        let durable = disk.durable_copy(directory);
+        let found = [&file, &new_file, &old_file].map(|path| durable.contents(path));
+        assert!(found.contains(&new) && found.contains(&old) == has_old, "{steps}: {found:?}");
+        match replaced {
+            Ok(()) => assert_eq!(found, [new.clone(), None, old.clone().filter(|_| has_old)], "{steps}"),
+            Err(error) => assert!(steps < 7, "{error}"),
+        }
+    }
+}
+
+/// With `--config signer.toml`, a relative `file` stays a bare name.
+#[test]
+fn each_share_file_has_a_directory_to_sync() {
+    for (file, directory) in [("share.new", "."), ("keys/share.new", "./keys"), ("/keys/share.new", "/keys")]
+    {
+        assert_eq!(with_directory(Path::new(file)).parent(), Some(Path::new(directory)));
     }
 }

@@ -7,8 +7,10 @@ use crate::key::stand_in::{Asked, Said, impatient, refused, serve, unavailable};
 use crate::key::{Key, KeyPlace};
 use crate::run::keep_token;
 use ed25519_dalek::{Signer as _, SigningKey};
+use interlock_client::fake_guard::Pki;
 use interlock_client::unix_seconds;
 use interlock_core::{ChainIdentity, KeyId};
+use interlock_proto::Role;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::time::SystemTime;
@@ -446,4 +448,31 @@ fn a_token_is_renewed_only_if_that_is_wanted_and_possible() {
     assert_eq!(look(false, true, 60, 403), Some((Some(60), 20)));
     assert_eq!(look(true, false, 60, 403), Some((Some(60), 20)));
     assert_eq!(look(true, true, 0, 403), Some((None, HOUR)));
+}
+
+/// No request is sent: the files are checked before the first connection.
+#[test]
+fn the_configured_ca_and_client_certificate_are_used() {
+    let (rig, pki) = (Rig::new(), Pki::new());
+    let [ours, other] = ["alpha", "beta"].map(|name| pki.files(name, Role::Signer));
+    let absent = rig.directory.path().join("absent.pem");
+    let connect = |ca: &Path, client: Option<(&PathBuf, &PathBuf)>| {
+        let mut text = rig.settings("val", 1).replace("http:", "https:");
+        text = format!("{text}\nca_file = '{}'", ca.display());
+        if let Some((certificate, key)) = client {
+            let (certificate, key) = (certificate.display(), key.display());
+            text = format!("{text}\nclient_cert_file = '{certificate}'\nclient_key_file = '{key}'");
+        }
+        fields(&text).unwrap().connect()
+    };
+    for client in [None, Some((&ours.cert, &ours.key))] {
+        connect(&ours.ca, client).unwrap();
+        assert!(refused(connect(&absent, client)).contains("absent.pem"), "no other CA is trusted instead");
+    }
+    assert!(refused(connect(&ours.ca, Some((&absent, &ours.key)))).contains("client_cert_file"));
+    assert!(
+        refused(connect(&ours.ca, Some((&ours.cert, &other.key)))).contains("unusable client certificate")
+    );
+    std::fs::set_permissions(&ours.key, std::os::unix::fs::PermissionsExt::from_mode(0o644)).unwrap();
+    assert!(refused(connect(&ours.ca, Some((&ours.cert, &ours.key)))).contains("chmod 600"));
 }
