@@ -37,6 +37,8 @@ mod shutdown;
 mod signer;
 mod signing_history;
 mod status;
+#[cfg(test)]
+mod test_disk;
 pub mod tools;
 mod web3signer;
 

@@ -3,9 +3,9 @@
 //! Use this for certificates and their keys: if one is lost, a new certificate replaces it. Only the `disk` crate
 //! writes the state that signing depends on.
 
-use std::fs::{File, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 pub(crate) struct NewFile<'a> {
@@ -39,9 +39,7 @@ pub(crate) fn create_all(directory: &Path, files: &[NewFile<'_>]) -> Result<(), 
         }
         created.push(&file.path);
     }
-    File::open(directory)
-        .and_then(|directory| directory.sync_all())
-        .map_err(|source| NewFileError::Write { path: directory.to_owned(), source })
+    sync_directory(directory).map_err(|source| NewFileError::Write { path: directory.to_owned(), source })
 }
 
 /// Creates or replaces all files. Each file is replaced completely, and all drafts are on disk before the first rename.
@@ -63,9 +61,31 @@ pub(crate) fn replace_all(directory: &Path, files: &[NewFile<'_>]) -> Result<(),
         let _best_effort = std::fs::remove_file(draft);
     }
     placed?;
-    File::open(directory)
-        .and_then(|directory| directory.sync_all())
-        .map_err(|source| failed(directory, source))
+    sync_directory(directory).map_err(|source| failed(directory, source))
+}
+
+/// Creates a private directory and its missing parents. A power cut does not lose them.
+pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
+    let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
+    let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
+    DirBuilder::new().recursive(true).mode(0o700).create(path)?;
+    missing.into_iter().try_for_each(|created| sync_directory(parent(created)))
+}
+
+/// The directory that contains this path.
+pub(crate) fn parent(path: &Path) -> &Path {
+    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
+    sync(&File::open(directory)?)
+}
+
+fn sync(file: &File) -> io::Result<()> {
+    file.sync_all()?;
+    #[cfg(test)]
+    crate::test_disk::synced(file);
+    Ok(())
 }
 
 fn draft_of(path: &Path) -> PathBuf {
@@ -103,12 +123,13 @@ fn create(file: &NewFile<'_>) -> Result<(), NewFileError> {
 fn write_draft(draft: &Path, file: &NewFile<'_>) -> io::Result<()> {
     let mut opened = OpenOptions::new().write(true).create_new(true).mode(file.mode).open(draft)?;
     opened.write_all(file.text.as_bytes())?;
-    opened.sync_all()
+    sync(&opened)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_disk::assert_synced;
 
     fn file(path: PathBuf) -> NewFile<'static> {
         NewFile { path, mode: 0o600, text: "new" }
@@ -132,5 +153,38 @@ mod tests {
         let names: Vec<_> =
             std::fs::read_dir(directory.path()).unwrap().map(|e| e.unwrap().file_name()).collect();
         assert_eq!(names, ["only"]);
+    }
+
+    #[test]
+    fn a_power_cut_loses_no_new_directory_and_no_new_or_replaced_file() {
+        let scratch = tempfile::tempdir().unwrap();
+        let directory = scratch.path().join("outer/inner");
+        create_directory(&directory).unwrap();
+        let (first, second) = (directory.join("first"), directory.join("second"));
+        create_all(&directory, &[file(first.clone()), file(second)]).unwrap();
+        assert_synced(scratch.path());
+        replace_all(&directory, &[NewFile { text: "newer", ..file(first) }]).unwrap();
+        assert_synced(scratch.path());
+        assert_eq!(parent(Path::new("name")), Path::new("."));
+    }
+
+    #[test]
+    fn a_failed_fsync_is_an_error() {
+        // A pipe has no fsync.
+        let (_reader, writer) = io::pipe().unwrap();
+        sync(&File::from(std::os::fd::OwnedFd::from(writer))).unwrap_err();
+    }
+
+    #[test]
+    fn a_file_that_cannot_be_written_leaves_the_others_as_they_were() {
+        let scratch = tempfile::tempdir().unwrap();
+        let first = scratch.path().join("first");
+        let files = [file(first.clone()), file(scratch.path().join("missing/second"))];
+        let count = || std::fs::read_dir(scratch.path()).unwrap().count();
+        create_all(scratch.path(), &files).unwrap_err();
+        assert_eq!(count(), 0);
+        std::fs::write(&first, "old").unwrap();
+        replace_all(scratch.path(), &files).unwrap_err();
+        assert_eq!((count(), std::fs::read_to_string(&first).unwrap().as_str()), (1, "old"));
     }
 }

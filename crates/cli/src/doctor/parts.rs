@@ -231,3 +231,45 @@ async fn check_health(address: SocketAddr) -> Result<(), String> {
     let text = answer.body.map(|body| String::from_utf8_lossy(&body).trim().replace('\n', "; "));
     Err(text.unwrap_or_else(|_| answer.status.to_string()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{BufRead as _, BufReader, Write as _};
+
+    #[test]
+    fn a_certificate_is_a_warning_in_its_last_month_and_wrong_in_its_last_week() {
+        let scratch = tempfile::tempdir().unwrap();
+        let ca = crate::pki::create_authority(scratch.path(), 100).unwrap();
+        for (days, expected) in [(40, vec![]), (20, vec!["warning"]), (3, vec!["WRONG"])] {
+            let identity = crate::pki::parse_identity("signer", &format!("s{days}")).unwrap();
+            let cert = crate::pki::issue_certificate(scratch.path(), &identity, days).unwrap();
+            let tls = TlsFiles { ca: ca.clone(), key: cert.with_extension("key"), cert };
+            let results: Vec<&str> = expiries("signer", &tls).iter().map(|found| found.result).collect();
+            assert_eq!(results, expected, "{days} days");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_running_service_is_good_only_if_it_says_that_it_is_ready() {
+        let process = Process { id: 1, directory: None, web3signer: None };
+        for (answer, expected) in [
+            ("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", "good"),
+            ("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 9\r\n\r\nno leader", "WRONG"),
+            ("", "WRONG"),
+        ] {
+            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+            let address = listener.local_addr().ok();
+            std::thread::spawn(move || {
+                let (mut stream, _) = listener.accept().unwrap();
+                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
+                let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
+                assert!(head[0].starts_with("GET /readyz "), "{head:?}");
+                stream.write_all(answer.as_bytes()).unwrap();
+            });
+            let findings = check_process("node", Some(&process), &[address], address).await;
+            let results: Vec<_> = findings.iter().map(|found| (found.check, found.result)).collect();
+            assert_eq!(results, [(PROCESS, "good"), (HEALTH, expected)], "{findings:?}");
+        }
+    }
+}

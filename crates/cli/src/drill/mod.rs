@@ -90,13 +90,17 @@ pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
         Ok(back) => (Some(back), None),
         Err(error) => (None, Some(drill.describe_holder(&error).await)),
     };
-    let problems = [lost, there.problem.clone(), back.as_ref().and_then(|back| back.problem.clone())];
-    let problems: Vec<String> = problems.into_iter().flatten().collect();
+    let problems = problems_of(lost, &there, back.as_ref());
     let key_id = interlock_proto::key_id(&key.key_id)?.to_string();
     let (key_name, ok) = (args.name.clone(), problems.is_empty());
     let view = DrillView { key: args.name.clone(), key_name, key_id, there, back, ok };
     output::show(args.output, &view, draw)?;
     if problems.is_empty() { Ok(()) } else { Err(CliError::Drill { problem: problems.join("; ") }) }
+}
+
+/// All that went wrong. `lost` says why the lease did not come back.
+fn problems_of(lost: Option<String>, there: &OneFailoverView, back: Option<&OneFailoverView>) -> Vec<String> {
+    [lost, there.problem.clone(), back.and_then(|back| back.problem.clone())].into_iter().flatten().collect()
 }
 
 /// The signer that holds the lease before the drill.

@@ -45,3 +45,13 @@ fn whatever_did_not_go_well_is_said() {
     let unread = OneFailoverView::read("alpha", &moved(DrainOutcome::Finished), Err("disk".into()), true);
     assert!(problem(unread).contains("no data about beta: disk"));
 }
+
+#[test]
+fn one_missed_height_in_either_failover_fails_the_drill() {
+    let [good, missed] = [10, 11].map(|first| leg(DrainOutcome::GaveBack, Some(9), Some(first), true));
+    assert!(problems_of(None, &good, Some(&good)).is_empty());
+    for (there, back) in [(&missed, &good), (&good, &missed)] {
+        assert_eq!(problems_of(None, there, Some(back)), ["1 heights were missed before beta signed"]);
+    }
+    assert_eq!(problems_of(Some("it did not return".to_owned()), &good, None), ["it did not return"]);
+}

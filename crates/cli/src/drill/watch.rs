@@ -124,3 +124,94 @@ fn height_of(action: &Action, verdict: &Verdict) -> Option<u64> {
         _ => None,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_core::cometbft::{CometbftClaim, CometbftIntent, Position, Step, Timestamp};
+    use interlock_core::command::AddKey;
+    use interlock_core::{ChainId, ChainIdentity, Claim, ClusterId, Command, Digest, Incarnation, Intent};
+    use interlock_core::{LogPosition, NodeName, Policy, PublicKey, Reason, SignerId, State};
+    use interlock_node::AuditRecord;
+
+    fn holder(signer: &str) -> Holder {
+        Holder { signer: SignerId::parse(signer).unwrap(), incarnation: Incarnation([1; 16]) }
+    }
+
+    fn grant(to: &str, epoch: u64) -> Action {
+        let reason = Reason::parse("operator ops: drill").unwrap();
+        Action::Handover { expected_epoch: Epoch(epoch - 1), to: holder(to), reason, grounds: None }
+    }
+
+    fn vote(signer: &str, epoch: u64, height: u64) -> Action {
+        let intent = Intent::Cometbft(CometbftIntent {
+            position: Position { height, round: 0, step: Step::Prevote },
+            block: Some(Digest([1; 32])),
+            payload: Digest([1; 32]),
+            timestamp: Timestamp { seconds: 3, nanos: 0 },
+            node: NodeName::parse("node").unwrap(),
+        });
+        Action::Approve { holder: holder(signer), epoch: Epoch(epoch), intent }
+    }
+
+    /// What the trail shows about the grant of this epoch to beta. The real rules decide one action every 10 ms.
+    fn seen(epoch: u64, actions: Vec<Action>) -> Timing {
+        let cluster = ClusterId([1; 16]);
+        let add = AddKey {
+            name: "val".parse().unwrap(),
+            chain: ChainIdentity::Cometbft(ChainId::parse("chain-1").unwrap()),
+            public_key: PublicKey::new(&[7; 32]).unwrap(),
+            signers: vec![holder("alpha").signer, holder("beta").signer],
+            claim: Claim::Cometbft(CometbftClaim::floor(10)),
+            policy: Policy { window_heights: 5, ..Policy::default() },
+            removed_version: None,
+            old_cluster: None,
+        };
+        let (mut state, add) = (State::genesis(cluster), add.into_command(cluster));
+        let added = state.apply(LogPosition { log_index: 1, item: 0 }, &add);
+        assert!(matches!(added, Verdict::Changed { .. }), "{added:?}");
+        let (holder, epoch) = (&holder("beta"), Epoch(epoch));
+        let mut trail = Trail { holder, epoch, granted: false, granted_at_ms: None, seen: Timing::default() };
+        for (log_index, action) in (2..).zip(actions) {
+            let (at, command) =
+                (LogPosition { log_index, item: 0 }, Command { cluster, key: add.key, action });
+            let verdict = state.apply(at, &command);
+            let (chain, applied_at_ms) = (state.audit_chain(), Some(log_index * 10));
+            let record = AuditRecord { at, command, verdict, chain, applied_at_ms };
+            trail.read(&StoredRecord { record, before: None });
+        }
+        trail.seen
+    }
+
+    #[test]
+    fn the_newest_approval_before_the_grant_and_the_first_after_it_count() {
+        let earlier_lease = [grant("beta", 1), vote("beta", 1, 11)];
+        let before = [grant("alpha", 2), vote("alpha", 2, 12), vote("alpha", 2, 13), grant("beta", 3)];
+        let refused = [vote("alpha", 2, 14), vote("beta", 3, 5)];
+        let after = [vote("beta", 3, 15), vote("beta", 3, 16)];
+        let found = seen(3, [&earlier_lease[..], &before[..], &refused[..], &after[..]].concat());
+        assert_eq!(
+            found,
+            Timing { last_height: Some(13), first_height: Some(15), first_approval_ms: Some(30) }
+        );
+    }
+
+    #[test]
+    fn an_approval_of_a_later_holder_does_not_count() {
+        assert_eq!(
+            seen(1, vec![grant("beta", 1), grant("alpha", 2), vote("alpha", 2, 11)]),
+            Timing::default()
+        );
+    }
+
+    #[test]
+    fn a_reserved_window_counts_with_its_first_height() {
+        let reserve = |epoch, height| Action::Reserve {
+            holder: holder("beta"),
+            epoch: Epoch(epoch),
+            height,
+            up_to_height: height + 3,
+        };
+        assert_eq!(seen(1, vec![grant("beta", 1), reserve(7, 11), reserve(1, 12)]).first_height, Some(12));
+    }
+}

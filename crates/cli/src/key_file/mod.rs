@@ -124,5 +124,10 @@ mod tests {
         assert!(error.to_string().contains("exists already"), "{error}");
         assert_eq!(fs::read_to_string(&out).unwrap(), made);
         assert_eq!(fs::read_to_string(scratch.path().join("plain.key")).unwrap(), seed);
+
+        // The operator deletes the plain key next, so the new file must be read from the disk.
+        crate::test_disk::lose_files_named("lost.pem");
+        let error = encrypt(&EncryptArgs { out: scratch.path().join("lost.pem"), ..args }).unwrap_err();
+        assert!(matches!(error, CliError::KeyFile(_)), "{error}");
     }
 }

@@ -1,7 +1,7 @@
 //! `interlock key-file split` and `join`. Both have the whole key in memory, so they belong on an offline machine.
 
 use crate::error::CliError;
-use crate::new_files::{NewFile, create_all};
+use crate::new_files::{NewFile, create_all, create_directory, parent};
 use crate::output::{self, OutputFormat};
 use crate::pki::PkiError;
 use base64::Engine as _;
@@ -11,8 +11,6 @@ use interlock_core::SignerId;
 use interlock_signer::{NewKeyFiles, check_share_files, join_share_files, split_key_file};
 use serde::Serialize;
 use std::collections::BTreeSet;
-use std::fs::DirBuilder;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 /// The file of each signer, in its own directory.
@@ -126,10 +124,6 @@ pub(super) fn join(args: &JoinArgs) -> Result<(), CliError> {
     output::show(*output, &view, |view| format!("public key  {}\n", view.public_key))
 }
 
-fn parent(file: &Path) -> &Path {
-    file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
 /// Creates the directory of each file. If one exists already, nothing is created.
 fn make_directories(out: &Path, files: &[PathBuf]) -> Result<(), CliError> {
     if let Some(exists) = files.iter().map(|file| parent(file)).find(|path| path.symlink_metadata().is_ok()) {
@@ -137,7 +131,7 @@ fn make_directories(out: &Path, files: &[PathBuf]) -> Result<(), CliError> {
         return Err(CliError::InputFile { path: exists.to_owned(), problem });
     }
     let make = |path: &Path| {
-        let made = DirBuilder::new().recursive(true).mode(0o700).create(path);
+        let made = create_directory(path);
         made.map_err(|source| CliError::CannotWrite { path: path.to_owned(), source })
     };
     make(out)?;
@@ -147,6 +141,7 @@ fn make_directories(out: &Path, files: &[PathBuf]) -> Result<(), CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_disk::{assert_synced, lose_files_named};
     use std::fs;
     use std::os::unix::fs::PermissionsExt as _;
 
@@ -175,6 +170,7 @@ mod tests {
         assert!(!scratch.path().join("shares").exists(), "nothing is created after an error");
 
         split(&args(2, &signers)).unwrap();
+        assert_synced(&scratch.path().join("shares"));
         let file = |signer: &str| scratch.path().join("shares").join(signer).join(SHARE_FILE);
         let made = fs::read_to_string(file("beta")).unwrap();
         assert_eq!(fs::metadata(file("beta")).unwrap().permissions().mode() & 0o777, 0o600);
@@ -190,5 +186,10 @@ mod tests {
         assert!(join_of(vec![file("alpha")], "half.key").is_err());
         assert!(!scratch.path().join("half.key").exists());
         assert_eq!(fs::metadata(joined).unwrap().permissions().mode() & 0o777, 0o600);
+
+        // The other two shares sign together, but each share must be on the disk.
+        lose_files_named("gamma/share.json");
+        let error = split(&SplitArgs { out: scratch.path().join("lost"), ..args(2, &signers) }).unwrap_err();
+        assert!(matches!(error, CliError::Shares(_)), "{error}");
     }
 }

@@ -74,6 +74,11 @@ pub(super) async fn check(args: &SplitKeyArgs) -> Result<(), CliError> {
         };
         views.iter().map(line).collect()
     })?;
+    require_valid(&sets)
+}
+
+/// Shares that do not fit are worse than a signer that does not answer, so their error comes first.
+fn require_valid(sets: &[CheckedSet]) -> Result<(), CliError> {
     let missing = sets.iter().filter(|set| matches!(set.found, Err(TrialError::Missing(_)))).count();
     match sets.iter().filter(|set| set.found.is_err()).count() {
         0 => Ok(()),
@@ -107,4 +112,23 @@ pub(super) async fn make(args: &SplitKeyArgs, wanted: Wanted) -> Result<(), CliE
         ));
     }
     output::show(args.output, &view, |view| format!("public key  {}\n", view.public_key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_signer_hides_no_wrong_share() {
+        let set = |found| CheckedSet { signers: Vec::new(), found };
+        let missing = || set(Err(TrialError::Missing(String::new())));
+        require_valid(&[set(Ok(())), set(Ok(()))]).unwrap();
+        let error = require_valid(&[set(Ok(())), missing()]).unwrap_err();
+        assert!(matches!(error, CliError::CosignersMissing { missing: 1 }), "{error}");
+        let (refused, invalid) = (TrialError::Refused(String::new()), TrialError::Invalid(String::new()));
+        for wrong in [refused, invalid, TrialError::ThresholdTooHigh] {
+            let error = require_valid(&[missing(), set(Ok(())), missing(), set(Err(wrong))]).unwrap_err();
+            assert!(matches!(error, CliError::SharesWrong { wrong: 1 }), "{error}");
+        }
+    }
 }

@@ -3,13 +3,12 @@
 //! It never overwrites a file, and never leaves a file half written. Only the owner of a key file can read it.
 
 use super::PkiError;
-use crate::new_files::{NewFile, create_all};
+use crate::new_files::{NewFile, create_all, create_directory};
 use interlock_proto::Identity;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
     IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints,
 };
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use time::{Duration, OffsetDateTime};
 
@@ -23,10 +22,7 @@ const CLOCK_TOLERANCE: Duration = Duration::hours(1);
 
 /// Creates a CA in `directory`. Returns the path of its certificate.
 pub(crate) fn create_authority(directory: &Path, valid_days: u32) -> Result<PathBuf, PkiError> {
-    std::fs::DirBuilder::new()
-        .recursive(true)
-        .mode(0o700)
-        .create(directory)
+    create_directory(directory)
         .map_err(|source| PkiError::Directory { path: directory.to_owned(), source })?;
     let mut parameters = CertificateParams::new(Vec::new()).map_err(PkiError::Make)?;
     let mut number = [0; 8];
@@ -103,4 +99,21 @@ fn write_pair(directory: &Path, stem: &str, certificate: &str, key: &str) -> Res
         ],
     )?;
     Ok(certificate_path)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_disk::assert_synced;
+
+    #[test]
+    fn a_power_cut_loses_no_ca_and_no_certificate() {
+        let scratch = tempfile::tempdir().unwrap();
+        let directory = scratch.path().join("new/pki");
+        create_authority(&directory, 1).unwrap();
+        assert_synced(scratch.path());
+        let identity = Identity::new("alpha", interlock_proto::Role::Signer).unwrap();
+        issue_certificate(&directory, &identity, 1).unwrap();
+        assert_synced(scratch.path());
+    }
 }

@@ -10,7 +10,7 @@ mod machines;
 mod other_signer;
 
 use crate::error::CliError;
-use crate::new_files::{NewFile, NewFileError, create_all};
+use crate::new_files::{NewFile, NewFileError, create_all, parent, sync_directory};
 use crate::output;
 use crate::pki::{self, PkiError};
 use args::{GuardArg, SetupArgs, SignerArg};
@@ -56,6 +56,7 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
         let _best_effort = fs::remove_dir_all(&draft);
         return Err(error);
     }
+    sync(parent(&args.dir))?;
     report_created(args, &shares);
     converted.iter().flat_map(|converted| &converted.remarks).for_each(|remark| output::note(remark));
     output::show(args.output, &SetupView::of(args, cluster, &shares), |_| String::new())
@@ -238,7 +239,12 @@ fn make(directory: &Path, shares: &[Share], valid_days: u32) -> Result<(), CliEr
         let copy = certificate.with_extension("key");
         fs::remove_file(&copy).map_err(|source| write_error(&copy, source))?;
     }
-    Ok(())
+    sync(&authority)?;
+    sync(directory)
+}
+
+fn sync(directory: &Path) -> Result<(), CliError> {
+    sync_directory(directory).map_err(|source| write_error(directory, source))
 }
 
 fn make_directory(path: &Path) -> Result<(), CliError> {

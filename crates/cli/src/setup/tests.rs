@@ -27,6 +27,7 @@ fn every_machine_gets_a_configuration_that_a_start_would_take() {
     let scratch = tempfile::tempdir().unwrap();
     let directory = scratch.path().join("cluster");
     run(&args(directory.clone())).unwrap();
+    crate::test_disk::assert_synced(scratch.path());
     for id in 1..=3 {
         let text = read(&directory.join(format!("guard-{id}/node.toml"))).unwrap();
         let config: interlock_node::NodeConfig = toml::from_str(&text).unwrap();

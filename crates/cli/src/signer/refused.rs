@@ -4,7 +4,7 @@ use crate::error::CliError;
 use crate::output;
 use interlock_chains::ethereum::Network;
 use interlock_chains::ethereum::interchange::Interchange;
-use interlock_signer::{EnrollError, EnrolledKeys, NotGuarded};
+use interlock_signer::{EnrollError, EnrolledKeys, NotGuarded, RefusedKey};
 use std::path::Path;
 
 /// How many refused keys are shown.
@@ -29,7 +29,7 @@ pub(super) fn report_ethereum_keys(enrolled: &EnrolledKeys, state_dir: &Path) ->
     if refused.is_empty() {
         return Ok(());
     }
-    for key in refused.iter().take(SHOWN) {
+    for key in shown(refused) {
         let public_key = hex::encode(key.public_key.as_bytes());
         output::note(&format!("not enrolled: key 0x{public_key} {}", key.reason));
     }
@@ -64,12 +64,19 @@ pub(super) fn report_ethereum_keys(enrolled: &EnrolledKeys, state_dir: &Path) ->
     })
 }
 
+/// The first refused keys, and always the first one that is behind. If no other key is behind, no file is written, and
+/// only its line has the import command.
+fn shown(refused: &[RefusedKey]) -> impl Iterator<Item = &RefusedKey> {
+    let behind = refused.iter().position(|key| matches!(key.reason, NotGuarded::KnowsLess { .. }));
+    refused.iter().enumerate().filter(move |(at, _)| *at < SHOWN || Some(*at) == behind).map(|(_, key)| key)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
     use interlock_core::{ClusterId, Digest, PublicKey};
-    use interlock_signer::{Newest, RefusedKey};
+    use interlock_signer::Newest;
     use std::collections::BTreeMap;
 
     #[test]
@@ -130,5 +137,24 @@ mod tests {
         assert_eq!(claims, (1..=12).map(|number| (key(number), claim(number))).collect());
         let error = report_ethereum_keys(&enrolled, &state_dir.path().join("missing")).unwrap_err();
         assert!(matches!(error, CliError::CannotWrite { .. }), "{error}");
+    }
+
+    /// Bug: after ten other refusals, the only key that was behind had neither a command nor a file.
+    #[test]
+    fn the_only_key_that_is_behind_is_always_shown_once() {
+        for (behind, last) in [(3, vec![9]), (9, vec![9]), (10, vec![9, 10]), (12, vec![9, 12])] {
+            let newest = || Box::new(Newest(EthereumClaim::default()));
+            let key = |number: u8| {
+                let reason = if number == behind {
+                    NotGuarded::KnowsLess { name: "eth".into(), ours: newest(), guard: newest() }
+                } else {
+                    NotGuarded::Unknown
+                };
+                RefusedKey { public_key: PublicKey::new(&[number; 48]).unwrap(), reason }
+            };
+            let refused: Vec<RefusedKey> = (0..14).map(key).collect();
+            let numbers: Vec<u8> = shown(&refused).map(|key| key.public_key.as_bytes()[0]).collect();
+            assert_eq!(numbers, (0..9).chain(last).collect::<Vec<u8>>());
+        }
     }
 }

@@ -224,6 +224,14 @@ fn without_a_majority_it_is_certainly_not_done() {
         ] {
             threads.spawn(move || refused(line));
         }
+        // The first epoch of new keys comes from this machine, so `add-all` first asks for the time.
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = silent.local_addr().unwrap().to_string();
+        scratch.write("silent.toml", &(tls("operator-ops") + &guard_section(&address)));
+        scratch.write("keys", &format!("0x{}", "a1".repeat(48)));
+        let add = "key add-all --network mainnet --public-keys keys --signer alpha --never-signed";
+        let added = scratch.run(&format!("{add} --config silent.toml"));
+        assert!(added.code != 0 && added.stderr.contains("no guard node told its time"), "{added:?}");
     });
     let status = scratch.run("cluster status --config operator.toml");
     assert!(status.code == 3 && status.stdout.starts_with("UNCONFIRMED: no leader"), "{status:?}");

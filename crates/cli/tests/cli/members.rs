@@ -60,7 +60,14 @@ fn a_node_that_does_not_run_stays_a_learner_and_can_be_moved_and_removed() {
 fn a_dead_voter_is_replaced_and_the_rules_wait_for_it() {
     let (guard, mut nodes, _) = three_nodes();
     let scratch = &guard.scratch;
+    for to in [1, 2] {
+        let transfer = format!("cluster transfer-leader --to {to}");
+        assert_eq!(until(&guard, &transfer, |ended, _| ended.code == 0).1["leader"], to);
+    }
     drop(nodes.remove(&3));
+    // Another node leads afterwards. That is no success.
+    let to_dead = scratch.run("cluster transfer-leader --to 3 --config operator.toml");
+    assert!(to_dead.code != 0 && to_dead.stdout.is_empty(), "{to_dead:?}");
     assert_eq!(scratch.run("pki issue --dir pki --role node --name 4").code, 0);
     let clients = write_node(scratch, "node-4", 4, "data-4", &[]);
     let read = |name: &str| std::fs::read_to_string(scratch.path(name)).unwrap();

@@ -25,7 +25,7 @@ use interlock_proto::{Identity, Role, claim_to_wire, ethereum_record_from_wire, 
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 /// Digits of the public key in the name of a key. They are enough to make the names different.
 const NAME_DIGITS: usize = 16;
@@ -134,7 +134,7 @@ pub(crate) async fn add_all(args: &KeyAddAllArgs) -> Result<(), CliError> {
     let mut new = claims(args, &history, root, &keys)?;
     let client = connect(&args.operator)?;
     if let Some(network) = Network::of_chain(root) {
-        check_clock(&client, &network).await?;
+        check_clock(client.clock_ahead().await, &network)?;
     }
     let mut all = AllView::default();
     let mut without_signer = Vec::new();
@@ -242,9 +242,9 @@ fn history(file: &Path, root: Digest) -> Result<BTreeMap<PublicKey, EthereumClai
 
 /// The first epoch of new keys comes from the clock of this machine. If it is ahead, they would miss all duties until
 /// then.
-async fn check_clock(client: &OperatorClient, network: &Network) -> Result<(), CliError> {
+fn check_clock(ahead: Option<Duration>, network: &Network) -> Result<(), CliError> {
     let epoch = network.time_of(1).zip(network.time_of(0)).map_or(0, |(second, first)| second - first);
-    match client.clock_ahead().await {
+    match ahead {
         Some(ahead) if ahead.as_secs() > epoch => {
             Err(CliError::ClockAhead { minutes: ahead.as_secs().div_ceil(60) })
         }
@@ -455,6 +455,17 @@ mod tests {
                 assert_eq!(at(given).unwrap(), EthereumClaim { slot: Some(first * slots - 1), epochs });
             }
             assert!(at(Some(501)).unwrap_err().to_string().contains("is in epoch 500"));
+        }
+    }
+
+    #[test]
+    fn a_clock_may_be_one_epoch_ahead_and_no_more() {
+        for (name, epoch, expected) in [("mainnet", 384, 7), ("gnosis", 80, 2)] {
+            let network = Network::named(name).unwrap();
+            let ahead = |seconds| check_clock(Some(Duration::from_secs(seconds)), &network);
+            assert!(ahead(0).is_ok() && ahead(epoch).is_ok() && check_clock(None, &network).is_ok());
+            let error = ahead(epoch + 1).unwrap_err();
+            assert!(matches!(error, CliError::ClockAhead { minutes } if minutes == expected), "{error}");
         }
     }
 }

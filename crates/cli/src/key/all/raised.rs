@@ -5,7 +5,7 @@
 //! raised.
 
 use crate::error::CliError;
-use interlock_client::OperatorClient;
+use interlock_client::{OperatorClient, OperatorError};
 use interlock_core::command::Action;
 use interlock_core::{Claim, Position, Verdict};
 use interlock_node::stored_record_from_wire;
@@ -36,7 +36,13 @@ pub(super) async fn split_raised(
             (at, key, raised)
         });
     }
-    let mut answers = questions.join_all().await;
+    split_answers(questions.join_all().await)
+}
+
+/// The place of a key in the list, the key, and whether it was raised.
+type Answer = (usize, v1::Key, Result<bool, CliError>);
+
+fn split_answers(mut answers: Vec<Answer>) -> Result<(Vec<v1::Key>, Vec<v1::Key>), CliError> {
     answers.sort_by_key(|(at, ..)| *at);
     let (mut raised, mut others) = (Vec::new(), Vec::new());
     for (_, key, was_raised) in answers {
@@ -46,9 +52,18 @@ pub(super) async fn split_raised(
 }
 
 async fn was_raised(client: &OperatorClient, key: &v1::Key) -> Result<bool, CliError> {
+    let id = key_id(&key.key_id)?;
+    trail_shows_raised(key, |count| client.audit_of_key(id, count)).await
+}
+
+/// `read` returns so many of the newest audit records of the key.
+async fn trail_shows_raised<F>(key: &v1::Key, read: impl Fn(u32) -> F) -> Result<bool, CliError>
+where
+    F: Future<Output = Result<Vec<v1::AuditRecord>, OperatorError>>,
+{
     let Some(attested) = ethereum_record_from_wire(key)?.attestation else { return Ok(false) };
     for count in [RECORDS, RECORDS_MAX] {
-        let newest = client.audit_of_key(key_id(&key.key_id)?, count).await?;
+        let newest = read(count).await?;
         // The records of nodes with an earlier release cannot be read here.
         let decided =
             |record| stored_record_from_wire(record).map(|it| (it.record.command.action, it.record.verdict));
@@ -114,6 +129,8 @@ mod tests {
     use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim, EthereumIntent};
     use interlock_core::{ChainIdentity, ClusterId, Command, Digest, Epoch, Holder, Incarnation, Intent};
     use interlock_core::{KeyId, LogPosition, Policy, Protocol, PublicKey, Reason, SignerId, State};
+    use interlock_node::AuditRecord;
+    use std::future::ready;
 
     const CLUSTER: ClusterId = ClusterId([1; 16]);
 
@@ -184,6 +201,58 @@ mod tests {
             let (claim, reason) = (claim(target_epoch), Reason::parse("back").unwrap());
             self.apply(Action::Import { expected_version, claim, jump_confirmed: false, reason });
         }
+
+        /// The key and its records, as a guard node sends them.
+        fn on_wire(&self) -> (v1::Key, Vec<v1::AuditRecord>) {
+            let record = |(action, verdict): (Action, Verdict)| {
+                let record = AuditRecord {
+                    at: LogPosition { log_index: 1, item: 0 },
+                    command: Command { cluster: CLUSTER, key: self.key, action },
+                    verdict,
+                    chain: self.state.audit_chain(),
+                    applied_at_ms: None,
+                };
+                v1::AuditRecord { encoded: record.to_bytes(), ..v1::AuditRecord::default() }
+            };
+            let key = interlock_proto::key_to_wire(self.key, self.state.key(self.key).unwrap());
+            (key, self.decided.iter().cloned().map(record).collect())
+        }
+    }
+
+    fn unavailable() -> OperatorError {
+        OperatorError::Unavailable { message: String::new() }
+    }
+
+    #[tokio::test]
+    async fn a_key_stays_frozen_if_its_trail_cannot_be_read() {
+        let mut trail = Trail::new();
+        trail.attest(9);
+        trail.freeze(1);
+        trail.import(2, 10);
+        let (key, records) = trail.on_wire();
+        assert!(trail_shows_raised(&key, |_| ready(Ok(records.clone()))).await.unwrap());
+        for at in 0..records.len() {
+            let mut damaged = records.clone();
+            damaged[at].encoded.clear();
+            assert!(!trail_shows_raised(&key, |_| ready(Ok(damaged.clone()))).await.unwrap(), "record {at}");
+            let newer = &records[at + 1..];
+            let raised = trail_shows_raised(&key, |_| ready(Ok(newer.to_vec()))).await.unwrap();
+            assert_eq!(raised, at < 2, "the third record is the attestation; {at} is missing");
+        }
+        trail_shows_raised(&key, |_| ready(Err(unavailable()))).await.unwrap_err();
+        // Even the longest answer does not reach back to the freeze.
+        let only_imports = |count: u32| ready(Ok(vec![records[4].clone(); count as usize]));
+        assert!(!trail_shows_raised(&key, only_imports).await.unwrap());
+    }
+
+    #[test]
+    fn one_key_without_an_answer_is_an_error_for_all() {
+        let key = |version| v1::Key { version, ..v1::Key::default() };
+        let answers = || vec![(2, key(2), Ok(true)), (1, key(1), Ok(false)), (0, key(0), Ok(true))];
+        assert_eq!(split_answers(answers()).unwrap(), (vec![key(0), key(2)], vec![key(1)]));
+        let mut answers = answers();
+        answers.push((3, key(3), Err(unavailable().into())));
+        split_answers(answers).unwrap_err();
     }
 
     #[test]
