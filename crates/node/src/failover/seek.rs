@@ -76,25 +76,38 @@ impl Seeker {
         if let Err(error) = &moved {
             warn!(to, %error, "leadership not moved");
         }
-        let delayed_cluster = matches!(moved, Ok(_) | Err(TransferError::NotTaken { .. }));
-        tokio::time::sleep(if delayed_cluster { TRANSFER_AGAIN } else { ASK_AGAIN }).await;
+        tokio::time::sleep(pause_after(&moved)).await;
     }
 
     async fn find_better_node(&self) -> Option<u64> {
         let cluster = &self.cluster;
-        let mut most = self.hearing.keys().await;
-        let mut best_node = None;
+        let own = self.hearing.keys().await;
+        let mut others = Vec::new();
         let members = cluster.raft.metrics().borrow_watched().membership_config.membership().clone();
         for voter in cluster.leadership.candidates() {
             let Some(node) = members.get_node(&voter.node_id) else { continue };
-            if let Ok(heard) = self.asker.heard_keys(voter.node_id, node).await
-                && heard > most
-            {
-                (most, best_node) = (heard, Some(voter.node_id));
+            if let Ok(heard) = self.asker.heard_keys(voter.node_id, node).await {
+                others.push((voter.node_id, heard));
             }
         }
-        best_node
+        better_node(own, &others)
     }
+}
+
+/// The first node with the most keys, if they are more than `own`. `others` has node IDs with their numbers of keys.
+fn better_node(own: u64, others: &[(u64, u64)]) -> Option<u64> {
+    let (mut most, mut best_node) = (own, None);
+    for &(node_id, heard) in others {
+        if heard > most {
+            (most, best_node) = (heard, Some(node_id));
+        }
+    }
+    best_node
+}
+
+fn pause_after(moved: &Result<u64, TransferError>) -> Duration {
+    let delayed_cluster = matches!(moved, Ok(_) | Err(TransferError::NotTaken { .. }));
+    if delayed_cluster { TRANSFER_AGAIN } else { ASK_AGAIN }
 }
 
 /// Returns the second result of `ask`, if it finds a node twice. There is a pause before each call. After the first
@@ -126,5 +139,20 @@ mod tests {
         assert_eq!(found([Some(1), None]).await, None);
         assert_eq!(found([None, Some(1)]).await, None);
         assert_eq!(found([Some(1), Some(2)]).await, Some(2));
+    }
+
+    #[test]
+    fn leadership_moves_only_to_a_node_with_signers_for_more_keys() {
+        assert_eq!(better_node(0, &[(2, 0), (3, 0)]), None);
+        assert_eq!(better_node(5, &[(2, 5), (3, 4)]), None);
+        assert_eq!(better_node(5, &[(2, 6), (3, 8), (4, 7)]), Some(3));
+        assert_eq!(better_node(5, &[(3, 6), (2, 6)]), Some(3), "the first candidate lacks fewer entries");
+    }
+
+    #[test]
+    fn the_pause_is_long_after_each_transfer_that_delayed_the_cluster() {
+        assert_eq!(pause_after(&Ok(2)), TRANSFER_AGAIN);
+        assert_eq!(pause_after(&Err(TransferError::NotTaken { to: 2, waited_ms: 1 })), TRANSFER_AGAIN);
+        assert_eq!(pause_after(&Err(TransferError::UnderWay)), ASK_AGAIN);
     }
 }

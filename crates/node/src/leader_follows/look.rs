@@ -184,3 +184,67 @@ fn in_trouble(session: &Session, now: Instant, silent: Duration) -> bool {
     let lasts = now.saturating_duration_since(session.closed_at.unwrap_or(session.heard_at));
     (session.closed_at.is_some() || lasts >= silent) && lasts < TROUBLE
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failover::testing::{acquire, command, freeze, holder};
+    use crate::sessions::Sessions;
+    use crate::test_services::LoneNode;
+    use interlock_core::Policy;
+
+    fn follower(node: &LoneNode, region: &str) -> Follower {
+        Follower {
+            cluster: Arc::clone(&node.cluster),
+            hearing: node.hearing(),
+            drains: Arc::clone(&node.drains),
+            region: region.to_owned(),
+            asker: RegionAsker::new(node.tls.clone(), Arc::clone(&node.peers)),
+            settings: LeaderFollows::default(),
+        }
+    }
+
+    #[test]
+    fn a_holder_is_in_trouble_from_its_silence_or_its_end_for_a_limited_time() {
+        let (sessions, alpha, start) = (Sessions::default(), holder("alpha", 1), Instant::now());
+        sessions.open(&alpha, 1, "", start).unwrap();
+        let mut session = sessions.read(|table| table[&alpha].clone());
+        let silent = Duration::from_secs(1);
+        let troubled = |session: &Session, after: Duration| in_trouble(session, start + after, silent);
+        assert_eq!(
+            [silent / 2, silent, TROUBLE].map(|after| troubled(&session, after)),
+            [false, true, false]
+        );
+        session.closed_at = Some(start + silent);
+        let closed = [silent, TROUBLE, silent + TROUBLE].map(|after| troubled(&session, after));
+        assert_eq!(closed, [true, true, false]);
+    }
+
+    #[tokio::test]
+    async fn there_is_a_choice_only_between_two_known_regions_of_present_voters() {
+        let node = LoneNode::leader().await;
+        let regions = |names: [&str; 2]| -> Regions {
+            (2..).zip(names.map(|name| (name.to_owned(), Instant::now()))).collect()
+        };
+        assert!(follower(&node, "eu").has_choice(&regions(["eu", "us"])));
+        assert!(!follower(&node, "eu").has_choice(&regions(["eu", ""])));
+        assert!(!follower(&node, "").has_choice(&regions(["eu", "us"])));
+        let mut former_voters = regions(["eu", "us"]);
+        follower(&node, "eu").ask_regions(&mut former_voters).await;
+        assert!(former_voters.is_empty());
+    }
+
+    #[tokio::test]
+    async fn the_leases_of_all_active_keys_count_for_the_region_of_their_holder() {
+        let (node, alpha, beta) = (LoneNode::leader().await, holder("alpha", 1), holder("beta", 1));
+        let keys = node.add_keys(u16::try_from(KEYS_AT_ONCE + 2).unwrap(), Policy::default()).await;
+        node.apply(keys[0], acquire(&beta)).await;
+        node.apply_all(keys[1..].iter().map(|key| command(*key, acquire(&alpha))).collect()).await;
+        node.apply(keys[1], freeze(node.record(keys[1]).version)).await;
+        node.sessions.open(&alpha, 1, "us", Instant::now()).unwrap();
+        let view = follower(&node, "eu").view(Instant::now(), &Regions::new()).await;
+        assert_eq!(view.holders, BTreeMap::from([(String::new(), 1), ("us".to_owned(), KEYS_AT_ONCE)]));
+        assert_eq!(view.epochs, keys.iter().map(|key| u128::from(node.record(*key).epoch.0)).sum::<u128>());
+        assert!(!view.unsettled);
+    }
+}

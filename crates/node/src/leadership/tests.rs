@@ -3,6 +3,10 @@
 use super::*;
 use crate::RunningNode;
 use crate::test_nodes::{eventually, nodes};
+use interlock_store::{GuardNode, LeaderId, LogId};
+use openraft::type_config::alias::InstantOf;
+use openraft::{Instant as _, Membership, StoredMembership};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The index of the leader in `nodes`, once all nodes agree.
 async fn leader(nodes: &[RunningNode]) -> usize {
@@ -72,4 +76,41 @@ async fn a_transfer_that_nobody_takes_ends_and_the_node_leads_again() {
     .await;
     assert!(again.leader_id.term > vote.leader_id.term);
     node.shutdown().await;
+}
+
+const SILENT_MAX: Duration = Duration::from_secs(1_000);
+
+/// Metrics of node 1 as the leader. Each member has its ID, the entries that it lacks, and its seconds of silence.
+fn leader_of(members: &[(u64, u64, u64)], learner: u64) -> RaftMetrics<TypeConfig> {
+    let (mut all, mut replication, mut heartbeat) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    for &(id, lacks, seconds) in members {
+        all.insert(id, GuardNode::default());
+        replication.insert(id, Some(LogId::new(LeaderId { term: 1, node_id: 1 }, 1_000 - lacks)));
+        heartbeat.insert(id, Some((InstantOf::<TypeConfig>::now() - Duration::from_secs(seconds)).into()));
+    }
+    let voters: BTreeSet<u64> = all.keys().copied().filter(|id| *id != learner).collect();
+    let membership = Membership::new(vec![voters], all).unwrap();
+    RaftMetrics {
+        state: ServerState::Leader,
+        last_log_index: Some(1_000),
+        membership_config: Arc::new(StoredMembership::new(None, membership)),
+        replication: Some(replication),
+        heartbeat: Some(heartbeat),
+        ..RaftMetrics::new_initial(1)
+    }
+}
+
+#[test]
+fn candidates_are_other_voters_that_answer_and_lack_few_entries_with_the_best_first() {
+    let most = BEHIND_ENTRIES_MAX;
+    let members =
+        [(1, 0, 0), (2, most, 0), (3, 0, 300), (4, 0, 100), (5, most + 1, 0), (6, 0, 1_001), (7, 0, 0)];
+    let metrics = leader_of(&members, 7);
+    let ready: Vec<u64> = ready_voters(&metrics, SILENT_MAX).iter().map(|voter| voter.node_id).collect();
+    assert_eq!(ready, [4, 3, 2]);
+    let chosen = |to| choose(&metrics, to, SILENT_MAX);
+    assert_eq!([None, Some(2), Some(1)].map(chosen), [Ok(4), Ok(2), Ok(1)]);
+    assert!(matches!(chosen(Some(5)), Err(TransferError::NotReady { to: 5, .. })));
+    assert!(matches!(chosen(Some(6)), Err(TransferError::NotReady { to: 6, .. })));
+    assert!(matches!(chosen(Some(7)), Err(TransferError::NotAVoter { to: 7, .. })));
 }

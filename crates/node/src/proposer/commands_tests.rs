@@ -100,3 +100,28 @@ async fn a_failover_that_is_not_admitted_costs_the_other_commands_of_its_batch_n
         assert!(matches!(fenced, Ok(Verdict::Granted(_))), "the move before it is settled: {fenced:?}");
     }
 }
+
+/// The entry may still be committed. After a renewal, the old holder would then run beside the new one.
+#[tokio::test]
+async fn a_move_with_an_unknown_outcome_blocks_renewals_and_a_settled_one_does_not() {
+    let (node, alpha) = (LoneNode::leader().await, holder("alpha", 1));
+    let keys = node.add_keys(3, Policy { lease_ttl_ms: Some(600_000), ..Policy::default() }).await;
+    let identity = node.proposer.identity();
+    let is_renewed = |key| identity.acknowledge(identity.receive(key, &alpha).unwrap()).is_some();
+    let outcomes = [
+        (Err(ProposeError::Unknown(String::new())), false),
+        (Err(ProposeError::NotCommitted { leader: None, message: String::new() }), true),
+        (Ok(Vec::new()), true),
+    ];
+    for (key, (outcome, is_settled)) in keys.into_iter().zip(outcomes) {
+        node.apply(key, acquire(&alpha)).await;
+        let (to, grounds) = (holder("beta", 1), Some(Grounds::Fenced(reason("off"))));
+        let take = Action::Handover { expected_epoch: Epoch(1), to, reason: reason("drill"), grounds };
+        let take = command(key, take);
+        let (answer, _verdict) = reply::open(&Arc::default(), &take);
+        let (_, sent) = admit_all(identity, identity.leadership(), vec![Waiting { command: take, answer }]);
+        assert!(!is_renewed(key), "the move is open");
+        settle_all(identity, &sent, &outcome);
+        assert_eq!(is_renewed(key), is_settled, "{outcome:?}");
+    }
+}

@@ -15,7 +15,7 @@ use interlock_proto::raft as proto;
 use interlock_store::{LogId, TypeConfig};
 use openraft::base::BoxStream;
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -38,6 +38,21 @@ struct SentRequest {
     last: Option<LogId>,
     with_entries: bool,
     at: Instant,
+}
+
+impl SentRequest {
+    /// Returns the result of this request, and whether it is a complete success.
+    fn result(
+        &self,
+        response: AppendEntriesResponse<TypeConfig>,
+    ) -> Result<(StreamAppendResult<TypeConfig>, bool), Status> {
+        if matches!(response, AppendEntriesResponse::Conflict) && self.previous.is_none() {
+            return Err(Status::internal("a conflict before the first entry"));
+        }
+        let result = response.into_stream_result(self.previous, self.last);
+        let is_complete = result.as_ref().is_ok_and(|reached| *reached == self.last);
+        Ok((result, is_complete))
+    }
 }
 
 /// Requests without an answer, oldest first. Openraft and the transport limit their number.
@@ -205,16 +220,11 @@ impl Answers {
         let Some(message) = message else { return Ok(None) };
         self.peers.hear(self.target, message.presence.as_ref())?;
         let response = wire::append_response_from_wire(message)?;
-        let SentRequest { previous, last, with_entries, at } = self.outstanding.pop()?;
-        if with_entries {
-            self.appends.answered.observe(at.elapsed());
+        let sent = self.outstanding.pop()?;
+        if sent.with_entries {
+            self.appends.answered.observe(sent.at.elapsed());
         }
-        if matches!(response, openraft::raft::AppendEntriesResponse::Conflict) && previous.is_none() {
-            return Err(Status::internal("a conflict before the first entry"));
-        }
-        let result = response.into_stream_result(previous, last);
-        let is_complete = result.as_ref().is_ok_and(|reached| *reached == last);
-        Ok(Some((result, is_complete)))
+        sent.result(response).map(Some)
     }
 }
 
@@ -247,5 +257,54 @@ mod tests {
         for node in nodes {
             node.shutdown().await;
         }
+    }
+
+    fn log_id(index: u64) -> LogId {
+        LogId::new(LeaderId { term: 1, node_id: 1 }, index)
+    }
+
+    /// Three open requests: with the entries 0 and 1, with the entries 2 and 3, and without entries.
+    fn three_requests() -> Outstanding {
+        let outstanding = Outstanding::default();
+        for indexes in [0_u64..2, 2..4, 4..4] {
+            outstanding.push(&AppendEntriesRequest {
+                vote: Vote::new_committed(1, 1),
+                prev_log_id: indexes.start.checked_sub(1).map(log_id),
+                entries: indexes
+                    .map(|index| Entry { log_id: log_id(index), payload: Payload::Blank })
+                    .collect(),
+                leader_commit: None,
+            });
+        }
+        outstanding
+    }
+
+    #[test]
+    fn an_answer_counts_for_the_oldest_request_and_only_a_complete_one_continues_the_stream() {
+        use AppendEntriesResponse::{Conflict, HigherVote, PartialSuccess, Success};
+        let outstanding = three_requests();
+        let [first, second, empty] = std::array::from_fn(|_| outstanding.pop().unwrap());
+        assert!(outstanding.pop().is_err());
+        let reached = |sent: &SentRequest, response| {
+            let (result, is_complete) = sent.result(response).unwrap();
+            (result.ok().flatten().map(|id| id.index), is_complete)
+        };
+        assert_eq!(reached(&first, Success), (Some(1), true));
+        assert_eq!(reached(&second, Success), (Some(3), true));
+        assert_eq!(reached(&empty, Success), (Some(3), true));
+        assert_eq!(reached(&second, PartialSuccess(Some(log_id(2)))), (Some(2), false));
+        assert_eq!(reached(&second, Conflict), (None, false));
+        assert_eq!(reached(&second, HigherVote(Vote::new(2, 2))), (None, false));
+        assert!(first.result(Conflict).is_err(), "openraft would panic");
+    }
+
+    #[test]
+    fn a_stream_has_stalled_if_its_oldest_request_is_late_and_never_while_it_is_idle() {
+        assert!(!Outstanding::default().has_stalled());
+        let outstanding = three_requests();
+        outstanding.queue().iter_mut().for_each(|sent| sent.at += STALL * 1000);
+        assert!(!outstanding.has_stalled());
+        outstanding.queue()[0].at = Instant::now().checked_sub(STALL).unwrap();
+        assert!(outstanding.has_stalled());
     }
 }

@@ -3,7 +3,7 @@
 
 use crate::admission::{AdmissionCounts, Port};
 use crate::cluster::Cluster;
-use crate::config::{ConfigError, NodeConfig, Webhook, WebhookError};
+use crate::config::{ConfigError, NodeConfig, Storage, Webhook, WebhookError};
 use crate::divergence::{self, ChainAsker, Comparison};
 use crate::failover::drain::Drains;
 use crate::failover::{self, Driver, Findings, Seeker};
@@ -337,9 +337,13 @@ fn open_store(
 ) -> Result<Store, StartError> {
     let timing: Arc<dyn Timing> = Arc::clone(metrics) as _;
     options.wal.timing = TimingHook::new(timing);
-    options.audit.retain_bytes = config.storage.audit_retain_mib.saturating_mul(1024 * 1024);
-    options.audit.retain_entries = config.storage.audit_retain_entries;
+    limit_audit_trail(&mut options, config.storage);
     Ok(Store::open(disk, &config.data_dir, expected(config)?, &options)?)
+}
+
+fn limit_audit_trail(options: &mut StoreOptions, storage: Storage) {
+    options.audit.retain_bytes = storage.audit_retain_mib.saturating_mul(1024 * 1024);
+    options.audit.retain_entries = storage.audit_retain_entries;
 }
 
 fn local_node(store: &Store, founders: &BTreeMap<u64, GuardNode>) -> Result<LocalNode, StartError> {
@@ -426,5 +430,48 @@ async fn confirmed(mut trusted: watch::Receiver<bool>) {
     if trusted.wait_for(|trusted| *trusted).await.is_err() {
         // The comparison has ended without a confirmation, so this node stops.
         std::future::pending().await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_nodes::config_in;
+    use futures::FutureExt as _;
+
+    #[test]
+    fn raft_and_the_audit_trail_get_the_settings_of_the_node() {
+        let mut config = config_in(std::path::Path::new(""));
+        config.timing.heartbeat_interval_ms = 101;
+        config.timing.election_timeout_min_ms = 602;
+        config.timing.election_timeout_max_ms = 1203;
+        config.storage = Storage {
+            snapshot_every_entries: 40,
+            keep_entries: 5,
+            audit_retain_mib: 6,
+            audit_retain_entries: Some(7),
+        };
+        let raft = raft_config(&config).unwrap();
+        assert_eq!(
+            (raft.heartbeat_interval, raft.election_timeout_min, raft.election_timeout_max),
+            (101, 602, 1203)
+        );
+        assert_eq!(raft.snapshot_policy, SnapshotPolicy::LogsSinceLast(40));
+        assert_eq!(raft.max_in_snapshot_log_to_keep, 5);
+        assert_eq!(raft.enable_pre_vote, Some(true));
+        assert_eq!((raft.enable_leader_restore, raft.allow_log_reversion), (Some(false), Some(false)));
+        let mut options = StoreOptions::new(FatalHook::new(|error| panic!("{error}")));
+        limit_audit_trail(&mut options, config.storage);
+        assert_eq!((options.audit.retain_bytes, options.audit.retain_entries), (6 << 20, Some(7)));
+    }
+
+    #[test]
+    fn a_comparison_that_has_ended_confirms_nothing() {
+        let (comparison, trusted) = watch::channel(true);
+        assert!(confirmed(trusted.clone()).now_or_never().is_some());
+        comparison.send_replace(false);
+        assert!(confirmed(trusted.clone()).now_or_never().is_none());
+        drop(comparison);
+        assert!(confirmed(trusted).now_or_never().is_none());
     }
 }

@@ -3,6 +3,7 @@
 //! Nothing is proposed unless every change is valid. The whole call returns "not committed" only if no change was
 //! committed. Otherwise, the caller may repeat the changes without an outcome, which is harmless.
 
+use crate::proposer::ProposeError;
 use crate::service::Shared;
 use crate::service::answer::{Changed, changed, no_verdict};
 use crate::service::approve_batch::none_committed;
@@ -36,7 +37,13 @@ pub(super) fn share(command: &mut Command) {
 /// Proposes all commands together.
 pub(super) async fn propose(shared: &Shared, commands: Vec<Command>) -> Result<v1::ChangesResponse, Status> {
     let keys: Vec<KeyId> = commands.iter().map(|command| command.key).collect();
-    let verdicts = shared.proposer.propose_each(commands).await;
+    response(keys, shared.proposer.propose_each(commands).await)
+}
+
+fn response(
+    keys: Vec<KeyId>,
+    verdicts: Vec<Result<Verdict, ProposeError>>,
+) -> Result<v1::ChangesResponse, Status> {
     if let Some(refused) = none_committed(&verdicts) {
         return Err(no_verdict(refused));
     }
@@ -53,4 +60,27 @@ pub(super) fn change(key: KeyId, verdict: &Verdict) -> Result<v1::ChangeResponse
         Changed::Denied(denied) => Outcome::Denied(denied),
     };
     Ok(v1::ChangeResponse { outcome: Some(outcome), key_id: key.0.to_vec() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_proto::not_committed_of;
+
+    #[test]
+    fn a_change_without_a_result_has_no_outcome_and_the_others_keep_theirs() {
+        let keys = || vec![KeyId([1; 32]), KeyId([2; 32])];
+        let refused = || Err(ProposeError::NotCommitted { leader: Some(2), message: "follower".into() });
+        let unknown = || Err(ProposeError::Unknown("late".into()));
+        let done = || Ok(Verdict::Changed { version: 2 });
+        let outcomes = |verdicts| -> Vec<(u8, bool)> {
+            let changes = response(keys(), verdicts).unwrap().changes;
+            changes.iter().map(|one| (one.key_id[0], one.outcome.is_some())).collect()
+        };
+        assert_eq!(outcomes(vec![unknown(), done()]), [(1, false), (2, true)]);
+        assert_eq!(outcomes(vec![done(), refused()]), [(1, true), (2, false)]);
+        assert_eq!(outcomes(vec![refused(), unknown()]), [(1, false), (2, false)]);
+        let status = response(keys(), vec![refused(), refused()]).unwrap_err();
+        assert_eq!(not_committed_of(&status).unwrap().leader, Some(2));
+    }
 }

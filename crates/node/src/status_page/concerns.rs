@@ -127,4 +127,34 @@ mod tests {
             assert!(concern.severity == severity && concern.text.contains(text), "{concern:?}");
         }
     }
+
+    #[test]
+    fn a_long_list_keeps_the_critical_problems_and_counts_the_rest() {
+        let scan = Scan::default();
+        let checked = CheckedCluster {
+            leader: None,
+            failing: vec![
+                ("has_leader", String::new()),
+                ("caught_up", String::new()),
+                ("admitted", String::new()),
+            ],
+            alarms: vec![("val".to_owned(), "no signer".to_owned())],
+            paused_for_all: Some("works".to_owned()),
+            certificates: vec![("node 1".to_owned(), SECONDS_A_DAY); CONCERNS_MAX],
+            ..well(&scan)
+        };
+        let (found, more) = concerns(&checked);
+        assert_eq!((found.len(), more), (CONCERNS_MAX, 5));
+        let expected = [
+            (Severity::Critical, "No leader"),
+            (Severity::Critical, "admitted"),
+            (Severity::Critical, "val: no signer"),
+            (Severity::Warning, "caught_up"),
+            (Severity::Warning, "paused for all keys"),
+            (Severity::Warning, "node 1 expires in 1 day."),
+        ];
+        for (concern, (severity, text)) in found.iter().zip(expected) {
+            assert!(concern.severity == severity && concern.text.contains(text), "{concern:?}");
+        }
+    }
 }

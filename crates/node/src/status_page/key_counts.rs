@@ -136,3 +136,35 @@ impl Keys {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failover::testing::{KEY, holder, reason, record};
+    use interlock_core::Policy;
+
+    #[test]
+    fn every_key_is_counted_and_a_retired_one_has_no_height() {
+        let held = |height| record(Some(holder("alpha", 1)), Some(height));
+        let stopped = |state, height| KeyRecord { state, ..record(None, Some(height)) };
+        let records = [
+            stopped(KeyState::Retired { reason: reason("old") }, 99),
+            KeyRecord { window_height: Some(60), ..held(50) },
+            held(9),
+            stopped(KeyState::Frozen { reason: reason("works") }, 3),
+            stopped(KeyState::Quarantined { reason: reason("lost"), frozen: None }, 2),
+            KeyRecord { policy: Policy { shared: true, ..Policy::default() }, ..record(None, Some(1)) },
+        ];
+        let mut keys = Keys::default();
+        for one in &records {
+            keys.take(KEY, one, 1);
+        }
+        assert_eq!([keys.active, keys.frozen, keys.quarantined, keys.retired], [3, 1, 1, 1]);
+        assert_eq!(
+            [keys.leases[&holder("alpha", 1).signer], keys.unheld, keys.shared, keys.windows],
+            [2, 3, 1, 1]
+        );
+        assert_eq!(keys.listed.iter().map(|key| key.height).collect::<Vec<_>>(), [50]);
+        assert_eq!((keys.unlisted, keys.unlisted_height), (4, 9));
+    }
+}

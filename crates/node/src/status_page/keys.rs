@@ -290,3 +290,41 @@ fn describe(view: &View<'_>, key: KeyId, record: &KeyRecord, troubles: &[Trouble
         signers: signers.map(|signer| SignerRow { name: signer.to_string(), ready: ready(signer) }).collect(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failover::testing::{KEY, holder, record};
+
+    #[test]
+    fn a_key_matches_only_if_every_part_of_the_filter_accepts_it() {
+        let held = record(Some(holder("omega", 1)), Some(5));
+        let (well, paused) = (Group::of(&held, &[]), Group::of(&held, &[Trouble::Paused]));
+        let accepted = |filter: Filter| [&well, &paused].map(|group| filter.accepts(KEY, &held, group));
+        let search = |text: &str| Filter { text: text.to_lowercase(), ..Filter::default() };
+        for text in ["", "meg", "val", held.chain.to_string().as_str(), KEY.to_string().as_str()] {
+            assert_eq!(accepted(search(text)), [true, true], "{text}");
+        }
+        assert_eq!(accepted(Filter { troubled: true, ..search("val") }), [false, true]);
+        assert_eq!(accepted(Filter { group: well.id(), ..search("val") }), [true, false]);
+        assert_eq!(accepted(Filter { troubled: true, group: paused.id(), ..search("beta") }), [false, false]);
+    }
+
+    #[test]
+    fn problems_of_all_keys_are_counted_and_only_more_than_a_page_of_matching_keys_is_grouped() {
+        let (mut found, free) = (Scan::default(), record(None, None));
+        let group = || Some(Group::of(&free, &[]));
+        for _ in 0..PAGE_KEYS {
+            found.add(&free, &[], group());
+            found.add(&free, &[Trouble::NoHolder], None);
+        }
+        let (count, names) = &found.troubles[&Trouble::NoHolder];
+        assert_eq!(
+            (found.total, found.matching, *count, names.len()),
+            (2 * PAGE_KEYS, PAGE_KEYS, PAGE_KEYS, NAMED)
+        );
+        assert!(!found.is_grouped());
+        found.add(&free, &[], group());
+        assert!(found.is_grouped());
+    }
+}
