@@ -250,8 +250,8 @@ impl fmt::Debug for PeerBook {
 mod tests {
     use super::*;
     use crate::types::{LeaderId, LogId, Vote};
-    use interlock_disk::RealDisk;
-    use interlock_disk::sim::{Gate, GatedDisk};
+    use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
+    use interlock_disk::{Operation, RealDisk, SimDisk};
     use std::time::Duration;
 
     fn mark(term: u64, index: u64) -> Mark {
@@ -402,5 +402,31 @@ mod tests {
         book.book().known = (1..=PEERS_MAX as u64).map(|id| (id, peer)).collect();
         assert!(matches!(book.hear(5000, &new(1)), Err(PeerRefused::Full { node_id: 5000 })));
         assert!(encode(&book.book().known).len() < FILE_BYTES_MAX as usize);
+    }
+
+    #[test]
+    fn a_failed_write_accepts_no_new_peer_and_the_next_save_writes_the_marks() {
+        let (disk, directory) = (Arc::new(SimDisk::new()), Path::new("/data"));
+        disk.create_dir(directory).unwrap();
+        PeerBook::create(&*disk, directory).unwrap();
+        let open = || PeerBook::open(Arc::<SimDisk>::clone(&disk), directory).unwrap();
+        let book = open();
+        book.hear(2, &new(22)).unwrap();
+        for (index, with_new_peer) in [(1, false), (2, true)] {
+            let learned = PeerMark { incarnation: 22, run: 1, mark: mark(3, index) };
+            book.learn(2, learned).unwrap();
+            disk.inject(Fault::from_now(Operation::Write, "", FaultKind::Full));
+            if with_new_peer {
+                assert!(matches!(book.hear(3, &new(33)), Err(PeerRefused::Disk { node_id: 3, .. })));
+            } else {
+                assert!(book.save().is_err());
+            }
+            disk.clear_faults();
+            book.save().unwrap();
+            assert_eq!(open().marks(), [(2, learned)]);
+        }
+        let before = disk.operations();
+        book.save().unwrap();
+        assert_eq!(disk.operations(), before, "nothing has changed");
     }
 }

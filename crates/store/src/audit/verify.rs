@@ -91,3 +91,48 @@ impl ChainCheck {
         self.report
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::audit::record::AuditRecord;
+    use interlock_core::{Action, ClusterId, Command, KeyId, Verdict};
+
+    /// A record that follows from `before`, and starts a segment.
+    fn after(before: AuditChain, log_index: u64) -> StoredRecord {
+        let (at, cluster) = (LogPosition { log_index, item: 0 }, ClusterId([1; 16]));
+        let action = Action::RaiseRules { expected_rules: 1, rules: 2 };
+        let command = Command { cluster, key: KeyId::of_cluster(cluster), action };
+        let verdict = Verdict::RulesRaised { rules: 2 };
+        let chain = before.extend(at, &command, &verdict);
+        StoredRecord {
+            record: AuditRecord { at, command, verdict, chain, applied_at_ms: None },
+            before: Some(before),
+        }
+    }
+
+    #[test]
+    fn a_position_that_does_not_rise_is_a_break_even_if_the_chain_follows() {
+        let first = after(AuditChain::start(), 5);
+        for (log_index, holds) in [(4, false), (5, false), (6, true)] {
+            let mut check = ChainCheck::default();
+            check.add(&first);
+            check.add(&after(first.record.chain, log_index));
+            let report = check.finish();
+            assert_eq!((report.holds(), report.gap_count, report.first), (holds, 0, Some(first.record.at)));
+        }
+    }
+
+    #[test]
+    fn the_first_record_of_a_segment_is_checked_too_and_all_findings_are_counted() {
+        let mut check = ChainCheck::default();
+        for log_index in 0..200 {
+            let mut changed = after(AuditChain::start(), log_index);
+            changed.record.verdict = Verdict::RulesRaised { rules: 3 };
+            check.add(&changed);
+        }
+        let report = check.finish();
+        assert_eq!((report.break_count, report.gap_count), (200, 199));
+        assert_eq!((report.breaks.len(), report.gaps.len()), (LISTED_MAX, LISTED_MAX));
+    }
+}

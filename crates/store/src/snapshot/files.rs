@@ -140,3 +140,32 @@ fn file_name(id: Option<&LogId>) -> String {
     });
     format!("{index:020}-{term:020}-{node:020}{SUFFIX}")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::{LeaderId, SnapshotMeta};
+    use interlock_disk::SimDisk;
+
+    fn log_id(index: u64) -> LogId {
+        LogId::new(LeaderId { term: 1, node_id: 1 }, index)
+    }
+
+    /// A snapshot that was built slowly can be complete after a newer one was installed.
+    #[test]
+    fn an_older_snapshot_never_replaces_a_newer_one_and_a_large_one_is_written_whole() {
+        let (disk, directory) = (Arc::new(SimDisk::new()), PathBuf::from("/data"));
+        disk.create_dir(&directory).unwrap();
+        let mut files = SnapshotFiles { disk, directory, current: None };
+        let bytes = [vec![1; WRITE_BYTES], vec![2]].concat();
+        for (index, newest) in [(9, 9), (10, 10), (8, 10)] {
+            let meta = SnapshotMeta { last_log_id: Some(log_id(index)), ..SnapshotMeta::default() };
+            files.keep(Snapshot { meta, snapshot: SnapshotData::from_bytes(bytes.clone()) }).unwrap();
+            let current = files.current().unwrap();
+            assert_eq!(current.meta.last_log_id, Some(log_id(newest)));
+            assert_eq!(current.snapshot.read_at(WRITE_BYTES as u64 - 1, 9).unwrap(), [1, 2]);
+            assert_eq!(files.disk.list(&files.directory).unwrap(), [file_name(Some(&log_id(newest)))]);
+        }
+        assert!(file_name(Some(&log_id(9))) < file_name(Some(&log_id(10))), "a start takes the last name");
+    }
+}
