@@ -129,7 +129,7 @@ impl Control {
             }
             // From an earlier watchdog, which is gone with all its processes.
             Note::Report { .. } | Note::WatchdogEnded { .. } => {}
-            Note::Cleared => self.restart_watchdog()?,
+            Note::Cleared => self.restart_watchdog(Link::start)?,
         }
         Ok(())
     }
@@ -260,10 +260,13 @@ impl Control {
     }
 
     /// Starts a new watchdog, after all processes of the old one are gone.
-    fn restart_watchdog(&mut self) -> Result<(), ControlError> {
+    fn restart_watchdog(
+        &mut self,
+        start: impl FnOnce(Plan, u64, Sender<Note>) -> std::io::Result<Link>,
+    ) -> Result<(), ControlError> {
         self.taken_over = false;
         self.generation += 1;
-        let link = Link::start(self.plan.clone(), self.generation, self.to_self.clone());
+        let link = start(self.plan.clone(), self.generation, self.to_self.clone());
         self.link = Some(link.map_err(ControlError::Watchdog)?);
         if let Some(killing) = self.killing.take() {
             self.step_machine(Input::Gone { order: killing.order });
@@ -335,5 +338,48 @@ mod tests {
             assert_eq!(matches!(control.watch_the_watchdog(), Err(ControlError::NotGone { .. })), gives_up);
             assert!(control.machine.is_exposed() && !control.finished);
         }
+    }
+
+    #[test]
+    fn a_new_watchdog_has_the_next_generation_and_completes_the_open_kill() {
+        let mut control = control(None);
+        control.step_machine(Input::WatchdogLost);
+        control.taken_over = true;
+        control.on_note(Note::Report { generation: 2, report: Report::Gone { order: 1 } }).unwrap();
+        assert!(control.machine.is_exposed(), "a watchdog that is being killed confirms nothing");
+        let start = |_: Plan, generation: u64, _: Sender<Note>| {
+            assert_eq!(generation, 3);
+            Ok(idle_link())
+        };
+        control.restart_watchdog(start).unwrap();
+        assert!(control.killing.is_none() && !control.machine.is_exposed());
+        assert!(!control.taken_over, "the new watchdog may fail too");
+        control.on_note(Note::WatchdogEnded { generation: 2 }).unwrap();
+        assert!(control.killing.is_none());
+        control.link.take().unwrap().close();
+        let failed = control.restart_watchdog(|_, _, _| Err(std::io::ErrorKind::NotFound.into()));
+        assert!(matches!(failed, Err(ControlError::Watchdog(_))), "{failed:?}");
+    }
+
+    #[test]
+    fn a_deadline_that_stays_unconfirmed_starts_one_kill_and_the_watchdog_gets_time_for_it() {
+        let mut control = control(Some(idle_link()));
+        let (short, long) = (Duration::from_millis(3), Duration::from_secs(3_600));
+        let kill_after = |control: &mut Control, margin: Duration| {
+            control.settings.timeline.kill_margin = margin;
+            std::thread::sleep(short * 2);
+            control.watch_the_watchdog().unwrap();
+            control.killing.as_ref().map(|killing| killing.order)
+        };
+        control.order(&Order::Until(Moment::NEVER));
+        control.on_report(Report::Holds(Moment::NEVER));
+        assert_eq!(kill_after(&mut control, short), None);
+        control.order(&Order::Until(Moment::NEVER));
+        assert_eq!(kill_after(&mut control, long), None);
+        let order = kill_after(&mut control, short).unwrap();
+        control.killing.as_mut().unwrap().takeover_at = Moment::NEVER;
+        assert_eq!(kill_after(&mut control, short), Some(order), "each new order would delay the takeover");
+        assert!(!control.taken_over);
+        control.link.take().unwrap().close();
     }
 }
