@@ -69,12 +69,7 @@ pub(crate) fn create_directory(path: &Path) -> io::Result<()> {
     let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
     let missing: Vec<&Path> = path.ancestors().take_while(is_missing).collect();
     DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-    missing.into_iter().try_for_each(|created| sync_directory(parent(created)))
-}
-
-/// The directory that contains this path.
-pub(crate) fn parent(path: &Path) -> &Path {
-    path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    missing.into_iter().try_for_each(|created| sync_directory(interlock_disk::directory_of(created)))
 }
 
 pub(crate) fn sync_directory(directory: &Path) -> io::Result<()> {
@@ -165,7 +160,6 @@ mod tests {
         assert_synced(scratch.path());
         replace_all(&directory, &[NewFile { text: "newer", ..file(first) }]).unwrap();
         assert_synced(scratch.path());
-        assert_eq!(parent(Path::new("name")), Path::new("."));
     }
 
     #[test]

@@ -110,7 +110,7 @@ impl RecordFile {
         };
         record.update(content)?;
         disk.rename(&temporary, path)?;
-        disk.sync_dir(parent(path))?;
+        disk.sync_dir(crate::directory_of(path))?;
         Ok(record)
     }
 
@@ -123,7 +123,7 @@ impl RecordFile {
     /// A missing, empty, damaged or newer file. Each has its own error, and there is no default.
     pub fn open(disk: &dyn Disk, path: &Path, known_version: u32) -> Result<RecordFile, RecordError> {
         let (file, copy_bytes, newest) = load(path, disk.open(path), known_version)?;
-        disk.sync_dir(parent(path))?;
+        disk.sync_dir(crate::directory_of(path))?;
         let mut record = RecordFile {
             file,
             path: path.to_owned(),
@@ -190,13 +190,6 @@ impl RecordFile {
     /// Number of the update that wrote the content. It grows by one with each update, and when the file is opened.
     pub fn sequence(&self) -> u64 {
         self.sequence
-    }
-}
-
-fn parent(path: &Path) -> &Path {
-    match path.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => parent,
-        _ => Path::new("."),
     }
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-use crate::{Disk, DiskError, Operation, read_all};
+use crate::{Disk, DiskError, directory_of, read_all};
 
 /// Bytes of the checksum that ends a checked file.
 const CHECKSUM_BYTES: usize = 4;
@@ -42,10 +42,7 @@ pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<(), Di
     file.write_at(0, bytes)?;
     file.sync_data()?;
     disk.rename(&temporary, path)?;
-    let directory = path.parent().ok_or_else(|| {
-        DiskError::new(Operation::SyncDir, path, std::io::Error::other("the path has no parent directory"))
-    })?;
-    disk.sync_dir(directory)
+    disk.sync_dir(directory_of(path))
 }
 
 /// `body` followed by its CRC32C.

@@ -73,3 +73,12 @@ fn a_lock_needs_no_room_on_the_disk() {
     assert!(matches!(RealDisk.lock(full), Err(LockError::Held { .. })));
     drop(held);
 }
+
+/// No other test of this binary uses a relative path.
+#[test]
+fn a_file_with_a_bare_name_is_replaced() {
+    let root = tempfile::tempdir().unwrap();
+    std::env::set_current_dir(root.path()).unwrap();
+    replace_file(&RealDisk, std::path::Path::new("bare"), b"new").unwrap();
+    assert_eq!(std::fs::read(root.path().join("bare")).unwrap(), b"new");
+}

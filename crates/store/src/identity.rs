@@ -197,9 +197,7 @@ pub(crate) fn format_with(
         Err(error) if error.is_already_exists() => {}
         Err(error) => return Err(error.into()),
     }
-    if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-        disk.sync_dir(parent)?;
-    }
+    disk.sync_dir(interlock_disk::directory_of(path))?;
     let _lock = disk.lock(&path.join(LOCK_FILE))?;
     if let Some(found) = disk.list(path)?.into_iter().find(|name| may_be_node_data(disk, path, name)) {
         return Err(FormatError::NotEmpty { path: path.to_owned(), found });

@@ -41,7 +41,7 @@ pub(crate) fn prune(
     cluster: ClusterId,
     keep: NonZeroUsize,
 ) -> Result<Pruned, (PathBuf, BackupError)> {
-    let directory = new.parent().unwrap_or(Path::new("."));
+    let directory = interlock_disk::directory_of(new);
     let mut pruned = Pruned::default();
     let mut older = Vec::new();
     for name in disk.list(directory).map_err(|error| (directory.to_owned(), error.into()))? {

@@ -131,7 +131,7 @@ mod tests {
     use interlock_core::cometbft::{CometbftClaim, CometbftIntent, Position, Step, Timestamp};
     use interlock_core::command::AddKey;
     use interlock_core::{ChainId, ChainIdentity, Claim, ClusterId, Command, Digest, Incarnation, Intent};
-    use interlock_core::{LogPosition, NodeName, Policy, PublicKey, Reason, SignerId, State};
+    use interlock_core::{KeyId, LogPosition, NodeName, Policy, PublicKey, Reason, SignerId, State};
     use interlock_node::AuditRecord;
 
     fn holder(signer: &str) -> Holder {
@@ -168,7 +168,10 @@ mod tests {
             old_cluster: None,
         };
         let (mut state, add) = (State::genesis(cluster), add.into_command(cluster));
-        let added = state.apply(LogPosition { log_index: 1, item: 0 }, &add);
+        let action = Action::RaiseRules { expected_rules: 1, rules: 2 };
+        let with_windows = Command { cluster, key: KeyId::of_cluster(cluster), action };
+        state.apply(LogPosition { log_index: 1, item: 0 }, &with_windows);
+        let added = state.apply(LogPosition { log_index: 1, item: 1 }, &add);
         assert!(matches!(added, Verdict::Changed { .. }), "{added:?}");
         let (holder, epoch) = (&holder("beta"), Epoch(epoch));
         let mut trail = Trail { holder, epoch, granted: false, granted_at_ms: None, seen: Timing::default() };

@@ -73,7 +73,7 @@ fn encrypt(args: &EncryptArgs) -> Result<(), CliError> {
     let EncryptArgs { key_file, passphrase_file, out, output } = args;
     let failed = |source| CliError::KeyFile(Box::new(source));
     let EncryptedKey { text, public_key } = encrypt_key_file(key_file, passphrase_file).map_err(failed)?;
-    let directory = out.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let directory = interlock_disk::directory_of(out);
     create_all(directory, &[NewFile { path: out.clone(), mode: 0o600, text: &text }])
         .map_err(PkiError::from)?;
     // Read the new file from the disk, as a signer does.

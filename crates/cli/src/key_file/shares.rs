@@ -1,13 +1,14 @@
 //! `interlock key-file split` and `join`. Both have the whole key in memory, so they belong on an offline machine.
 
 use crate::error::CliError;
-use crate::new_files::{NewFile, create_all, create_directory, parent};
+use crate::new_files::{NewFile, create_all, create_directory};
 use crate::output::{self, OutputFormat};
 use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::Args;
 use interlock_core::SignerId;
+use interlock_disk::directory_of;
 use interlock_signer::{NewKeyFiles, check_share_files, join_share_files, split_key_file};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -82,7 +83,7 @@ pub(super) fn split(args: &SplitArgs) -> Result<(), CliError> {
         signers.iter().map(|signer| out.join(signer.as_str()).join(SHARE_FILE)).collect();
     make_directories(out, &files)?;
     for (file, text) in files.iter().zip(&texts) {
-        create_all(parent(file), &[NewFile { path: file.clone(), mode: 0o600, text }])
+        create_all(directory_of(file), &[NewFile { path: file.clone(), mode: 0o600, text }])
             .map_err(PkiError::from)?;
     }
     // Read the files from the disk, as signers do.
@@ -114,7 +115,8 @@ pub(super) fn join(args: &JoinArgs) -> Result<(), CliError> {
     let JoinArgs { shares, out, output } = args;
     let NewKeyFiles { public_key, texts } = join_share_files(shares).map_err(CliError::Shares)?;
     let text = texts.first().map(|text| text.as_str()).unwrap_or_default();
-    create_all(parent(out), &[NewFile { path: out.clone(), mode: 0o600, text }]).map_err(PkiError::from)?;
+    create_all(directory_of(out), &[NewFile { path: out.clone(), mode: 0o600, text }])
+        .map_err(PkiError::from)?;
     output::note(&format!(
         "created {}: the whole key, in the form of an expanded tmkms key. With this file, one machine can sign alone. \
             Interlock reads it as `key_file`. CometBFT cannot read it, because it needs the seed of the key, which is not in the shares",
@@ -126,7 +128,9 @@ pub(super) fn join(args: &JoinArgs) -> Result<(), CliError> {
 
 /// Creates the directory of each file. If one exists already, nothing is created.
 fn make_directories(out: &Path, files: &[PathBuf]) -> Result<(), CliError> {
-    if let Some(exists) = files.iter().map(|file| parent(file)).find(|path| path.symlink_metadata().is_ok()) {
+    if let Some(exists) =
+        files.iter().map(|file| directory_of(file)).find(|path| path.symlink_metadata().is_ok())
+    {
         let problem = "this directory exists already: give another --out".to_owned();
         return Err(CliError::InputFile { path: exists.to_owned(), problem });
     }
@@ -135,7 +139,7 @@ fn make_directories(out: &Path, files: &[PathBuf]) -> Result<(), CliError> {
         made.map_err(|source| CliError::CannotWrite { path: path.to_owned(), source })
     };
     make(out)?;
-    files.iter().try_for_each(|file| make(parent(file)))
+    files.iter().try_for_each(|file| make(directory_of(file)))
 }
 
 #[cfg(test)]

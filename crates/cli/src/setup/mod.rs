@@ -10,11 +10,12 @@ mod machines;
 mod other_signer;
 
 use crate::error::CliError;
-use crate::new_files::{NewFile, NewFileError, create_all, parent, sync_directory};
+use crate::new_files::{NewFile, NewFileError, create_all, sync_directory};
 use crate::output;
 use crate::pki::{self, PkiError};
 use args::{GuardArg, SetupArgs, SignerArg};
 use interlock_core::ClusterId;
+use interlock_disk::directory_of;
 use interlock_proto::{Identity, Role};
 use other_signer::ConvertedConfig;
 use serde::Serialize;
@@ -56,7 +57,7 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
         let _best_effort = fs::remove_dir_all(&draft);
         return Err(error);
     }
-    sync(parent(&args.dir))?;
+    sync(directory_of(&args.dir))?;
     report_created(args, &shares);
     converted.iter().flat_map(|converted| &converted.remarks).for_each(|remark| output::note(remark));
     output::show(args.output, &SetupView::of(args, cluster, &shares), |_| String::new())

@@ -118,7 +118,7 @@ fn the_program_beside_the_keys_contains_no_test_equipment() {
 #[test]
 fn without_the_second_program_the_error_names_it_and_help_still_works() {
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let alone = directory.path().join("interlock");
+    let alone = directory.path().canonicalize().unwrap().join("interlock");
     std::fs::hard_link(env!("CARGO_BIN_EXE_interlock"), &alone).unwrap();
     let run = |arguments: &[&str]| Command::new(&alone).args(arguments).output().unwrap();
     let ended = run(&["chaos", "presets"]);

@@ -179,10 +179,7 @@ pub(crate) fn make_state_dir(disk: &dyn Disk, state_dir: &Path) -> Result<(), Di
         Err(error) => return Err(error),
     }
     // The directory itself must survive a power failure too. Otherwise the watermarks in it are lost.
-    match state_dir.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => disk.sync_dir(parent),
-        _ => disk.sync_dir(Path::new(".")),
-    }
+    disk.sync_dir(interlock_disk::directory_of(state_dir))
 }
 
 /// A configured key, with its local watermark.

@@ -192,7 +192,7 @@ impl OpenFile {
     /// Renames the file to its final name. After an error, either the old or the new file may have that name.
     fn install(&self, disk: &dyn Disk, path: &Path) -> Result<(), DiskError> {
         disk.rename(&temporary(path), path)?;
-        disk.sync_dir(path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new(".")))
+        disk.sync_dir(interlock_disk::directory_of(path))
     }
 
     fn append(&mut self, records: &Records) -> Result<(), DiskError> {

@@ -238,9 +238,7 @@ fn list_or_create(reader: &SegmentReader) -> Result<Vec<u64>, DiskError> {
         Err(error) if error.is_not_found() => {
             tracing::warn!(directory = %reader.directory.display(), "the audit trail is missing: starting a new one");
             reader.disk.create_dir(&reader.directory)?;
-            if let Some(parent) = reader.directory.parent() {
-                reader.disk.sync_dir(parent)?;
-            }
+            reader.disk.sync_dir(interlock_disk::directory_of(&reader.directory))?;
             Ok(Vec::new())
         }
         listed => listed,

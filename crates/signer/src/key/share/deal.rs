@@ -151,12 +151,7 @@ fn replace(disk: &dyn Disk, file: &Path, new_file: &Path, old_file: Option<&Path
         disk.rename(file, old_file)?;
     }
     disk.rename(new_file, file)?;
-    disk.sync_dir(file.parent().filter(|parent| *parent != Path::new("")).unwrap_or(Path::new(".")))
-}
-
-/// The same file. A bare name has an empty parent, which cannot be synced.
-fn with_directory(file: &Path) -> PathBuf {
-    Path::new(".").join(file)
+    disk.sync_dir(interlock_disk::directory_of(file))
 }
 
 fn unconfirmed(file: &Path, source: DealingError) -> DealingError {
@@ -174,7 +169,7 @@ impl Dealing<'_> {
         let introduced = self.introduce(rounds, old).await?;
         let signers = order_of(&introduced);
         let share = self.make_share(rounds, &introduced, &signers, old).await?;
-        replace_file(&RealDisk, &with_directory(new_file), share.to_text().as_bytes())?;
+        replace_file(&RealDisk, new_file, share.to_text().as_bytes())?;
         if let Err(error) = self.try_all_sets(rounds, &signers, new_file).await {
             // No signer can finish without the last letter of this one.
             RealDisk.remove(new_file)?;

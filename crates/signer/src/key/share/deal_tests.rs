@@ -283,12 +283,3 @@ fn a_power_cut_loses_no_share_and_takes_no_replacement_back() {
         }
     }
 }
-
-/// With `--config signer.toml`, a relative `file` stays a bare name.
-#[test]
-fn each_share_file_has_a_directory_to_sync() {
-    for (file, directory) in [("share.new", "."), ("keys/share.new", "./keys"), ("/keys/share.new", "/keys")]
-    {
-        assert_eq!(with_directory(Path::new(file)).parent(), Some(Path::new(directory)));
-    }
-}
