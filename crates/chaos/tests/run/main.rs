@@ -15,16 +15,20 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use interlock_chaos::{Entered, Outcome, RunOptions, Verdict, enter, missing, preset, run};
+use interlock_chaos::{Entered, Outcome, RunOptions, Scenario, Verdict, enter, missing, preset, run};
 use interlock_testkit::program::interlock;
 
 /// The runs that test each change. Together they take about two and a half minutes.
 const SHORT: [(&str, u64, u64); 3] = [("smoke", 30, 1), ("everything", 45, 2), ETHEREUM];
 /// With this seed, a fault affects a signer of Ethereum keys.
 const ETHEREUM: (&str, u64, u64) = ("ethereum", 8, 2);
+/// The chains of the short runs are slower than their presets by this factor. At the full pace, the unoptimized
+/// processes of `everything` need more than two slow processors, and then sign next to nothing.
+const SLOWER: u32 = 4;
 
 struct Arguments {
     runs: Vec<(String, u64, u64)>,
+    is_short: bool,
     keep: bool,
 }
 
@@ -40,21 +44,28 @@ fn main() -> ExitCode {
         Entered::Ended(_) => return ExitCode::FAILURE,
         Entered::Inside => {}
     }
-    let Arguments { runs, keep } = read(&arguments);
+    let Arguments { runs, is_short, keep } = read(&arguments);
     let program = std::path::absolute(interlock()).unwrap();
     // Bug: every run failed if the directory of the report was a relative path.
     std::env::set_current_dir(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let mut all_good = true;
+    let mut problems = Vec::new();
     for (name, seconds, seed) in runs {
-        let outcome = one(&program, &name, seconds, seed, keep);
-        all_good &= outcome.verdict == Verdict::Good;
+        let mut scenario = preset(&name).unwrap_or_else(|| panic!("no preset is called {name}")).scenario();
+        if is_short {
+            slow_down(&mut scenario);
+        }
+        let outcome = one(&program, &scenario, seconds, seed, keep);
+        if outcome.verdict != Verdict::Good {
+            let violations: Vec<&str> = outcome.violations.iter().map(|found| found.text.as_str()).collect();
+            problems.push(format!("{name} is {:?}: {}", outcome.verdict, violations.join("; ")));
+        }
         println!("{}", line(&outcome));
         if (name.as_str(), seconds, seed) == ETHEREUM && !strikes_ethereum_signer(&outcome) {
-            eprintln!("no fault struck a signer of Ethereum keys: choose another seed");
-            all_good = false;
+            problems.push("no fault struck a signer of Ethereum keys: choose another seed".to_owned());
         }
     }
-    if all_good { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    assert!(problems.is_empty(), "{}", problems.join(". "));
+    ExitCode::SUCCESS
 }
 
 /// Arguments that cargo passes to every test are ignored.
@@ -68,11 +79,21 @@ fn read(arguments: &[String]) -> Arguments {
         Some(name) => vec![(name, number("--seconds", 60), number("--seed", 1))],
         None => SHORT.map(|(name, seconds, seed)| (name.to_owned(), seconds, seed)).to_vec(),
     };
-    Arguments { runs, keep: arguments.iter().any(|argument| argument == "--keep") }
+    let is_short = value("--preset").is_none();
+    Arguments { runs, is_short, keep: arguments.iter().any(|argument| argument == "--keep") }
 }
 
-fn one(program: &Path, name: &str, seconds: u64, seed: u64, keep: bool) -> Outcome {
-    let scenario = preset(name).unwrap_or_else(|| panic!("no preset is called {name}")).scenario();
+/// Validators ask less often, so they also get fewer answers.
+fn slow_down(scenario: &mut Scenario) {
+    scenario.load.step *= SLOWER;
+    scenario.load.height *= SLOWER;
+    for floor in [&mut scenario.floors.signatures, &mut scenario.floors.refusals] {
+        *floor = floor.div_ceil(SLOWER.into());
+    }
+}
+
+fn one(program: &Path, scenario: &Scenario, seconds: u64, seed: u64, keep: bool) -> Outcome {
+    let name = &scenario.name;
     let directory = PathBuf::from(format!("chaos-{}-{name}-{seed}", std::process::id()));
     let options = RunOptions {
         program: program.to_owned(),
@@ -81,7 +102,7 @@ fn one(program: &Path, name: &str, seconds: u64, seed: u64, keep: bool) -> Outco
         directory: directory.clone(),
         keep,
     };
-    let outcome = run(&scenario, &options, &|text| eprintln!("{text}")).unwrap();
+    let outcome = run(scenario, &options, &|text| eprintln!("{text}")).unwrap();
     for fault in outcome.faults.iter().filter(|fault| fault.remark.is_some()) {
         eprintln!("fault {}, {}: {}", fault.number, fault.what, fault.remark.as_deref().unwrap_or_default());
     }
