@@ -95,14 +95,23 @@ pub(crate) fn run_all(mut binaries: Vec<Binary>, environment: &[(&str, &str)]) -
                     let shown = if passed && !said.contains("NOT RUN") { "" } else { said.as_str() };
                     eprintln!("{:>6.1} s  {result}  {name}{shown}", started.elapsed().as_secs_f64());
                     if !passed {
-                        failed.lock().unwrap_or_else(PoisonError::into_inner).push(name);
+                        failed.lock().unwrap_or_else(PoisonError::into_inner).push((name, panics(&said)));
                     }
                 }
             });
         }
     });
     let failed = failed.into_inner().unwrap_or_else(PoisonError::into_inner);
-    if failed.is_empty() { Ok(()) } else { Err(format!("failed: {}", failed.join(", ")).into()) }
+    let (names, panics): (Vec<String>, Vec<Vec<String>>) = failed.into_iter().unzip();
+    let lines = [vec![format!("failed: {}", names.join(", "))], panics.concat()].concat();
+    if names.is_empty() { Ok(()) } else { Err(lines.join("\n").into()) }
+}
+
+/// Each panic in the output of a binary, on one line: the test, the place, and the first line of the message.
+fn panics(said: &str) -> Vec<String> {
+    let with_next = said.lines().zip(said.lines().skip(1));
+    let panics = with_next.filter(|(line, _)| line.contains(" panicked at "));
+    panics.map(|(place, message)| format!("{place} {message}")).collect()
 }
 
 #[cfg(test)]
@@ -120,6 +129,12 @@ mod tests {
         run_all(vec![binary("true"), binary("true")], &[]).unwrap();
         let failed = run_all(vec![binary("true"), binary("false"), binary("true")], &[]).unwrap_err();
         assert!(failed.to_string().starts_with("failed: ") && failed.to_string().ends_with(" false"));
+    }
+
+    #[test]
+    fn a_panic_is_told_with_its_test_and_its_message() {
+        let said = "test a ... FAILED\n\nthread 'a' (7) panicked at x.rs:1:2:\nno leader\nnote: more\n";
+        assert_eq!(panics(said), ["thread 'a' (7) panicked at x.rs:1:2: no leader"]);
     }
 
     #[test]

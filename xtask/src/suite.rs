@@ -6,6 +6,7 @@
 use std::fs::File;
 use std::process::{Command, Stdio};
 use std::sync::atomic::Ordering;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
 use interlock_testkit::program::{self, Profile};
@@ -28,6 +29,9 @@ const LIMIT: Duration = Duration::from_secs(45 * 60);
 const BESIDE_LIMIT: Duration = Duration::from_secs(55 * 60);
 /// The same with `--full`.
 const FULL_LIMIT: Duration = Duration::from_secs(6 * 3600);
+
+/// Most lines of a failure in the summary. A CI may keep only the end of the output.
+const REASON_LINES_MAX: usize = 10;
 
 /// Prefix of the names of steps with a real chain.
 const CHAIN: &str = "chain";
@@ -92,11 +96,13 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
         Ok(())
     }));
     let today = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs() / SECONDS_PER_DAY;
+    let waiting = Mutex::new(computing(options.full, today).into_iter());
+    let compute = || {
+        let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).next();
+        std::iter::from_fn(next).map(|(name, words)| beside(name, &words, limit)).collect::<Vec<_>>()
+    };
     std::thread::scope(|scope| {
-        let beside = scope.spawn(|| {
-            let computing = computing(options.full, today);
-            computing.into_iter().map(|(name, words)| beside(name, &words, limit)).collect::<Vec<_>>()
-        });
+        let beside = scope.spawn(compute);
         steps.push(step("tests", || {
             let wanted = [(REQUIRE_CHAINS, options.require_chains), (FULL, options.full)];
             let wanted = wanted.into_iter().filter(|(_, is_wanted)| *is_wanted);
@@ -117,6 +123,8 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
         cuts("power cuts", &[PowerCutLayer::Simulated, PowerCutLayer::Kills]);
         cuts("power cuts: ext4", &[PowerCutLayer::Ext4]);
         cuts("power cuts: xfs", &[PowerCutLayer::Xfs]);
+        // Planted bugs run one at a time, so they leave a processor for the other tasks.
+        steps.extend(compute());
         steps.extend(beside.join().expect("a step that runs beside others does not panic"));
     });
     if options.full {
@@ -157,13 +165,15 @@ fn beside(name: &'static str, words: &[String], limit: Duration) -> Step {
         let (status, overdue) = deadline::within(limit, child.id(), || child.wait());
         deadline::BESIDE.store(0, Ordering::Relaxed);
         let status = status?;
-        eprintln!("\n==> {name}, beside the others\n{}", std::fs::read_to_string(&path)?.trim_end());
-        if status.success() || overdue { Ok(overdue) } else { Err(format!("{status}: see above").into()) }
+        let said = std::fs::read_to_string(&path)?;
+        eprintln!("\n==> {name}, beside the others\n{}", said.trim_end());
+        let last = said.trim_end().lines().next_back().unwrap_or_default();
+        if status.success() || overdue { Ok(overdue) } else { Err(format!("{status}\n{last}").into()) }
     };
     let verdict = match run() {
         Ok(false) => Verdict::Passed,
         Ok(true) => Verdict::Failed(format!("not done after {} s", limit.as_secs())),
-        Err(error) => Verdict::Failed(first_line(&error.to_string())),
+        Err(error) => Verdict::Failed(error.to_string()),
     };
     let took = started.elapsed();
     eprintln!("<== {name}: {:.0} s", took.as_secs_f64());
@@ -182,7 +192,7 @@ fn step_within(limit: Duration, name: &'static str, task: impl FnOnce() -> Outco
         (Ok(()), false) => Verdict::Passed,
         (Err(error), false) => {
             eprintln!("{name} failed: {error}");
-            Verdict::Failed(first_line(&error.to_string()))
+            Verdict::Failed(error.to_string())
         }
     };
     let took = started.elapsed();
@@ -257,7 +267,10 @@ fn summarise(steps: &[Step], whole: Duration, chains_required: bool) -> (String,
         let seconds = took.as_secs_f64();
         lines.push(match verdict {
             Verdict::Passed => format!("{name:<18} {seconds:>8.1}  passed"),
-            Verdict::Failed(reason) => format!("{name:<18} {seconds:>8.1}  FAILED: {reason}"),
+            Verdict::Failed(reason) => {
+                let reason: Vec<&str> = reason.lines().take(REASON_LINES_MAX).collect();
+                format!("{name:<18} {seconds:>8.1}  FAILED: {}", reason.join("\n    "))
+            }
             Verdict::NotRun(reason) => format!("{name:<18} {:>8}  NOT RUN: {reason}", "-"),
         });
     }
@@ -339,8 +352,8 @@ mod tests {
     #[test]
     fn a_failure_fails_the_whole_and_shows_its_reason() {
         let (summary, outcome) =
-            summarise(&steps([Verdict::Failed("3 tests".to_owned()), Verdict::Passed]), WHOLE, false);
-        assert!(summary.contains("FAILED: 3 tests"), "{summary}");
+            summarise(&steps([Verdict::Failed("3 tests\nwhy".to_owned()), Verdict::Passed]), WHOLE, false);
+        assert!(summary.contains("FAILED: 3 tests\n    why\n"), "{summary}");
         assert!(summary.ends_with("1 passed, 1 failed"), "{summary}");
         assert_eq!(outcome.unwrap_err().to_string(), "1 step(s) failed");
     }

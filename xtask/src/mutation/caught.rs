@@ -1,8 +1,9 @@
 //! Runs the tests that must detect a bug. Reports which test failed, and its message.
 
 use super::plant::Proof;
-use super::run::{Built, Ended};
+use super::run::Ended;
 use crate::Outcome;
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Most characters of an assertion in the report.
@@ -51,18 +52,44 @@ impl fmt::Display for Caught {
     }
 }
 
-/// Runs the tests with the bug of this number, until one fails.
-pub(super) fn check(built: &Built, proofs: &[Proof], number: usize) -> Outcome<Caught> {
-    for proof in proofs {
-        let found = match built.run(proof, number)? {
-            Ended::TooLate => Caught::TooLate(proof.seconds),
-            Ended::Over { status, stdout } => judge(proof, status.success(), &stdout),
-        };
-        if !matches!(found, Caught::ByNothing) {
+/// Runs tests with and without bugs.
+pub(super) struct Trials<R> {
+    /// Runs a test with the bug of this number; zero for no bug.
+    run: R,
+    /// Tests that passed without a bug.
+    sound: BTreeSet<Proof>,
+}
+
+impl<R: Fn(&Proof, usize) -> Outcome<Ended>> Trials<R> {
+    pub(super) fn new(run: R) -> Self {
+        Self { run, sound: BTreeSet::new() }
+    }
+
+    /// Runs the tests with the bug of this number, until one fails. That one must pass without the bug, because its
+    /// failure would otherwise prove nothing.
+    pub(super) fn check(&mut self, proofs: &[Proof], number: usize) -> Outcome<Caught> {
+        for proof in proofs {
+            let found = self.one(proof, number)?;
+            if matches!(found, Caught::ByNothing) {
+                continue;
+            }
+            if !self.sound.contains(proof) {
+                match self.one(proof, 0)? {
+                    Caught::ByNothing => self.sound.insert(proof.clone()),
+                    without => return Ok(Caught::Broken(format!("{proof} fails without it, by {without}"))),
+                };
+            }
             return Ok(found);
         }
+        Ok(Caught::ByNothing)
     }
-    Ok(Caught::ByNothing)
+
+    fn one(&self, proof: &Proof, number: usize) -> Outcome<Caught> {
+        Ok(match (self.run)(proof, number)? {
+            Ended::TooLate => Caught::TooLate(proof.seconds),
+            Ended::Over { status, stdout } => judge(proof, status.success(), &stdout),
+        })
+    }
 }
 
 fn judge(proof: &Proof, succeeded: bool, stdout: &str) -> Caught {
@@ -130,5 +157,23 @@ mod tests {
         assert!(judge(&proof(), true, nothing).to_string().ends_with("runs no test at all"));
         assert!(judge(&proof(), false, nothing).to_string().ends_with("named no test"));
         assert!(matches!(judge(&proof(), true, "test result: ok. 2 passed; 0 failed\n"), Caught::ByNothing));
+    }
+
+    #[test]
+    fn a_failure_counts_only_if_its_test_passes_without_the_bug() {
+        use std::os::unix::process::ExitStatusExt as _;
+        let runs = std::cell::RefCell::new(Vec::new());
+        let mut trials = Trials::new(|proof: &Proof, number| {
+            runs.borrow_mut().push(format!("{} {number}", proof.filter));
+            let fails = proof.filter == "broken" || (proof.filter == "sharp" && number != 0);
+            let (status, stdout) = if fails { (256, OUTPUT) } else { (0, "test result: ok. 2 passed") };
+            Ok(Ended::Over { status: std::process::ExitStatus::from_raw(status), stdout: stdout.to_owned() })
+        });
+        let named = |filter: &str| Proof { filter: filter.to_owned(), ..proof() };
+        let proofs = ["blind", "sharp", "broken"].map(named);
+        assert!(trials.check(&proofs, 1).unwrap().is_caught());
+        assert!(trials.check(&proofs, 2).unwrap().is_caught());
+        assert_eq!(*runs.borrow(), ["blind 1", "sharp 1", "sharp 0", "blind 2", "sharp 2"]);
+        assert!(matches!(trials.check(&proofs[2..], 3).unwrap(), Caught::Broken(_)));
     }
 }

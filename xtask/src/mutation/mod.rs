@@ -16,10 +16,10 @@ mod weave;
 
 use crate::{Format, Outcome};
 pub(crate) use caught::any_passed;
-use caught::{Caught, check};
+use caught::{Caught, Trials};
 use layer::Layer;
 use plant::{Kind, Plant, Proof};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::{Instant, SystemTime};
 use tree::Tree;
 pub(crate) use tree::borrow_dependencies;
@@ -37,7 +37,7 @@ pub(crate) struct Options {
     /// Only bugs whose name contains one of these
     #[arg(long, value_name = "TEXT", value_delimiter = ',')]
     only: Vec<String>,
-    /// All bugs in `core`, and today's seventh of the others
+    /// All bugs in `core`, and today's seventh of the other changes
     #[arg(long)]
     share: bool,
     #[arg(long, value_enum, default_value = "table")]
@@ -91,34 +91,26 @@ fn chosen(options: &Options, day: u64, plants: &[(Layer, Plant)]) -> Vec<usize> 
     let is_chosen = |(number, (layer, plant)): &(usize, &(Layer, Plant))| {
         let of_layer = layers.is_empty() || layers.contains(layer);
         let is_named = only.is_empty() || only.iter().any(|only| plant.name.contains(only.as_str()));
-        let is_due = !share || *layer == Layer::Core || (*number as u64 + day).is_multiple_of(SHARES);
+        // A harmless change in `core` costs a whole run of the model.
+        let is_daily = *layer == Layer::Core && plant.kind == Kind::Bug;
+        let is_due = !share || is_daily || (*number as u64 + day).is_multiple_of(SHARES);
         of_layer && is_named && is_due
     };
     (1..).zip(plants).filter(is_chosen).map(|(number, _)| number).collect()
 }
 
-/// First runs every test without a bug, because its failure would otherwise prove nothing. Then tries each bug. The
-/// copy always contains all bugs, so that the next run need not build it again.
+/// Tries each bug. The copy always contains all bugs, so that the next run need not build it again.
 fn try_all(plants: &[(Layer, Plant)], chosen: &[usize]) -> Outcome<Vec<Row>> {
     let tried: Vec<(usize, &(Layer, Plant))> =
         chosen.iter().map(|number| (*number, &plants[number - 1])).collect();
     let proofs: BTreeSet<&Proof> = tried.iter().flat_map(|(_, (_, plant))| &plant.proofs).collect();
     let tree = Tree::copy(&plants.iter().map(|(_, plant)| plant).collect::<Vec<_>>())?;
     let built = run::build(&tree, &proofs)?;
-    let mut unsound = BTreeMap::new();
-    for proof in proofs {
-        match check(&built, std::slice::from_ref(proof), 0)? {
-            Caught::ByNothing => {}
-            found => drop(unsound.insert(proof.clone(), format!("{proof} fails without it, by {found}"))),
-        }
-    }
+    let mut trials = Trials::new(|proof: &Proof, number| built.run(proof, number));
     let mut rows = Vec::new();
     for (number, (layer, plant)) in tried {
         let started = Instant::now();
-        let caught = match plant.proofs.iter().find_map(|proof| unsound.get(proof)) {
-            Some(why) => Caught::Broken(why.clone()),
-            None => check(&built, &plant.proofs, number)?,
-        };
+        let caught = trials.check(&plant.proofs, number)?;
         eprintln!("{}: caught by {caught} ({:.0} s)", plant.name, started.elapsed().as_secs_f64());
         rows.push(Row { layer: *layer, plant: plant.clone(), caught });
     }
@@ -186,7 +178,8 @@ mod tests {
         let tried: BTreeSet<usize> = days.iter().flatten().copied().collect();
         assert_eq!(tried, (1..=plants.len()).collect());
         assert_eq!(chosen(&options(false), 0, &plants).len(), plants.len());
-        let of_core = plants.iter().filter(|(layer, _)| *layer == Layer::Core).count();
+        let of_core = plants.iter().filter(|(layer, plant)| (*layer, plant.kind) == (Layer::Core, Kind::Bug));
+        let of_core = of_core.count();
         assert!(days.iter().all(|day| (of_core..plants.len() * 2 / 3).contains(&day.len())));
     }
 }
