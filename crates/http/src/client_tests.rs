@@ -312,3 +312,76 @@ async fn a_connection_that_was_idle_for_long_is_not_used_again() {
 fn a_secret_header_is_not_printed() {
     assert!(!format!("{:?}", secret_header("t0ken").unwrap()).contains("t0ken"));
 }
+
+#[tokio::test]
+async fn the_body_has_only_the_time_that_the_status_left() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (url, timeout) = (format!("http://{}", listener.local_addr().unwrap()), Duration::from_secs(1_000));
+    let client = client(&url, &Settings { timeout, ..SETTINGS });
+    tokio::spawn(async move {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        read(&mut stream).await.unwrap();
+        tokio::time::pause();
+        tokio::time::advance(timeout / 2).await;
+        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\no").await.unwrap();
+        // Small steps let the client read the status before the clock reaches its deadline.
+        for _ in 0..2 * timeout.as_secs() {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    });
+    let begun = Instant::now();
+    let late = body(&client).await;
+    assert!(matches!(late, Err(HttpError::TimedOut(_))), "{late:?}");
+    let took = begun.elapsed();
+    assert!(took >= timeout && took < timeout + timeout / 4, "{took:?}");
+}
+
+#[tokio::test]
+async fn a_request_is_sent_again_only_if_an_old_connection_failed() {
+    const CUT_OFF: &str = "HTTP/1.1 2";
+    let (address, mut seen) = server(None, &[CUT_OFF, GONE, OK, CUT_OFF, GONE, OK]).await;
+    let client = client(&format!("http://{address}"), &SETTINGS);
+    assert!(matches!(body(&client).await, Err(HttpError::Broken(_))));
+    assert_eq!(body(&client).await.unwrap(), "ok");
+    let post = Request::post("/x", "{}").header(AUTHORIZATION, secret_header("t0ken").unwrap());
+    assert_eq!(client.send(post).await.unwrap().body.unwrap(), "ok");
+    let requests = [(); 4].map(|()| seen.try_recv().unwrap());
+    assert_eq!(requests.each_ref().map(|(connection, _)| *connection), [1, 2, 2, 3]);
+    assert_eq!(requests[2].1, requests[3].1);
+}
+
+#[tokio::test]
+async fn a_put_request_has_its_method_and_the_longest_answer_is_whole() {
+    let (address, mut seen) = server(None, &["HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\n12345678"]).await;
+    let client = client(&format!("http://{address}"), &SETTINGS);
+    assert_eq!(client.send(Request::put("/x", "")).await.unwrap().body.unwrap(), "12345678");
+    assert!(seen.recv().await.unwrap().1.starts_with("PUT /x "));
+}
+
+#[test]
+fn without_a_date_of_the_server_a_pause_counts_from_our_clock() {
+    let hour = Duration::from_secs(3_600);
+    let wanted = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now() + hour)).unwrap();
+    let mut headers = HeaderMap::new();
+    headers.insert(RETRY_AFTER, wanted);
+    let pause = retry_after(&headers).unwrap();
+    assert!(pause > hour / 2 && pause <= hour, "{pause:?}");
+}
+
+#[tokio::test]
+async fn each_usable_certificate_of_a_ca_file_counts() {
+    const UNUSABLE: &str = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+    let (directory, ours) = (tempfile::tempdir().unwrap(), Authority::new());
+    let path = directory.path().join("ca.pem");
+    let (address, _seen) = server(Some(ours.server()), &[OK]).await;
+    let url = format!("https://localhost:{}", address.port());
+    let (certificate, key) = ours.sign();
+    let (chain, key) = (certificate.pem(), key.serialize_pem());
+    let certificate = Some(ClientCertificate { chain: chain.as_bytes(), key: key.as_bytes() });
+    let settings = Settings { authorities: Some(&path), certificate, ..SETTINGS };
+    std::fs::write(&path, UNUSABLE).unwrap();
+    let error = Client::new(url.parse().unwrap(), &settings).unwrap_err();
+    assert!(error.to_string().contains("no usable certificate"), "{error}");
+    std::fs::write(&path, [Authority::new().pem(), UNUSABLE.to_owned(), ours.pem()].concat()).unwrap();
+    assert_eq!(body(&client(&url, &settings)).await.unwrap(), "ok");
+}

@@ -190,4 +190,29 @@ mod tests {
         assert_eq!(private("https://u:p@h/x", true), Err(TargetError::HasCredentials));
         assert!(matches!(private("ftp://h/x", true), Err(TargetError::Scheme(_))));
     }
+
+    #[test]
+    fn only_the_usual_port_of_its_own_scheme_is_left_out() {
+        for (url, port, authority) in [
+            ("https://h", 443, "h"),
+            ("http://h", 80, "h"),
+            ("https://h:80", 80, "h:80"),
+            ("http://h:443", 443, "h:443"),
+            ("https://[::1]", 443, "[::1]"),
+        ] {
+            let target = Target::from_str(url).unwrap();
+            assert_eq!((target.port, target.authority().as_str()), (port, authority), "{url}");
+        }
+    }
+
+    #[test]
+    fn only_loopback_addresses_are_this_machine() {
+        let is_here = |host: &str| Target::from_str(&format!("http://{host}")).unwrap().is_here();
+        for host in ["127.8.9.1", "[::ffff:127.0.0.1]"] {
+            assert!(is_here(host), "{host}");
+        }
+        for host in ["127.0.0.1.example.org", "notlocalhost", "[::ffff:192.0.2.1]", "[fd00::1]"] {
+            assert!(!is_here(host), "{host}");
+        }
+    }
 }

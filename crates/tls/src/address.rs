@@ -92,4 +92,11 @@ mod tests {
             assert_eq!(host_and_port(wrong), None, "{wrong}");
         }
     }
+
+    #[test]
+    fn a_name_has_at_most_255_bytes_and_may_have_underscores() {
+        let is_valid = |host: &str| host_and_port(&format!("{host}:1")).is_some();
+        assert!(is_valid(&"a".repeat(255)) && is_valid("guard_1") && is_valid("1a"));
+        assert!(!is_valid(&"a".repeat(256)) && !is_valid("g\u{fc}ard"));
+    }
 }

@@ -162,3 +162,12 @@ fn absent_fields_fields_given_twice_and_bare_numbers_are_refused() {
         }
     }
 }
+
+/// Its other fields are unknown fields, whatever their names are.
+#[test]
+fn a_file_with_its_own_header_is_no_reply_of_a_key_manager() {
+    let whole = file(&record(1, r#"{"slot":"7"}"#, ""));
+    let other = serde_json::Value::from(file(&record(2, "", "")));
+    let both = whole.replacen('{', &format!(r#"{{"slashing_protection":{other},"#), 1);
+    assert_eq!(parse(&both).unwrap(), parse(&whole).unwrap());
+}

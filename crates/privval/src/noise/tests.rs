@@ -132,3 +132,20 @@ async fn a_node_that_stalls_meets_the_deadline() {
     let dialed = tokio::time::timeout(PATIENCE, dial(near, Duration::from_millis(20))).await.unwrap();
     assert!(matches!(dialed, Err(HandshakeError::DeadlinePassed { deadline_ms: 20 })));
 }
+
+#[tokio::test]
+async fn long_data_is_sent_in_frames_of_the_longest_size() {
+    let (mut signer, mut far, mut noise) = connected().await;
+    let data: Vec<u8> = (0..=250).cycle().take(65_520).collect();
+    let send = async {
+        signer.write_all(&data).await.unwrap();
+        signer.flush().await.unwrap();
+    };
+    let check = async {
+        for expected in [&data[..65_519], &data[65_519..]] {
+            let found = receive(&mut far, |sealed, content| noise.read_message(sealed, content)).await;
+            assert!(found.as_deref() == Some(expected), "a frame of {} bytes", expected.len());
+        }
+    };
+    tokio::time::timeout(PATIENCE, async { tokio::join!(send, check) }).await.unwrap();
+}

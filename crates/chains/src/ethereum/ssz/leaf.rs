@@ -96,7 +96,7 @@ mod tests {
         assert_eq!(uint256("18446744073709551615"), Some(number(u64::MAX)));
         let max = "115792089237316195423570985008687907853269984665640564039457584007913129639935";
         assert_eq!(uint256(max), Some([0xff; 32]));
-        for text in ["", "-1", "x", &max.replace("935", "936"), &format!("{max}0")] {
+        for text in ["", "-1", "x", "1:", &max.replace("935", "936"), &format!("{max}0")] {
             assert_eq!(uint256(text), None, "{text}");
         }
     }

@@ -176,3 +176,16 @@ fn own_failure(problem: NoShare) -> StoreError {
         problem => StoreError::Declined(problem.to_string()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signer_that_does_not_run_is_unavailable_but_one_without_news_only_declines() {
+        assert!(matches!(own_failure(NoShare::NotRunning), StoreError::Unavailable(_)));
+        for problem in [NoShare::NotActive, NoShare::NotDescribed, NoShare::Broken(String::new())] {
+            assert!(matches!(own_failure(problem), StoreError::Declined(_)));
+        }
+    }
+}

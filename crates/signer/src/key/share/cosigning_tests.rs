@@ -316,6 +316,8 @@ async fn only_a_known_signer_with_a_whole_set_gets_parts() {
     assert_eq!(ask("alpha", Role::Signer, &|_| {}).await, "parts");
     assert_eq!(ask("alpha", Role::Operator, &|_| {}).await, "only signers get an answer");
     assert_eq!(ask("delta", Role::Signer, &|_| {}).await, "signer delta has no [[cosigner]] section here");
+    let invalid_name: Edit<'_> = &|it| it.next.push(String::new());
+    assert_ne!(ask("alpha", Role::Signer, invalid_name).await, "parts");
     let cases: [(Edit<'_>, &str); 7] = [
         (&|it| it.key_id[0] ^= 1, "has no share of key"),
         (&|it| it.messages[0].commitments.push(gamma.clone()), "set the same threshold"),
@@ -356,4 +358,50 @@ async fn a_signer_serves_as_soon_as_its_port_is_free() {
         }
     };
     timeout(LONG / 2, signs).await.unwrap();
+}
+
+/// Otherwise, the first signer gives up first, and blames a healthy signer for the one that hangs.
+#[tokio::test(start_paused = true)]
+async fn each_signer_of_a_set_waits_less_than_the_one_before_it() {
+    let three = Three::new(3, [Mood::Hangs; 2], SHORT).await;
+    let (alpha, beta) = (&three.signers[0], &three.servers[1].service);
+    let link = alpha.split.link().unwrap();
+    let late = |place| format!("no answer within {} ms", link.patience(place).as_millis());
+    let first = try_with(&alpha.split, &[&three.cosigners()[0], &three.cosigners()[1]]).await;
+    assert_eq!(first, Err(TrialError::Missing(format!("signer beta: {}", late(1)))));
+    for place in [2, 3] {
+        let commitments = vec![commitment_to_wire(&alpha.split.begin(TRIAL, &[]).unwrap().1); place - 1];
+        let messages = vec![wire::Message { sign_bytes: TRIAL.to_vec(), commitments }];
+        let (key_id, next) = (alpha.key.0.to_vec(), vec!["gamma".to_owned()]);
+        let mut request = Request::new(wire::SignRequest { key_id, messages, next });
+        request.extensions_mut().insert(Identity::new("alpha", Role::Signer).unwrap());
+        let outcome = beta.sign(request).await.unwrap().into_inner().outcome;
+        let failure = wire::Failure { signer: "gamma".to_owned(), unreachable: true, reason: late(place) };
+        assert_eq!(outcome, Some(Outcome::Failure(failure)));
+    }
+    assert_eq!([beta.given.signed.get(), beta.given.refused.get()], [0, 0], "beta gave and refused nothing");
+}
+
+#[tokio::test]
+async fn pauses_between_requests_grow_and_all_requests_share_one_time_limit() {
+    let three = Three::new(2, [Mood::Away; 2], Duration::from_millis(500)).await;
+    three.sign(true).await.0.unwrap_err();
+    // At 0, 50, 150 and 350 ms.
+    let requests = three.servers[1].script.lock().unwrap().seen.len() / precommit().len();
+    assert!(requests <= 4, "{requests}");
+}
+
+#[tokio::test]
+async fn an_invalid_signature_counts_for_each_signer_of_its_set() {
+    let three = Three::new(3, [Mood::Signs, Mood::Lies], LONG).await;
+    let noticed = async {
+        while !three.cosigners().iter().any(|cosigner| counted(cosigner).contains(&"invalid")) {
+            sleep(Duration::from_millis(2)).await;
+        }
+    };
+    tokio::select! {
+        found = three.sign(true) => panic!("{found:?}"),
+        () = noticed => {}
+    }
+    assert!(three.cosigners().iter().all(|cosigner| counted(cosigner).contains(&"invalid")));
 }

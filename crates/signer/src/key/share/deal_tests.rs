@@ -180,7 +180,8 @@ async fn a_wrong_letter_is_noticed_and_changes_no_file() {
 async fn signers_with_different_chains_commands_or_keys_change_no_file() {
     let mut machines = Machines::new();
     machines.wanted[2].1 = "chain-2";
-    assert!(machines.refusal(|_| {}).await.contains("signer gamma wants new shares for chain chain-2"));
+    let theirs = "signer gamma wants new shares for chain chain-2, 2 of alpha, beta, gamma, but";
+    assert!(machines.refusal(|_| {}).await.contains(theirs));
     machines.wanted[2] = (Wanted::NewKey, "chain-1");
     std::fs::remove_file(machines.path("gamma")).unwrap();
     assert!(machines.refusal(|_| {}).await.contains("signer gamma wants a new key"));
@@ -282,4 +283,28 @@ fn a_power_cut_loses_no_share_and_takes_no_replacement_back() {
             Err(error) => assert!(steps < 7, "{error}"),
         }
     }
+}
+
+/// The other signers may use the shares of that run already.
+#[tokio::test]
+async fn a_new_share_of_an_earlier_run_is_not_overwritten() {
+    let machines = Machines::new();
+    for name in NAMES {
+        secret_file(machines.directory.path(), &format!("{name}.new"), "earlier");
+    }
+    assert!(machines.refusal(|_| {}).await.contains("alpha.new is left from an earlier run"));
+}
+
+#[tokio::test]
+async fn a_lost_share_is_replaced_but_without_old_shares_no_key_is_made() {
+    let machines = Machines::new();
+    std::fs::remove_file(machines.path("alpha")).unwrap();
+    let made = machines.run(|_| {}).await.map(Result::unwrap);
+    assert_eq!(made.each_ref().map(|it| it.old_file.is_some()), [false, true, true]);
+    assert_eq!(&made[0].public_key, shares_of(1)[0].public_key());
+    machines.assert_fit(NAMES);
+    for name in machines.files().keys() {
+        std::fs::remove_file(machines.path(name)).unwrap();
+    }
+    assert!(machines.refusal(|_| {}).await.contains("no signer has an old share"));
 }
