@@ -104,14 +104,18 @@ fn draw(view: &TimelineView) -> String {
 /// the section `[unit]` of the configuration must be valid.
 fn fence(args: &AgentFenceArgs) -> Result<(), CliError> {
     let (_, config) = ConfigFile::read::<AgentConfig>(&ConfigKind::Agent.path(args.config.as_deref())?)?;
-    let is = |variable: &str, value: &str| std::env::var_os(variable).is_some_and(|found| found == value);
-    if is("EXIT_CODE", "exited") && !is("EXIT_STATUS", &(Exit::NotGone as u8).to_string()) {
+    let [code, status] = ["EXIT_CODE", "EXIT_STATUS"].map(|name| std::env::var(name).unwrap_or_default());
+    if has_dealt_with_validator(&code, &status) {
         return Ok(());
     }
     if interlock_agent::fence(&config)? {
         output::note("the agent was killed: its validator's unit is stopped now");
     }
     Ok(())
+}
+
+fn has_dealt_with_validator(exit_code: &str, exit_status: &str) -> bool {
+    exit_code == "exited" && exit_status != (Exit::NotGone as u8).to_string()
 }
 
 /// Must run on the main thread, which lives as long as the process: the kernel binds child processes to the thread that
@@ -139,4 +143,19 @@ pub(crate) fn read(path: &Path) -> Result<(AgentConfig, Timeline), CliError> {
     operator::require_tls(&file, &config.tls)?;
     file.require_directory("state_dir", &config.state_dir)?;
     Ok((config, timeline))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_unit_is_fenced_unless_the_agent_exited_and_its_validator_is_gone() {
+        for status in ["0", "1", "5"] {
+            assert!(has_dealt_with_validator("exited", status), "{status}");
+        }
+        for (code, status) in [("exited", "6"), ("killed", "KILL"), ("dumped", "ABRT"), ("", "")] {
+            assert!(!has_dealt_with_validator(code, status), "{code} {status}");
+        }
+    }
 }

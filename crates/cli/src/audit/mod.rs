@@ -294,4 +294,32 @@ mod tests {
         let record = v1::AuditRecord { log_index: 7, item: 2, ..v1::AuditRecord::default() };
         assert_eq!(place_after(&record), LogPosition { log_index: 7, item: 3 });
     }
+
+    #[test]
+    fn a_record_names_the_signer_of_its_holder_or_none() {
+        let read = |holder: &str| {
+            let view = RecordView::read(v1::AuditRecord { holder: holder.into(), ..Default::default() });
+            (view.holder, view.holder_signer)
+        };
+        assert_eq!(read("alpha/0303"), (Some("alpha/0303".to_owned()), Some("alpha".to_owned())));
+        assert_eq!(read(""), (None, None));
+    }
+
+    #[test]
+    fn a_check_shows_its_ends_its_gaps_and_a_broken_chain() {
+        let at = |log_index| Some(LogPosition { log_index, item: 0 });
+        let chain = Some(interlock_core::AuditChain::start());
+        let report = ChainReport { records: 4, first: at(2), last: at(9), chain, ..ChainReport::default() };
+        assert!(draw_verified(&VerifyView::read(None, &report)).ends_with("the chain is complete\n"));
+        let mut view = VerifyView::read(Some(3), &ChainReport { break_count: 1, gap_count: 2, ..report });
+        let ends = [view.first_record, view.last_record].map(|place| place.unwrap().log_index);
+        assert_eq!((ends, view.gap_count), ([2, 9], 2));
+        view.gaps = vec![["3.0".to_owned(), "5.0".to_owned()]];
+        let text = draw_verified(&view);
+        for part in
+            ["node 3: 4 records from 2.0 to 9.0\n", "gap between 3.0 and 5.0", "the chain is broken\n"]
+        {
+            assert!(text.contains(part), "{part}: {text}");
+        }
+    }
 }

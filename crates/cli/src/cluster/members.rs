@@ -76,7 +76,9 @@ async fn change(goal: Goal, node_id: u64, args: &ChangeArgs) -> Result<(), CliEr
     let client = connect(&args.operator)?;
     let stage = steps(&client, &goal, node_id, args).await?;
     let members = read(client.members().await?)?;
-    warn_if_even_voters(&members);
+    if let Some(text) = even_voters_warning(count_voters(&members)) {
+        output::note(&text);
+    }
     output::show(args.output, &ChangeView { stage, members }, |view| {
         format!("{}\n\n{}", view.stage, draw(&view.members))
     })
@@ -149,14 +151,11 @@ fn stage_text(stage: v1::ChangeStage) -> &'static str {
     }
 }
 
-/// Warns about an even number of voters: it tolerates no more failures than one voter less.
-fn warn_if_even_voters(view: &MembersView) {
-    let voters = view.members.iter().filter(|member| member.role == "voter").count();
-    if let Some(text) = even_voters_warning(voters) {
-        output::note(&text);
-    }
+fn count_voters(view: &MembersView) -> usize {
+    view.members.iter().filter(|member| member.role == "voter").count()
 }
 
+/// An even number of voters tolerates no more failures than one voter less.
 fn even_voters_warning(voters: usize) -> Option<String> {
     match voters {
         2 => Some("2 voters tolerate no failure: if one stops, no key signs. Add a node".to_owned()),
@@ -235,7 +234,9 @@ mod tests {
         };
         let members = (1..).zip([Voter, Learner, Joining, Leaving, Unspecified]).map(member).collect();
         let view = read(v1::MembersResponse { cluster_id: vec![7; 16], node_id: 1, members, highest_id: 9 });
-        let text = draw(&view.unwrap()).split_whitespace().collect::<Vec<_>>().join(" ");
+        let view = view.unwrap();
+        assert_eq!(count_voters(&view), 1);
+        let text = draw(&view).split_whitespace().collect::<Vec<_>>().join(" ");
         let expected = "1 voter p:1 c:2 - - 2 learner p:1 c:2 30 4 3 joining p:1 c:2 30 4 4 leaving p:1 c:2 30 4 \
                         5 unknown p:1 c:2 30 4 highest used ID 9";
         assert!(text.ends_with(expected), "{text}");

@@ -134,4 +134,17 @@ mod tests {
         environment.variable = Some(path("mine.toml").into());
         assert_eq!(find(ConfigKind::Agent, &environment), Ok(path("mine.toml")));
     }
+
+    /// The next place could have the configuration of another cluster.
+    #[test]
+    fn a_place_that_cannot_be_read_is_not_skipped() {
+        let scratch = tempfile::tempdir().unwrap();
+        let path = |name: &str| scratch.path().join(name);
+        fs::write(path("file"), "").unwrap();
+        std::os::unix::fs::symlink(path("gone"), path("dangling")).unwrap();
+        std::os::unix::fs::symlink(path("loop"), path("loop")).unwrap();
+        let found =
+            ["dangling", "loop/node.toml", "gone", "file/node.toml"].map(|name| is_there(&path(name)));
+        assert_eq!(found, [true, true, false, false]);
+    }
 }

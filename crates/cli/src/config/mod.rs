@@ -206,4 +206,11 @@ mod tests {
         assert_eq!(exit(&looping), Exit::Failed);
         assert_eq!(exit(&scratch.path().join("gone")), Exit::Usage);
     }
+
+    #[test]
+    fn a_file_that_is_too_large_is_never_read_in_part() {
+        let padded = |bytes: u64| format!("x = 1\n{}", " ".repeat(usize::try_from(bytes).unwrap() - 6));
+        assert!(problem(&padded(MAX_CONFIG_BYTES)).contains("unknown field `x`"));
+        assert!(problem(&padded(MAX_CONFIG_BYTES + 1)).contains("is larger than"));
+    }
 }

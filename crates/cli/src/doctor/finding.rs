@@ -112,4 +112,18 @@ mod tests {
             assert!(file.is_file(), "{check}: {}", file.display());
         }
     }
+
+    #[test]
+    fn a_finding_of_the_signer_keeps_its_severity_and_its_fix() {
+        for (severity, expected) in [
+            (Severity::Good, ("good", false, "", None)),
+            (Severity::Warning, ("warning", false, "act", Some("interlock explain IL-0095"))),
+            (Severity::Wrong, ("WRONG", true, "act", Some("interlock explain IL-0095"))),
+        ] {
+            let [about, message, fix] = ["val", "found", "act"].map(str::to_owned);
+            let found = interlock_signer::Finding { severity, check: "key-file", about, message, fix };
+            let found = Finding::of_signer("signer", found);
+            assert_eq!((found.result, found.is_wrong(), found.fix.as_str(), found.page.as_deref()), expected);
+        }
+    }
 }

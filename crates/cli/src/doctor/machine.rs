@@ -77,13 +77,17 @@ fn running_parts() -> Vec<Part> {
         };
         let (kind, named, web3signer) = parse_service(&line)?;
         let directory = std::fs::read_link(home.join("cwd")).ok();
-        let file =
-            named.or_else(variable).unwrap_or_else(|| Path::new("/etc/interlock").join(kind.file_name()));
-        let file = directory.as_ref().map_or(file.clone(), |directory| directory.join(&file));
-        let file = if file.is_dir() { file.join(kind.file_name()) } else { file };
+        let file = file_of(kind, named.or_else(variable), directory.as_deref());
         Some(Part { kind, file, process: Some(Process { id, directory, web3signer }) })
     })
     .collect()
+}
+
+/// The configuration that a service reads in this working directory.
+fn file_of(kind: ConfigKind, named: Option<PathBuf>, directory: Option<&Path>) -> PathBuf {
+    let file = named.unwrap_or_else(|| Path::new("/etc/interlock").join(kind.file_name()));
+    let file = directory.map_or(file.clone(), |directory| directory.join(&file));
+    if file.is_dir() { file.join(kind.file_name()) } else { file }
 }
 
 /// Splits the command line or the environment of a process.
@@ -145,5 +149,27 @@ mod tests {
         for other in ["interlock signer enroll", "interlock doctor", "vim node start", "interlock"] {
             assert_eq!(found(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn the_file_of_a_service_starts_in_its_own_working_directory() {
+        let scratch = tempfile::tempdir().unwrap();
+        std::fs::create_dir(scratch.path().join("etc")).unwrap();
+        let file =
+            |named: Option<&str>| file_of(ConfigKind::Agent, named.map(PathBuf::from), Some(scratch.path()));
+        assert_eq!(file(None), Path::new("/etc/interlock/agent.toml"));
+        assert_eq!(file(Some("a.toml")), scratch.path().join("a.toml"));
+        assert_eq!(file(Some("etc")), scratch.path().join("etc/agent.toml"));
+    }
+
+    #[test]
+    fn a_link_is_the_same_file_and_two_missing_files_are_not() {
+        let scratch = tempfile::tempdir().unwrap();
+        let [file, link, other, gone, lost] = ["a", "b", "c", "d", "e"].map(|name| scratch.path().join(name));
+        std::fs::write(&file, "").unwrap();
+        std::fs::write(&other, "").unwrap();
+        std::os::unix::fs::symlink(&file, &link).unwrap();
+        assert!(is_same_file(&file, &link) && is_same_file(&link, &file) && is_same_file(&gone, &gone));
+        assert!(!is_same_file(&file, &other) && !is_same_file(&file, &gone) && !is_same_file(&gone, &lost));
     }
 }

@@ -272,4 +272,14 @@ mod tests {
             assert_eq!(results, [(PROCESS, "good"), (HEALTH, expected)], "{findings:?}");
         }
     }
+
+    #[tokio::test]
+    async fn each_taken_port_of_a_stopped_service_is_wrong() {
+        let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let [first, second] = listeners.each_ref().map(|listener| listener.local_addr().ok());
+        let findings =
+            check_process("node", None, &[first, None, "127.0.0.1:0".parse().ok(), second], None).await;
+        let results: Vec<_> = findings.iter().map(|found| (found.check, found.result)).collect();
+        assert_eq!(results, [(PROCESS, "warning"), (PORT, "WRONG"), (PORT, "WRONG")], "{findings:?}");
+    }
 }

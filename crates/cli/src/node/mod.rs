@@ -154,3 +154,28 @@ pub(crate) fn check(path: &Path) -> Result<String, CliError> {
     interlock_node::check_start(&config).map_err(|error| file.wrong(error.to_string()))?;
     Ok(format!("{identity}, {} member(s)", config.member.len()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_relative_path_starts_at_the_configuration() {
+        let scratch = tempfile::tempdir().unwrap();
+        let text = "node_id = 1\ndata_dir = 'data'\ntls = { ca = 'ca', cert = 'cert', key = 'key' }\n\
+                    listen = { peers = '127.0.0.1:7400', clients = '127.0.0.1:7401' }\n\
+                    member = [{ id = 1, peer_address = '127.0.0.1:7400', client_address = '127.0.0.1:7401' }]\n\
+                    metrics = { token_file = 'metrics' }\n\
+                    webhook = { url_file = 'url', token_file = 'token', ca_file = 'roots' }\n";
+        for name in ["node.toml", "ca", "cert", "key"] {
+            std::fs::write(scratch.path().join(name), text).unwrap();
+        }
+        let (_, config) = read(&scratch.path().join("node.toml")).unwrap();
+        let at = |name: &str| scratch.path().join(name);
+        let found = [config.data_dir, config.tls.ca, config.tls.cert, config.tls.key];
+        assert_eq!(found, ["data", "ca", "cert", "key"].map(at));
+        let webhook = config.webhook.unwrap();
+        let found = [config.metrics.token_file, webhook.url_file, webhook.token_file, webhook.ca_file];
+        assert_eq!(found, ["metrics", "url", "token", "roots"].map(at).map(Some));
+    }
+}

@@ -79,10 +79,12 @@ fn set_subject_and_time(parameters: &mut CertificateParams, common_name: &str, v
 
 pub(crate) fn read_authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, PkiError> {
     let read = |name: &str| read_file(&directory.join(name));
-    let unusable = |name: &str, source| PkiError::Authority { path: directory.join(name), source };
+    let unusable = |name: &str, problem| PkiError::Authority { path: directory.join(name), problem };
     let certificate = read("ca.pem")?;
-    let key = KeyPair::from_pem(&read("ca.key")?).map_err(|source| unusable("ca.key", source))?;
-    Issuer::from_ca_cert_pem(&certificate, key).map_err(|source| unusable("ca.pem", source))
+    let key = KeyPair::from_pem(&read("ca.key")?)
+        .map_err(|_| unusable("ca.key", "it contains no supported private key in PEM format"))?;
+    Issuer::from_ca_cert_pem(&certificate, key)
+        .map_err(|_| unusable("ca.pem", "it contains no supported certificate in PEM format"))
 }
 
 pub(crate) fn read_file(path: &Path) -> Result<String, PkiError> {
@@ -115,5 +117,18 @@ mod tests {
         let identity = Identity::new("alpha", interlock_proto::Role::Signer).unwrap();
         issue_certificate(&directory, &identity, 1).unwrap();
         assert_synced(scratch.path());
+    }
+
+    #[test]
+    fn the_broken_file_of_a_ca_is_named_in_plain_words() {
+        for (name, what) in [("ca.key", "private key"), ("ca.pem", "certificate")] {
+            let scratch = tempfile::tempdir().unwrap();
+            create_authority(scratch.path(), 1).unwrap();
+            std::fs::write(scratch.path().join(name), "broken").unwrap();
+            let error = read_authority(scratch.path()).map(drop).unwrap_err().to_string();
+            let expected =
+                format!("{name}: not usable as a CA: it contains no supported {what} in PEM format");
+            assert!(error.ends_with(&expected), "{error}");
+        }
     }
 }

@@ -26,8 +26,8 @@ pub enum PkiError {
     NodeId(String),
     #[error("cannot read {}: {source}", path.display())]
     Read { path: PathBuf, source: io::Error },
-    #[error("{}: not usable as a CA: {source}", path.display())]
-    Authority { path: PathBuf, source: rcgen::Error },
+    #[error("{}: not usable as a CA: {problem}", path.display())]
+    Authority { path: PathBuf, problem: &'static str },
     #[error("{} contains no certificate {what}", directory.display())]
     NoSuchCertificate { directory: PathBuf, what: String },
     #[error("{}: not readable as certificates: {reason}", path.display())]

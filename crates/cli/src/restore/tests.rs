@@ -148,3 +148,21 @@ fn each_mistake_in_the_configuration_is_named() {
         assert!(change.contains(part), "{changes:?}");
     }
 }
+
+#[test]
+fn a_doubt_and_each_change_of_the_configuration_are_shown_before_the_question() {
+    let before = BeforeView {
+        kind: "survivor",
+        cluster_id: CLUSTER.to_string(),
+        log_index: Some(7),
+        saved_at_unix_seconds: None,
+        doubt: Some("its state differs".to_owned()),
+    };
+    let survey = survey(&state(&[("val", comet("a"))]), Vec::new());
+    let text = draw(&before, &survey, &["do this".to_owned(), "do that".to_owned()]);
+    for part in ["up to log index 7\n", "may be wrong", ": its state differs\n", ", do this\n", ", do that\n"]
+    {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+    assert!(!draw(&BeforeView { doubt: None, ..before }, &survey, &[]).contains("may be wrong"));
+}

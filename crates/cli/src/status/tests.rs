@@ -121,3 +121,87 @@ fn what_is_not_known_is_not_well() {
     assert_eq!(pages(&alone, None)[0], "guard cluster: interlock explain IL-0180");
     assert!(!StatusView::of(&alone, None).well);
 }
+
+/// A healthy cluster, after this change to the answer of its leader.
+fn changed(change: impl FnOnce(&mut v1::NodeStatusResponse)) -> ClusterView {
+    let mut leader = node(1);
+    change(leader.status.as_mut().unwrap());
+    cluster(vec![leader, node(2), node(3)], &[])
+}
+
+#[test]
+fn each_fault_of_a_node_or_a_signer_is_a_problem_on_its_own() {
+    fn second_key(leader: &mut v1::NodeStatusResponse, fit: bool, node_connected: bool) {
+        let key = v1::KeyHealth { key_id: vec![2; 32], fit, node_connected, ..Default::default() };
+        leader.signers[2].keys.push(key);
+    }
+    let check = |change: fn(&mut v1::NodeStatusResponse), about: &str, page: &str| {
+        let found = pages(&changed(change), None);
+        assert!(
+            found.len() == 1 && found[0].starts_with(about) && found[0].ends_with(page),
+            "{page}: {found:?}"
+        );
+    };
+    let (guard, gamma) = ("guard node 1", "signer gamma");
+    check(|leader| leader.admitted = Some(false), guard, "InterlockStateInDoubt");
+    check(|leader| leader.certificate_problem = "half".into(), guard, "InterlockCertificateFilesWrong");
+    check(
+        |leader| leader.certificates.push(v1::CertificateStatus { owner: "node".into(), expires_at: 5 }),
+        guard,
+        "InterlockCertificateExpires",
+    );
+    check(|leader| leader.signers[2].certificate_expires_at = Some(5), gamma, "InterlockCertificateExpires");
+    check(|leader| leader.signers[2].problems.push("another cluster".into()), gamma, "on-call.md");
+    check(|leader| second_key(leader, false, true), gamma, "InterlockHolderInTrouble");
+    check(|leader| second_key(leader, true, false), gamma, "InterlockSignerWithoutNode");
+}
+
+#[test]
+fn every_trouble_of_a_key_is_a_problem_with_its_own_page() {
+    let expected = [
+        ("frozen", "interlock explain InterlockKeyStopped"),
+        ("quarantined", "interlock explain InterlockKeyStopped"),
+        ("paused", "interlock explain InterlockAutomationPaused"),
+        ("future_watermark", "docs/operating/on-call.md"),
+        ("holder_gone", "interlock explain InterlockHolderInTrouble"),
+    ];
+    let mut view = cluster(vec![node(1), node(2), node(3)], &expected.map(|(kind, _)| (kind, kind)));
+    assert_eq!(pages(&view, None), expected.map(|(_, page)| format!("key val: {page}")));
+    view.keys.as_mut().unwrap()[0].key.troubles = None;
+    assert_eq!(pages(&view, None), ["key val: docs/operating/upgrading.md"], "an older node reports nothing");
+}
+
+#[test]
+fn the_last_signature_is_that_of_this_key_at_its_holder() {
+    let elsewhere = Some(v1::CometbftPosition { height: 99, round: 0, step: v1::Step::Precommit as i32 });
+    let view = changed(|leader| {
+        let other = v1::KeyHealth { key_id: vec![2; 32], signed: elsewhere, ..Default::default() };
+        leader.signers[0].keys.insert(0, other);
+        leader.signers[2].keys[0].signed = elsewhere;
+        leader.signers.reverse();
+    });
+    let shown = StatusView::of(&view, Some("beta".to_owned()));
+    assert!(draw(&shown).contains("signer beta on this machine: connected, holds no key\n"));
+    assert_eq!(shown.keys.unwrap()[0].last_signature, "7/0/precommit");
+}
+
+#[test]
+fn a_leader_without_a_majority_is_not_named() {
+    let mut older = node(1);
+    older.status.as_mut().unwrap().leader_heard = None;
+    let view = cluster(vec![older, silent(2), silent(3)], &[]);
+    assert_eq!((view.leader, StatusView::of(&view, None).leader), (Some(1), None));
+    assert_eq!(StatusView::of(&changed(|_| {}), None).leader, Some(1));
+}
+
+#[test]
+fn keys_that_are_not_shown_are_mentioned() {
+    for (count, more_keys, expected) in
+        [(ROWS_MAX, false, false), (ROWS_MAX + 1, false, true), (1, true, true)]
+    {
+        let mut view = changed(|_| {});
+        view.keys = Some((0..count).flat_map(|_| changed(|_| {}).keys.unwrap()).collect());
+        view.more_keys = more_keys;
+        assert_eq!(draw(&StatusView::of(&view, None)).contains("there are more keys"), expected, "{count}");
+    }
+}

@@ -119,8 +119,8 @@ fn a_directory_that_is_no_nodes_has_no_trail() {
 const REPORT: &str = "report --from 2020-01-01 --to 2200-01-01";
 
 #[test]
-fn a_long_trail_is_read_to_its_end() {
-    let guard = Guard::start();
+fn a_long_trail_is_read_to_its_end_and_early_damage_is_reported() {
+    let mut guard = Guard::start();
     guard.json("cluster raise-rules --newest");
     let before = guard.json("audit verify")["records"].as_u64().unwrap();
     let keys: String = (0..1_010).map(|number| format!("0xa5{number:04x}{:090}\n", 0)).collect();
@@ -135,6 +135,17 @@ fn a_long_trail_is_read_to_its_end() {
         }
         assert_eq!(run("export").lines().count() as u64, before + 1_010, "{source}");
         assert!(run(REPORT).contains(&format!("\n{} records of ", before + 1_010)), "{source}");
+    }
+
+    // The oldest segment is unreadable. Only the first of the two pages meets it.
+    assert_eq!(guard.node.take().unwrap().end(), 0);
+    let oldest = segment(&guard);
+    let log_index: u64 = oldest.file_stem().unwrap().to_str().unwrap().parse().unwrap();
+    std::fs::rename(&oldest, oldest.with_file_name(format!("{:020}.audit", log_index + 1))).unwrap();
+    std::fs::write(&oldest, [7; 100]).unwrap();
+    for command in ["verify", "export", REPORT] {
+        let ended = guard.scratch.run(&format!("audit {command} --data-dir data"));
+        assert!(ended.code == 5 && ended.stderr.contains("do not read"), "{command}: {}", ended.stderr);
     }
 }
 

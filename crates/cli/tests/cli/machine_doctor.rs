@@ -87,3 +87,21 @@ fn a_configuration_that_no_start_takes_names_its_page() {
         assert!(found.stdout.contains(part), "{part}: {found:?}");
     }
 }
+
+#[test]
+fn status_fails_with_a_problem_and_never_skips_the_signer_of_this_machine() {
+    let guard = Guard::start();
+    let scratch = &guard.scratch;
+    let status = || scratch.run("status --config viewer.toml");
+    let without_keys = status();
+    assert!(without_keys.code == 1 && !without_keys.stdout.contains("on this machine"), "{without_keys:?}");
+
+    write_signer(scratch, "alpha", &guard.guards(), &Validator::bind());
+    std::fs::rename(scratch.path("alpha.toml"), scratch.path("signer.toml")).unwrap();
+    let stopped = status();
+    assert!(stopped.stdout.contains("signer alpha on this machine: not connected\n"), "{stopped:?}");
+
+    scratch.write("signer.toml", "broken");
+    let broken = status();
+    assert!(broken.code == 2 && broken.stderr.contains("signer.toml"), "{broken:?}");
+}

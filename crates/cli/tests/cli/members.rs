@@ -127,4 +127,5 @@ fn a_node_without_its_majority_does_not_answer_for_the_cluster() {
     let started = Instant::now();
     assert_eq!(guard.scratch.run("cluster status --wait 1 --config operator.toml").code, 3);
     assert!(started.elapsed() >= Duration::from_secs(1));
+    assert_eq!(guard.scratch.run("status --config operator.toml").code, 3);
 }

@@ -224,3 +224,34 @@ fn chain(chain: &ChainView) -> String {
     }
     text + &chain.comparison.to_string()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_chain_without_gaps_and_breaks_is_called_intact() {
+        for (break_count, gap_count, part) in
+            [(0, 0, "intact"), (0, 1, "except at 1 gap(s)"), (2, 0, "BROKEN at 2"), (2, 1, "BROKEN at 2")]
+        {
+            let (holds, comparison) = (break_count == 0, Comparison::default());
+            let view =
+                ChainView { holds, break_count, gap_count, last_record: None, digest: None, comparison };
+            let text = chain(&view);
+            assert!(text.contains(part) && text.contains("intact") == (part == "intact"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_key_without_a_name_is_not_shown_as_all_keys() {
+        let shown = |key_name: Option<&str>, key_id: Option<&str>| {
+            let (key_name, key_id) = (key_name.map(str::to_owned), key_id.map(str::to_owned));
+            key(&Place { log_index: 1, item: 0, applied_at_ms: None, applied_at: None, key_name, key_id })
+        };
+        let id = Some("0123456789abcdef");
+        assert_eq!(
+            [shown(Some("val"), id), shown(None, id), shown(None, None)],
+            ["val", "0123456789ab", "all"]
+        );
+    }
+}
