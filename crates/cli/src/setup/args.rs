@@ -207,4 +207,27 @@ mod tests {
         assert!("val".parse::<KeyArg>().unwrap_err().contains("NAME=CHAIN_ID"));
         assert!("=c".parse::<KeyArg>().unwrap_err().contains("the name"));
     }
+
+    /// These values are written between quotes into the files.
+    #[test]
+    fn a_region_is_short_and_plain_in_every_argument() {
+        let (longest, too_long) = ("r".repeat(REGION_BYTES_MAX), "r".repeat(REGION_BYTES_MAX + 1));
+        for (region, is_taken) in
+            [("eu-1_a.b", true), (&*longest, true), (&*too_long, false), ("a\"b", false), ("a,b", false)]
+        {
+            let taken = [
+                format!("1=a,{region}").parse::<GuardArg>().is_ok(),
+                format!("alpha,{region}").parse::<SignerArg>().is_ok(),
+                format!("alpha=a,{region}").parse::<MachineArg>().is_ok(),
+            ];
+            assert_eq!(taken, [is_taken; 3], "{region}");
+        }
+    }
+
+    #[test]
+    fn an_id_above_the_limit_and_an_empty_chain_id_are_refused() {
+        let is_taken = |id: u64| format!("{id}=a").parse::<GuardArg>().is_ok();
+        assert!(is_taken(GUARD_ID_MAX) && !is_taken(GUARD_ID_MAX + 1));
+        assert!("val=".parse::<KeyArg>().unwrap_err().contains("the chain id"));
+    }
 }
