@@ -432,3 +432,12 @@ fn the_public_key_in_a_keystore_counts_before_its_names_and_without_any_it_is_re
     let read = read("unnamed");
     assert_eq!((read.keys.len(), read.unusable.len(), read.left_out.len()), (0, 2, 1), "{read:?}");
 }
+
+#[test]
+fn a_later_line_is_no_password_and_a_huge_file_is_not_read_in_part() {
+    let folder = folder(&[("password", "\npw\n")]);
+    let file = folder.path().join("password");
+    assert!(PasswordFile::FirstLine(file.clone()).read().is_err_and(|it| it.reason.contains("blank")));
+    File::create(&file).unwrap().set_len(FILE_MAX_BYTES + 1).unwrap();
+    assert!(read_text(&file).is_err_and(|it| it.reason.contains("more than")));
+}

@@ -15,22 +15,25 @@ use std::path::{Path, PathBuf};
 pub(super) fn why_locked(keystore: &Path) -> Option<String> {
     let lock = lock_file(keystore);
     let remedy = format!("stop that client. If it has stopped, delete {}", lock.display());
+    let unreadable = |error: std::io::Error| {
+        format!("a validator client may use it: {} cannot be read: {error}", lock.display())
+    };
     match File::open(&lock) {
         Ok(mut file) => {
             if let Some(process) = process_in(&mut file) {
-                return Some(format!("a running validator client (process {process}) uses it: {remedy}"));
+                return Some(match process {
+                    Ok(process) => {
+                        format!("a running validator client (process {process}) uses it: {remedy}")
+                    }
+                    Err(error) => unreadable(error),
+                });
             }
             if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
                 return Some(format!("a running validator client uses it: {remedy}"));
             }
         }
         Err(error) if is_absent(&error) => {}
-        Err(error) => {
-            return Some(format!(
-                "a validator client may use it: {} cannot be read: {error}",
-                lock.display()
-            ));
-        }
+        Err(error) => return Some(unreadable(error)),
     }
     // An error of the file itself is found when it is read.
     let file = File::open(keystore).ok()?;
@@ -51,11 +54,14 @@ fn lock_file(keystore: &Path) -> PathBuf {
 }
 
 /// The running process that the lock file names, as Teku writes it: eight bytes in the order of this machine.
-fn process_in(lock: &mut File) -> Option<u64> {
+/// `None`: it names no running process. An error: this is unknown.
+fn process_in(lock: &mut File) -> Option<std::io::Result<u64>> {
     let mut content = Vec::new();
-    lock.take(9).read_to_end(&mut content).ok()?;
+    if let Err(error) = lock.take(9).read_to_end(&mut content) {
+        return Some(Err(error));
+    }
     let process = u64::from_ne_bytes(content.try_into().ok()?);
-    Path::new("/proc").join(process.to_string()).exists().then_some(process)
+    Path::new("/proc").join(process.to_string()).exists().then_some(Ok(process))
 }
 
 #[cfg(test)]
@@ -99,6 +105,17 @@ mod tests {
         std::fs::remove_file(&lock).unwrap();
         std::os::unix::fs::symlink(&lock, &lock).unwrap();
         assert!(why_locked(&keystore).unwrap().contains("may use it"), "the lock cannot be read");
+    }
+
+    /// A directory opens, but each read fails.
+    #[test]
+    fn a_lock_file_that_opens_but_cannot_be_read_may_name_a_process() {
+        let folder = tempfile::tempdir().unwrap();
+        let keystore = folder.path().join("k.json");
+        std::fs::write(&keystore, "{}").unwrap();
+        std::fs::create_dir(lock_file(&keystore)).unwrap();
+        let why = why_locked(&keystore).unwrap();
+        assert!(why.contains("may use it") && why.contains("k.json.lock cannot be read"), "{why}");
     }
 
     #[test]

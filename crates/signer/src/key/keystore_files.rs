@@ -85,7 +85,7 @@ impl FoundFiles {
             if is_disabled {
                 continue;
             }
-            if folder.join(DISABLED_BY_NIMBUS).exists() {
+            if folder.join(DISABLED_BY_NIMBUS).try_exists()? {
                 found.leave_out(&folder, "the validator is disabled: it has a file .disable");
                 found.disabled.extend(parse_identifier(name(&folder)).ok());
                 continue;
@@ -165,4 +165,79 @@ pub(super) fn files(folder: &Path, endings: &[&str]) -> io::Result<Vec<PathBuf>>
         ending.is_some_and(|ending| endings.contains(&ending.as_str())) && !name(file).starts_with('.')
     });
     Ok(files)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::key::keystore::named_key;
+    use crate::key::keystore::tests::PBKDF2;
+    use crate::key::{KeyFolder, KeystoreFolder, Passwords};
+    use std::fs::{create_dir, create_dir_all, write};
+    use std::os::unix::fs::symlink;
+
+    /// Otherwise, a validator would be missing after a load without a failure.
+    #[test]
+    fn each_kind_of_damaged_keystore_is_a_failure_and_not_another_file() {
+        let damaged = [
+            Vec::new(),
+            vec![0; 512],
+            PBKDF2.as_bytes()[..100].to_vec(),
+            PBKDF2.replacen(',', ";", 1).into_bytes(),
+            format!("{PBKDF2}}}").into_bytes(),
+            PBKDF2.replace("\"version\"", "\"other\"").into_bytes(),
+            br#"{"crypto": null}"#.to_vec(),
+            b"{\"\xc3\x28\": 1}".to_vec(),
+        ];
+        let folder = tempfile::tempdir().unwrap();
+        let path = |name: &str| folder.path().join(name);
+        for (at, bytes) in damaged.iter().enumerate() {
+            write(path(&format!("{at}.json")), bytes).unwrap();
+        }
+        symlink(path("not-mounted"), path("link.json")).unwrap();
+        create_dir(path("directory.json")).unwrap();
+        write(path("password"), "pw").unwrap();
+        let passwords = Passwords::File(path("password"));
+        let source = KeyFolder::Keystores { folder: folder.path().to_owned(), passwords };
+        let expected = (damaged.len() + 1, 1);
+        let loaded = source.load(|_, _| {}).unwrap();
+        assert_eq!((loaded.failures.len(), loaded.left_out.len()), expected, "{:?}", loaded.left_out);
+        let named = source.public_keys(|_, _| {}).unwrap();
+        assert_eq!((named.failures.len(), named.left_out.len()), expected);
+        let added = KeystoreFolder::read(folder.path()).unwrap();
+        assert_eq!((added.unusable.len(), added.left_out.len()), expected);
+    }
+
+    #[test]
+    fn no_key_signs_while_it_is_unknown_whether_nimbus_disabled_it() {
+        let (folder, key) = (tempfile::tempdir().unwrap(), named_key(PBKDF2).unwrap().unwrap());
+        let validator = folder.path().join(format!("validators/0x{}", hex::encode(key.as_bytes())));
+        create_dir_all(&validator).unwrap();
+        write(validator.join("keystore.json"), PBKDF2).unwrap();
+        let (source, mark) =
+            (KeyFolder::ValidatorClient(folder.path().to_owned()), validator.join(".disable"));
+        write(&mark, "").unwrap();
+        let named = source.public_keys(|_, _| {}).unwrap();
+        assert_eq!(
+            (named.disabled, named.left_out.len(), named.failures.len()),
+            (BTreeSet::from([key]), 1, 0)
+        );
+        std::fs::remove_file(&mark).unwrap();
+        symlink(&mark, &mark).unwrap();
+        assert!(source.load(|_, _| {}).is_err());
+    }
+
+    #[test]
+    fn an_enabled_validator_whose_keystore_is_missing_is_a_failure() {
+        let (folder, key) = (tempfile::tempdir().unwrap(), named_key(PBKDF2).unwrap().unwrap());
+        create_dir(folder.path().join("validators")).unwrap();
+        let list = format!(
+            "- enabled: true\n  voting_public_key: \"0x{}\"\n  voting_keystore_path: gone/k.json\n",
+            hex::encode(key.as_bytes())
+        );
+        write(folder.path().join("validators/validator_definitions.yml"), list).unwrap();
+        let loaded = KeyFolder::ValidatorClient(folder.path().to_owned()).load(|_, _| {}).unwrap();
+        let [missing] = &loaded.failures[..] else { panic!("{:?}", loaded.failures) };
+        assert_eq!(missing.file, folder.path().join("validators/gone/k.json"));
+    }
 }

@@ -181,4 +181,14 @@ mod tests {
         let error = open(&damaged, None, None).unwrap_err();
         assert!(error.contains("must begin with") && !error.contains("4FTG"), "{error}");
     }
+
+    #[test]
+    fn an_alias_names_exactly_one_key_also_if_the_file_has_no_other() {
+        let value = "unencrypted:edsk4FTF78Qf1m2rykGpHqostAiq5gYW4YZEoGUSWBTJr2njsDHSnd";
+        let text = format!("\n [{{\"name\":\"baker\",\"value\":\"{value}\"}}]");
+        open(&text, Some("baker"), None).unwrap();
+        for alias in ["bake", "baker2", "Baker"] {
+            assert!(open(&text, Some(alias), None).unwrap_err().contains("only baker"), "{alias}");
+        }
+    }
 }

@@ -41,3 +41,20 @@ pub(super) fn spread(pause: Duration) -> Duration {
     let part = getrandom::fill(&mut random).map_or(255, |()| random[0]);
     pause / 2 + pause.mul_f64(f64::from(part) / 510.0)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pauses_grow_and_the_last_failure_counts() {
+        let mut count = 0;
+        let failed = repeated(Instant::now() + 7 * PAUSE, || -> Result<(), StoreError> {
+            count += 1;
+            Err(StoreError::Interrupted(count.to_string()))
+        });
+        // The first four pauses take at least 7.5 times `PAUSE`.
+        assert!(count <= 4, "{count}");
+        assert_eq!(failed, Err(StoreError::Unavailable(count.to_string())));
+    }
+}

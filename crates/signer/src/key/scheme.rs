@@ -246,6 +246,20 @@ mod tests {
                 assert_eq!(public.ecdsa_signature(b"message", r_and_s).as_ref(), Some(&signature));
             }
             assert_eq!(public.ecdsa_signature(b"massage", &high), None);
+            assert!(!public.verify(b"message", &[&high[..], &signature[64..]].concat()), "chains refuse it");
         }
+    }
+
+    /// A start without its key store uses the stored bytes.
+    #[test]
+    fn a_stored_public_key_keeps_its_scheme() {
+        let chain_id = interlock_core::ChainId::parse("NetXdQprcVkpaWU").unwrap();
+        let (tezos, cometbft) = (ChainIdentity::Tezos(chain_id.clone()), ChainIdentity::Cometbft(chain_id));
+        for public in keys(1).map(|key| key.public_key()) {
+            assert_eq!(SchemeKey::of_chain(&cometbft, public.as_bytes()), Some(public));
+        }
+        let baker = SecretKey::Tezos(BakingKey::Ed25519(SigningKey::from_bytes(&[1; 32]))).public_key();
+        assert_eq!(SchemeKey::of_chain(&tezos, baker.as_bytes()), Some(baker));
+        assert_eq!(SchemeKey::from_bytes(&[1; 34]), None);
     }
 }

@@ -71,3 +71,14 @@ pub(super) fn log_text(text: &str) -> String {
     let line = text.split(char::is_control).filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ");
     line.chars().take(LOG_TEXT_CHARS_MAX).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_a_server_becomes_one_short_line() {
+        assert_eq!(log_text("\none\r\n\ttwo\u{1b}three\n"), "one two three");
+        assert_eq!(log_text(&"\u{20ac}".repeat(1_000)), "\u{20ac}".repeat(LOG_TEXT_CHARS_MAX));
+    }
+}

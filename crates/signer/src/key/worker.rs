@@ -87,7 +87,8 @@ impl Worker {
             let is_waited_for = opened.send(found.clone()).is_ok();
             let found = found.ok().filter(|_| is_waited_for);
             if let Some(public_key) = known.map(|known| known.public_key).or(found) {
-                StoreThread { store, public_key, works: of_thread, timeout, refused: None }.run(&received);
+                StoreThread { store, public_key, works: of_thread, timeout, refused: None }
+                    .run(&received, Instant::now());
             }
         };
         spawn(serve)?;
@@ -141,8 +142,8 @@ impl Worker {
 }
 
 impl StoreThread {
-    fn run(mut self, requests: &Receiver<Request>) {
-        let mut used_at = Instant::now();
+    /// `used_at`: when the store was last used.
+    fn run(mut self, requests: &Receiver<Request>, mut used_at: Instant) {
         loop {
             match requests.recv_timeout(RETRY_EVERY) {
                 // Only try the store if it was not used for a while, or if it failed. A caller also reports a failure

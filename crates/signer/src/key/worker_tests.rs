@@ -152,7 +152,7 @@ fn a_request_whose_caller_has_given_up_is_not_signed() {
         answered
     });
     drop((abandoned, requests));
-    device.thread(LONG, true).run(&received);
+    device.thread(LONG, true).run(&received, Instant::now());
     assert_eq!(device.asked(), [b"extension"]);
     assert_eq!(awaited.try_recv().unwrap(), Ok(vec![secret(1).sign(b"extension")]));
 }
@@ -215,4 +215,27 @@ async fn a_store_that_failed_is_tried_until_it_signs() {
     let mut works = worker.works();
     tokio::time::timeout(CHECK_EVERY - RETRY_EVERY, works.wait_for(|works| *works)).await.unwrap().unwrap();
     assert_eq!(device.asked(), [TRIAL, b"vote", TRIAL, TRIAL]);
+}
+
+/// Otherwise, a standby would not notice that it could not take over.
+#[test]
+fn an_idle_store_is_tried_once_when_its_time_has_come() {
+    let (device, (requests, received)) = (Device::with([busy()]), mpsc::sync_channel(1));
+    let idle = device.thread(LONG, true);
+    let works = Arc::clone(&idle.works);
+    let changes = works.subscribe();
+    // The thread wakes once before the trial is due.
+    let (begun, due_in) = (Instant::now(), RETRY_EVERY.mul_f64(1.9));
+    let used_at = (begun + due_in).checked_sub(CHECK_EVERY).unwrap();
+    let running = thread::spawn(move || idle.run(&received, used_at));
+    while device.asked().len() < 2 {
+        assert!(begun.elapsed() < CHECK_EVERY.mul_f64(0.8), "the store was not tried");
+        thread::sleep(SHORT);
+    }
+    assert!(begun.elapsed() >= due_in, "the store was tried too early");
+    thread::sleep(RETRY_EVERY.mul_f64(1.2));
+    drop(requests);
+    running.join().unwrap();
+    assert_eq!(device.asked(), [TRIAL, TRIAL], "one trial and its repeat");
+    assert!(!changes.has_changed().unwrap(), "a failure that passes does not change the health");
 }

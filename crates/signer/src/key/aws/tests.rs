@@ -328,3 +328,17 @@ fn a_key_signs_without_an_earlier_request_for_its_public_key() {
     let signature = rig.kms(SECP256K1_KEY, "validator").sign(b"a vote").unwrap();
     assert!(SecretKey::Secp256k1(secp256k1()).public_key().verify(b"a vote", &signature));
 }
+
+#[test]
+fn a_profile_takes_no_field_of_another_profile() {
+    let text = "[prod-old]\naws_access_key_id=old\naws_secret_access_key=s\n\
+                [half]\naws_access_key_id=half\n\
+                [prod]\n#aws_access_key_id=gone\naws_access_key_id=new\naws_secret_access_key=a=b==\n\
+                [role]\naws_session_token=t\n";
+    let found = in_profile(text, "prod").unwrap();
+    assert_eq!((found.access_key_id.as_str(), found.secret_access_key.as_str()), ("new", "a=b=="));
+    assert!(found.session_token.is_none());
+    for profile in ["half", "pro", "default"] {
+        assert!(in_profile(text, profile).is_none(), "{profile}");
+    }
+}

@@ -162,5 +162,6 @@ fn a_list_with_an_empty_page_goes_on_and_one_with_a_missing_page_fails() {
         })
     };
     assert_eq!(list(Ok((vec!["two".to_owned()], None))).unwrap(), ["one", "two"]);
+    assert_eq!(list(Ok((Vec::new(), Some(String::new())))).unwrap(), ["one"], "an empty cursor is the end");
     assert_eq!(list(Err(Failure::lasting("denied"))), Err(Failure::lasting("denied")));
 }

@@ -306,6 +306,8 @@ fn only_an_answer_about_the_pin_ends_the_logins() {
         RvError::PinLenRange,
         RvError::PinExpired,
         RvError::PinLocked,
+        RvError::UserPinNotInitialized,
+        RvError::UserTypeInvalid,
     ] {
         assert!(is_final(code), "{code:?}");
     }

@@ -232,3 +232,20 @@ fn element<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let (_, rest) = text.split_once(&format!("<{name}>"))?;
     rest.split_once(&format!("</{name}>")).map(|(value, _)| value.trim())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Only texts are compared here. Nothing connects.
+    #[test]
+    fn a_host_that_only_begins_like_that_of_containers_needs_tls() {
+        for base in CONTAINERS {
+            for (rest, is_known) in
+                [("", true), ("/v1", true), (":80/v1", true), ("9", false), (".example", false)]
+            {
+                assert_eq!(is_container_host(&format!("{base}{rest}")), is_known, "{base}{rest}");
+            }
+        }
+    }
+}
