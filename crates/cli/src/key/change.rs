@@ -68,8 +68,7 @@ pub(crate) async fn retire(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs)
     reason(&args.reason)?;
     let client = connect(&args.operator)?;
     let key = read_key(&client, &args.name).await?;
-    let holder = key.lease.as_ref().and_then(|lease| lease.holder.as_ref());
-    if let (Some(holder), true) = (holder, KeyState::of(&key).signs_now()) {
+    if let Some(holder) = signing_holder(&key) {
         let (name, holder) = (key.name.clone(), holder.signer.clone());
         return Err(CliError::StillHeld { name, holder });
     }
@@ -81,6 +80,11 @@ pub(crate) async fn retire(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs)
     }
     let change = client.retire(key_id(&key.key_id)?, key.version, &args.reason).await?;
     changed(args.output, &args.name, "retired: it never signs again", &change)
+}
+
+/// The holder of the lease, if it may sign now.
+fn signing_holder(key: &v1::Key) -> Option<&v1::Holder> {
+    key.lease.as_ref()?.holder.as_ref().filter(|_| KeyState::of(key).signs_now())
 }
 
 pub(crate) async fn remove(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs) -> Result<(), CliError> {
@@ -107,11 +111,7 @@ pub(crate) async fn policy(args: &KeyPolicyArgs) -> Result<(), CliError> {
     let key = read_key(&client, &args.name).await?;
     let PolicyFlags { max_jump, lock_rule, window_heights, lease_ttl } = args.policy;
     let shared = args.shared.map_or(key.shared, |shared| shared == OnOff::On);
-    let lease = match lease_ttl.or(key.lease_ttl_ms) {
-        _ if shared => v1::policy::Lease::Shared(v1::Nothing {}),
-        Some(ms) => v1::policy::Lease::LeaseTtlMs(ms),
-        None => v1::policy::Lease::SignPath(v1::Nothing {}),
-    };
+    let lease = lease_after(shared, lease_ttl, key.lease_ttl_ms)?;
     let policy = v1::Policy {
         max_jump_heights: Some(max_jump.unwrap_or(key.max_jump_heights)),
         lock_rule: Some(lock_rule.map_or(key.lock_rule, |lock| lock == OnOff::On)),
@@ -132,6 +132,19 @@ pub(crate) async fn policy(args: &KeyPolicyArgs) -> Result<(), CliError> {
     };
     let change = client.set_policy(request).await?;
     changed(args.output, &args.name, what, &change)
+}
+
+/// The kind of lease after a change. `shared` is the setting after the change.
+fn lease_after(shared: bool, given: Option<u32>, before: Option<u32>) -> Result<v1::policy::Lease, CliError> {
+    if let (true, Some(ms)) = (shared, given) {
+        let problem = "a shared key has no lease: run `interlock key policy --shared off` first".to_owned();
+        return Err(CliError::Argument { argument: "--lease-ttl", value: ms.to_string(), problem });
+    }
+    Ok(match given.or(before) {
+        _ if shared => v1::policy::Lease::Shared(v1::Nothing {}),
+        Some(ms) => v1::policy::Lease::LeaseTtlMs(ms),
+        None => v1::policy::Lease::SignPath(v1::Nothing {}),
+    })
 }
 
 pub(crate) async fn signers(args: &KeySignersArgs) -> Result<(), CliError> {
@@ -241,5 +254,46 @@ mod tests {
         assert_eq!(changed("delta", "alpha").unwrap(), names("beta delta"));
         assert!(changed("", "alpha beta").unwrap_err().to_string().contains("add another signer first"));
         assert!(changed("", "delta").unwrap_err().to_string().contains("use one of alpha, beta"));
+    }
+
+    #[test]
+    fn the_other_signers_keep_their_order_of_priority() {
+        let names = |text: &str| text.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
+        let before = names("d b e a c");
+        for (add, remove, after) in [
+            ("", "d", "b e a c"),
+            ("", "a b", "d e c"),
+            ("z f z b", "", "d b e a c z f"),
+            ("d", "d", "b e a c d"),
+            ("z", "a b c d e", "z"),
+        ] {
+            assert_eq!(with_changes(before.clone(), &names(add), &names(remove)).unwrap(), names(after));
+        }
+        with_changes(before.clone(), &names("z"), &names("d x")).unwrap_err();
+        assert_eq!(signers_text(&before, &names("z e b")), "registered for signers z, e, b; without d, a, c");
+        assert_eq!(signers_text(&names("a"), &names("b a")), "registered for signers b, a");
+    }
+
+    #[test]
+    fn only_the_holder_of_an_active_key_prevents_its_retirement() {
+        let holder = v1::Holder { signer: "alpha".into(), incarnation: vec![3; 16] };
+        for (state, held, prevents) in [
+            ("active", true, true),
+            ("active", false, false),
+            ("frozen", true, false),
+            ("retired", true, false),
+        ] {
+            let lease = Some(v1::Lease { holder: held.then(|| holder.clone()), epoch: 4 });
+            let key = v1::Key { state: state.into(), lease, ..v1::Key::default() };
+            assert_eq!(signing_holder(&key).is_some(), prevents, "{state} {held}");
+        }
+    }
+
+    /// Bug: `--lease-ttl` for a shared key ended with success, and the key stayed shared.
+    #[test]
+    fn a_shared_key_leaves_its_identity_lease_and_takes_no_new_one() {
+        assert!(matches!(lease_after(true, None, Some(3_000)), Ok(v1::policy::Lease::Shared(_))));
+        let error = lease_after(true, Some(3_000), None).unwrap_err().to_string();
+        assert!(error.contains("--shared off"), "{error}");
     }
 }

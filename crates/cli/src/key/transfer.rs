@@ -161,11 +161,15 @@ pub(crate) async fn export(args: &KeyExportArgs) -> Result<(), CliError> {
             return Err(CliError::ClaimMissing { problem });
         }
     };
-    check_out_of_use(&key)?;
+    output::data(&state_file(form, &key)?)
+}
+
+fn state_file(form: StateForm, key: &v1::Key) -> Result<String, CliError> {
+    check_out_of_use(key)?;
     // Use the last position of the highest height. It covers all positions inside the height, and also windows and
     // floors.
     let last = (key.reach_height > 0).then(|| end_of_height(key.reach_height));
-    output::data(&write_state_file(form, last))
+    Ok(write_state_file(form, last))
 }
 
 /// Fails unless the key stays stopped. Another signer starts from the exported file, so the key must not sign here
@@ -181,4 +185,54 @@ fn check_out_of_use(key: &v1::Key) -> Result<(), CliError> {
 fn interchange(key: &v1::Key) -> Result<String, CliError> {
     let (public_key, record) = (public_key(key)?, ethereum_record_from_wire(key)?);
     Ok(Interchange::of_records(root(key)?, [(&public_key, &record)]).to_json() + "\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_chains::cometbft::read_last_signed;
+
+    #[test]
+    fn a_state_file_covers_the_reach_of_a_key_that_stays_stopped() {
+        let key =
+            |state: &str, reach_height| v1::Key { state: state.into(), reach_height, ..v1::Key::default() };
+        for form in [StateForm::Cometbft, StateForm::Tmkms] {
+            for (state, reach, height) in
+                [("frozen", 0, None), ("frozen", 1, Some(1)), ("retired", 12, Some(12))]
+            {
+                let last = read_last_signed(form, &state_file(form, &key(state, reach)).unwrap()).unwrap();
+                assert_eq!(last.map(|last| last.position), height.map(end_of_height));
+            }
+            for state in ["active", "quarantined", "of-a-newer-release"] {
+                assert!(
+                    matches!(state_file(form, &key(state, 0)), Err(CliError::StillInUse { .. })),
+                    "{state}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn a_file_of_another_protocol_is_no_signing_history() {
+        let scratch = tempfile::tempdir().unwrap();
+        let paths = [scratch.path().join("state.json")];
+        std::fs::write(&paths[0], r#"{"height":"9","round":0,"step":3}"#).unwrap();
+        let refusal = |source: HistorySource<'_>, protocol: &str| {
+            source
+                .claim(&v1::Key { protocol: protocol.into(), ..v1::Key::default() })
+                .unwrap_err()
+                .to_string()
+        };
+        for protocol in ["ethereum", "tezos", "generic"] {
+            let states = HistorySource::States(vec![StateFile::recognize(&paths[0]).unwrap()]);
+            assert!(refusal(states, protocol).contains("wrong kind of file"), "{protocol}");
+        }
+        for protocol in ["cometbft", "ethereum", "generic"] {
+            assert!(
+                refusal(HistorySource::Tezos(&paths), protocol).contains("wrong kind of file"),
+                "{protocol}"
+            );
+        }
+        assert!(refusal(HistorySource::Tezos(&paths), "tezos").contains("use --at-level"));
+    }
 }

@@ -452,4 +452,45 @@ mod tests {
             assert_eq!(view.troubles.unwrap().len(), count);
         }
     }
+
+    #[test]
+    fn only_a_critical_problem_of_an_active_key_is_an_outage() {
+        let view = |state: &str, severity: &str| {
+            let trouble = |kind: &str| v1::KeyTrouble {
+                kind: kind.into(),
+                severity: severity.into(),
+                text: "t".into(),
+            };
+            let condition = Some(v1::KeyCondition { troubles: vec![trouble("one"), trouble("two")] });
+            KeyView::read(&v1::Key { state: state.into(), condition, ..wire() }).unwrap()
+        };
+        for (state, severity) in [("active", "warning"), ("active", "unknown"), ("frozen", "critical")] {
+            assert_eq!(view(state, severity).state_short(), state);
+        }
+        let warned = view("active", "warning");
+        assert!(warned.has_trouble("one") && warned.has_trouble("two") && !warned.has_trouble("three"));
+        assert!(!view("quarantined", "warning").is_active() && !view("newer", "warning").is_active());
+        assert!(KeyView::read(&wire()).unwrap().troubles_text().starts_with("unknown"));
+    }
+
+    #[test]
+    fn the_text_shows_each_setting_as_it_is() {
+        let no_holder = Some(v1::Lease { holder: None, epoch: 4 });
+        for (key, line) in [
+            (wire(), "window        none allowed"),
+            (v1::Key { window_heights: 3, ..wire() }, "window        none open, 3 heights allowed"),
+            (v1::Key { window_up_to_height: Some(9), ..wire() }, "window        open up to height 9"),
+            (v1::Key { lease_ttl_ms: Some(3_000), ..wire() }, "lease         identity, 3000 ms"),
+            (v1::Key { shared: true, ..wire() }, "lease         none: all signers"),
+            (v1::Key { shared: true, lease: no_holder, ..wire() }, "holder        shared"),
+            (v1::Key { approved: None, ..wire() }, "approved      height 7 round 1 prevote"),
+            (v1::Key { state_reason: "why".into(), ..wire() }, "state         active (why)"),
+            (wire(), "floor height  6"),
+            (wire(), "reach height  7"),
+            (wire(), "lock rule     on"),
+        ] {
+            let text = draw_key(&KeyView::read(&key).unwrap());
+            assert!(text.contains(line), "{line}: {text}");
+        }
+    }
 }

@@ -30,6 +30,8 @@ fn without_a_claim_every_protocol_asks_for_its_own() {
 fn half_an_ethereum_claim_is_none() {
     let slot_only = flags(|flags| flags.at_slot = Some("7".into()));
     assert!(refused(Protocol::Ethereum, &slot_only).contains("--at-epochs is missing"));
+    let epochs_only = flags(|flags| flags.at_epochs = Some("3/4".into()));
+    assert!(refused(Protocol::Ethereum, &epochs_only).contains("--at-slot is missing"));
     let both = flags(|flags| {
         flags.at_slot = Some("none".into());
         flags.at_epochs = Some("3/4".into());
@@ -39,7 +41,7 @@ fn half_an_ethereum_claim_is_none() {
         claim(Protocol::Ethereum, &both).unwrap(),
         Claim::Ethereum(EthereumClaim { slot: None, epochs })
     );
-    for wrong in ["3", "3/", "/4", "3/4/5", "-1/4", "a/b"] {
+    for wrong in ["3", "3/", "/4", "3/4/5", "-1/4", "+3/4", "a/b"] {
         let flags = flags(|flags| {
             flags.at_slot = Some("none".into());
             flags.at_epochs = Some(wrong.into());

@@ -158,4 +158,13 @@ mod tests {
         std::fs::write(one.join(OF_SIGNATORY).join(format!("{CHAIN}.json")), "{").unwrap();
         assert!(read_all(&[one]).unwrap_err().contains(OF_SIGNATORY));
     }
+
+    #[test]
+    fn directories_and_watermark_files_are_of_tezos_and_state_files_are_not() {
+        let directory = tempfile::tempdir().unwrap();
+        let is_tezos = |name: &str| is_tezos_path(&directory.path().join(name));
+        assert!(is_tezos_path(directory.path()));
+        assert!(is_tezos("block_high_watermarks") && is_tezos(&format!("{CHAIN}.json")));
+        assert!(!is_tezos("priv_validator_state.json"));
+    }
 }

@@ -35,6 +35,9 @@ fn what_endangers_a_key_is_found_before_it_signs() {
     let found = guard.scratch.run(line);
     assert_eq!(found.code, 1, "{found:?}");
     assert!(found.stdout.contains("WRONG") && found.stdout.contains("interlock key import"), "{found:?}");
+    guard.scratch.write("tmkms.json", r#"{"height":"90","round":"0","step":2,"block_id":null}"#);
+    let found = guard.scratch.run("signer doctor --config alpha.toml --offline --tmkms-state tmkms.json");
+    assert!(found.code == 1 && found.stdout.contains("interlock key import"), "{found:?}");
 
     // Without an answer of the guard cluster, the check must be a warning, never `good`.
     drop(guard.node);

@@ -150,6 +150,7 @@ fn a_validator_comes_under_guard_as_a_whole() {
         let error = guard.refused(line, 2, "IL-0006");
         assert!(error.contains("--never-signed"), "{error}");
     }
+    assert_eq!(guard.scratch.run("key read-validator --home home --never-signed").code, 0);
     guard.refused(&format!("{} --at-height 0", add_without_claim(&public)), 2, "IL-0006");
     write_home(&guard, r#"{"height":"40","round":0,"step":3}"#);
     let read = guard.scratch.run("key read-validator --home home");

@@ -388,7 +388,9 @@ mod tests {
     #[test]
     fn the_whole_reason_is_compared() {
         assert!(is_reason("operator ops: moving: to B", "moving: to B"));
-        assert!(!is_reason("operator ops: moving: to B", "to B"));
+        for part in ["to B", "moving", "moving: to b", "moving: to B, later", ""] {
+            assert!(!is_reason("operator ops: moving: to B", part), "{part}");
+        }
         assert!(!is_reason("operator ops: double-sign-while-moving", "moving"));
         assert!(!is_reason("left its identity lease: import it", "import it"), "no operator gave it");
     }

@@ -187,14 +187,8 @@ mod tests {
 
     #[test]
     fn the_request_is_for_exactly_the_position_of_the_flags() {
-        use clap::Parser as _;
         let asked = |name: &str, flags: &str| {
-            let line = format!("interlock key explain val {flags}");
-            let command = crate::args::Cli::try_parse_from(line.split(' ')).unwrap().command;
-            let crate::args::Command::Key(crate::key::args::KeyCommand::Explain(args)) = command else {
-                panic!("another command")
-            };
-            let position = args.request(protocol(name).unwrap()).ok()?.position;
+            let position = request(name, flags).ok()?.position;
             let position = interlock_proto::any_position_from_wire(position.as_ref()).unwrap();
             Some(serde_json::to_string(&AtView::from(position)).unwrap())
         };
@@ -204,6 +198,12 @@ mod tests {
                 "cometbft",
                 "--height 7 --round 2 --step precommit",
                 Some(r#"{"height":7,"round":2,"step":"precommit"}"#),
+            ),
+            ("cometbft", "--height 7 --step proposal", Some(r#"{"height":7,"round":0,"step":"proposal"}"#)),
+            (
+                "tezos",
+                "--level 7 --kind preattestation",
+                Some(r#"{"kind":"preattestation","level":7,"round":0}"#),
             ),
             ("ethereum", "--slot 7", Some(r#"{"slot":7}"#)),
             ("ethereum", "--epochs 7/8", Some(r#"{"source_epoch":7,"target_epoch":8}"#)),
@@ -218,6 +218,78 @@ mod tests {
             ("generic", "--position 1/2/3/4", None),
         ] {
             assert_eq!(asked(name, flags).as_deref(), expected, "{flags}");
+        }
+    }
+
+    fn request(name: &str, flags: &str) -> Result<v1::ExplainKeyRequest, CliError> {
+        use clap::Parser as _;
+        let line = format!("interlock key explain val {flags}");
+        let command = crate::args::Cli::try_parse_from(line.split(' ')).unwrap().command;
+        let crate::args::Command::Key(crate::key::args::KeyCommand::Explain(args)) = command else {
+            panic!("another command")
+        };
+        args.request(protocol(name).unwrap())
+    }
+
+    #[test]
+    fn no_flag_is_ignored() {
+        use v1::explain_key_request::Vote;
+        for (flags, own) in [
+            ("--height 7", "cometbft"),
+            ("--block nil", "cometbft"),
+            ("--node n", "cometbft"),
+            ("--slot 7", "ethereum"),
+            ("--epochs 7/8", "ethereum"),
+            ("--level 7", "tezos"),
+            ("--position 1/2/3", "generic"),
+            ("--round 1", ""),
+            ("--step proposal", ""),
+            ("--kind block", ""),
+            ("--epochs 7", ""),
+            ("--epochs 7/8/9", ""),
+            ("--position 1/x", ""),
+        ] {
+            for name in ["cometbft", "ethereum", "tezos", "generic"] {
+                assert_eq!(request(name, flags).is_ok(), name == own, "{name} {flags}");
+            }
+        }
+        let (payload, block) = ("01".repeat(32), "02".repeat(32));
+        let asked =
+            request("cometbft", &format!("--signer beta --node n --payload 0x{payload} --block {block}"))
+                .unwrap();
+        assert_eq!((asked.signer.as_deref(), asked.node.as_deref()), (Some("beta"), Some("n")));
+        assert_eq!((asked.payload, asked.vote), (Some(vec![1; 32]), Some(Vote::Block(vec![2; 32]))));
+        assert!(matches!(request("cometbft", "--block nil").unwrap().vote, Some(Vote::Nil(_))));
+        request("cometbft", &format!("--payload {payload}01")).unwrap_err();
+    }
+
+    #[test]
+    fn an_approval_does_not_hide_that_the_key_cannot_sign() {
+        let text = |signer: &str, severity: &str, repeat| {
+            let holder = Some(v1::Holder { signer: "alpha".into(), incarnation: vec![3; 16] });
+            let trouble = v1::KeyTrouble { kind: "k".into(), severity: severity.into(), text: "gone".into() };
+            let key = v1::Key {
+                key_id: vec![1; 32],
+                lease: Some(v1::Lease { holder, epoch: 4 }),
+                condition: Some(v1::KeyCondition { troubles: vec![trouble] }),
+                ..v1::Key::default()
+            };
+            let answer = v1::ExplainKeyResponse {
+                key: Some(key),
+                signer: Some(signer.into()),
+                foreseen: vec![foreseen(v1::foreseen::Now::Repeat(repeat), None)],
+                ..v1::ExplainKeyResponse::default()
+            };
+            let view = ExplainView::read(&answer).unwrap();
+            assert!(view.cases[0].approved && view.cases[0].advice.is_none());
+            draw(&view)
+        };
+        let well = text("alpha", "warning", true);
+        assert!(well.contains("alpha (holder)") && well.contains("approved, R8 Repeat"), "{well}");
+        let out = text("beta", "critical", false);
+        for part in ["beta (not the holder)", "(R14 Advance), but the key cannot sign now", "because   gone"]
+        {
+            assert!(out.contains(part), "{part}: {out}");
         }
     }
 }

@@ -248,4 +248,19 @@ mod tests {
         assert!(find_validator(&page(&"AB".repeat(20)), 8, OURS).unwrap_err().contains("height 7"));
         assert!(find_validator(&json!({}), 7, OURS).is_err());
     }
+
+    #[test]
+    fn every_validator_of_a_page_counts() {
+        for at in 0..3 {
+            let mut validators = vec![json!({"address": "01".repeat(20)}); 3];
+            validators[at] = json!({"address": OURS.to_string()});
+            let page = json!({"result": {"block_height": "7", "total": "5", "validators": validators}});
+            assert_eq!(find_validator(&page, 7, OURS), Ok((true, 3, 5)));
+            find_validator(&page, 6, OURS).unwrap_err();
+        }
+        let (for_block, for_nil) = (signature(COMMIT, &"01".repeat(20)), signature(NIL, &"02".repeat(20)));
+        assert_eq!(read(&commit(&json!([signature(ABSENT, ""), for_block, for_nil]))), Ok(false));
+        let after_absent = json!([for_block, signature(ABSENT, ""), signature(COMMIT, &OURS.to_string())]);
+        assert_eq!(read(&commit(&after_absent)), Ok(true));
+    }
 }
