@@ -254,4 +254,39 @@ mod tests {
         let left = [&one.requests, &one.streams, &one.bytes, &two.bytes, &all.bytes];
         assert_eq!(left.map(|count| count.load(Ordering::Relaxed)), [0; 5]);
     }
+
+    #[test]
+    fn large_requests_have_their_own_limit_for_each_caller() {
+        let all =
+            accounts(|limits| (limits.large_requests_per_caller_max, limits.streams_per_caller_max) = (2, 1));
+        let (one, two, now) = (all.of(Some(&alpha())), all.of(None), Instant::now());
+        let [large, plain, stream] = ["Operator/ListKeys", "Guard/Approve", "Guard/Session"]
+            .map(|name| find(&format!("/interlock.v1.{name}")).unwrap());
+        for _ in 0..2 {
+            let _open =
+                [large, large, plain, stream].map(|method| one.admit(Role::Signer, method, now).unwrap());
+            for _ in 0..2 {
+                assert_eq!(one.admit(Role::Signer, large, now).unwrap_err(), Full::Large { most: 2 });
+            }
+            two.admit(Role::Viewer, large, now).unwrap();
+        }
+    }
+
+    #[test]
+    fn each_caller_has_the_rate_of_its_role_and_twice_as_much_at_once() {
+        let all = accounts(|limits| (limits.signer_requests_per_s, limits.operator_requests_per_s) = (16, 8));
+        let plain = find("/interlock.v1.Guard/Approve").unwrap();
+        for (role, per_second, wait_ms) in
+            [(Role::Signer, 16, 63), (Role::Operator, 8, 126), (Role::Viewer, 8, 126)]
+        {
+            let account = all.of(Some(&Identity::new("alpha", role).unwrap()));
+            let now = Instant::now();
+            let admitted = |at: Instant| {
+                (0..100).map(|_| u32::from(account.admit(role, plain, at).is_ok())).sum::<u32>()
+            };
+            assert_eq!(admitted(now), 2 * per_second);
+            assert_eq!(account.admit(role, plain, now).unwrap_err(), Full::Rate { per_second, wait_ms });
+            assert_eq!(admitted(now + std::time::Duration::from_secs(1)), per_second);
+        }
+    }
 }

@@ -88,3 +88,22 @@ where
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_proto::{Identity, Role};
+
+    #[test]
+    fn both_ports_check_roles_and_only_the_port_for_clients_has_limits() {
+        let takes_slot = |admit: Admit, role: Role| {
+            let caller = CallerInfo::of(Identity::new("alpha", role).unwrap());
+            let request = Request::builder().uri("/interlock.v1.Guard/Approve").extension(caller);
+            admit.check(&request.body(Body::empty()).unwrap()).ok().map(|(_, slot)| slot.is_some())
+        };
+        for (admit, is_limited) in [(Admit::Limited, true), (Admit::ByRole, false)] {
+            assert_eq!(takes_slot(admit, Role::Signer), Some(is_limited));
+            assert_eq!(takes_slot(admit, Role::Viewer), None);
+        }
+    }
+}

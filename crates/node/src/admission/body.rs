@@ -137,6 +137,11 @@ impl http_body::Body for HeldAnswer {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::admission::access::find;
+    use crate::admission::account::Accounts;
+    use crate::config::Limits;
+    use interlock_proto::Role;
+    use std::time::Instant;
 
     #[test]
     fn messages_are_counted_whole_however_they_are_cut() {
@@ -153,6 +158,22 @@ mod tests {
             assert_eq!(whole, all.len(), "{cut}");
             assert_eq!(messages.advance(&message(9)[..8]), 0);
             assert_eq!(messages.advance(&message(9)[8..]), 14);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_stream_frees_the_memory_of_whole_messages_and_other_calls_keep_it() {
+        // A message of 7 bytes, and 6 bytes of the next one.
+        let bytes = "\0\0\0\0\x02ab\0\0\0\0\x02a";
+        let method = find("/interlock.v1.Guard/Approve").unwrap();
+        for (is_stream, most, free) in [(true, 20, Some(14)), (false, 20, Some(7)), (true, 12, None)] {
+            let limits = Limits { request_bytes_per_caller_max: most, ..Limits::default() };
+            let account = Accounts::new(limits, Arc::default()).of(None);
+            let slot = Arc::new(account.admit(Role::Signer, method, Instant::now()).unwrap());
+            let mut body = Metered::new(Body::new(bytes.to_owned()), Arc::clone(&slot), is_stream);
+            let frame = std::future::poll_fn(|cx| http_body::Body::poll_frame(Pin::new(&mut body), cx)).await;
+            let left = frame.unwrap().is_ok().then(|| (0..30).filter(|_| slot.reserve(1).is_ok()).count());
+            assert_eq!(left, free, "{is_stream} {most}");
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Asks a peer for its audit chain value at one log index. It alternates between the channel for votes and the channel
 //! for log entries, which keeps both open. The leader also answers with its current alarms.
 
-use crate::failover::{AlarmKind, Findings, HeardAlarm};
+use crate::failover::{AlarmKind, Alarms, Findings, HeardAlarm};
 use crate::metrics::Metrics;
 use crate::raft::{Lane, Lanes, Peers};
 use interlock_core::AuditChain;
@@ -63,11 +63,18 @@ impl ChainAsker {
         let answer = answer.map(Response::into_inner).inspect_err(|status| self.peers.obey_answer(status))?;
         self.metrics.round_trip(target, asked_at.elapsed());
         self.peers.hear(target, answer.presence.as_ref())?;
-        if let Some(proto::LeaderAlarms { alarms }) = &answer.alarms {
-            self.findings.alarms.hear(alarms.iter().filter_map(heard_alarm).collect());
-        }
+        self.findings.alarms.hear_answer(&answer);
         let chain = answer.chain.as_deref().map(codec::decode_chain).transpose();
         chain.map_err(|error| Status::invalid_argument(format!("field chain: {error}")))
+    }
+}
+
+impl Alarms {
+    /// Stores the alarms in an answer of the leader. Answers of other nodes have no list.
+    fn hear_answer(&self, answer: &proto::ChainAnswer) {
+        if let Some(proto::LeaderAlarms { alarms }) = &answer.alarms {
+            self.hear(alarms.iter().filter_map(heard_alarm).collect());
+        }
     }
 }
 
@@ -75,4 +82,38 @@ impl ChainAsker {
 fn heard_alarm(alarm: &proto::LeaderAlarm) -> Option<HeardAlarm> {
     let (key, kind) = (key_id(&alarm.key_id).ok()?, AlarmKind::from_label(&alarm.kind)?);
     Some(HeardAlarm { key, kind, raised_at_ms: alarm.raised_at_ms })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_core::{KeyId, KeyName};
+
+    /// What a node inherits after these answers. Each has the labels of the leader's alarms, or is from a follower.
+    fn inherited(answers: &[Option<Vec<&str>>]) -> Vec<HeardAlarm> {
+        let alarm = |kind: &&str| proto::LeaderAlarm {
+            key_id: vec![7; 32],
+            kind: (*kind).to_owned(),
+            raised_at_ms: Some(5),
+        };
+        let known = Alarms::default();
+        for kinds in answers {
+            let alarms =
+                kinds.as_ref().map(|kinds| proto::LeaderAlarms { alarms: kinds.iter().map(alarm).collect() });
+            known.hear_answer(&proto::ChainAnswer { alarms, ..proto::ChainAnswer::default() });
+        }
+        known.inherit(|_| KeyName::parse("val").ok(), Instant::now());
+        known.of_leader().unwrap()
+    }
+
+    #[test]
+    fn each_list_of_the_leader_replaces_the_alarms_even_if_it_is_empty() {
+        let first = || Some(vec!["no_candidate"]);
+        let only = |kind| [HeardAlarm { key: KeyId([7; 32]), kind, raised_at_ms: Some(5) }];
+        assert_eq!(inherited(&[first(), Some(vec![])]), []);
+        assert_eq!(inherited(&[first(), None]), only(AlarmKind::NoCandidate));
+        for kind in AlarmKind::ALL {
+            assert_eq!(inherited(&[first(), Some(vec!["of_a_later_release", kind.label()])]), only(kind));
+        }
+    }
 }

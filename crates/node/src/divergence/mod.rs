@@ -273,3 +273,32 @@ impl Round {
         format!("at log index {} {}", self.log_index, values.join(", "))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_undecided_rounds_in_a_row_count() {
+        for other in [Judgement::Agreed, Judgement::OthersDiffer] {
+            let mut progress = Progress::default();
+            let counts =
+                [Judgement::Undecided, Judgement::Undecided, other, Judgement::Undecided].map(|judgement| {
+                    progress.count(judgement);
+                    progress.undecided_rounds
+                });
+            assert_eq!(counts, [1, 2, 0, 1]);
+        }
+    }
+
+    #[test]
+    fn a_difference_is_logged_immediately_and_then_at_equal_intervals() {
+        let mut progress = Progress::default();
+        let is_due = |_: &u32| {
+            progress.count(Judgement::OthersDiffer);
+            progress.alarm_is_due()
+        };
+        let due: Vec<u32> = (0..3 * ALARM_ROUNDS).filter(is_due).collect();
+        assert_eq!(due, [0, ALARM_ROUNDS, 2 * ALARM_ROUNDS]);
+    }
+}

@@ -261,4 +261,30 @@ mod tests {
         let (list, not_kept) = alarms.list();
         assert_eq!((told, list.len(), not_kept), (1000, 1000, 10));
     }
+
+    #[test]
+    fn the_newest_ended_alarms_are_kept_even_after_a_step_down() {
+        let alarms = Alarms::default();
+        for number in 0..=ENDED_MAX {
+            raise(&alarms, 1, &number.to_string());
+            alarms.clear(alarms.list().0[0].0, AlarmKind::NoCandidate);
+        }
+        alarms.inherit(|_| None, Instant::now());
+        alarms.clear_all();
+        alarms.clear_all();
+        let texts: Vec<String> = alarms.ended().into_iter().map(|ended| ended.alarm.text).collect();
+        assert_eq!(texts, (1..=ENDED_MAX).map(|number| number.to_string()).collect::<Vec<_>>());
+        assert_eq!((alarms.of_leader(), alarms.step_downs()), (None, 2));
+    }
+
+    #[test]
+    fn an_inherited_alarm_replaces_no_own_one_and_needs_its_key() {
+        let (alarms, now, kind) = (Alarms::default(), Instant::now(), AlarmKind::NoCandidate);
+        raise(&alarms, 0, "own");
+        let own = alarms.list();
+        let (kept, removed) = (KeyId([0; 32]), KeyId([1; 32]));
+        alarms.hear([kept, removed].map(|key| HeardAlarm { key, kind, raised_at_ms: None }).to_vec());
+        alarms.inherit(|key| KeyName::parse("val").ok().filter(|_| key == kept), now);
+        assert_eq!(alarms.list(), own);
+    }
 }

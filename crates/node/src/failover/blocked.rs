@@ -82,3 +82,26 @@ impl BlockedMoves {
 fn is_recent(at: Instant, now: Instant) -> bool {
     now.saturating_duration_since(at) < LOG_AGAIN
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::failover::testing::{KEY, record};
+
+    #[test]
+    fn a_pause_blocks_at_every_look_and_is_known_until_it_ends() {
+        let (mut moves, key, start) = (BlockedMoves::default(), record(None, None), Instant::now());
+        let look = |moves: &mut BlockedMoves, paused: Option<&Reason>, now: Instant| {
+            let blocks = moves.blocks((KEY, &key), paused.cloned(), None, (Cause::NoHolder, now));
+            moves.forget_old(now);
+            assert_eq!((blocks, moves.pause(KEY)), (paused.is_some(), paused));
+        };
+        let [first, second] = ["upgrade", "drill"].map(|why| Reason::parse(why).unwrap());
+        for paused in [Some(&first), Some(&first), Some(&second), None, Some(&first)] {
+            look(&mut moves, paused, start);
+        }
+        look(&mut moves, Some(&first), start + LOG_AGAIN);
+        moves.forget_old(start + 2 * LOG_AGAIN);
+        assert_eq!(moves.pause(KEY), None);
+    }
+}

@@ -116,4 +116,14 @@ mod tests {
         let since: Vec<Instant> = looks.iter().filter_map(|now| watch.look(true, *now)).collect();
         assert!(since.iter().all(|since| *since == looks[0]), "excused once within ten seconds");
     }
+
+    #[test]
+    fn each_restart_of_the_observation_delays_the_next_one() {
+        let start = Instant::now();
+        let at = |after_ms: u64| start + Duration::from_millis(after_ms);
+        let mut watch = Watch::new(start);
+        let mut since: Vec<Instant> = (1..=70).filter_map(|look| watch.look(true, at(look * 500))).collect();
+        since.dedup();
+        assert_eq!(since, [500, 10_500, 20_500, 30_500].map(at));
+    }
 }

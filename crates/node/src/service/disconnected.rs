@@ -87,4 +87,16 @@ mod tests {
         key.state = KeyState::Retired { reason: Reason::parse("operator ops: old").unwrap() };
         assert_eq!(names(&[], &key, true), [""; 0]);
     }
+
+    #[test]
+    fn a_full_list_takes_no_new_signer_but_counts_all_keys_of_the_listed_ones() {
+        let other = |number: usize| (SignerId::parse(&format!("s{number}")).unwrap(), Missing::default());
+        let mut missing: BTreeMap<SignerId, Missing> = (1..SIGNERS_MAX).map(other).collect();
+        for key in 0..20 {
+            add(&mut missing, &BTreeSet::new(), KeyId([key; 32]), &record(None, None), true);
+        }
+        let alpha = SignerId::parse("alpha").unwrap();
+        let listed = to_wire(&alpha, &missing[&alpha]);
+        assert_eq!((missing.len(), listed.key_count, listed.key_ids.len()), (SIGNERS_MAX, 20, KEYS_NAMED));
+    }
 }

@@ -110,3 +110,37 @@ fn lists_are_bounded() {
         "only the last lease waits"
     );
 }
+
+#[test]
+fn a_returned_lease_waits_for_no_signature_and_ends_the_wait_of_its_grant() {
+    let mut history = History::default();
+    hand_over(&mut history, 1, "operator ops: drill");
+    let action = Action::Release { holder: holder("beta", 2), epoch: Epoch(2), give_back: None };
+    take(&mut history, 2, action, &Verdict::Released { epoch: Epoch(2) });
+    approve(&mut history, 3, 7);
+    let moves = history.moves(9);
+    assert!(moves.iter().all(|known| !known.waiting && !known.by_itself && known.first_after_ms.is_none()));
+    assert_eq!((&moves[0].from, &moves[0].to, moves[0].epoch), (&moves[1].to, &None, 2));
+}
+
+#[test]
+fn an_approval_before_missed_entries_is_not_shown_as_the_last() {
+    let mut history = History::default();
+    approve(&mut history, 4, 7);
+    assert_eq!(history.starts_at(), (Some(4), false));
+    history.lost_some();
+    hand_over(&mut history, 9, "automatic: session closed");
+    assert_eq!((newest(&history).last_before_ms, history.approved_at_ms(KEY)), (None, None));
+}
+
+#[test]
+fn every_command_of_an_entry_is_listed_and_the_newest_change_is_first() {
+    let (mut history, verdict) = (History::default(), Verdict::RulesRaised { rules: 2 });
+    let action = Action::RaiseRules { expected_rules: 1, rules: 2 };
+    let command = Command { cluster: ClusterId([1; 16]), key: KEY, action };
+    for item in [0, 1, 2, 1] {
+        let at = LogPosition { log_index: 5, item };
+        history.take(&Item { at, command: &command, verdict: &verdict, at_ms: None }, String::new);
+    }
+    assert_eq!(history.changes(2).iter().map(|change| change.item).collect::<Vec<_>>(), [2, 1]);
+}

@@ -139,19 +139,31 @@ pub(crate) async fn key_page(
 /// Looks at all keys, or returns the result of another request that has just done so.
 pub(super) async fn scan(status_page: &StatusPage, shared: &Shared, filter: Filter) -> Arc<Scan> {
     let mut scans = status_page.scans.lock().await;
-    scans.0.retain(|(known, at, _)| at.elapsed() < if known.opened.is_some() { OPEN } else { FRESH });
-    let last = match scans.0.iter().find(|(known, ..)| *known == filter) {
-        Some((_, at, scan)) if at.elapsed() < FRESH => return Arc::clone(scan),
-        Some((.., scan)) => Arc::clone(scan),
-        None => Arc::default(),
-    };
-    let found = Arc::new(look(shared, &filter, &last.opened).await);
-    scans.0.retain(|(known, ..)| *known != filter);
-    if scans.0.len() == SCANS_MAX {
-        scans.0.remove(0);
+    let (last, is_fresh) = scans.last(&filter, Instant::now());
+    if is_fresh {
+        return last;
     }
-    scans.0.push((filter, Instant::now(), Arc::clone(&found)));
+    let found = Arc::new(look(shared, &filter, &last.opened).await);
+    scans.keep(filter, Instant::now(), Arc::clone(&found));
     found
+}
+
+impl Scans {
+    /// The last look with this filter, or an empty one, and whether it can be reused.
+    fn last(&mut self, filter: &Filter, now: Instant) -> (Arc<Scan>, bool) {
+        let age = |at: &Instant| now.saturating_duration_since(*at);
+        self.0.retain(|(known, at, _)| age(at) < if known.opened.is_some() { OPEN } else { FRESH });
+        let last = self.0.iter().find(|(known, ..)| known == filter);
+        last.map(|(_, at, scan)| (Arc::clone(scan), age(at) < FRESH)).unwrap_or_default()
+    }
+
+    fn keep(&mut self, filter: Filter, now: Instant, scan: Arc<Scan>) {
+        self.0.retain(|(known, ..)| *known != filter);
+        if self.0.len() == SCANS_MAX {
+            self.0.remove(0);
+        }
+        self.0.push((filter, now, scan));
+    }
 }
 
 /// Number of keys with each problem, for metrics. It contains every problem that this node can find.
@@ -326,5 +338,29 @@ mod tests {
         assert!(!found.is_grouped());
         found.add(&free, &[], group());
         assert!(found.is_grouped());
+    }
+
+    #[test]
+    fn a_look_is_reused_briefly_and_an_open_list_is_kept_longer() {
+        let (mut scans, start) = (Scans::default(), Instant::now());
+        let filter = |opened: Option<u64>| Filter { opened, ..Filter::default() };
+        let keep = |scans: &mut Scans, opened: Option<u64>, total: usize| {
+            scans.keep(filter(opened), start, Arc::new(Scan { total, ..Scan::default() }));
+        };
+        let last = |scans: &mut Scans, opened: Option<u64>, after: Duration| {
+            let (scan, is_fresh) = scans.last(&filter(opened), start + after);
+            (scan.total, is_fresh)
+        };
+        for opened in 0..20 {
+            keep(&mut scans, Some(opened), 1);
+        }
+        keep(&mut scans, Some(19), 2);
+        keep(&mut scans, None, 3);
+        assert_eq!(scans.0.len(), SCANS_MAX);
+        let lists = [Some(0), Some(18), Some(19), None];
+        let mut all = |after: Duration| lists.map(|opened| last(&mut scans, opened, after));
+        assert_eq!(all(FRESH / 2), [(0, false), (1, true), (2, true), (3, true)]);
+        assert_eq!(all(FRESH), [(0, false), (1, false), (2, false), (0, false)]);
+        assert_eq!(all(OPEN), [(0, false); 4]);
     }
 }

@@ -41,7 +41,6 @@ pub(super) fn members(
     let (behind, own) = (behind(&now), shared.local.node_id);
     let membership = now.membership_config.membership();
     let voters: Vec<u64> = membership.voter_ids().collect();
-    let just_started = shared.started_at.elapsed() < SILENT;
     let member = |(id, node): (&u64, &interlock_store::GuardNode)| {
         let answered = metrics.answered(*id);
         let this_node = *id == own;
@@ -60,8 +59,25 @@ pub(super) fn members(
                 .filter(|_| lately)
                 .map(|(_, took)| u64::try_from(took.as_micros()).unwrap_or(u64::MAX)),
             behind_entries: if this_node { None } else { behind.get(id).copied() },
-            answers: this_node || lately || (just_started && answered.is_none()),
+            answers: this_node || answers(answered.map(|(at, _)| at.elapsed()), shared.started_at.elapsed()),
         }
     };
     membership.nodes().map(member).collect()
+}
+
+/// Whether another member counts as reachable. Without any answer, its silence counts from the start of this node.
+fn answers(answered_ago: Option<Duration>, started_ago: Duration) -> bool {
+    answered_ago.unwrap_or(started_ago) < SILENT
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_is_unreachable_after_a_silence_even_if_it_never_answered() {
+        let (short, long) = (SILENT / 2, SILENT * 2);
+        assert!(answers(Some(short), long) && answers(None, short));
+        assert!(!answers(Some(SILENT), long) && !answers(None, SILENT));
+    }
 }

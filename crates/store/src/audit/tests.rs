@@ -239,3 +239,63 @@ async fn a_segment_that_the_device_has_lost_is_put_aside() {
     assert_eq!(writer.end().first_segment, Some(2));
     assert_eq!(disk.list("/audit".as_ref()).unwrap().len(), 2, "what may be read elsewhere is kept");
 }
+
+/// Each entry gets its own segment.
+fn tiny_segments() -> AuditOptions {
+    AuditOptions { segment_bytes: 1, index: false, ..AuditOptions::default() }
+}
+
+fn writer_on(disk: &SimDisk, options: AuditOptions) -> SegmentWriter {
+    SegmentWriter::open(Arc::new(disk.clone()), "/audit".into(), options, None).unwrap()
+}
+
+/// A new trail with the first `written` of these entries, and all entries.
+fn trail_of(entries: u64, written: usize) -> (SimDisk, SegmentWriter, Vec<EntryRecords>) {
+    let (disk, mut state) = (SimDisk::new(), State::genesis(ClusterId([1; 16])));
+    disk.create_dir("/audit".as_ref()).unwrap();
+    let mut writer = writer_on(&disk, tiny_segments());
+    let all: Vec<_> = (1..=entries).map(|index| EntryRecords::of(&entry(&mut state, index), None)).collect();
+    for records in &all[..written] {
+        writer.append(records).unwrap();
+    }
+    (disk, writer, all)
+}
+
+#[test]
+fn a_start_removes_exactly_the_segments_beyond_the_limits() {
+    let (disk, writer, _) = trail_of(9, 9);
+    let end = writer.end();
+    drop(writer);
+    // The active segment counts with the size of a full one.
+    let needed = end.bytes - end.end.unwrap().offset + 1;
+    for (retain_bytes, retain_entries, first) in
+        [(needed, None, 1), (needed - 1, None, 2), (needed, Some(3), 6), (0, None, 9)]
+    {
+        let writer = writer_on(&disk, AuditOptions { retain_bytes, retain_entries, ..tiny_segments() });
+        assert_eq!(writer.end().first_segment, Some(first));
+        assert_eq!(disk.list("/audit".as_ref()).unwrap().len() as u64, 10 - first);
+    }
+}
+
+#[test]
+fn a_new_segment_syncs_the_old_one_its_own_header_and_the_directory() {
+    for (operation, after) in [(Operation::SyncData, 0), (Operation::SyncData, 1), (Operation::SyncDir, 0)] {
+        let (disk, mut writer, entries) = trail_of(2, 1);
+        disk.inject(Fault { after, ..Fault::from_now(operation, "/audit", FaultKind::Io) });
+        assert!(writer.append(&entries[1]).is_err(), "{operation:?} {after}");
+    }
+}
+
+#[test]
+fn a_replay_completes_an_entry_in_its_own_segment_even_if_that_is_full() {
+    let (_, mut cut, mut entries) = trail_of(2, 1);
+    let (second, mut whole) = (entries.remove(1), entries.remove(0));
+    whole.records.extend(second.records);
+    whole.records[1].at = LogPosition { log_index: 1, item: 1 };
+    let (_, mut uncut, _) = trail_of(2, 0);
+    uncut.append(&whole).unwrap();
+    for _ in 0..2 {
+        cut.append(&whole).unwrap();
+        assert_eq!((cut.end().bytes, cut.end().last), (uncut.end().bytes, Some(whole.records[1].at)));
+    }
+}

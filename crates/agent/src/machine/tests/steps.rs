@@ -465,3 +465,28 @@ fn a_validator_that_ends_gives_its_lease_back_and_its_host_pauses() {
         assert!(matches!(effects[..], [Effect::Renew { fit: false, .. }]), "{effects:?}");
     }
 }
+
+#[test]
+fn renewals_extend_the_deadline_during_a_demotion_and_do_not_restart_it() {
+    for (mode, active) in [(Mode::Identity, true), (Mode::Run, false)] {
+        let mut story = Story::active(mode);
+        story.tell(100, Input::StepDown);
+        let demoting = story.machine.state();
+        assert!(story.machine.wake_at() <= at(1_000));
+        let effects = story.tell(1_000, Input::Tick);
+        assert!(matches!(effects[..], [Effect::Renew { fit: false, .. }]), "{effects:?}");
+        let effects = story.renewed(1_000, 1_010, Seen { active, ..OURS });
+        assert_eq!(effects, [Effect::RunUntil(at(1_000 + 6_000 - 12 - 750))]);
+        assert_eq!(story.machine.state(), demoting);
+    }
+}
+
+#[test]
+fn three_renewals_fit_into_the_allowed_silence_but_they_keep_a_pause() {
+    for (silent_ms, next_ms) in [(900, 1_300), (0, 1_050), (60_000, 2_000)] {
+        let mut story = Story::active(Mode::Identity);
+        story.tell(1_000, Input::Tick);
+        story.renewed(1_000, 1_010, Seen { silent_after: Duration::from_millis(silent_ms), ..OURS });
+        assert_eq!(story.machine.wake_at(), at(next_ms));
+    }
+}

@@ -71,4 +71,24 @@ mod tests {
         assert_eq!(news(&["expires in 6 day(s)"]), ["expires in 6 day(s)"]);
         assert_eq!(news(&[]), Vec::<String>::new());
     }
+
+    #[test]
+    fn ended_alarms_are_listed_in_order_for_one_key_or_for_all() {
+        let (alarms, kind) = (Alarms::default(), crate::failover::AlarmKind::NoCandidate);
+        let name = interlock_core::KeyName::parse("val").unwrap();
+        for key in [KeyId([2; 32]), KeyId([1; 32])] {
+            alarms.raise(key, kind, &name, "no standby".to_owned(), std::time::Instant::now());
+            alarms.clear(key, kind);
+        }
+        let keys = |only: Option<KeyId>| {
+            let events = ended(&alarms, only);
+            assert!(
+                events
+                    .iter()
+                    .all(|event| event.kind() == v1::EventKind::AlarmOver && event.ended_at_ms.is_some())
+            );
+            events.iter().map(|event| event.key_id[0]).collect::<Vec<u8>>()
+        };
+        assert_eq!((keys(None), keys(Some(KeyId([1; 32])))), (vec![2, 1], vec![1]));
+    }
 }
