@@ -181,9 +181,13 @@ fn compare(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::EthereumConfig;
     use crate::watermark::validators::Journal;
+    use interlock_chains::ethereum::ForkDate;
+    use interlock_client::fake_guard::Pki;
     use interlock_core::ClusterId;
     use interlock_core::ethereum::{BlockMark, EthereumRecord};
+    use interlock_proto::Role;
 
     const CLUSTER: ClusterId = ClusterId([1; 16]);
     const CONFIG: &str = "state_dir = 'state'\nguard = []\n[tls]\nca = 'a'\ncert = 'b'\nkey = 'c'\n";
@@ -221,6 +225,11 @@ mod tests {
         let foreign = Err(NotGuarded::NotShared { name: "val".to_owned() });
         let frozen = known(CLUSTER, KeyState::Frozen, 7);
         let behind = known(CLUSTER, KeyState::Active, 6);
+        for (bad, severity) in [(&foreign, Severity::Wrong), (&behind, Severity::Warning)] {
+            let found = compared(&[bad.clone(), bad.clone(), known(CLUSTER, KeyState::Active, 8)]);
+            assert!(found.len() == 1 && found[0].0 == severity, "{found:?}");
+            assert!(found[0].1.contains("2 of 3 keys"), "{found:?}");
+        }
         let found = compared(&[good.clone(), foreign, frozen, behind]);
         let severities: Vec<_> = found.iter().map(|(severity, _)| *severity).collect();
         assert_eq!(severities, [Severity::Wrong, Severity::Warning, Severity::Warning]);
@@ -265,5 +274,52 @@ mod tests {
         let found: Vec<_> = findings.iter().map(|found| (found.severity, found.check)).collect();
         assert_eq!(found, [(Severity::Good, WATERMARK), (Severity::Good, fork::FORK)], "{findings:?}");
         assert_eq!(findings[1].about, "hoodi");
+
+        let pki = Pki::new();
+        for (name, is_foreign) in [("alpha", false), ("beta", true)] {
+            let certificate = (pki.files(name, Role::Signer).load().unwrap(), SignerId::parse(name).unwrap());
+            findings.clear();
+            look(&config, Some(certificate), false, &mut findings).await;
+            let is_wrong = findings.iter().any(|found| found.severity == Severity::Wrong);
+            assert_eq!(is_wrong, is_foreign, "{findings:?}");
+        }
+    }
+
+    fn configured(network: &str, gloas_epoch: Option<u64>) -> SignerConfig {
+        let ethereum =
+            EthereumConfig { network: network.to_owned(), gloas_epoch, ..EthereumConfig::default() };
+        SignerConfig { ethereum: Some(ethereum), ..toml::from_str(CONFIG).unwrap() }
+    }
+
+    #[test]
+    fn the_enrolled_network_counts_with_the_configured_fork() {
+        let config = configured("mainnet", Some(7));
+        for (root, name) in [(None, "mainnet"), (Some(owner("hoodi").genesis_validators_root), "hoodi")] {
+            let found = network(&config, root).unwrap();
+            assert_eq!(found.name(), name);
+            assert!(matches!(found.gloas(), ForkDate::Epoch(7)), "{name}");
+        }
+        assert!(network(&config, Some(Digest([9; 32]))).is_none());
+    }
+
+    #[test]
+    fn a_start_warns_only_of_a_fork_that_looks_wrong() {
+        assert_eq!(fork_warning(&configured("hoodi", None)), None);
+        for epoch in [123_456, u64::MAX - 1] {
+            assert!(fork_warning(&configured("mainnet", Some(epoch))).is_some(), "{epoch}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_missing_journal_may_be_enrolled_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let config = SignerConfig { state_dir: directory.path().to_owned(), ..configured("hoodi", None) };
+        let mut findings = Vec::new();
+        assert!(journal(&config, &mut findings).await.is_none());
+        std::fs::write(journal_path(&config.state_dir), "damaged").unwrap();
+        assert!(journal(&config, &mut findings).await.is_none());
+        let found: Vec<_> =
+            findings.iter().map(|found| (found.severity, found.fix.starts_with("do not enroll"))).collect();
+        assert_eq!(found, [(Severity::Wrong, false), (Severity::Wrong, true)]);
     }
 }

@@ -150,4 +150,16 @@ mod tests {
         let message = "Gloas begins at epoch 7; this release knows no later fork";
         assert_eq!(super::tests::looked(&devnet, ANNOUNCED), (Severity::Good, message.to_owned()));
     }
+
+    #[test]
+    fn an_epoch_may_differ_from_the_announced_day_by_two_days() {
+        let mainnet = || Network::named("mainnet").unwrap();
+        let (near, far) = (2 * DAY_S - 3_600, 2 * DAY_S + 3_600);
+        for (difference, expected) in [(near, Severity::Good), (far, Severity::Warning)] {
+            for begins in [ANNOUNCED - difference, ANNOUNCED + difference] {
+                let epoch = mainnet().epoch_of(mainnet().slot_at(begins).unwrap());
+                assert_eq!(looked(&mainnet().with_gloas_epoch(epoch), ANNOUNCED - 10 * DAY_S).0, expected);
+            }
+        }
+    }
 }

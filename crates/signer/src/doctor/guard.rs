@@ -4,7 +4,7 @@ use crate::config::{KeyConfig, SignerConfig};
 use crate::doctor::{Finding, OwnKey};
 use crate::enroll::{EnrollError, Enrolled, ask};
 use crate::run::{open_certificate, open_key};
-use interlock_client::{Channels, GetKeyError, LeaderClient, TlsMaterial, Urgency, unix_seconds};
+use interlock_client::{Channels, Expiry, GetKeyError, LeaderClient, TlsMaterial, Urgency, unix_seconds};
 use interlock_core::SignerId;
 use std::time::SystemTime;
 
@@ -25,8 +25,12 @@ pub(super) fn look_at_certificate(
         }
     };
     findings.push(Finding::good(CERTIFICATE, "tls", format!("signer {signer}")));
-    let now = unix_seconds(SystemTime::now());
-    for expiry in tls.status().expiries {
+    look_at_expiries(&tls.status().expiries, unix_seconds(SystemTime::now()), findings);
+    Some((tls, signer))
+}
+
+fn look_at_expiries(expiries: &[Expiry], now: i64, findings: &mut Vec<Finding>) {
+    for expiry in expiries {
         let (Some(urgency), Some(warning)) = (expiry.urgency(now), expiry.warning(now)) else { continue };
         let fix = "run `interlock pki renew` on the machine of the CA, and copy the new files here; no restart is necessary";
         findings.push(match urgency {
@@ -34,7 +38,6 @@ pub(super) fn look_at_certificate(
             Urgency::Now | Urgency::Over => Finding::wrong(CERTIFICATE, "tls", warning, fix),
         });
     }
-    Some((tls, signer))
 }
 
 pub(super) async fn look(
@@ -125,6 +128,7 @@ fn compare(own: &OwnKey, guard: &Enrolled) -> Finding {
 mod tests {
     use super::*;
     use crate::doctor::{OwnWatermark, Severity};
+    use interlock_client::Of;
     use interlock_core::cometbft::{Position, Step};
     use interlock_core::{ClusterId, KeyId, KeyName};
 
@@ -149,9 +153,50 @@ mod tests {
         };
         assert_eq!(looked(120, Some(120), 100), Severity::Good);
         assert_eq!(looked(90, None, 100), Severity::Good);
+        assert_eq!(looked(100, None, 100), Severity::Good);
+        assert_eq!(looked(101, Some(50), 100), Severity::Warning);
         assert_eq!(looked(121, Some(120), 100), Severity::Warning);
         assert_eq!(looked(101, None, 100), Severity::Warning);
         assert_eq!(looked(122, Some(120), 100), Severity::Wrong);
         assert_eq!(looked(102, None, 100), Severity::Wrong);
+    }
+
+    #[test]
+    fn another_cluster_a_missing_watermark_and_a_later_step_are_never_good() {
+        let (cluster, at) = (ClusterId([1; 16]), |step| Some(Position { height: 9, round: 0, step }));
+        let key = KeyName::parse("val").unwrap();
+        let guard = Enrolled { key, cluster, floor_height: 0, approved: at(Step::Prevote), taken_over: None };
+        let looked = |watermark| {
+            let (name, chain_id) = ("val".to_owned(), "chain-1".to_owned());
+            compare(&OwnKey { name, chain_id, public_key: None, watermark }, &guard).severity
+        };
+        let ours = OwnWatermark { cluster, key: KeyId([1; 32]), floor_height: 0, newest: None };
+        assert_eq!(looked(Some(ours)), Severity::Good);
+        assert_eq!(looked(None), Severity::Warning);
+        assert_eq!(looked(Some(OwnWatermark { cluster: ClusterId([2; 16]), ..ours })), Severity::Wrong);
+        assert_eq!(looked(Some(OwnWatermark { newest: at(Step::Precommit), ..ours })), Severity::Warning);
+    }
+
+    #[test]
+    fn only_a_guard_cluster_that_does_not_answer_is_a_warning() {
+        let key: KeyConfig = toml::from_str("name = 'val'\nchain_id = 'chain-1'\nkey_file = 'key'").unwrap();
+        let looked = |source| refused(&key, EnrollError::Guard { key: key.name.clone(), source }).severity;
+        assert_eq!(looked(GetKeyError::Unavailable { message: String::new() }), Severity::Warning);
+        for is_key_missing in [false, true] {
+            assert_eq!(
+                looked(GetKeyError::Refused { message: String::new(), is_key_missing }),
+                Severity::Wrong
+            );
+        }
+        assert_eq!(refused(&key, EnrollError::NothingAgain).severity, Severity::Wrong);
+    }
+
+    #[test]
+    fn each_certificate_is_a_warning_in_its_last_month_and_wrong_in_its_last_week() {
+        let expiries = [90, 20, 3, -1].map(|days| Expiry { of: Of::Own, at_unix_seconds: days * 86_400 });
+        let mut findings = Vec::new();
+        look_at_expiries(&expiries, 0, &mut findings);
+        let found: Vec<_> = findings.iter().map(|finding| finding.severity).collect();
+        assert_eq!(found, [Severity::Warning, Severity::Wrong, Severity::Wrong]);
     }
 }

@@ -280,3 +280,55 @@ async fn a_second_section_and_a_renamed_one_are_found() {
     let found = wrong(&config).await;
     assert!(found.contains("still called") && found.contains("val.watermark"), "{found}");
 }
+
+#[test]
+fn a_state_directory_is_wrong_if_it_is_absent_or_another_user_can_write_to_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let looked = |path: &Path| {
+        let mut findings = Vec::new();
+        own_files::look_at_state_dir(path, &mut findings);
+        findings[0].severity
+    };
+    for (mode, expected) in [(0o755, Severity::Good), (0o720, Severity::Wrong), (0o702, Severity::Wrong)] {
+        fs::set_permissions(directory.path(), fs::Permissions::from_mode(mode)).unwrap();
+        assert_eq!(looked(directory.path()), expected, "{mode:o}");
+    }
+    assert_eq!(looked(&directory.path().join("absent")), Severity::Wrong);
+}
+
+#[test]
+fn all_keys_are_compared_also_behind_one_that_does_not_open() {
+    let key = |name: &str, chain_id: &str, cluster: Option<u8>| OwnKey {
+        name: name.to_owned(),
+        chain_id: chain_id.to_owned(),
+        public_key: cluster.map(|_| SchemeKey::Ed25519([1; 32])),
+        watermark: cluster.map(|cluster| OwnWatermark {
+            cluster: ClusterId([cluster; 16]),
+            key: KeyId([1; 32]),
+            floor_height: 0,
+            newest: None,
+        }),
+    };
+    let keys = [
+        key("closed", "one", None),
+        key("first", "one", Some(1)),
+        key("other-chain", "two", Some(1)),
+        key("other-cluster", "three", Some(2)),
+        key("twice", "one", Some(1)),
+    ];
+    let mut findings = Vec::new();
+    own_files::look_at_sections(&keys, &mut findings);
+    own_files::look_at_clusters(&keys, &mut findings);
+    let found: Vec<_> = findings.iter().map(|found| (found.severity, found.about.as_str())).collect();
+    assert_eq!(found, [(Severity::Wrong, "twice"), (Severity::Wrong, "other-cluster")]);
+}
+
+/// A new enrollment forgets what only this signer knows.
+#[tokio::test]
+async fn a_damaged_watermark_is_not_reported_as_missing() {
+    let machine = Machine::new();
+    machine.write("state/val.watermark", "damaged", 0o600);
+    let found = examine(&machine.config(), &Surroundings::default()).await;
+    let found = found.iter().find(|finding| finding.check == "watermark").unwrap();
+    assert!(found.severity == Severity::Wrong && found.fix.starts_with("do not enroll again"), "{found:?}");
+}

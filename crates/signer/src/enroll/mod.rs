@@ -328,6 +328,8 @@ fn check_same(key: &KeyConfig, ours: &Key, wire: &v1::Key) -> Result<(), EnrollE
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_disk::sim::{Fault, FaultKind};
+    use interlock_disk::{Operation, SimDisk};
 
     /// Bug: a signer was enrolled while another signer had an open window. Its watermark began below what the other
     /// signer may have signed.
@@ -346,5 +348,21 @@ mod tests {
         assert_eq!(approved_payload(&[]).unwrap(), Digest([0; 32]));
         assert_eq!(approved_payload(&[3; 32]).unwrap(), Digest([3; 32]));
         assert!(approved_payload(&[3; 31]).is_err());
+    }
+
+    #[test]
+    fn a_state_directory_survives_a_power_cut_also_if_it_existed_before() {
+        let path = Path::new("/state");
+        for exists in [false, true] {
+            let disk = SimDisk::new();
+            if exists {
+                disk.create_dir(path).unwrap();
+            }
+            make_state_dir(&disk, path).unwrap();
+            assert!(disk.durable_copy(path).list(path).is_ok(), "exists: {exists}");
+            disk.inject(Fault::from_now(Operation::SyncDir, "", FaultKind::Io));
+            make_state_dir(&disk, path).unwrap_err();
+        }
+        make_state_dir(&SimDisk::new(), Path::new("/absent/state")).unwrap_err();
     }
 }

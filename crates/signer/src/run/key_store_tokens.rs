@@ -83,3 +83,28 @@ pub(crate) fn expiry_text(left: Duration) -> String {
     };
     format!("the token of the key store ends in {count} {unit}, and then the key stops: replace it")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_token_in_its_last_two_weeks_gets_one_warning_each_day() {
+        let (mut log, name) = (TokenLog::default(), KeyName::parse("val").unwrap());
+        for (hours_later, days_left, warns) in [
+            (1, None, false),
+            (1, Some(14), false),
+            (1, Some(13), true),
+            (23, Some(13), false),
+            (1, Some(12), true),
+            (1, Some(12), false),
+            (1, Some(30), false),
+            (1, Some(1), true),
+        ] {
+            tokio::time::advance(Duration::from_secs(hours_later * 3_600)).await;
+            let ends_in = days_left.map(|days: u64| Duration::from_secs(days * DAY_SECONDS));
+            log.warn_of_expiry(&name, &Token { ends_in, look_again: RETRY_AFTER });
+            assert_eq!(log.warned_at == Some(Instant::now()), warns, "{hours_later} {days_left:?}");
+        }
+    }
+}

@@ -153,6 +153,8 @@ fn an_order_that_is_repeated_lasts_longer_and_begins_nothing_anew() {
     world.order(E3);
     assert!(!world.enter(at(8, Prevote), 10));
     world.drain.order(DrainOrder { epoch: E3, until: world.time(3_000) }, Some(E3), world.time(1_000));
+    assert_eq!(world.drained(), Some(E3), "also before the next request");
+    assert!(!world.enter(at(7, Precommit), 1_100), "the finished height stays finished");
     assert!(!world.enter(at(8, Prevote), 2_500));
     assert_eq!(world.drained(), Some(E3));
 }
@@ -227,4 +229,25 @@ fn leaving_an_older_lease_opens_no_newer_one() {
     world.drain.leave_for_good(Epoch(1));
     assert_eq!([2, 3, 4].map(|epoch| world.drain.has_left(Epoch(epoch))), [true, true, false]);
     assert!(!world.drain.enter(at(7, Prevote), Epoch(2), world.start) && !world.enter(at(7, Prevote), 0));
+}
+
+#[test]
+fn a_repeated_order_finishes_no_height_and_an_expired_one_leaves_nothing_behind() {
+    let mut world = World::new();
+    world.sign(at(7, Prevote));
+    world.order(E3);
+    world.order(E3);
+    assert_eq!(world.drained(), None);
+    assert!(!world.enter(at(8, Prevote), 10));
+    world.drain.order(DrainOrder { epoch: E3, until: world.time(5_000) }, Some(E3), world.time(3_000));
+    assert_eq!(world.drained(), None, "the first order ended at 2 s");
+    assert!(world.enter(at(7, Precommit), 3_010));
+}
+
+#[test]
+fn the_first_request_under_a_drained_lease_waits_at_any_height() {
+    let mut world = World::new();
+    assert!(world.drain.enter(at(7, Prevote), Epoch(2), world.start));
+    world.order(E3);
+    assert!(!world.enter(at(7, Precommit), 10));
 }
