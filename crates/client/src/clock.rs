@@ -63,5 +63,6 @@ mod tests {
         let answered = time_in(&metadata).unwrap();
         let after = |seconds| ahead_of(answered + Duration::from_secs(seconds), answered);
         assert_eq!([after(0), after(1), after(5400)], [0, 0, 5399].map(Duration::from_secs));
+        assert_eq!(ahead_of(answered - Duration::from_secs(90), answered), Duration::ZERO, "it is behind");
     }
 }

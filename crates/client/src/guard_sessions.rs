@@ -32,3 +32,20 @@ impl GuardSessions {
         self.all().iter().map(|(node_id, open)| (*node_id, *open)).collect()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_list_keeps_open_sessions_and_a_removed_node_does_not_return() {
+        let sessions = GuardSessions::default();
+        sessions.follow(&BTreeSet::from([1, 2]));
+        sessions.set(2, true);
+        sessions.follow(&BTreeSet::from([2, 3]));
+        sessions.set(1, false);
+        assert_eq!(sessions.read(), [(2, true), (3, false)]);
+        sessions.set(2, false);
+        assert_eq!(sessions.read(), [(2, false), (3, false)]);
+    }
+}

@@ -89,6 +89,10 @@ mod tests {
             !stays(&key("active", None)) && !stays(&key("quarantined", None)) && !stays(&key("new", None))
         );
         assert!(stays(&key("frozen", None)) && stays(&key("retired", None)));
+        for state in ["active", "quarantined", "frozen", "retired", "new"] {
+            assert_eq!(KeyState::of(&key(state, None)).signs_now(), state == "active", "{state}");
+        }
+        assert_eq!(frozen_reason(&key("retired", None)), None);
         let both = key("quarantined", Some("moving"));
         assert!(stays(&both) && !KeyState::of(&both).signs_now());
         assert_eq!(frozen_reason(&both), Some("moving"));

@@ -120,6 +120,7 @@ fn position_from_wire_owned(wire: v1::CometbftPosition) -> Result<Position, Conv
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_core::Incarnation;
     use interlock_core::cometbft::{Step, Timestamp};
     use interlock_proto::HolderSignature;
 
@@ -222,5 +223,29 @@ mod tests {
     fn an_update_without_a_lease_is_malformed_and_not_an_empty_lease() {
         let wire = v1::KeyUpdate { key_id: vec![1; 32], log_index: 3, ..Default::default() };
         assert_eq!(KeyView::from_wire(&wire), Err(ConversionError::Missing { field: "lease" }));
+    }
+
+    #[test]
+    fn a_returned_lease_keeps_nothing_that_its_holder_reported() {
+        let holder = Holder { signer: "alpha".parse().unwrap(), incarnation: Incarnation([1; 16]) };
+        let signed = Some(Position { height: 3, round: 0, step: Step::Prevote });
+        let held = KeyView { holder: Some(holder), signed, ..view(7, 2, Some(3)) };
+        let mut current = Some(held.clone());
+        assert_eq!(KeyView::merge(&mut current, view(8, 2, Some(3))), Merged::News);
+        assert_eq!(KeyView::merge(&mut current, held), Merged::Old);
+        assert_eq!(current, Some(view(8, 2, Some(3))));
+    }
+
+    #[test]
+    fn what_was_approved_needs_a_whole_payload_and_its_time() {
+        let read = |length: Option<usize>, approved_timestamp| {
+            let approved_payload = length.map(|length| vec![1; length]);
+            content_from_wire(&v1::KeyUpdate { approved_payload, approved_timestamp, ..Default::default() })
+        };
+        let timestamp = Timestamp { seconds: 5, nanos: 6 };
+        let time = || Some(interlock_proto::timestamp_to_wire(timestamp));
+        assert_eq!(read(Some(32), time()), Ok(Some(Content { payload: Digest([1; 32]), timestamp })));
+        assert_eq!((read(Some(32), None), read(None, time())), (Ok(None), Ok(None)));
+        assert!(read(Some(31), time()).is_err() && read(Some(33), time()).is_err());
     }
 }
