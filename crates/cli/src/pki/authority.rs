@@ -5,6 +5,7 @@
 use super::PkiError;
 use crate::new_files::{NewFile, create_all, create_directory};
 use interlock_proto::Identity;
+use interlock_tls::{certificates_in, is_issued_by};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, GeneralSubtree,
     IsCa, Issuer, KeyPair, KeyUsagePurpose, NameConstraints,
@@ -83,8 +84,16 @@ pub(crate) fn read_authority(directory: &Path) -> Result<Issuer<'static, KeyPair
     let certificate = read("ca.pem")?;
     let key = KeyPair::from_pem(&read("ca.key")?)
         .map_err(|_| unusable("ca.key", "it contains no supported private key in PEM format"))?;
-    Issuer::from_ca_cert_pem(&certificate, key)
-        .map_err(|_| unusable("ca.pem", "it contains no supported certificate in PEM format"))
+    let issuer = Issuer::from_ca_cert_pem(&certificate, key)
+        .map_err(|_| unusable("ca.pem", "it contains no supported certificate in PEM format"))?;
+    // With the key of another CA, signing succeeds, but no process accepts the result.
+    let trial = CertificateParams::default().signed_by(issuer.key(), &issuer).map_err(PkiError::Make)?;
+    let first = certificates_in(certificate.as_bytes()).ok().and_then(|found| found.into_iter().next());
+    if first.is_some_and(|first| is_issued_by(trial.der(), &first).is_ok_and(|issued| issued)) {
+        return Ok(issuer);
+    }
+    let problem = "it does not belong to the first certificate in ca.pem; use both files of one CA";
+    Err(unusable("ca.key", problem))
 }
 
 pub(crate) fn read_file(path: &Path) -> Result<String, PkiError> {
@@ -130,5 +139,16 @@ mod tests {
                 format!("{name}: not usable as a CA: it contains no supported {what} in PEM format");
             assert!(error.ends_with(&expected), "{error}");
         }
+    }
+
+    #[test]
+    fn the_key_of_another_ca_is_refused() {
+        let scratch = tempfile::tempdir().unwrap();
+        let [one, other] = ["one", "other"].map(|name| scratch.path().join(name));
+        create_authority(&one, 1).unwrap();
+        create_authority(&other, 1).unwrap();
+        std::fs::copy(other.join("ca.key"), one.join("ca.key")).unwrap();
+        let error = read_authority(&one).map(drop).unwrap_err().to_string();
+        assert!(error.contains("ca.key: not usable as a CA: it does not belong"), "{error}");
     }
 }

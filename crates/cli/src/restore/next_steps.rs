@@ -7,7 +7,8 @@ use serde::Serialize;
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// How many keys get written commands. The commands of the other keys follow the same pattern.
+/// How many keys get written commands. The commands of the other keys follow the same pattern. Keys that must be
+/// stopped again have no limit, because a forgotten one would sign in two places.
 const KEYS_SHOWN: usize = 10;
 
 /// One step. Programs rely on the JSON names.
@@ -86,8 +87,7 @@ fn sign_again(survey: &Survey, is_packaged: bool) -> Vec<Step> {
     ];
     let stopped_later =
         |key: &&KeyRow| matches!(key.later_state, Some(StateName::Frozen | StateName::Retired));
-    let again: Vec<String> =
-        survey.keys.iter().filter(stopped_later).take(KEYS_SHOWN).map(stop_again).collect();
+    let again: Vec<String> = survey.keys.iter().filter(stopped_later).map(stop_again).collect();
     if !again.is_empty() {
         steps.push(step(
             "On your own machine, stop these keys again: exports show that they were stopped after this state was saved.",
@@ -281,6 +281,23 @@ mod tests {
         assert_eq!(lines("interlock key lift-quarantine "), ["here"]);
         assert_eq!(lines("interlock key retire "), ["moved"]);
         assert_eq!(lines("interlock key freeze "), ["paused"]);
+    }
+
+    #[test]
+    fn every_key_that_must_be_stopped_again_is_named() {
+        let names: Vec<String> = (0..=KEYS_SHOWN).map(|number| format!("key-{number}")).collect();
+        let keys = names.iter().map(|name| (name.as_str(), ChainIdentity::Cometbft(name.parse().unwrap())));
+        let export = |name: &String| FloorSource::Claim {
+            key: name.parse().unwrap(),
+            claim: Claim::Cometbft(CometbftClaim::floor(99)),
+            origin: ClaimOrigin::Export { cluster: CLUSTER, log_index: 100, state: StateName::Retired },
+        };
+        let sources = names.iter().map(export).collect();
+        let evidence = Evidence { sources, from: vec![String::new(); names.len()] };
+        let survey = Survey::of(&state(&keys.collect::<Vec<_>>()), &evidence).unwrap();
+        let steps = sign_again(&survey, false);
+        let lines = steps.iter().flat_map(|step| &step.lines);
+        assert_eq!(lines.filter(|line| line.starts_with("interlock key retire ")).count(), names.len());
     }
 
     #[test]

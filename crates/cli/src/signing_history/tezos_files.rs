@@ -57,18 +57,19 @@ fn read_file(path: &Path, chain: [u8; 4], key: &Address) -> Result<Marks, CliErr
 }
 
 /// Reads the directory of `octez-signer` or of Signatory. Both write a file with the first signature of its kind.
+/// If both used this directory, the files of both count.
 fn read_directory(path: &Path, chain: [u8; 4], key: &Address) -> Result<Marks, CliError> {
     let of_signatory = path.join(OF_SIGNATORY).join(format!("{}.json", format_chain_id(chain)));
-    if of_signatory.exists() {
-        return read_file(&of_signatory, chain, key);
-    }
     let entries = std::fs::read_dir(path).and_then(Iterator::collect::<std::io::Result<Vec<_>>>);
     let entries = entries.map_err(|error| wrong(path, &error))?;
     let is_of_octez = |path: &PathBuf| {
         let name = path.file_name().and_then(|name| name.to_str());
         matches!(name.and_then(WatermarkFile::of_name), Some(WatermarkFile::Octez(_)))
     };
-    let files: Vec<PathBuf> = entries.iter().map(std::fs::DirEntry::path).filter(is_of_octez).collect();
+    let mut files: Vec<PathBuf> = entries.iter().map(std::fs::DirEntry::path).filter(is_of_octez).collect();
+    if of_signatory.try_exists().map_err(|error| wrong(&of_signatory, &error))? {
+        files.push(of_signatory);
+    }
     if files.is_empty() {
         return Err(wrong(path, &"it has no watermark files of octez-signer or Signatory"));
     }
@@ -124,7 +125,10 @@ mod tests {
 
         let mark = r#"{"level":12,"round":0,"hash":"vh1"}"#;
         write(&format!("watermark_v2/{CHAIN}.json"), &format!(r#"{{"{KEY}":{{"preattestation":{mark}}}}}"#));
-        assert_eq!(whole(), Ok(TezosClaim { preattestation: at(12, 0), ..TezosClaim::default() }));
+        let of_signatory = TezosClaim { preattestation: at(12, 0), ..TezosClaim::default() };
+        assert_eq!(whole(), Ok(TezosClaim { attestation: at(9, 1), ..of_signatory }));
+        std::fs::remove_file(directory.path().join("attestation_high_watermarks")).unwrap();
+        assert_eq!(whole(), Ok(of_signatory));
         write(&format!("watermark_v2/{CHAIN}.json"), "{}");
         assert!(whole().unwrap_err().contains("no signature of tz1"));
     }
