@@ -117,6 +117,21 @@ fn a_hook_works_only_if_it_exits_with_zero_in_time() {
 }
 
 #[test]
+fn a_hook_that_runs_too_long_is_killed() {
+    let mut watchdog = Watchdog::start(LINGERS);
+    assert_eq!(watchdog.ask(&hook("on_gain", 1)), hook_ended("on_gain", false, "timeout"));
+    let parent = format!("\nPPid:\t{}\n", watchdog.process.id());
+    let is_child = |process: std::fs::DirEntry| {
+        std::fs::read_to_string(process.path().join("status")).is_ok_and(|status| status.contains(&parent))
+    };
+    let deadline = Instant::now() + PATIENCE;
+    while std::fs::read_dir("/proc").unwrap().flatten().any(is_child) {
+        assert!(Instant::now() < deadline, "the hook still runs");
+        std::thread::sleep(Duration::from_millis(20));
+    }
+}
+
+#[test]
 fn nothing_of_a_hook_outlives_its_end_or_the_next_order() {
     let mut watchdog = Watchdog::start("sleep 600 & echo $! > pid");
     assert_eq!(watchdog.ask(&hook("on_gain", LONG_MS)), hook_ended("on_gain", true, "exit code 0"));

@@ -24,8 +24,15 @@ pub(super) async fn step(cluster: &Cluster, steady: &Steady, goal: &Goal) -> Res
         Step::Nodes(_, stage) | Step::Voters(_, stage) => *stage,
     };
     tracing::info!(?step, "membership change started");
-    match tokio::time::timeout(STEP_TIMEOUT, commit(&cluster.raft, step, seen)).await {
-        Ok(Ok(())) => Ok(stage),
+    in_time(own, commit(&cluster.raft, step, seen)).await.map(|()| stage)
+}
+
+async fn in_time(
+    own: u64,
+    commit: impl Future<Output = Result<(), RaftError<TypeConfig, ClientWriteError<TypeConfig>>>>,
+) -> Result<(), Status> {
+    match tokio::time::timeout(STEP_TIMEOUT, commit).await {
+        Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(failure(own, error)),
         Err(_) => Err(Status::new(Code::Unknown, format!("not committed within {STEP_TIMEOUT:?}"))),
     }
@@ -76,5 +83,11 @@ mod tests {
         assert_eq!(not_committed_of(&passed_on).unwrap().leader, Some(3));
         let stopped = failure(1, RaftError::Fatal(Fatal::Stopped));
         assert!(stopped.code() == Code::Unknown && not_committed_of(&stopped).is_none(), "{stopped}");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_step_that_takes_too_long_has_an_unknown_outcome() {
+        let late = in_time(1, std::future::pending()).await.unwrap_err();
+        assert!(late.code() == Code::Unknown && not_committed_of(&late).is_none(), "{late}");
     }
 }

@@ -129,6 +129,17 @@ mod tests {
     }
 
     #[test]
+    fn a_critical_problem_that_is_found_after_many_warnings_is_listed() {
+        let scan = Scan::default();
+        let checked = CheckedCluster {
+            failing: vec![("caught_up", String::new()); CONCERNS_MAX],
+            alarms: vec![("val".to_owned(), "no signer".to_owned())],
+            ..well(&scan)
+        };
+        assert_eq!(concerns(&checked).0[0].severity, Severity::Critical);
+    }
+
+    #[test]
     fn a_long_list_keeps_the_critical_problems_and_counts_the_rest() {
         let scan = Scan::default();
         let checked = CheckedCluster {

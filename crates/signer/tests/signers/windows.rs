@@ -327,6 +327,26 @@ async fn an_extension_that_is_refused_leaves_the_window_to_its_end() {
     sign(&mut node, 8..=9).await;
 }
 
+#[tokio::test]
+async fn a_refusal_ends_the_window_also_after_an_attempt_with_an_unknown_outcome() {
+    let (rig, _signer, mut node) = windows().await;
+    sign(&mut node, 5..=6).await;
+    rig.guard.script_reserve(ReserveAnswer::Cut { commit: false });
+    rig.guard.script_reserve(ReserveAnswer::Deny(Rule::KeyActive));
+    node.vote(prevote(7, 1)).await.unwrap();
+    rig.guard.wait("the refusal", |inner| inner.reserve_scripts.is_empty().then_some(())).await;
+    // From now on, only the old window could sign.
+    rig.guard.set_leader(None);
+    let ended = async {
+        for round in 1.. {
+            if node.vote(Vote { round, ..prevote(7, 1) }).await.is_err() {
+                break;
+            }
+        }
+    };
+    tokio::time::timeout(PATIENCE, ended).await.expect("the window stays open");
+}
+
 /// A planned failover: the holder completes the height and gives its window back. The next holder continues with the
 /// next height.
 #[tokio::test]
