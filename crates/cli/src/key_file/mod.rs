@@ -15,7 +15,7 @@ use clap::{Args, Subcommand};
 use interlock_signer::{EncryptedKey, Wanted, encrypt_key_file, open_encrypted_key_file};
 use serde::Serialize;
 use shares::{JoinArgs, SplitArgs};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use with_cosigners::SplitKeyArgs;
 
 #[derive(Debug, Subcommand)]
