@@ -119,7 +119,7 @@ fn a_cluster_forced_up_from_a_minority_that_lags_does_not_double_sign() {
     guard.refused(recover, 2, "IL-0082");
     let look = scratch.run("node recover --config recovered.toml --from data-3 --look");
     assert!(look.code == 0 && look.stderr.contains("node 3 of cluster"), "{look:?}");
-    let look = scratch.run("node recover --config recovered.toml --from data-3 --look --output json");
+    let look = scratch.run(&format!("{recover} {floors} --look --output json"));
     let view: serde_json::Value = serde_json::from_str(&look.stdout).unwrap();
     assert_eq!((&view["survivor"]["node_id"], &view["restored"]), (&3.into(), &serde_json::Value::Null));
     assert!(!scratch.path("data-recovered").exists());
