@@ -20,6 +20,8 @@ jobs:
           cache: false
       # rustup reads rust-toolchain.toml and installs that version.
       - run: rustup show active-toolchain
+      # The tests with networks of hosts run in user namespaces, which Ubuntu restricts.
+      - run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run
 
   dependencies:

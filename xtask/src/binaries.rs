@@ -1,17 +1,9 @@
-//! The test binaries of the workspace. cargo builds them, and several run at the same time, because most tests wait for
-//! timers.
+//! The test binaries of the workspace, as cargo builds and runs them.
 
 use crate::{Outcome, cargo};
 use serde_json::Value;
-use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Mutex, PoisonError};
-use std::time::Instant;
-
-/// The longest ones start first, so that none of them runs alone at the end.
-const LONGEST: [&str; 10] =
-    ["nodes", "seeds", "docs", "agent", "processes", "cli", "run", "incidents", "kills", "signers"];
 
 /// Its clock is that of simulated hosts.
 const SIMULATION: &str = "seeds";
@@ -65,77 +57,24 @@ impl Binary {
         command
     }
 
-    /// For people.
-    fn shown(&self) -> String {
+    /// The folder of its package and its own name, such as `node/nodes`. For unit tests: `node/unit`.
+    pub(crate) fn full_name(&self) -> String {
         let package = self.directory.file_name().unwrap_or_default().to_string_lossy();
-        format!("{package} {}", self.name.as_deref().unwrap_or("unit tests"))
+        format!("{package}/{}", self.name.as_deref().unwrap_or("unit"))
     }
-}
 
-/// Runs all binaries, and prints how long each took. The output of a binary is shown if it failed or skipped something.
-pub(crate) fn run_all(mut binaries: Vec<Binary>, environment: &[(&str, &str)]) -> Outcome<()> {
-    let place = |binary: &Binary| LONGEST.iter().position(|name| binary.name.as_deref() == Some(*name));
-    binaries.sort_by_key(|binary| place(binary).unwrap_or(LONGEST.len()));
-    // At most as many as there are processors, because planted bugs and simulated hosts run at the same time.
-    let at_once = std::thread::available_parallelism().map_or(1, usize::from);
-    let (waiting, failed) = (Mutex::new(VecDeque::from(binaries)), Mutex::new(Vec::new()));
-    let next = || waiting.lock().unwrap_or_else(PoisonError::into_inner).pop_front();
-    std::thread::scope(|scope| {
-        for _ in 0..at_once {
-            scope.spawn(|| {
-                while let Some(binary) = next() {
-                    let (started, name) = (Instant::now(), binary.shown());
-                    let ended = binary.command().envs(environment.iter().copied()).output();
-                    let (passed, said) = match ended {
-                        Ok(output) => (output.status.success(), [output.stdout, output.stderr].concat()),
-                        Err(error) => (false, error.to_string().into_bytes()),
-                    };
-                    let said = format!("\n{}", String::from_utf8_lossy(&said).trim_end());
-                    let result = if passed { "passed" } else { "FAILED" };
-                    let shown = if passed && !said.contains("NOT RUN") { "" } else { said.as_str() };
-                    eprintln!("{:>6.1} s  {result}  {name}{shown}", started.elapsed().as_secs_f64());
-                    if !passed {
-                        failed.lock().unwrap_or_else(PoisonError::into_inner).push((name, panics(&said)));
-                    }
-                }
-            });
-        }
-    });
-    let failed = failed.into_inner().unwrap_or_else(PoisonError::into_inner);
-    let (names, panics): (Vec<String>, Vec<Vec<String>>) = failed.into_iter().unzip();
-    let lines = [vec![format!("failed: {}", names.join(", "))], panics.concat()].concat();
-    if names.is_empty() { Ok(()) } else { Err(lines.join("\n").into()) }
-}
-
-/// Each panic in the output of a binary, on one line: the test, the place, and the first line of the message.
-fn panics(said: &str) -> Vec<String> {
-    let with_next = said.lines().zip(said.lines().skip(1));
-    let panics = with_next.filter(|(line, _)| line.contains(" panicked at "));
-    panics.map(|(place, message)| format!("{place} {message}")).collect()
+    /// Whether it uses Rust's test harness. Only the manifest says so.
+    pub(crate) fn has_harness(&self) -> Outcome<bool> {
+        let manifest: toml::Table = std::fs::read_to_string(self.directory.join("Cargo.toml"))?.parse()?;
+        let mut targets = manifest.get("test").and_then(toml::Value::as_array).into_iter().flatten();
+        let target = targets.find(|target| target["name"].as_str() == self.name.as_deref());
+        Ok(target.and_then(|target| target.get("harness")?.as_bool()).unwrap_or(true))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn every_binary_runs_and_those_that_fail_are_named() {
-        let binary = |program: &str| Binary {
-            package: "x".to_owned(),
-            name: Some(program.to_owned()),
-            program: PathBuf::from(program),
-            directory: std::env::temp_dir(),
-        };
-        run_all(vec![binary("true"), binary("true")], &[]).unwrap();
-        let failed = run_all(vec![binary("true"), binary("false"), binary("true")], &[]).unwrap_err();
-        assert!(failed.to_string().starts_with("failed: ") && failed.to_string().ends_with(" false"));
-    }
-
-    #[test]
-    fn a_panic_is_told_with_its_test_and_its_message() {
-        let said = "test a ... FAILED\n\nthread 'a' (7) panicked at x.rs:1:2:\nno leader\nnote: more\n";
-        assert_eq!(panics(said), ["thread 'a' (7) panicked at x.rs:1:2: no leader"]);
-    }
 
     #[test]
     fn a_test_binary_is_found_in_what_cargo_says() {
@@ -146,8 +85,8 @@ mod tests {
                 "executable":"/w/nodes-1"}}"#
             )
         };
-        assert_eq!(binary(&line("test", true)).unwrap().shown(), "node nodes");
-        assert_eq!(binary(&line("lib", true)).unwrap().shown(), "node unit tests");
+        assert_eq!(binary(&line("test", true)).unwrap().full_name(), "node/nodes");
+        assert_eq!(binary(&line("lib", true)).unwrap().full_name(), "node/unit");
         assert!(binary(&line("bin", false)).is_none() && binary("Compiling").is_none());
     }
 }

@@ -6,7 +6,6 @@
 mod attestation;
 mod bench;
 mod binaries;
-mod deadline;
 mod deny;
 mod ethereum;
 mod fuzz;
@@ -30,9 +29,25 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use interlock_testkit::program::cargo;
+use interlock_testkit::software::has_or_skip;
+
+/// The exit code of a task that could not run completely on this machine. Automake and Meson use it too.
+const EXIT_SKIPPED: u8 = 77;
 
 /// The result of a task. The text of an error includes its causes.
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
+
+/// What a task needs and this machine lacks.
+#[derive(Debug)]
+struct Missing(String);
+
+impl std::fmt::Display for Missing {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Missing {}
 
 /// How results are shown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -47,13 +62,16 @@ enum Format {
 #[derive(Debug, clap::Parser)]
 #[command(bin_name = "cargo xtask")]
 struct Cli {
+    /// Skip the task if this program is not installed
+    #[arg(long, value_name = "PROGRAM", hide = true)]
+    needs: Vec<String>,
     #[command(subcommand)]
     task: Task,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Task {
-    /// All checks for a change: format, lints, documentation, tests, real chains
+    /// The quick tests, which need only Rust. With --ci or --full, more checks
     Test(suite::Options),
     /// A real CometBFT network signs with Interlock while parts of it are killed; one JSON line
     RealChain(real_chain::Options),
@@ -67,7 +85,11 @@ enum Task {
     /// reports of failures. Needs root or user namespaces, and /dev/net/tun
     Soak(soak::Options),
     /// Core builds and links without std
-    NoStd,
+    NoStd {
+        /// Build for a processor without an operating system, not for this one. Installs that target with rustup
+        #[arg(long)]
+        bare: bool,
+    },
     /// Power cuts on a strict disk in memory, on ext4 and on xfs, and kill -9 of guard nodes under load: nothing
     /// acknowledged may be lost
     PowerCut(power_cut::Options),
@@ -105,13 +127,17 @@ enum Task {
 }
 
 fn main() -> ExitCode {
-    let outcome = match <Cli as clap::Parser>::parse().task {
+    let Cli { needs, task } = clap::Parser::parse();
+    if !has_or_skip(&needs.iter().map(String::as_str).collect::<Vec<_>>()) {
+        return ExitCode::from(EXIT_SKIPPED);
+    }
+    let outcome = match task {
         Task::Test(options) => suite::run(&options),
         Task::RealChain(options) => real_chain::run(&options),
         Task::Ethereum(options) => ethereum::run(&options),
         Task::Solana(options) => solana::run(&options).and_then(whole),
         Task::Soak(options) => soak::run(&options),
-        Task::NoStd => no_std::run(),
+        Task::NoStd { bare } => no_std::run(bare),
         Task::PowerCut(options) => power_cut::run(&options),
         Task::Upgrade(options) => upgrade::run(&options),
         Task::Simulate(options) => simulate::run(&options),
@@ -128,6 +154,10 @@ fn main() -> ExitCode {
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
+        Err(error) if error.is::<Missing>() => {
+            interlock_testkit::skip(error);
+            ExitCode::from(EXIT_SKIPPED)
+        }
         Err(error) => {
             eprintln!("error: {error}");
             ExitCode::FAILURE
@@ -135,9 +165,9 @@ fn main() -> ExitCode {
     }
 }
 
-/// If a single task was requested, a missing part is an error.
+/// A task with a missing part has not passed.
 fn whole(missing: Option<String>) -> Outcome<()> {
-    missing.map_or(Ok(()), |missing| Err(missing.into()))
+    missing.map_or(Ok(()), |missing| Err(Missing(missing).into()))
 }
 
 /// The root of the workspace.

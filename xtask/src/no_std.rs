@@ -2,12 +2,12 @@
 //!
 //! It builds the static library `crates/core/no_std`, which has its own panic handler and allocator. If `std` were
 //! linked too, rustc would find two panic handlers and fail. So this check works on any host without further software.
-//! If the toolchain has a target without std, or can install it, that is built too.
+//! With `--bare`, it is built for a target that has no std.
 
 use std::path::Path;
 use std::process::Command;
 
-use crate::{Outcome, cargo, workspace_root};
+use crate::{Missing, Outcome, cargo, workspace_root};
 
 /// A target without std. It is not x86-64, because the SHA-256 code for that processor needs vector registers.
 const BARE_TARGET: &str = "riscv64gc-unknown-none-elf";
@@ -15,20 +15,15 @@ const BARE_TARGET: &str = "riscv64gc-unknown-none-elf";
 /// The crate to build, relative to the workspace.
 const PROOF: &str = "crates/core/no_std";
 
-pub(crate) fn run() -> Outcome<()> {
+pub(crate) fn run(bare: bool) -> Outcome<()> {
     let root = workspace_root();
     let proof = root.join(PROOF);
     // Use the same versions as everywhere. cargo removes unneeded ones from the copy.
     std::fs::copy(root.join("Cargo.lock"), proof.join("Cargo.lock"))?;
-    build(&root, &proof, None)?;
-    if bare_target_is_there(&proof)? {
-        build(&root, &proof, Some(BARE_TARGET))
-    } else {
-        eprintln!(
-            "NOT RUN: core for {BARE_TARGET}, which this toolchain neither has nor gets; proven for the host"
-        );
-        Ok(())
+    if bare && !bare_target_is_there(&proof)? {
+        return Err(Missing(format!("rustup cannot install the target {BARE_TARGET}")).into());
     }
+    build(&root, &proof, bare.then_some(BARE_TARGET))
 }
 
 fn build(root: &Path, proof: &Path, target: Option<&str>) -> Outcome<()> {

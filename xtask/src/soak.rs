@@ -130,7 +130,7 @@ fn one(program: &Path, preset: &str, seed: u64, directory: &Path, sum: &mut Sum)
         return Ok(None);
     }
     if let Some(why) = impossible(&ended.stdout) {
-        eprintln!("NOT RUN: {preset}: {why}");
+        interlock_testkit::skip(format!("{preset}: {why}"));
         return Ok(None);
     }
     let replay = format!("interlock {} {seed} --report DIR", arguments.join(" "));

@@ -19,7 +19,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use interlock_testkit::history::conflicts;
-use interlock_testkit::lab::{HostPlan, Lab, Standing, stand_in_own_user_namespace, standing};
+use interlock_testkit::lab::{HostPlan, Lab, test_in_lab};
 use interlock_testkit::program::interlock;
 use interlock_testkit::validator_key::ValidatorKey;
 use interlock_testkit::wait::{Seen, wait_until};
@@ -54,8 +54,6 @@ const HOSTS: [(&str, &str); 8] = [
     ("guard-4", "par"),
     ("delta", "ams"),
 ];
-const FULL: &str = "INTERLOCK_FULL";
-const REQUIRE: &str = "INTERLOCK_REQUIRE_LAB";
 const DEADLINE: Duration = Duration::from_secs(60);
 /// A CometBFT node without its signer retries for minutes before it follows the chain.
 const REPEATS: Duration = Duration::from_secs(300);
@@ -68,34 +66,18 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 #[test]
 fn the_installation_is_as_the_page_says() {
-    in_lab("the_installation_is_as_the_page_says", walk);
+    in_lab(walk);
 }
 
 #[test]
+#[ignore = "builds CometBFT with Go"]
 fn a_validator_signs_again_after_a_restore_by_the_page() {
-    if std::env::var_os(FULL).is_none() {
-        eprintln!("NOT RUN: a restore with a real chain takes minutes; `cargo xtask test --full` runs it");
-        return;
-    }
-    in_lab("a_validator_signs_again_after_a_restore_by_the_page", restore);
+    in_lab(restore);
 }
 
-/// Runs a test with all hosts, in its own user namespace if necessary.
-fn in_lab(test: &str, work: fn(Lab)) {
+fn in_lab(work: fn(Lab)) {
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
-    let plan = HOSTS.map(|(name, region)| HostPlan::new(name, region));
-    match (standing(), Lab::start(&plan, 1)) {
-        (_, Ok(lab)) => work(lab),
-        (Standing::Anybody, Err(_)) => {
-            let arguments = [test, "--exact", "--nocapture"];
-            let status = stand_in_own_user_namespace(&arguments.map(str::to_owned)).unwrap();
-            assert!(status.success(), "inside a user namespace: {status}");
-        }
-        (Standing::Root, Err(error)) => {
-            assert!(std::env::var_os(REQUIRE).is_none(), "required, but: {error}");
-            eprintln!("NOT RUN: the page was not walked through: {error}");
-        }
-    }
+    test_in_lab(&HOSTS.map(|(name, region)| HostPlan::new(name, region)), work);
 }
 
 fn walk(lab: Lab) {

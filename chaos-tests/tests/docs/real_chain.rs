@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use interlock_testkit::cometbft::{self, GUARDED_NODES, InstallError, Layout, Network, PLAIN_NODES, Rpc};
+use interlock_testkit::cometbft::{self, GUARDED_NODES, Layout, Network, PLAIN_NODES, Rpc};
 use interlock_testkit::ports::free_port;
 use interlock_testkit::validator_key::ValidatorKey;
 use interlock_testkit::wait::{Seen, wait_until};
@@ -21,7 +21,6 @@ const TIMEOUTS: [(&str, &str); 4] = [
     ("timeout_precommit", "\"1s\""),
     ("timeout_commit", "\"1s\""),
 ];
-const REQUIRE_CHAINS: &str = "INTERLOCK_REQUIRE_CHAINS";
 
 /// A running chain. Dropping it stops its nodes.
 pub(crate) struct RealChain {
@@ -34,14 +33,7 @@ impl RealChain {
     /// a machine without Go.
     pub(crate) fn start(machines: &Machines, directory: &Path) -> Option<Self> {
         let chains = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/chains");
-        let program = match cometbft::install(&chains, cometbft::VERSION) {
-            Ok(program) => program,
-            Err(error @ InstallError::NoGo(_)) if std::env::var_os(REQUIRE_CHAINS).is_none() => {
-                eprintln!("NOT RUN: {error}");
-                return None;
-            }
-            Err(error) => panic!("{error}"),
-        };
+        let program = interlock_testkit::tools::or_skip(cometbft::install(&chains, cometbft::VERSION))?;
         let ports = [(); 2].map(|()| free_port().unwrap());
         let addresses = ports.map(|port| Some(format!("tcp://127.0.0.1:{port}")));
         let layout = Layout::create(&program, directory, addresses).unwrap();

@@ -20,7 +20,7 @@ const SIGNERS: [&str; 3] = ["alpha", "beta", "gamma"];
 
 #[test]
 fn a_key_signs_on_when_one_of_three_machines_is_lost() {
-    super::in_lab("three_machines::a_key_signs_on_when_one_of_three_machines_is_lost", walk);
+    super::in_lab(walk);
 }
 
 fn walk(lab: Lab) {

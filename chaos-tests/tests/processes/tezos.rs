@@ -1,7 +1,6 @@
 //! Tezos bakers: real guard nodes, two signers, and requests over the HTTP protocol of `octez-signer`.
 
 use std::fmt::Write as _;
-use std::io::Write as _;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
@@ -224,16 +223,11 @@ fn bakers_sign_once_for_each_position_and_another_signer_takes_over() {
 
 /// Another program is the client. It verifies each signature.
 #[test]
+#[ignore = "installs Taquito with npm"]
 fn taquito_signs_through_it() {
     let tools = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/tools");
-    let installed = match tools::npm(&tools, "taquito-21.0.0", &["@taquito/remote-signer@21.0.0"]) {
-        Ok(installed) => installed,
-        Err(error) if error.is_excused() => {
-            std::io::stderr().write_all(format!("NOT RUN: {error}\n").as_bytes()).unwrap();
-            return;
-        }
-        Err(error) => panic!("{error}"),
-    };
+    let installed = tools::npm(&tools, "taquito-21.0.0", &["@taquito/remote-signer@21.0.0"]);
+    let Some(installed) = tools::or_skip(installed) else { return };
     let mut bakery = Bakery::start();
     for [_, address, public_key, _] in &KEYS[..3] {
         // From here on, the signer has the lease.

@@ -373,8 +373,11 @@ mod tests {
     async fn all_addresses_include_those_of_ipv4() {
         const INSIDE: &str = "INTERLOCK_TEST_INSIDE_NAMESPACE";
         const KEEP_APART: &str = "echo 1 > /proc/sys/net/ipv6/bindv6only";
-        let has_namespaces = Command::new("unshare").args(["-rn", "sh", "-c", KEEP_APART]).status();
-        if std::env::var_os(INSIDE).is_none() && has_namespaces.is_ok_and(|status| status.success()) {
+        if std::env::var_os(INSIDE).is_none() {
+            let probe = Command::new("unshare").args(["-rn", "sh", "-c", KEEP_APART]).status();
+            if !probe.is_ok_and(|status| status.success()) {
+                return interlock_testkit::skip("no network namespace with IPv6 can be created");
+            }
             let again = format!(r#"{KEEP_APART} && exec "$0" "$@""#);
             let ended = Command::new("unshare")
                 .args(["-rn", "sh", "-c", &again])

@@ -19,6 +19,7 @@ mod node_files;
 pub mod ports;
 pub mod process;
 pub mod program;
+mod skip;
 pub mod software;
 pub mod tezos;
 pub mod tools;
@@ -26,6 +27,7 @@ pub mod validator_key;
 pub mod wait;
 
 pub use node_files::NodeFiles;
+pub use skip::{skip, skip_reasons};
 
 /// Parses signed bytes, with the checker's own parser.
 pub use interlock_checker::signbytes::cometbft as signbytes;

@@ -3,33 +3,56 @@
 //! Linux uses ports from 32768 up for outgoing connections. So a free port in that range could be taken while its owner
 //! is being restarted. These functions only use lower ports.
 
-use std::net::TcpListener;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::net::{TcpListener, UdpSocket};
+use std::ops::Range;
+use std::sync::{Mutex, PoisonError};
 
-const FIRST_PORT: u32 = 12_000;
-const LAST_PORT: u32 = 30_999;
-/// Distance between the first ports of two test processes, so that they rarely try the same ports.
-const STRIDE: u32 = 97;
+const FIRST_PORT: u16 = 12_000;
+const LAST_PORT: u16 = 30_999;
+/// A process reserves this many ports at a time, so that no other test process returns one of them.
+const BLOCK_PORTS: u16 = 20;
+const BLOCKS: u16 = (LAST_PORT - FIRST_PORT + 1) / BLOCK_PORTS;
 
-static NEXT: AtomicU32 = AtomicU32::new(0);
+static RESERVED: Mutex<Reserved> = Mutex::new(Reserved { locks: Vec::new(), unused: 0..0 });
+
+struct Reserved {
+    /// A UDP socket on the first port of each block. The kernel releases it however the process ends.
+    locks: Vec<UdpSocket>,
+    unused: Range<u16>,
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error("no free loopback port between {FIRST_PORT} and {LAST_PORT}; end what listens there")]
 pub struct NoFreePort;
 
-/// A free loopback port that this process has not returned before.
+/// A free loopback port that neither this process nor another running one has returned before.
 pub fn free_port() -> Result<u16, NoFreePort> {
-    let span = LAST_PORT - FIRST_PORT + 1;
-    let start = std::process::id().wrapping_mul(STRIDE) % span;
-    for _ in 0..span {
-        let turn = NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = FIRST_PORT + (start + turn) % span;
-        let port = u16::try_from(port).expect("the range ends below 65536");
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return Ok(port);
+    RESERVED.lock().unwrap_or_else(PoisonError::into_inner).free_port()
+}
+
+impl Reserved {
+    fn free_port(&mut self) -> Result<u16, NoFreePort> {
+        loop {
+            if let Some(port) = self.unused.find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()) {
+                return Ok(port);
+            }
+            self.reserve_block()?;
         }
     }
-    Err(NoFreePort)
+
+    fn reserve_block(&mut self) -> Result<(), NoFreePort> {
+        // Each process begins elsewhere, because clients of an ended test may still call its ports.
+        let start = (std::process::id() % u32::from(BLOCKS)) as u16;
+        for block in (start..BLOCKS).chain(0..start) {
+            let first = FIRST_PORT + block * BLOCK_PORTS;
+            if let Ok(lock) = UdpSocket::bind(("127.0.0.1", first)) {
+                self.locks.push(lock);
+                self.unused = first..first + BLOCK_PORTS;
+                return Ok(());
+            }
+        }
+        Err(NoFreePort)
+    }
 }
 
 #[cfg(test)]
@@ -41,6 +64,14 @@ mod tests {
         let ports: std::collections::BTreeSet<u16> = (0..50).map(|_| free_port().unwrap()).collect();
         assert_eq!(ports.len(), 50);
         assert!(ports.iter().all(|port| (12_000..31_000).contains(port)));
+    }
+
+    /// Both begin at the same block, like two processes whose IDs happen to.
+    #[test]
+    fn two_processes_never_get_the_same_port() {
+        let mut processes = [(); 2].map(|()| Reserved { locks: Vec::new(), unused: 0..0 });
+        let ports = (0..100).map(|turn| processes[turn % 2].free_port().unwrap());
+        assert_eq!(ports.collect::<std::collections::BTreeSet<u16>>().len(), 100);
     }
 
     #[test]

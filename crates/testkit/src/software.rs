@@ -1,39 +1,55 @@
-//! Third-party programs for tests of key stores. If one is missing, its tests do nothing, and the summary of `cargo
-//! xtask test` names it.
+//! What a test needs besides Rust and this repository. If it is missing, these functions [`skip`] the test.
 
 use std::env;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-/// Each program with its Debian package.
-const NEEDED: [(&str, &str); 4] =
-    [("openssl", "openssl"), ("softhsm2-util", "softhsm2"), ("swtpm", "swtpm"), ("systemd-creds", "systemd")];
+use crate::skip;
+
 /// Paths of the SoftHSM library in several distributions.
 const SOFTHSM: [&str; 3] = [
     "/usr/lib/softhsm/libsofthsm2.so",
     "/usr/lib64/pkcs11/libsofthsm2.so",
     "/usr/local/lib/softhsm/libsofthsm2.so",
 ];
+/// The folder with the test vectors of other projects.
+const VECTORS: &str = "INTERLOCK_VECTORS_DIR";
+const VECTORS_DEFAULT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/data");
 
-/// Whether a program is installed.
-///
-/// # Panics
-/// If the summary does not know this program.
+/// Whether all these programs are installed.
 #[must_use]
-pub fn is_there(program: &str) -> bool {
-    assert!(NEEDED.iter().any(|(needed, _)| *needed == program), "{program} is not in the list");
+pub fn has_or_skip(programs: &[&str]) -> bool {
     let paths = env::var_os("PATH").unwrap_or_default();
-    env::split_paths(&paths).any(|directory| directory.join(program).is_file())
-}
-
-/// The missing programs, with their packages.
-#[must_use]
-pub fn missing() -> Vec<String> {
-    let missing = NEEDED.iter().filter(|(program, _)| !is_there(program));
-    missing.map(|(program, package)| format!("{program} (package {package})")).collect()
+    let is_installed =
+        |program: &str| env::split_paths(&paths).any(|directory| directory.join(program).is_file());
+    let missing: Vec<&str> = programs.iter().copied().filter(|program| !is_installed(program)).collect();
+    if !missing.is_empty() {
+        skip(format!("not installed: {}", missing.join(", ")));
+    }
+    missing.is_empty()
 }
 
 /// The PKCS#11 module of SoftHSM.
 #[must_use]
 pub fn softhsm() -> Option<&'static Path> {
-    SOFTHSM.iter().map(Path::new).find(|path| path.is_file()).filter(|_| is_there("softhsm2-util"))
+    let module = SOFTHSM.iter().map(Path::new).find(|path| path.is_file());
+    if module.is_none() {
+        skip("not installed: SoftHSM");
+    }
+    module.filter(|_| has_or_skip(&["softhsm2-util"]))
+}
+
+/// A file or folder with test vectors of another project. They are not part of this repository.
+///
+/// # Panics
+/// If `INTERLOCK_VECTORS_DIR` is set, and does not have them.
+#[must_use]
+pub fn outside_vectors(name: &str) -> Option<PathBuf> {
+    let given = env::var_os(VECTORS).map(PathBuf::from);
+    let path = given.as_deref().unwrap_or(Path::new(VECTORS_DEFAULT)).join(name);
+    if path.exists() {
+        return Some(path);
+    }
+    assert!(given.is_none(), "{VECTORS} is set, but {} does not exist", path.display());
+    skip(format!("no outside test vectors `{name}`; {VECTORS} names their folder"));
+    None
 }

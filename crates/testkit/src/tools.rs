@@ -1,13 +1,10 @@
 //! Third-party programs with which tests use the product. Each version is installed once into the build directory.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
 
 use crate::process::{RunError, run_to_end};
-
-/// If this variable is set, a missing program is a failure.
-pub const REQUIRE: &str = "INTERLOCK_REQUIRE_CHAINS";
 
 /// The version of grpcurl in the documentation.
 pub const GRPCURL_VERSION: &str = "v1.9.3";
@@ -31,18 +28,25 @@ pub enum ToolError {
     Directory { directory: PathBuf, source: std::io::Error },
     #[error("{tool} could not be installed; it needs the package registry: {source}")]
     Install { tool: String, source: RunError },
+    #[error("{program} was built from version {found:?}, not {version}; remove it and try again")]
+    WrongVersion { program: PathBuf, found: String, version: String },
 }
 
-impl ToolError {
-    /// Whether a test may be skipped: the installer is missing, and the tool is not required.
-    #[must_use]
-    pub fn is_excused(&self) -> bool {
-        matches!(self, Self::NoInstaller { .. }) && std::env::var_os(REQUIRE).is_none()
+/// The tool. `None`: this machine lacks its installer, so the test is skipped.
+///
+/// # Panics
+/// If the installation failed.
+#[must_use]
+pub fn or_skip<T>(installed: Result<T, ToolError>) -> Option<T> {
+    match installed {
+        Ok(tool) => Some(tool),
+        Err(error @ ToolError::NoInstaller { .. }) => {
+            crate::skip(error);
+            None
+        }
+        Err(error) => panic!("{error}"),
     }
 }
-
-/// Tests of one process install one at a time. Other processes only see a complete tool.
-static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 
 /// The grpcurl program under `tools`. It is installed with `go install` if it is missing.
 ///
@@ -50,14 +54,18 @@ static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
 /// If there is no Go toolchain, no registry, or no free disk space.
 pub fn grpcurl(tools: &Path) -> Result<PathBuf, ToolError> {
     let program = tools.join(format!("grpcurl-{GRPCURL_VERSION}")).join("grpcurl");
-    once(&program, |unfinished| {
-        must_run("grpcurl", "go", Command::new("go").arg("version"))?;
-        let package = format!("github.com/fullstorydev/grpcurl/cmd/grpcurl@{GRPCURL_VERSION}");
-        let mut go = Command::new("go");
-        go.args(["install", &package]).env("GOBIN", unfinished).env("GOFLAGS", "-mod=mod");
-        install("grpcurl", &mut go)
-    })?;
+    go_install(&program, &format!("github.com/fullstorydev/grpcurl/cmd/grpcurl@{GRPCURL_VERSION}"))?;
     Ok(program)
+}
+
+/// Installs a Go package (`path@version`) as `program`, unless that exists.
+pub(crate) fn go_install(program: &Path, package: &str) -> Result<(), ToolError> {
+    once(program, |unfinished| {
+        must_run(package, "go", Command::new("go").arg("version"))?;
+        let mut go = Command::new("go");
+        go.args(["install", package]).env("GOBIN", unfinished).env("GOFLAGS", "-mod=mod");
+        install(package, &mut go)
+    })
 }
 
 /// The Horcrux program under `tools`. It is built in its own module, with the checksums of that module. `go install`
@@ -90,7 +98,7 @@ pub fn python(tools: &Path, name: &str, packages: &[&str]) -> Result<PathBuf, To
     // This file is written last and marks a complete environment. An environment cannot be moved after it was created.
     let complete = environment.join("complete");
     let python = environment.join("bin").join("python3");
-    let _installing = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let _installing = lock(&environment)?;
     if complete.exists() {
         return Ok(python);
     }
@@ -116,13 +124,12 @@ pub fn npm(tools: &Path, name: &str, packages: &[&str]) -> Result<PathBuf, ToolE
     let directory = tools.join(name);
     // This file is written last and marks a complete directory.
     let complete = directory.join("complete");
-    let _installing = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let _installing = lock(&directory)?;
     if complete.exists() {
         return Ok(directory);
     }
     must_run(name, "npm", Command::new("npm").arg("--version"))?;
     let failed = |source| ToolError::Directory { directory: directory.clone(), source };
-    std::fs::create_dir_all(&directory).map_err(failed)?;
     let mut npm = Command::new("npm");
     npm.args(["install", "--ignore-scripts", "--no-audit", "--no-fund", "--prefix"]).arg(&directory);
     install(name, npm.args(packages))?;
@@ -130,13 +137,23 @@ pub fn npm(tools: &Path, name: &str, packages: &[&str]) -> Result<PathBuf, ToolE
     Ok(directory)
 }
 
+/// Waits until no other thread or process installs into `directory`.
+fn lock(directory: &Path) -> Result<File, ToolError> {
+    let failed = |source| ToolError::Directory { directory: directory.to_owned(), source };
+    std::fs::create_dir_all(directory).map_err(failed)?;
+    let file = File::open(directory).map_err(failed)?;
+    file.lock().map_err(failed)?;
+    Ok(file)
+}
+
 /// Creates `program` in another directory, then moves the finished one to its final path.
 fn once(program: &Path, make: impl FnOnce(&Path) -> Result<(), ToolError>) -> Result<(), ToolError> {
-    let _installing = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    let directory = program.parent().unwrap_or(program);
+    let name = program.file_name().unwrap_or_default();
+    let _installing = lock(directory)?;
     if program.exists() {
         return Ok(());
     }
-    let (directory, name) = (program.parent().unwrap_or(program), program.file_name().unwrap_or_default());
     let failed = |source| ToolError::Directory { directory: directory.to_owned(), source };
     let unfinished = directory.join(format!("unfinished-{}", std::process::id()));
     std::fs::create_dir_all(&unfinished).map_err(failed)?;
@@ -145,9 +162,14 @@ fn once(program: &Path, make: impl FnOnce(&Path) -> Result<(), ToolError>) -> Re
     std::fs::remove_dir(&unfinished).map_err(failed)
 }
 
-fn must_run(tool: &str, installer: &'static str, command: &mut Command) -> Result<(), ToolError> {
+/// Runs an installer, and returns its output.
+pub(crate) fn must_run(
+    tool: &str,
+    installer: &'static str,
+    command: &mut Command,
+) -> Result<String, ToolError> {
     let missing = |source| ToolError::NoInstaller { tool: tool.to_owned(), installer, source };
-    run_to_end(command).map(drop).map_err(missing)
+    run_to_end(command).map_err(missing)
 }
 
 fn install(tool: &str, command: &mut Command) -> Result<(), ToolError> {

@@ -1,8 +1,5 @@
 //! Tests the network with the real kernel: round trips match their settings, cuts are silent, and nothing remains
 //! afterwards.
-//!
-//! Each test runs directly if it may create namespaces, and otherwise inside a user namespace. If that is forbidden
-//! too, it prints NOT RUN with the reason. If `INTERLOCK_REQUIRE_LAB` is set, that is a failure.
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "a test")]
 
 use std::io::{ErrorKind, Read, Write};
@@ -12,34 +9,20 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use interlock_testkit::lab::{
-    HostPlan, Lab, LabError, LineSettings, Standing, stand_in_own_user_namespace, standing,
-};
+use interlock_testkit::lab::{HostPlan, Lab, LabError, LineSettings, only_this_test, test_in_lab};
 use interlock_testkit::process::ProcessSpec;
 use interlock_testkit::wait::{Seen, wait_until};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 /// The most that the router takes off a round trip.
 const CORRECTION_MAX: Duration = Duration::from_micros(600);
-const REQUIRE: &str = "INTERLOCK_REQUIRE_LAB";
 /// Set for the process that the last test kills.
 const VICTIM: &str = "INTERLOCK_LAB_VICTIM";
 
 /// Runs `test` with a network of three hosts in two regions.
-fn with_lab(name: &str, test: impl FnOnce(Lab)) {
+fn with_lab(test: impl FnOnce(Lab)) {
     let plan = [HostPlan::new("a1", "a"), HostPlan::new("a2", "a"), HostPlan::new("b1", "b")];
-    match (standing(), Lab::start(&plan, 1)) {
-        (_, Ok(lab)) => test(lab),
-        (Standing::Anybody, Err(_)) => {
-            let arguments = [name, "--exact", "--nocapture"].map(str::to_owned);
-            let status = stand_in_own_user_namespace(&arguments).unwrap();
-            assert!(status.success(), "inside a user namespace: {status}");
-        }
-        (Standing::Root, Err(error)) => {
-            assert!(std::env::var_os(REQUIRE).is_none(), "required, but: {error}");
-            eprintln!("NOT RUN: {name}: {error}");
-        }
-    }
+    test_in_lab(&plan, test);
 }
 
 fn ms(milliseconds: u64) -> Duration {
@@ -53,7 +36,7 @@ fn excess(measured: Duration, asked: Duration) -> f64 {
 
 #[test]
 fn round_trips_are_within_a_tenth_of_what_was_asked() {
-    with_lab("round_trips_are_within_a_tenth_of_what_was_asked", |lab| {
+    with_lab(|lab| {
         for asked in [1, 20, 80].map(ms) {
             lab.rtt("a", "b", asked).unwrap();
             let samples = if asked < ms(50) { 60 } else { 15 };
@@ -107,7 +90,7 @@ fn is_silent(stream: &mut TcpStream) -> bool {
 
 #[test]
 fn a_cut_is_silent_and_after_healing_the_connection_goes_on() {
-    with_lab("a_cut_is_silent_and_after_healing_the_connection_goes_on", |lab| {
+    with_lab(|lab| {
         let address = echo(&lab, "b1");
         let mut stream = connect(&lab, "a1", address);
         let mut other = connect(&lab, "a2", address);
@@ -131,7 +114,7 @@ fn a_cut_is_silent_and_after_healing_the_connection_goes_on() {
 
 #[test]
 fn one_direction_can_be_cut_alone() {
-    with_lab("one_direction_can_be_cut_alone", |lab| {
+    with_lab(|lab| {
         let socket = |name: &str| {
             let host = lab.host(name).unwrap();
             let socket = host.within(|| UdpSocket::bind((host.address(), 5_000)).unwrap()).unwrap();
@@ -158,7 +141,7 @@ fn one_direction_can_be_cut_alone() {
 
 #[test]
 fn lines_lose_duplicate_and_limit() {
-    with_lab("lines_lose_duplicate_and_limit", |lab| {
+    with_lab(|lab| {
         let bind = |name: &str| {
             let host = lab.host(name).unwrap();
             host.within(|| UdpSocket::bind((host.address(), 5_000)).unwrap()).unwrap()
@@ -196,21 +179,18 @@ fn plans_that_do_not_work_are_refused() {
     assert!(matches!(Lab::start(&twice, 1), Err(LabError::HostTwice(name)) if name == "a"));
     let many: Vec<HostPlan> = (0..65).map(|index| HostPlan::new(&index.to_string(), "x")).collect();
     assert!(matches!(Lab::start(&many, 1), Err(LabError::TooMany { found: 65, .. })));
-    with_lab("plans_that_do_not_work_are_refused", |lab| {
+    with_lab(|lab| {
         assert!(matches!(lab.cut("z"), Err(LabError::NoSuchHost(_))));
         assert!(matches!(lab.rtt("a", "z", ms(1)), Err(LabError::NoSuchRegion(_))));
     });
 }
 
-/// Not a separate test: the process that the next test kills. It creates a network, starts a process inside, prints
-/// what exists, and waits to be killed.
-#[test]
-fn victim() {
-    let Some(log) = std::env::var_os(VICTIM) else { return };
+/// The process that the next test kills. It creates a network, starts a process inside, prints what exists, and waits.
+fn be_victim(log: PathBuf) -> ! {
     let plan = [HostPlan::new("a1", "a"), HostPlan::new("b1", "b")];
     let lab = Lab::start(&plan, 1).unwrap();
     let inside = lab.host("a1").unwrap();
-    let spec = ProcessSpec::new("sleeper", "sleep", PathBuf::from(log)).argument("600");
+    let spec = ProcessSpec::new("sleeper", "sleep", log).argument("600");
     let sleeper = inside.start(&spec).unwrap().unwrap();
     let links = ["a1", "b1"].map(|name| lab.host(name).unwrap().within(own_namespace).unwrap());
     eprintln!("VICTIM {} {}", sleeper.id(), links.join(" "));
@@ -237,11 +217,14 @@ fn holders(namespace: &str) -> Vec<String> {
 
 #[test]
 fn nothing_outlives_an_owner_that_is_killed() {
-    with_lab("nothing_outlives_an_owner_that_is_killed", |lab| {
+    if let Some(log) = std::env::var_os(VICTIM) {
+        be_victim(log.into());
+    }
+    with_lab(|lab| {
         drop(lab);
         let log = std::env::temp_dir().join(format!("interlock-lab-{}.log", std::process::id()));
         let mut victim = Command::new(std::env::current_exe().unwrap())
-            .args(["victim", "--exact", "--nocapture"])
+            .args(only_this_test())
             .env(VICTIM, &log)
             .stderr(Stdio::piped())
             .stdout(Stdio::null())

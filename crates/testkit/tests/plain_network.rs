@@ -1,34 +1,21 @@
 //! The networks of the real-chain tests without Interlock. This proves that the test setup works, and that a double
 //! sign would be visible on the chain.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::print_stderr,
-    reason = "a failed step is a failed test; one not run says so"
-)]
+#![allow(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
 use std::path::Path;
 use std::time::Duration;
 
 use interlock_testkit::cometbft::{self, GUARDED_NODES, Layout, Network, PLAIN_NODES, VoteFlag};
+use interlock_testkit::tools;
 use interlock_testkit::wait::{Seen, wait_until};
 
 const HEIGHTS: u64 = 6;
-const REQUIRE_CHAINS: &str = "INTERLOCK_REQUIRE_CHAINS";
 
-/// A network with the validator's key on `key_holders`. `None`, with a message, on a machine without Go.
+/// A network with the validator's key on `key_holders`. `None` on a machine without Go.
 fn network(directory: &Path, key_holders: &[&str]) -> Option<Network> {
     let chains = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/chains");
-    let program = match cometbft::install(&chains, cometbft::VERSION) {
-        Ok(program) => program,
-        // This is an error only if the chains are required (`cargo xtask test --require-chains`). Otherwise, a message
-        // names what is missing.
-        Err(error @ cometbft::InstallError::NoGo(_)) if std::env::var_os(REQUIRE_CHAINS).is_none() => {
-            eprintln!("NOT RUN: {error}");
-            return None;
-        }
-        Err(error) => panic!("{error}"),
-    };
+    let program = tools::or_skip(cometbft::install(&chains, cometbft::VERSION))?;
     let layout = Layout::create(&program, directory, [None, None]).unwrap().with_key_on(key_holders).unwrap();
     let mut network = Network::new(layout);
     for name in GUARDED_NODES.into_iter().chain(PLAIN_NODES) {
@@ -40,6 +27,7 @@ fn network(directory: &Path, key_holders: &[&str]) -> Option<Network> {
 /// Two nodes have the same key without protection. The chain must show evidence, or its absence in the real tests
 /// proves nothing.
 #[test]
+#[ignore = "builds CometBFT with Go"]
 fn a_key_on_two_nodes_leaves_evidence_on_chain() {
     let directory = tempfile::tempdir().unwrap();
     let Some(mut network) = network(directory.path(), &GUARDED_NODES) else { return };
@@ -67,6 +55,7 @@ fn a_key_on_two_nodes_leaves_evidence_on_chain() {
 /// Starts every node, waits for blocks, and finds the validator in a commit. Then it kills the validator's node. The
 /// chain must continue without it, and include its votes again after the restart.
 #[test]
+#[ignore = "builds CometBFT with Go"]
 fn four_validators_make_blocks_with_a_key_file() {
     let directory = tempfile::tempdir().unwrap();
     let Some(mut network) = network(directory.path(), &GUARDED_NODES[..1]) else { return };

@@ -20,13 +20,9 @@ use caught::{Caught, Trials};
 use layer::Layer;
 use plant::{Kind, Plant, Proof};
 use std::collections::BTreeSet;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 use tree::Tree;
 pub(crate) use tree::borrow_dependencies;
-
-/// Number of days in which every bug is planted once. Those in `core` are planted every day.
-const SHARES: u64 = 7;
-const SECONDS_PER_DAY: u64 = 86_400;
 
 /// What to plant.
 #[derive(Debug, clap::Args)]
@@ -37,9 +33,9 @@ pub(crate) struct Options {
     /// Only bugs whose name contains one of these
     #[arg(long, value_name = "TEXT", value_delimiter = ',')]
     only: Vec<String>,
-    /// All bugs in `core`, and today's seventh of the other changes
+    /// Leave out the harmless changes. Each one in `core` costs a whole run of the model
     #[arg(long)]
-    share: bool,
+    no_neutral: bool,
     #[arg(long, value_enum, default_value = "table")]
     output: Format,
 }
@@ -62,9 +58,8 @@ impl Row {
 
 /// Plants the selected bugs.
 pub(crate) fn run(options: &Options) -> Outcome<()> {
-    let today = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH)?.as_secs() / SECONDS_PER_DAY;
     let plants = all()?;
-    let chosen = chosen(options, today, &plants);
+    let chosen = chosen(options, &plants);
     if chosen.is_empty() {
         return Err("no planted bug has such a name".into());
     }
@@ -86,15 +81,12 @@ fn all() -> Outcome<Vec<(Layer, Plant)>> {
 }
 
 /// The numbers of the selected bugs.
-fn chosen(options: &Options, day: u64, plants: &[(Layer, Plant)]) -> Vec<usize> {
-    let Options { layers, only, share, .. } = options;
-    let is_chosen = |(number, (layer, plant)): &(usize, &(Layer, Plant))| {
+fn chosen(options: &Options, plants: &[(Layer, Plant)]) -> Vec<usize> {
+    let Options { layers, only, no_neutral, .. } = options;
+    let is_chosen = |(_, (layer, plant)): &(usize, &(Layer, Plant))| {
         let of_layer = layers.is_empty() || layers.contains(layer);
         let is_named = only.is_empty() || only.iter().any(|only| plant.name.contains(only.as_str()));
-        // A harmless change in `core` costs a whole run of the model.
-        let is_daily = *layer == Layer::Core && plant.kind == Kind::Bug;
-        let is_due = !share || is_daily || (*number as u64 + day).is_multiple_of(SHARES);
-        of_layer && is_named && is_due
+        of_layer && is_named && !(*no_neutral && plant.kind == Kind::Neutral)
     };
     (1..).zip(plants).filter(is_chosen).map(|(number, _)| number).collect()
 }
@@ -143,10 +135,6 @@ mod tests {
         }
     }
 
-    fn options(share: bool) -> Options {
-        Options { layers: Vec::new(), only: Vec::new(), share, output: Format::Table }
-    }
-
     #[test]
     fn a_bug_that_survives_and_a_neutral_change_that_fails_are_errors() {
         let by = || Caught::By(Catch { tests: vec!["t".to_owned()], assertion: String::new() });
@@ -169,17 +157,5 @@ mod tests {
         tree::planted(&crate::workspace_root(), &plants).unwrap();
         let mut packages = plants.iter().flat_map(|plant| &plant.proofs).map(|proof| proof.package.as_str());
         assert_eq!(packages.find(|package| run::WITHOUT_PROOF.contains(package)), None);
-    }
-
-    #[test]
-    fn in_seven_days_every_bug_is_planted_and_those_of_the_rule_book_each_day() {
-        let plants = all().unwrap();
-        let days: Vec<Vec<usize>> = (0..SHARES).map(|day| chosen(&options(true), day, &plants)).collect();
-        let tried: BTreeSet<usize> = days.iter().flatten().copied().collect();
-        assert_eq!(tried, (1..=plants.len()).collect());
-        assert_eq!(chosen(&options(false), 0, &plants).len(), plants.len());
-        let of_core = plants.iter().filter(|(layer, plant)| (*layer, plant.kind) == (Layer::Core, Kind::Bug));
-        let of_core = of_core.count();
-        assert!(days.iter().all(|day| (of_core..plants.len() * 2 / 3).contains(&day.len())));
     }
 }

@@ -12,12 +12,8 @@ pub(crate) use options::Options;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
-use crate::{Format, Outcome};
+use crate::{Format, Missing, Outcome};
 
-/// Number of cuts in `cargo xtask test`.
-const SUITE_CUTS: u64 = 3_000;
-const SUITE_FILE_SYSTEM_CUTS: u64 = 40;
-const SUITE_KILLS: u64 = 12;
 /// A planted bug must be detected within this many cuts.
 const PROOF_CUTS: u64 = 2_000;
 const PROOF_FILE_SYSTEM_CUTS: u64 = 100;
@@ -47,29 +43,6 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
     verdict(&reports)
 }
 
-/// Runs these layers for a limited time, and checks that they detect planted bugs. `Some` has the reason why a layer
-/// could not run here.
-pub(crate) fn bounded(layers: &[Layer]) -> Outcome<Option<String>> {
-    let mut reports = Vec::new();
-    for layer in layers {
-        let count = match layer {
-            Layer::Simulated => SUITE_CUTS,
-            Layer::Ext4 | Layer::Xfs => SUITE_FILE_SYSTEM_CUTS,
-            Layer::Kills => SUITE_KILLS,
-        };
-        let report = layer.run(count, 0)?;
-        if let LayerReport::NotRun { layer, reason } = report {
-            return Ok(Some(format!("{}: {reason}", layer.name())));
-        }
-        reports.push(report);
-    }
-    let noticed = prove(layers)?;
-    eprint!("{}", table(&reports, &noticed));
-    verdict(&reports).map(|()| None)
-}
-
-pub(crate) use layers::Layer as PowerCutLayer;
-
 /// A planted bug, and the cut at which it was detected.
 struct Noticed {
     layer: Layer,
@@ -96,11 +69,13 @@ fn prove(layers: &[Layer]) -> Outcome<Vec<Noticed>> {
     Ok(noticed)
 }
 
+/// A failure of one layer counts more than another layer that did not run.
 fn verdict(reports: &[LayerReport]) -> Outcome<()> {
+    let mut missing = None;
     for report in reports {
         match report {
             LayerReport::NotRun { layer, reason } => {
-                return Err(format!("layer {} did not run: {reason}", layer.name()).into());
+                missing = Some(Missing(format!("layer {} did not run: {reason}", layer.name())));
             }
             LayerReport::Ran { layer, lost, first_loss, .. } if *lost > 0 => {
                 let loss = first_loss.as_deref().unwrap_or("it does not say what");
@@ -114,7 +89,7 @@ fn verdict(reports: &[LayerReport]) -> Outcome<()> {
             LayerReport::Ran { .. } => {}
         }
     }
-    Ok(())
+    missing.map_or(Ok(()), |missing| Err(missing.into()))
 }
 
 /// The JSON line. The fields have this order.
@@ -174,7 +149,7 @@ fn table(reports: &[LayerReport], noticed: &[Noticed]) -> String {
                 };
                 format!("{:<10} {cuts:>8} {kills:>6} {acknowledged:>13} {lost:>5}\n", layer.name())
             }
-            LayerReport::NotRun { layer, reason } => format!("{:<10} NOT RUN: {reason}\n", layer.name()),
+            LayerReport::NotRun { layer, reason } => format!("{:<10} skipped: {reason}\n", layer.name()),
         };
     }
     for Noticed { layer, planted, cut } in noticed {
@@ -209,7 +184,7 @@ mod tests {
         let lost = verdict(&[ran(Layer::Simulated, 7, 0), ran(Layer::Kills, 3, 1)]).unwrap_err();
         assert!(lost.to_string().contains("layer kills: 1 lost"), "{lost}");
         let not_run = LayerReport::NotRun { layer: Layer::Xfs, reason: "no loop device".to_owned() };
-        assert!(table(std::slice::from_ref(&not_run), &[]).contains("NOT RUN: no loop device"));
+        assert!(table(std::slice::from_ref(&not_run), &[]).contains("skipped: no loop device"));
         let error = verdict(&[not_run]).unwrap_err().to_string();
         assert_eq!(error, "layer xfs did not run: no loop device");
         assert!(verdict(&[ran(Layer::Simulated, 0, 0)]).is_err());

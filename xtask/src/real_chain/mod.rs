@@ -20,7 +20,7 @@ use faults::{FAULTS, Fault, SHORT, SPLIT};
 use world::World;
 
 /// How it is run.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, clap::Args)]
 pub(crate) struct Options {
     /// Use programs built for measurements, not those of the tests
     #[arg(long)]
@@ -40,23 +40,9 @@ pub(crate) struct Options {
     /// Instead of faults: the key moves from a cluster of Horcrux to Interlock, and back
     #[arg(long, requires = "cometbft", conflicts_with_all = ["split", "minutes"])]
     from_horcrux: bool,
-    #[arg(skip)]
+    /// Only two faults
+    #[arg(long = "short", conflicts_with_all = ["split", "minutes", "from_horcrux"])]
     is_short: bool,
-}
-
-impl Options {
-    /// A run with two faults and nodes of this version.
-    pub(crate) fn short(version: &str) -> Self {
-        Self { cometbft: Some(version.to_owned()), is_short: true, ..Self::default() }
-    }
-
-    pub(crate) fn split(version: &str) -> Self {
-        Self { cometbft: Some(version.to_owned()), split: true, ..Self::default() }
-    }
-
-    pub(crate) fn horcrux() -> Self {
-        Self { cometbft: Some(cometbft::VERSION.to_owned()), from_horcrux: true, ..Self::default() }
-    }
 }
 
 /// Runs everything from scratch. The directory with all logs is removed after a success. After a failure, its path is

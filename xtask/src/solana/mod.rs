@@ -28,12 +28,6 @@ pub(crate) struct Options {
     slot_ms: u64,
 }
 
-impl Default for Options {
-    fn default() -> Self {
-        Self { slot_ms: SLOT_MS }
-    }
-}
-
 #[derive(Debug, Clone, Copy)]
 enum Fault {
     Planned,

@@ -60,7 +60,7 @@ const ARROWS: [Arrow; 29] = [
     arrow(CHAINS, &[CORE, PRIVVAL], &[TESTKIT]),
     arrow(PRIVVAL, &[HOST], &[TESTKIT]),
     arrow(DISK, &[], &[TESTKIT]),
-    arrow(HOST, &[], &[]),
+    arrow(HOST, &[], &[TESTKIT]),
     arrow(SHARES, &[], &[]),
     arrow(PROTO, &[CORE], &[]),
     arrow(STORE, &[CORE, DISK, HOST], &[TESTKIT]),

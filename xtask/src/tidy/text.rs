@@ -19,13 +19,14 @@ const LITERAL_LINE_CHARACTERS_MAX: usize = 150;
 
 /// Strings that must not be committed, with what to do instead. They are split into two parts, so that this file does
 /// not contain them.
-const BANNED: [(&str, &str); 10] = [
+const BANNED: [(&str, &str); 11] = [
     (concat!("dbg", "!("), "remove the debugging aid"),
     (concat!("todo", "!("), "write it, or leave it out"),
     (concat!("unimplemented", "!("), "write it, or leave it out"),
     (concat!("FIX", "ME"), "mend it"),
     (concat!("XX", "X"), "mend it"),
-    (concat!("#[", "ignore"), "make the test run or remove it"),
+    (concat!("#[", "ignore]"), "give the reason why the quick tier cannot run the test"),
+    (concat!("\"NOT", " RUN"), "call `interlock_testkit::skip`, so that the summary counts it"),
     (concat!("/wo", "rk/"), "a path of one machine; make it relative"),
     (concat!("/ro", "ot/"), "a path of one machine; make it relative"),
     (concat!("/ho", "me/"), "a path of one machine; make it relative"),

@@ -1,8 +1,4 @@
 //! Runs the conformance suite of EIP-3076 with the approval rules: every import, block and attestation of every file.
-//!
-//! The files are not part of this project. `INTERLOCK_EIP3076_DIR` is their folder, with the default
-//! `../shared/data/eip3076` next to the workspace. Without them, the test reports that it did not run, or fails if it
-//! is required.
 
 use interlock_chains::ethereum::interchange::{Interchange, InterchangeError};
 use interlock_core::command::AddKey;
@@ -13,12 +9,6 @@ use interlock_core::{
 };
 use serde::Deserialize;
 use std::collections::BTreeSet;
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
-
-const FOLDER: &str = "INTERLOCK_EIP3076_DIR";
-/// If this is set, a missing folder is a failure.
-const REQUIRED: &str = "INTERLOCK_REQUIRE_CHAINS";
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
@@ -184,25 +174,10 @@ fn run_step(world: &mut World, name: &str, step: &TestStep, counts: &mut Counts)
     counts.steps += 1;
 }
 
-fn folder() -> PathBuf {
-    let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data/eip3076");
-    std::env::var_os(FOLDER).map_or(default, PathBuf::from)
-}
-
-/// Writes past the output capture of the test runner, so that a skipped test does not look like a successful one.
-fn say(text: &str) {
-    let mut past_the_capture = std::io::stderr();
-    writeln!(past_the_capture, "{text}").unwrap();
-}
-
 #[test]
+#[ignore = "reads test vectors outside the repository"]
 fn eip3076_interchange() {
-    let folder = folder();
-    if !folder.is_dir() {
-        let text = format!("NOT RUN: eip3076_interchange: no folder {}; set {FOLDER}", folder.display());
-        assert!(std::env::var_os(REQUIRED).is_none(), "{text}");
-        return say(&text);
-    }
+    let Some(folder) = interlock_testkit::software::outside_vectors("eip3076") else { return };
     let mut paths: Vec<_> = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "json"));
     paths.sort();
@@ -217,5 +192,4 @@ fn eip3076_interchange() {
         counts.files += 1;
     }
     assert!(counts.steps > 0 && counts.block_checks > 0 && counts.attestation_checks > 0, "{counts:?}");
-    say(&format!("eip3076_interchange: {counts:?}"));
 }

@@ -1,17 +1,14 @@
 //! Sign requests with their expected signing roots and signatures, from this project and from a folder.
 //!
-//! `INTERLOCK_ETHEREUM_VECTORS_DIR` is the folder, with the default `../shared/data/ethereum` next to the workspace. It
-//! can have any number of JSON files. The test uses each object in them with a `request` and its `signing_root`.
+//! The folder can have any number of JSON files. The test uses each object in them with a `request` and its
+//! `signing_root`.
 
 use interlock_chains::ethereum::{Network, RequestError, SignRequest};
 use interlock_core::ethereum::EthereumIntent;
 use interlock_core::{Digest, Intent};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use std::io::Write as _;
-use std::path::{Path, PathBuf};
 
-const FOLDER: &str = "INTERLOCK_ETHEREUM_VECTORS_DIR";
 /// Made by `vectors/make.py`.
 const OWN: &str = include_str!("vectors/requests.json");
 /// The domain separation tag for signatures of validators.
@@ -121,28 +118,17 @@ fn check_file(text: &str) -> usize {
     vectors.len()
 }
 
-/// Writes past the output capture of the test runner, so that a skipped test does not look like a successful one.
-fn say(text: &str) {
-    let mut past_the_capture = std::io::stderr();
-    writeln!(past_the_capture, "{text}").unwrap();
-}
-
 #[test]
 fn own_vectors() {
     assert_eq!(check_file(OWN), 97);
 }
 
 #[test]
+#[ignore = "reads test vectors outside the repository"]
 fn vectors_of_a_folder() {
-    let named = std::env::var_os(FOLDER).map(PathBuf::from);
-    let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/data/ethereum");
-    let folder = named.clone().unwrap_or(default);
-    if named.is_none() && !folder.is_dir() {
-        return say(&format!("NOT RUN: ethereum_vectors: no folder {}; set {FOLDER}", folder.display()));
-    }
+    let Some(folder) = interlock_testkit::software::outside_vectors("ethereum") else { return };
     let paths = std::fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
     let paths = paths.filter(|path| path.extension().is_some_and(|extension| extension == "json"));
     let vectors: usize = paths.map(|path| check_file(&std::fs::read_to_string(path).unwrap())).sum();
     assert!(vectors > 0, "{} has no vectors", folder.display());
-    say(&format!("ethereum_vectors: {vectors} vectors in {}", folder.display()));
 }

@@ -1,6 +1,4 @@
-//! Tests a mounted disk with real system calls. Without `/dev/fuse`, they print NOT RUN. If `INTERLOCK_REQUIRE_FUSE` is
-//! set, that is a failure.
-#![allow(clippy::print_stderr, reason = "a test that could not run says so")]
+//! Tests a mounted disk with real system calls. They need `/dev/fuse` and the right to mount.
 
 use std::io::{ErrorKind, Write as _};
 
@@ -10,10 +8,7 @@ fn with_disk(test: impl FnOnce(&Disk, &Path)) {
     let directory = tempfile::tempdir().unwrap();
     match Disk::mount(directory.path()) {
         Ok(disk) => test(&disk, directory.path()),
-        Err(error) => {
-            assert!(std::env::var_os("INTERLOCK_REQUIRE_FUSE").is_none(), "required, but: {error}");
-            eprintln!("NOT RUN: no disk of ours: {error}");
-        }
+        Err(error) => interlock_testkit::skip(error),
     }
 }
 

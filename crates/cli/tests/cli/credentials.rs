@@ -30,7 +30,7 @@ address = "tcp://127.0.0.1:9"
 
 #[test]
 fn a_key_and_a_certificate_can_be_credentials() {
-    if !software::is_there("systemd-creds") {
+    if !software::has_or_skip(&["systemd-creds", "swtpm"]) {
         return;
     }
     let scratch = Scratch::new();
@@ -69,19 +69,22 @@ fn a_key_and_a_certificate_can_be_credentials() {
     assert!(open.stderr.contains("chmod 600"), "{open:?}");
 }
 
-/// A software TPM, if this machine has one and systemd can use it.
+fn consecutive_ports() -> [u16; 2] {
+    let pairs = std::iter::repeat_with(|| [free_port().unwrap(), free_port().unwrap()]);
+    pairs.take(100).find(|[first, second]| first + 1 == *second).unwrap()
+}
+
+/// A software TPM.
 struct Tpm {
-    process: Option<Child>,
+    process: Child,
     device: String,
 }
 
 impl Tpm {
     fn start(scratch: &Scratch) -> Self {
-        let port = free_port().unwrap();
+        // The second port is for its control channel.
+        let [port, _] = consecutive_ports();
         let device = format!("swtpm:host=127.0.0.1,port={port}");
-        if !software::is_there("swtpm") {
-            return Self { process: None, device };
-        }
         std::fs::create_dir(scratch.path("tpm")).unwrap();
         let mut swtpm = Command::new("swtpm");
         swtpm.args(["socket", "--tpm2", "--flags", "startup-clear", "--tpmstate"]);
@@ -89,7 +92,7 @@ impl Tpm {
         swtpm.args(["--server", &format!("type=tcp,bindaddr=127.0.0.1,port={port}")]);
         swtpm.args(["--ctrl", &format!("type=tcp,bindaddr=127.0.0.1,port={}", port + 1)]);
         let process = swtpm.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        Self { process: Some(process), device }
+        Self { process, device }
     }
 
     fn creds(&self, scratch: &Scratch, arguments: &[&str]) -> Output {
@@ -104,7 +107,7 @@ impl Tpm {
         let seal = |key| self.creds(scratch, &["encrypt", key, &named, file, &sealed]);
         let deadline = Instant::now() + Duration::from_secs(10);
         // The TPM listens shortly after its start, so try again.
-        while self.process.is_some() {
+        loop {
             let ended = seal("--with-key=tpm2");
             let said = String::from_utf8_lossy(&ended.stderr).into_owned();
             if ended.status.success() || said.contains("not installed") || said.contains("not supported") {
@@ -114,6 +117,7 @@ impl Tpm {
             std::thread::sleep(Duration::from_millis(50));
         }
         if !scratch.path(&sealed).exists() {
+            interlock_testkit::skip("systemd-creds cannot use a TPM here, so the test ran without one");
             let ended = seal("--with-key=tpm2-absent");
             assert!(ended.status.success(), "{ended:?}");
         }
@@ -124,9 +128,7 @@ impl Tpm {
 
 impl Drop for Tpm {
     fn drop(&mut self) {
-        if let Some(process) = &mut self.process {
-            process.kill().unwrap();
-            process.wait().unwrap();
-        }
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
     }
 }

@@ -5,7 +5,6 @@ use crate::support::{Authority, Cluster, DEADLINE, transcript};
 use interlock_proto::{Identity, Role};
 use interlock_testkit::tools;
 use std::collections::BTreeSet;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use tonic::Code;
 use tonic_health::pb::HealthCheckRequest;
@@ -158,15 +157,10 @@ fn base64(bytes: &[u8]) -> String {
 
 /// With `INTERLOCK_REWRITE=1`, this writes the new outputs to the page. Commit only changes that you understand.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs grpcurl with Go"]
 async fn the_transcript_in_the_documentation_is_what_comes() {
-    let grpcurl = match tokio::task::spawn_blocking(|| tools::grpcurl(&target())).await.unwrap() {
-        Ok(program) => program.canonicalize().unwrap(),
-        Err(error) if error.is_excused() => {
-            std::io::stderr().write_all(format!("NOT RUN: {error}\n").as_bytes()).unwrap();
-            return;
-        }
-        Err(error) => panic!("{error}"),
-    };
+    let Some(grpcurl) = tools::or_skip(tools::grpcurl(&target())) else { return };
+    let grpcurl = grpcurl.canonicalize().unwrap();
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/api.md");
     let page = std::fs::read_to_string(&file).unwrap();
     let parts = transcript::parse(&page);

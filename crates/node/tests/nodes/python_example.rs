@@ -6,7 +6,6 @@ use crate::support::{Cluster, DEADLINE, eventually};
 use interlock_proto::v1::get_key_request::Selector;
 use interlock_proto::{Identity, Role, v1};
 use interlock_testkit::tools;
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
@@ -16,24 +15,13 @@ fn workspace() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").canonicalize().unwrap()
 }
 
-/// A Python with the packages of the example. `None`: this machine has no Python, and the test is not required here.
-/// Then a message says so.
-async fn python() -> Option<PathBuf> {
+/// A Python with the packages of the example. `None` on a machine without Python.
+fn python() -> Option<PathBuf> {
     let requirements = workspace().join("examples/python/requirements.txt");
     let packages = std::fs::read_to_string(requirements).unwrap();
-    let tools_directory = workspace().join("target/tools");
-    let installed = tokio::task::spawn_blocking(move || {
-        let packages: Vec<&str> = packages.lines().collect();
-        tools::python(&tools_directory, &format!("python-{}", packages[0]), &packages)
-    });
-    match installed.await.unwrap() {
-        Ok(python) => Some(python),
-        Err(error) if error.is_excused() => {
-            std::io::stderr().write_all(format!("NOT RUN: {error}\n").as_bytes()).unwrap();
-            None
-        }
-        Err(error) => panic!("{error}"),
-    }
+    let packages: Vec<&str> = packages.lines().collect();
+    let name = format!("python-{}", packages[0]);
+    tools::or_skip(tools::python(&workspace().join("target/tools"), &name, &packages))
 }
 
 struct Example {
@@ -106,8 +94,9 @@ async fn key(cluster: &Cluster) -> v1::Key {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Python packages"]
 async fn the_example_signs_what_is_approved_and_nothing_else() {
-    let Some(python) = python().await else { return };
+    let Some(python) = python() else { return };
     let mut cluster = cluster(60_000).await;
     let mut alpha = Example::start(&python, &cluster, "alpha").await;
     let first = alpha.must_sign(1).await;
@@ -128,8 +117,9 @@ async fn the_example_signs_what_is_approved_and_nothing_else() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "installs Python packages"]
 async fn a_second_example_stands_by_and_takes_over() {
-    let Some(python) = python().await else { return };
+    let Some(python) = python() else { return };
     let cluster = cluster(3_000).await;
     let mut alpha = Example::start(&python, &cluster, "alpha").await;
     alpha.must_sign(1).await;

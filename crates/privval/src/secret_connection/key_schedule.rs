@@ -53,7 +53,7 @@ pub(super) fn challenge(lower: &[u8; 32], upper: &[u8; 32], shared_secret: &[u8;
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::Write;
+    use interlock_testkit::software::outside_vectors;
 
     fn array(hex_text: &str) -> [u8; 32] {
         hex::decode(hex_text).unwrap().try_into().unwrap()
@@ -73,19 +73,10 @@ mod tests {
 
     /// The golden file of CometBFT's own tests: secret, "local is lower", receive key, send key, legacy challenge.
     #[test]
+    #[ignore = "reads test vectors outside the repository"]
     fn upstream_golden_file() {
-        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("../../../shared/data/secret_connection_kdf.csv");
-        let Ok(text) = std::fs::read_to_string(&path) else {
-            // Directly to stderr, because the test runner hides the output of a successful test.
-            writeln!(
-                std::io::stderr(),
-                "NOT CHECKED: golden file {} is missing; only our own vector ran",
-                path.display()
-            )
-            .unwrap();
-            return;
-        };
+        let Some(path) = outside_vectors("secret_connection_kdf.csv") else { return };
+        let text = std::fs::read_to_string(path).unwrap();
         for line in text.lines() {
             let columns: Vec<&str> = line.split(',').collect();
             let keys = frame_keys(&array(columns[0]), columns[1].parse().unwrap());

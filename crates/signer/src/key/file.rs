@@ -342,7 +342,7 @@ mod tests {
     #[test]
     fn other_files_are_refused_without_being_quoted() {
         for (text, secret) in
-            [("sEcReT", "sEcReT"), (r#"{"address": 5, "x": "sEcReT"}"#, "sEcReT"), ("", "-")]
+            [("sEcReT", "sEcReT"), (r#"{"address": 5, "x": "sEcReT"}"#, "sEcReT"), ("", "sEcReT")]
         {
             let error = load_text(text, 0o600).unwrap_err();
             assert!(matches!(error, KeyFileError::Malformed { .. }));

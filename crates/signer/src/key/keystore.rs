@@ -267,7 +267,6 @@ fn apply_cipher(stretched: &Stretched, iv: &[u8; 16], secret: &mut [u8]) {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use std::path::Path;
 
     /// Two keys in keystores that `ethstaker-deposit` 1.3.1 wrote, with few rounds so that tests are quick.
     pub(crate) const PBKDF2: &str = r#"{"crypto": {
@@ -365,6 +364,7 @@ pub(crate) mod tests {
 
     /// Keystores as operators have them. Runs only if the folder of the Ethereum vectors exists.
     #[test]
+    #[ignore = "reads test vectors outside the repository"]
     fn keystores_of_the_vectors() {
         #[derive(Deserialize)]
         struct Vector {
@@ -374,9 +374,10 @@ pub(crate) mod tests {
             secret_key: Option<String>,
             keystore: serde_json::Value,
         }
-        let default = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../shared/data/ethereum");
-        let folder = std::env::var_os("INTERLOCK_ETHEREUM_VECTORS_DIR").unwrap_or(default.into());
-        let Ok(text) = std::fs::read_to_string(Path::new(&folder).join("keystores.json")) else { return };
+        let Some(path) = interlock_testkit::software::outside_vectors("ethereum/keystores.json") else {
+            return;
+        };
+        let text = std::fs::read_to_string(path).unwrap();
         for vector in serde_json::from_str::<Vec<Vector>>(&text).unwrap() {
             for password in [Some(vector.password), vector.password_file].into_iter().flatten() {
                 let secret = decrypt(&vector.keystore.to_string(), &password).ok();

@@ -10,7 +10,7 @@ mod network;
 mod rpc;
 
 pub use config::{ConfigError, set_value};
-pub use install::{InstallError, VERSION, go_is_there, install};
+pub use install::{VERSION, go_is_there, install};
 pub use network::{
     GUARDED_NODES, Identity, Layout, LayoutError, Network, NetworkError, NodeHome, PLAIN_NODES,
 };

@@ -17,7 +17,7 @@ mod random;
 mod router;
 mod table;
 
-pub use able::{Standing, stand_in_own_user_namespace, standing};
+pub use able::{Standing, only_this_test, stand_in_own_user_namespace, standing, test_in_lab};
 pub use error::LabError;
 pub use hosts::{Host, HostPlan, Lab};
 pub use line::LineSettings;

@@ -23,7 +23,7 @@ fn openssl(arguments: &[&str]) -> Vec<u8> {
 
 #[test]
 fn openssl_opens_what_is_encrypted_here() {
-    if !software::is_there("openssl") {
+    if !software::has_or_skip(&["openssl"]) {
         return;
     }
     let directory = tempfile::tempdir().unwrap();
@@ -46,7 +46,7 @@ fn openssl_opens_what_is_encrypted_here() {
 /// The defaults of OpenSSL are weak, so these files are refused. The test runs the command that the error names.
 #[test]
 fn what_openssl_encrypts_is_opened_when_it_is_strong() {
-    if !software::is_there("openssl") {
+    if !software::has_or_skip(&["openssl"]) {
         return;
     }
     let directory = tempfile::tempdir().unwrap();

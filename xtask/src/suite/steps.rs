@@ -1,0 +1,183 @@
+//! All steps of the suite, with their tiers.
+
+use std::fmt;
+use std::process::Command;
+use std::time::Duration;
+
+use super::job::Job;
+use super::test_list::TestList;
+use super::tiers::Tier;
+use crate::{cargo, workspace_root};
+
+/// Longest time of a step below the full tier. It only ends a step that hangs.
+const LIMIT: Duration = Duration::from_secs(50 * 60);
+const FULL_LIMIT: Duration = Duration::from_secs(6 * 3600);
+
+/// The simulation runs the seeds below this one in each full run.
+const FIRST_NEW_SEED: u64 = 1_001;
+const SIMULATION_SEEDS_PER_DAY: u64 = 100;
+const KEY_SEEDS_PER_DAY: u64 = 10;
+
+const GO: &[&str] = &["go"];
+
+#[derive(Debug, PartialEq)]
+pub(super) struct Step {
+    pub(super) name: &'static str,
+    pub(super) tier: Tier,
+    pub(super) work: Work,
+    /// Without these programs, the step is skipped.
+    needs: &'static [&'static str],
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Work {
+    /// The tests of a tier, with these variables.
+    Tests { tier: Tier, environment: Vec<(&'static str, String)> },
+    /// Arguments of cargo. These steps run first, because they lock the build directory.
+    Cargo(&'static str),
+    /// Arguments of `cargo xtask`. One at a time: with two chains on two processors, votes come too late.
+    Task(String),
+    /// The same for a task that only computes.
+    Background(String),
+    /// The same for a task that needs all processors.
+    Alone(String),
+}
+
+pub(super) fn all(day: u64) -> Vec<Step> {
+    let ci = |name, work| Step::new(name, Tier::Ci, work);
+    let mut steps = vec![
+        Step::new("quick-tests", Tier::Quick, tests(Tier::Quick)),
+        ci("format", Work::Cargo("fmt --all --check")),
+        ci("lints", Work::Cargo("clippy --workspace --all-targets -- -D warnings")),
+        ci("documentation", Work::Cargo("doc --workspace --no-deps --document-private-items")),
+        ci("no-std", task("no-std")),
+        ci("slow-tests", tests(Tier::Ci)),
+        // Without Go, this step fails: CI must not pass without a real chain.
+        ci("chain", task("real-chain")),
+        ci("planted-rules", background("mutation --layer core --no-neutral")),
+    ];
+    steps.extend(full());
+    steps.extend(new_seeds(day));
+    steps
+}
+
+fn full() -> Vec<Step> {
+    let step = |name, work| Step::new(name, Tier::Full, work);
+    let chain = |name, options| step(name, task(&format!("real-chain --cometbft {options}"))).needing(GO);
+    let cuts =
+        |name, options| step(name, task(&format!("power-cut --prove --cuts 3000 --kills 12 {options}")));
+    vec![
+        step("long-tests", tests(Tier::Full)),
+        step("no-std-bare", task("no-std --bare")),
+        step("packages", task("packages")),
+        step("helm", task("helm")),
+        step("watching", task("watch-test")),
+        step("upgrade", task("upgrade")),
+        chain("chain-0.37", "0.37.18 --short"),
+        chain("chain-0.39", "0.39.4 --short"),
+        chain("chain-0.40", "0.40.0 --short"),
+        chain("chain-1.0", "1.0.1 --short"),
+        chain("chain-split-0.38", "0.38.25 --split"),
+        chain("chain-split-1.0", "1.0.1 --split"),
+        chain("chain-horcrux", "0.38.25 --from-horcrux"),
+        step("ethereum", task("ethereum")).needing(GO),
+        cuts("power-cuts", "--layers simulated,kills"),
+        cuts("power-cuts-ext4", "--layers ext4 --file-system-cuts 40"),
+        cuts("power-cuts-xfs", "--layers xfs --file-system-cuts 40"),
+        step("bench-gate", task("bench gate")).needing(&["strace", "valgrind"]),
+        step("planted-bugs", background("mutation")),
+        step("simulation", background(&format!("simulate --seeds 1..{FIRST_NEW_SEED} --jobs 2"))),
+        step("solana", Work::Alone("solana".to_owned())),
+    ]
+}
+
+/// The only steps that differ from day to day.
+fn new_seeds(day: u64) -> [Step; 3] {
+    let range = |per_day: u64| {
+        let first = FIRST_NEW_SEED + day * per_day;
+        format!("{first}..{}", first + per_day)
+    };
+    let environment = vec![
+        ("PROPTEST_RNG_SEED", day.to_string()),
+        ("INTERLOCK_PROPERTY_SEED", day.to_string()),
+        ("INTERLOCK_KEY_SEEDS", range(KEY_SEEDS_PER_DAY)),
+    ];
+    let simulate = format!("simulate --seeds {} --jobs 2", range(SIMULATION_SEEDS_PER_DAY));
+    [
+        Step::new("new-seeds-tests", Tier::Full, Work::Tests { tier: Tier::Quick, environment }),
+        Step::new("new-seeds-simulation", Tier::Full, background(&simulate)),
+        Step::new("new-seeds-fuzz", Tier::Full, background(&format!("fuzz --seconds 600 --seed {day}"))),
+    ]
+}
+
+fn tests(tier: Tier) -> Work {
+    Work::Tests { tier, environment: Vec::new() }
+}
+
+fn task(arguments: &str) -> Work {
+    Work::Task(arguments.to_owned())
+}
+
+fn background(arguments: &str) -> Work {
+    Work::Background(arguments.to_owned())
+}
+
+impl Step {
+    fn new(name: &'static str, tier: Tier, work: Work) -> Self {
+        Self { name, tier, work, needs: &[] }
+    }
+
+    fn needing(self, needs: &'static [&'static str]) -> Self {
+        Self { needs, ..self }
+    }
+
+    pub(super) fn jobs(&self, tests: &TestList) -> Vec<Job> {
+        let (mut command, arguments) = match &self.work {
+            Work::Tests { tier, environment } => return tests.jobs(*tier, environment),
+            Work::Cargo(arguments) => (cargo(), *arguments),
+            Work::Task(arguments) | Work::Alone(arguments) => (self.xtask("0"), arguments.as_str()),
+            Work::Background(arguments) => (self.xtask("19"), arguments.as_str()),
+        };
+        command.args(arguments.split(' ')).env("RUSTDOCFLAGS", "-D warnings").current_dir(workspace_root());
+        let limit = if self.tier == Tier::Full { FULL_LIMIT } else { LIMIT };
+        vec![Job::new(self.name.to_owned(), command, limit)]
+    }
+
+    fn xtask(&self, niceness: &str) -> Command {
+        let mut command = Command::new("nice");
+        command.args(["-n", niceness]).args(std::env::current_exe());
+        command.args(self.needs.iter().flat_map(|program| ["--needs", program]));
+        command
+    }
+}
+
+impl fmt::Display for Work {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tests { tier, environment } => {
+                write!(out, "the tests of tier {tier}")?;
+                environment.iter().try_for_each(|(name, value)| write!(out, " {name}={value}"))
+            }
+            Self::Cargo(arguments) => write!(out, "cargo {arguments}"),
+            Self::Task(arguments) | Self::Background(arguments) | Self::Alone(arguments) => {
+                write!(out, "cargo xtask {arguments}")
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Most of them run only once a day.
+    #[test]
+    fn every_task_is_a_valid_command_line() {
+        for step in all(20_000) {
+            if let Some(line) = step.work.to_string().strip_prefix("cargo x") {
+                let parsed = <crate::Cli as clap::Parser>::try_parse_from(line.split(' '));
+                parsed.unwrap_or_else(|error| panic!("{}: {error}", step.name));
+            }
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! The tier of each test, and its share of the processors.
+//!
+//! A test is in the quick tier, unless it is ignored or a rule here says otherwise. So a new test cannot be forgotten.
+
+use std::fmt;
+
+use crate::Outcome;
+
+/// Each tier includes those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Tier {
+    Quick,
+    Ci,
+    Full,
+}
+
+/// The weight of a test that mostly waits, or is short.
+const LIGHT: usize = 1;
+/// Computes for seconds, or runs a cluster in one process.
+const BUSY: usize = 2;
+/// Real guard nodes and signers with a chain, which need half a processor in time.
+const CLUSTER: usize = 3;
+/// Needs two processors.
+const MACHINE: usize = 6;
+
+/// The start of the full name of a test, its tier and its weight. The first rule that matches counts. Tests start in
+/// this order, so that no long one runs alone at the end.
+const RULES: &[(&str, Tier, usize)] = &[
+    ("chaos-tests/docs a_validator_signs_again", Tier::Full, MACHINE),
+    ("testkit/plain_network ", Tier::Full, MACHINE),
+    ("chaos-tests/docs the_installation", Tier::Ci, MACHINE),
+    ("chaos-tests/docs three_machines::", Tier::Ci, MACHINE),
+    ("chaos/run no_promise_breaks_under_the_faults_of_smoke", Tier::Quick, CLUSTER),
+    ("chaos/run ", Tier::Ci, MACHINE),
+    ("chaos-tests/processes holders::a_holder_cut_off", Tier::Quick, CLUSTER),
+    ("chaos-tests/processes guard_nodes::a_majority_signs_on", Tier::Quick, CLUSTER),
+    ("chaos-tests/processes ", Tier::Ci, CLUSTER),
+    ("chaos-tests/incidents ", Tier::Ci, CLUSTER),
+    ("chaos-tests/kills", Tier::Ci, CLUSTER),
+    ("beacon/fork ", Tier::Ci, CLUSTER),
+    ("cli/cli demo::", Tier::Ci, CLUSTER),
+    ("cli/cli flood::", Tier::Ci, CLUSTER),
+    ("turmoil/seeds a_seed_makes_one_trace", Tier::Ci, BUSY),
+    ("turmoil/seeds ", Tier::Quick, BUSY),
+    ("signer/ethereum_keys ", Tier::Quick, BUSY),
+    ("model/worlds ", Tier::Quick, BUSY),
+    ("node/nodes ", Tier::Ci, BUSY),
+    ("cli/agent ", Tier::Ci, BUSY),
+    ("cli/cli bad_configuration::", Tier::Quick, LIGHT),
+    ("cli/cli help::", Tier::Quick, LIGHT),
+    ("cli/cli offline::", Tier::Quick, LIGHT),
+    ("cli/cli pki", Tier::Quick, LIGHT),
+    ("cli/cli ", Tier::Ci, LIGHT),
+];
+
+pub(super) struct Class {
+    pub(super) tier: Tier,
+    pub(super) weight: usize,
+    pub(super) order: usize,
+}
+
+/// An ignored test needs more than Rust and this repository, so it is never in the quick tier.
+pub(super) fn classify(test: &str, is_ignored: bool) -> Class {
+    let order = RULES.iter().position(|(start, ..)| test.starts_with(start)).unwrap_or(RULES.len());
+    let (_, tier, weight) = RULES.get(order).copied().unwrap_or(("", Tier::Quick, LIGHT));
+    let lowest = if is_ignored { Tier::Ci } else { Tier::Quick };
+    Class { tier: tier.max(lowest), weight, order }
+}
+
+/// Each rule must decide about a test. Otherwise, a renamed test would change its tier unnoticed.
+pub(super) fn check_rules(tests: &[&str]) -> Outcome<()> {
+    let used: Vec<usize> = tests.iter().map(|test| classify(test, false).order).collect();
+    match (0..RULES.len()).find(|order| !used.contains(order)) {
+        Some(order) => {
+            Err(format!("no test has the rule {:?}; correct it in {}", RULES[order].0, file!()).into())
+        }
+        None => Ok(()),
+    }
+}
+
+impl fmt::Display for Tier {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.pad(match self {
+            Self::Quick => "quick",
+            Self::Ci => "ci",
+            Self::Full => "full",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_test_is_quick_unless_it_is_ignored() {
+        assert_eq!(classify("new/unit test", false).tier, Tier::Quick);
+        assert_eq!(classify("new/unit test", true).tier, Tier::Ci);
+    }
+
+    #[test]
+    fn no_rule_hides_another_and_a_rule_without_a_test_is_an_error() {
+        let tests: Vec<&str> = RULES.iter().map(|(start, ..)| *start).collect();
+        check_rules(&tests).unwrap();
+        check_rules(&tests[1..]).unwrap_err();
+    }
+}
