@@ -95,6 +95,14 @@ impl Channels {
         Ok(())
     }
 
+    /// The earlier name of [`Self::set_endpoints`].
+    ///
+    /// # Errors
+    /// Like [`Self::set_endpoints`].
+    pub fn follow(&self, endpoints: &[GuardEndpoint]) -> Result<(), ChannelsError> {
+        self.set_endpoints(endpoints)
+    }
+
     /// Connects to a node at another address, with a new connection. TLS checks its name there too. Returns false if
     /// the address is already in use or invalid.
     pub(crate) fn move_to(&self, node_id: u64, address: &str) -> bool {

@@ -6,7 +6,7 @@
 
 use interlock_core::cometbft::Timestamp;
 use interlock_core::{
-    Approval, Approved, ClusterId, Digest, Epoch, Holder, Incarnation, Intent, KeyId, Position,
+    Approval, Approved, ClusterId, Digest, Epoch, Holder, Incarnation, Intent, KeyId, LogPosition, Position,
 };
 
 /// The request, with the values that the approval must repeat.
@@ -126,6 +126,12 @@ impl Permit {
     pub fn is_repeat(&self) -> bool {
         self.approved.approval == Approval::Repeat
     }
+
+    /// The place of the approval in the log of the guard cluster.
+    #[must_use]
+    pub fn approved_at(&self) -> LogPosition {
+        self.approved.at
+    }
 }
 
 #[cfg(test)]
@@ -158,7 +164,7 @@ mod tests {
             payload: asked.payload,
             timestamp: Some(Timestamp { seconds: 6, nanos: 7 }),
             epoch: asked.epoch,
-            at: interlock_core::LogPosition { log_index: 8, item: 0 },
+            at: LogPosition { log_index: 8, item: 0 },
         }
     }
 
@@ -169,6 +175,7 @@ mod tests {
         assert_eq!(permit.payload(), asked().payload);
         assert_eq!(permit.timestamp(), Some(Timestamp { seconds: 6, nanos: 7 }));
         assert!(!permit.is_repeat());
+        assert_eq!(permit.approved_at(), echo().at);
     }
 
     #[test]
