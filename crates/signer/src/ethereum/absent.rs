@@ -3,26 +3,68 @@
 //! Such a signer must not look healthy: a load balancer would send it duties that it cannot sign. The guard cluster
 //! knows which keys an operator removed on purpose: they are frozen or retired, or this signer is not registered for
 //! them. Many operators only delete the files of validators that have exited. This must not make all signers unhealthy,
-//! so a key that signed nothing for a day is not missed.
+//! so a key that signed nothing for a day is not missed. Neither is a key that was gone before the first start.
 
+use super::EthereumError;
 use super::guarded::read;
+use crate::key::LoadedKeys;
+use crate::watermark::validators::{Marks, Opened};
 use interlock_chains::ethereum::Network;
 use interlock_client::{KeyState, LeaderClient, unix_seconds};
 use interlock_core::ethereum::EthereumRecord;
-use interlock_core::{KeyId, SignerId};
+use interlock_core::{ChainIdentity, KeyId, SignerId};
+use interlock_disk::{Disk, replace_file};
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+/// An empty file in the state directory. It exists after the first start with keys. No release before 0.2.0 creates it.
+const STARTED_FILE: &str = "validators.started";
 /// A validator attests in each epoch. After this time without any approval, its key is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(24 * 3600);
+
+/// At the first start with keys, notes in the journal that this signer need not have the others. With an earlier
+/// release, an operator removed a key by deleting its file. The local watermarks stay.
+pub(super) async fn give_up_at_first_start(
+    disk: &dyn Disk,
+    state_dir: &Path,
+    opened: &mut Opened,
+    loaded: &LoadedKeys,
+) -> Result<(), EthereumError> {
+    let Opened { journal, owner, marks, noted } = opened;
+    let path = state_dir.join(STARTED_FILE);
+    let is_first = disk.open_to_read(&path).is_err_and(|error| error.is_not_found());
+    let chain = ChainIdentity::Ethereum { genesis_validators_root: owner.genesis_validators_root };
+    let here: BTreeSet<KeyId> = loaded.keys.keys().map(|key| KeyId::of(&chain, key)).collect();
+    // If all keys are absent, their volume may be missing.
+    if !is_first || !marks.keys().any(|key| here.contains(key)) {
+        return Ok(());
+    }
+    let mut gone: Marks = marks.clone();
+    gone.retain(|key, _| !here.contains(key) && !noted.given_up.contains(key));
+    if !gone.is_empty() {
+        noted.given_up.extend(gone.keys());
+        let written = journal.enroll(None, &gone, noted).await;
+        written.map_err(|error| EthereumError::Lost { reason: error.to_string() })?;
+        tracing::warn!(
+            "{} enrolled keys were not loaded at this first start, and do not count as missing: if they must sign here, bring \
+             their files back and reload the keys",
+            gone.len()
+        );
+    }
+    if let Err(error) = replace_file(disk, &path, &[]) {
+        tracing::error!("cannot write to the state directory: {error}");
+    }
+    Ok(())
+}
 
 /// What is known about absent keys.
 #[derive(Debug, Default)]
 pub(super) struct Absent {
     /// This signer should have them, as far as is known.
     keys: BTreeSet<KeyId>,
-    /// Keys that this signer need not have: the guard cluster says so, a key manager removed them, or their validator
-    /// client disabled them.
+    /// Keys that this signer need not have: the guard cluster says so, a key manager removed them, their validator
+    /// client disabled them, or they were gone before the first start.
     given_up: BTreeSet<KeyId>,
     /// Keys that no signer uses now.
     idle: BTreeSet<KeyId>,

@@ -170,18 +170,18 @@ impl EthereumSigner {
             .transpose()?;
         let network = ethereum.network()?;
         let state_lock = Arc::new(lock_state_dir(&*disk, &config.state_dir)?);
-        let Opened { journal, owner, marks, noted } =
-            Journal::open(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&state_lock))?;
-        check_owner(&owner, &signer, network.genesis_validators_root())?;
+        let mut opened = Journal::open(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&state_lock))?;
+        check_owner(&opened.owner, &signer, network.genesis_validators_root())?;
         let folders = ethereum.folders()?;
         let loaded = load_all(&folders).await?;
+        absent::give_up_at_first_start(&*disk, &config.state_dir, &mut opened, &loaded.0).await?;
+        let Opened { journal, owner, marks, noted } = opened;
         let me = new_process(signer.clone())?;
         let signature_log = signature_log.map(|path| SignatureLog::open(path, me.clone())).transpose()?;
         let channels = Channels::new(&config.guards, &tls)?;
         let leader = LeaderClient::new(channels.clone());
-        let attempt = config.timing.attempt_timeout();
         let path = Arc::new(SharedSigner {
-            guard: Guard::new(leader.clone(), owner.cluster, me.incarnation, attempt),
+            guard: Guard::new(leader.clone(), owner.cluster, me.incarnation, config.timing.attempt_timeout()),
             journal,
             yield_time: ethereum.yields(),
             bulk: Bulk::start().map_err(|error| EthereumError::Task(error.to_string()))?,

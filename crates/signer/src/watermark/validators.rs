@@ -50,7 +50,7 @@ struct EnrolledRecord {
     /// marks.
     #[cbor(n(3), skip_if = "core::ops::Not::not")]
     is_left_out: bool,
-    /// A key manager removed the key from this signer.
+    /// A key manager removed the key from this signer, or it was gone before the first start.
     #[cbor(n(4), skip_if = "core::ops::Not::not")]
     is_given_up: bool,
 }
@@ -141,7 +141,7 @@ pub(crate) struct KeyNotes {
     pub(crate) used: BTreeSet<KeyId>,
     /// Keys that do not sign until they are enrolled again.
     pub(crate) left_out: BTreeSet<KeyId>,
-    /// Keys that this signer need not have, because a key manager removed them.
+    /// Keys that this signer need not have: a key manager removed them, or they were gone before the first start.
     pub(crate) given_up: BTreeSet<KeyId>,
 }
 

@@ -99,6 +99,27 @@ async fn a_key_without_a_file_stops_and_is_missed_until_the_guard_cluster_knows_
     wait_for_health(&signer, 200, 0).await;
 }
 
+/// Bug: after an upgrade, a key file that was deleted long ago took every signer out of its load balancer.
+#[tokio::test]
+async fn a_key_that_was_gone_before_the_first_start_is_not_missed() {
+    let world = World::new().await;
+    world.raise(0, support::attested(support::EPOCH));
+    let config = world.enrolled().await;
+    let before = support::mark(&config, 0);
+    // A start without any key does not count.
+    (0..KEYS).for_each(|number| world.remove_key(number));
+    wait_for_health(&support::start(&config).await, 503, KEYS).await;
+    (2..KEYS).for_each(|number| world.write_key(number));
+    for _ in 0..2 {
+        let signer = support::start(&config).await;
+        wait_for_health(&signer, 200, 0).await;
+        assert_eq!(reload(&signer).await["status"], "completed");
+    }
+    assert_eq!(support::mark(&config, 0), before);
+    world.remove_key(2);
+    wait_for_health(&support::start(&config).await, 503, 1).await;
+}
+
 /// A key manager removed the key from this signer. Afterwards, the key signs on another one.
 #[tokio::test]
 async fn a_key_that_a_key_manager_removed_is_not_missed() {

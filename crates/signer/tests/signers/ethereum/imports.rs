@@ -161,6 +161,7 @@ async fn a_deleted_key_is_missed_again_only_after_it_was_imported_again() {
 async fn a_failed_import_changes_neither_what_signs_nor_what_is_missed() {
     let world = World::new().await;
     let config = world.enrolled().await;
+    start(&config).await.shutdown().await;
     world.remove_key(0);
     let signer = start(&config).await;
     world.add(KEYS, NOTHING);

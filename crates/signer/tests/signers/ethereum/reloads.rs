@@ -114,6 +114,7 @@ async fn idle_keys_are_looked_up_at_the_start_and_again_later() {
     let world = World::new().await;
     world.raise(0, attested_before(30));
     let config = world.enrolled().await;
+    start(&config).await.shutdown().await;
     world.remove_key(0);
     let signer = start(&config).await;
     wait_for_checks(&signer, &[]).await;

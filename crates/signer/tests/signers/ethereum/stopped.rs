@@ -138,6 +138,7 @@ async fn in_each_state_an_absent_key_is_missed_only_once_it_is_active() {
     world.add(KEYS, NOTHING);
     world.write_key(KEYS);
     let config = world.enrolled().await;
+    start(&config).await.shutdown().await;
     one_in_each_state(&world.guard, CLUSTER, std::array::from_fn(id));
     (0..5).for_each(|number| world.remove_key(number));
     let signer = start(&config).await;
