@@ -124,14 +124,15 @@ fn reach(claim: &CometbftClaim) -> u64 {
 }
 
 /// Compares the claim with a node of the chain. Returns false if an operator must confirm it: it has no height, or a
-/// typed one far below the chain.
+/// typed one that is far below the chain or was compared with an old block.
 async fn compare_with_chain(args: &KeyAddArgs, subject: &Subject, url: &str) -> Result<bool, CliError> {
     let wrong = |problem| CliError::Argument { argument: "--comet-rpc", value: url.to_owned(), problem };
     let Claim::Cometbft(claim) = &subject.claim else {
         return Err(wrong(format!("a {} key has no CometBFT node", args.protocol.name())));
     };
-    let head = comet_rpc::head(url).await;
-    let head = head.map_err(|problem| CliError::ChainHead { url: url.to_owned(), problem })?;
+    let unknown = |problem| CliError::ChainHead { url: url.to_owned(), problem };
+    let node = comet_rpc::CometNode::at(url).map_err(unknown)?;
+    let (head, outdated) = node.newest_block().await.map_err(unknown)?;
     if head.chain_id != subject.chain_id {
         return Err(wrong(format!(
             "the node is of chain {:?}, but the key is for {:?}",
@@ -139,6 +140,13 @@ async fn compare_with_chain(args: &KeyAddArgs, subject: &Subject, url: &str) -> 
         )));
     }
     let reach = reach(claim);
+    if let Some(outdated) = &outdated {
+        output::note(&format!(
+            "warning: the node stands at height {}, and {outdated}. If the chain is not halted, check that {} signed nothing above \
+                height {reach}",
+            head.height, args.name
+        ));
+    }
     // The key may be signing the next height now.
     if reach > head.height + 1 {
         args.confirm.require_yes(&format!(
@@ -166,7 +174,7 @@ async fn compare_with_chain(args: &KeyAddArgs, subject: &Subject, url: &str) -> 
         ));
         return Ok(false);
     }
-    Ok(true)
+    Ok(outdated.is_none())
 }
 
 /// Whether a typed height is plausible for a validator that was stopped just before.

@@ -1,7 +1,7 @@
 //! Commands that ask a node of the chain. An answer that proves nothing never counts as a proof.
 
 use super::{done, restore};
-use crate::guard::Guard;
+use crate::guard::{Guard, write_node};
 use crate::key_verbs::{answered_no, declined};
 use crate::support::{Ended, Scratch};
 use crate::validator::{CHAIN, write_key};
@@ -28,13 +28,23 @@ struct Chain {
     /// Validators that the node counts, but does not list.
     unlisted: usize,
     catching_up: bool,
+    block_time: &'static str,
 }
 
 impl Chain {
     fn of(public_key: &str, heights: &[u64]) -> Self {
         let address = hex::encode_upper(&Sha256::digest(BASE64.decode(public_key).unwrap())[..20]);
         let validators = vec![(false, 5), (true, 7), (false, 8)];
-        Self { heights: heights.to_vec(), signed: 0, address, validators, unlisted: 0, catching_up: false }
+        let block_time = "2100-01-01T00:00:00Z";
+        Self {
+            heights: heights.to_vec(),
+            signed: 0,
+            address,
+            validators,
+            unlisted: 0,
+            catching_up: false,
+            block_time,
+        }
     }
 
     fn answer(&mut self, path: &str) -> Value {
@@ -46,7 +56,7 @@ impl Chain {
             let height = if self.heights.len() > 1 { self.heights.remove(0) } else { self.heights[0] };
             return json!({"node_info": {"network": CHAIN}, "sync_info": {
                 "latest_block_height": height.to_string(),
-                "latest_block_time": "2100-01-01T00:00:00Z",
+                "latest_block_time": self.block_time,
                 "catching_up": std::mem::take(&mut self.catching_up),
             }});
         }
@@ -182,6 +192,27 @@ fn a_height_that_does_not_fit_the_chain_needs_a_confirmation() {
     }
     let asked = chain().serve(|node| declined(&guard, &add(5, "--at-height 5000 --signer gama", node)));
     assert!(asked.contains("knows no signer gama"), "{asked}");
+}
+
+/// Bug: a validator could not move in while its chain was halted for an upgrade.
+#[test]
+fn an_old_block_is_a_warning_for_a_new_key_and_no_evidence_for_a_restore() {
+    let mut guard = Guard::start();
+    let key = write_key(&guard.scratch, "key.json", 1);
+    let halted = || Chain { block_time: "2020-01-01T00:00:00Z", ..Chain::of(&key, &[100]) };
+    let add =
+        format!("key add --name val --chain-id {CHAIN} --public-key {key} --signer alpha --at-height 100");
+    halted().serve(|node| declined(&guard, &format!("{add} {node} --config operator.toml")));
+    let added = halted().serve(|node| done(&guard, &format!("{add} {node}")));
+    assert!(added.stderr.contains("warning: the node stands at height 100"), "{added:?}");
+
+    guard.json("backup save --out backup");
+    write_node(&guard.scratch, "restored", 1, "data-restored", &[1]);
+    let from_backup = "backup restore backup --config restored.toml --reason r";
+    halted().serve(|node| guard.refused(&format!("{from_backup} {node}"), 3, "IL-0083"));
+    restore(&mut guard, &format!("--chain-height {CHAIN}=100"));
+    let lift = "key lift-quarantine val --config operator.toml";
+    halted().serve(|node| guard.refused(&format!("{lift} {node}"), 3, "IL-0083"));
 }
 
 #[test]

@@ -81,22 +81,26 @@ impl CometNode {
     /// # Errors
     /// As [`head()`].
     pub async fn head(&self) -> Result<Head, String> {
+        match self.newest_block().await? {
+            (head, None) => Ok(head),
+            (_, Some(outdated)) => Err(format!(
+                "{outdated}. A validator node stands still while its signer is stopped: use another node. If the whole chain stands \
+                 still, state its height instead"
+            )),
+        }
+    }
+
+    /// The newest block of a node that has caught up. If the chain may be further, also the reason as text.
+    ///
+    /// # Errors
+    /// If the node does not answer, does not report its head, or is catching up. The error is text.
+    pub async fn newest_block(&self) -> Result<(Head, Option<String>), String> {
         let body = self.get("/status").await?;
         let NodeStatus { head, catching_up } = status_of(&body)?;
         if catching_up {
             return Err("it is still catching up".to_owned());
         }
-        let block_time = field(&body, "/result/sync_info/latest_block_time")?;
-        let block_time = block_time.as_str().and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());
-        let age = OffsetDateTime::now_utc() - block_time.ok_or("its latest_block_time is not a time")?;
-        if age > BLOCK_AGE_MAX {
-            return Err(format!(
-                "its newest block is {} s old. A validator node stands still while its signer is stopped: use another node. If the whole \
-                 chain stands still, state its height instead",
-                age.whole_seconds()
-            ));
-        }
-        Ok(head)
+        Ok((head, check_block_age(&body).err()))
     }
 
     /// The status that the node reports.
@@ -161,6 +165,16 @@ pub fn height_at(body: &Value, pointer: &str) -> Result<u64, String> {
 fn with_result(body: Value) -> Value {
     let has_frame = ["result", "error", "jsonrpc"].iter().any(|field| body.get(field).is_some());
     if has_frame { body } else { json!({ "result": body }) }
+}
+
+fn check_block_age(body: &Value) -> Result<(), String> {
+    let block_time = field(body, "/result/sync_info/latest_block_time")?;
+    let block_time = block_time.as_str().and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());
+    let age = OffsetDateTime::now_utc() - block_time.ok_or("its latest_block_time is not a time")?;
+    if age > BLOCK_AGE_MAX {
+        return Err(format!("its newest block is {} s old", age.whole_seconds()));
+    }
+    Ok(())
 }
 
 fn status_of(body: &Value) -> Result<NodeStatus, String> {
