@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum ConfigCommand {
-    /// Check everything that a start checks; starts and changes nothing
+    /// Check the files that a start needs; contacts no key store, and starts and changes nothing
     Check(ConfigCheckArgs),
 }
 

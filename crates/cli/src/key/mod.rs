@@ -40,8 +40,8 @@ pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
         KeyCommand::AddAll(args) => all::add_all(args).await,
         KeyCommand::ImportAll(args) => all::import_all(args).await,
         KeyCommand::ExportAll(args) => all::export_all(args).await,
-        KeyCommand::FreezeAll(args) => all::freeze_all(args).await,
-        KeyCommand::UnfreezeAll(args) => all::unfreeze_all(args).await,
+        KeyCommand::FreezeAll(args) => all::freeze::freeze_all(args).await,
+        KeyCommand::UnfreezeAll(args) => all::freeze::unfreeze_all(args).await,
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::error::CliError;
 use crate::input_file::wrong;
+use crate::key::all::freeze::record_export;
 use crate::key::args::{ExportForm, KeyExportArgs, KeyImportArgs};
 use crate::key::change::{ChangeView, read_after};
 use crate::operator::{connect, read_key, reason};
@@ -152,7 +153,9 @@ pub(crate) async fn export(args: &KeyExportArgs) -> Result<(), CliError> {
         (ExportForm::Claim, _) => return output::data(&dated_claim(&client, &args.name).await?),
         (ExportForm::Eip3076, Protocol::Ethereum) => {
             check_out_of_use(&key)?;
-            return output::data(&interchange(&key)?);
+            let history = interchange(&key)?;
+            record_export(&client, &[key]).await?;
+            return output::data(&history);
         }
         (ExportForm::Cometbft, Protocol::Cometbft) => StateForm::Cometbft,
         (ExportForm::Tmkms, Protocol::Cometbft) => StateForm::Tmkms,

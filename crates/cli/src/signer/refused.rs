@@ -53,8 +53,7 @@ pub(super) fn report_ethereum_keys(enrolled: &EnrolledKeys, state_dir: &Path) ->
             file.display()
         ));
         output::note(
-            "the file has only these keys: the import reports all other keys as \"not in the file\", and then ends with \
-                IL-0250. This is expected: only other refusals need a fix",
+            "the file has only these keys: the import lists all other keys as \"not in the file\". This is expected",
         );
     }
     output::note("these keys do not sign here until they are enrolled; the others do");

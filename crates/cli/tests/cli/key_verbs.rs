@@ -190,8 +190,9 @@ fn shared_keys(guard: &Guard) {
     let mut other: serde_json::Value = serde_json::from_str(&exported).unwrap();
     other["data"].as_array_mut().unwrap().remove(0);
     guard.scratch.write("exported.json", &other.to_string());
-    let message = guard.refused(&format!("{import} --config operator.toml"), 1, "IL-0250");
-    assert!(message.contains(": not in the file: what it signed elsewhere is unknown"), "{message}");
+    let imported = guard.json(&import);
+    assert_eq!(imported["keys"], KEYS - 1);
+    assert_eq!(imported["not_in_file"].as_array().unwrap().len(), 1);
 }
 
 /// Bug: quarantined keys counted as frozen. After an operator lifted the quarantine, they could sign here and in the

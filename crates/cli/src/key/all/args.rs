@@ -106,8 +106,8 @@ pub(crate) struct KeyUnfreezeAllArgs {
     /// Only keys that were frozen with exactly this reason
     #[arg(long, value_name = "REASON")]
     pub(crate) frozen_for: String,
-    /// The keys signed nothing elsewhere since they were frozen, or you imported it. Without this option, a key stays
-    /// frozen if no import raised it since
+    /// The keys signed nothing elsewhere since they were frozen, or you imported it. Without this option, a key that
+    /// was exported or that a signer gave up stays frozen until an import raises it
     #[arg(long)]
     pub(crate) signed_nothing_elsewhere: bool,
 }

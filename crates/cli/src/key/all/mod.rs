@@ -3,6 +3,7 @@
 //! Invariant: each key has its own result, and a failed key never counts as done.
 
 pub(crate) mod args;
+pub(crate) mod freeze;
 mod public_keys;
 mod raised;
 mod register;
@@ -13,12 +14,10 @@ use crate::key::transfer::public_key;
 use crate::operator::{argument, connect, reason, wrong_argument};
 use crate::output::{self, OutputFormat};
 use crate::signing_history::read_interchange;
-use args::{
-    KeyAddAllArgs, KeyExportAllArgs, KeyFreezeAllArgs, KeyImportAllArgs, KeyUnfreezeAllArgs, NetworkArgs,
-};
+use args::{KeyAddAllArgs, KeyExportAllArgs, KeyImportAllArgs, NetworkArgs};
 use interlock_chains::ethereum::Network;
 use interlock_chains::ethereum::interchange::Interchange;
-use interlock_client::{Changes, KeyState, OperatorClient, frozen_reason};
+use interlock_client::{Changes, KeyState, OperatorClient};
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::{Claim, Digest, KeyName, PublicKey};
 use interlock_proto::{Identity, Role, claim_to_wire, ethereum_record_from_wire, v1};
@@ -29,8 +28,8 @@ use std::time::{Duration, SystemTime};
 
 /// Digits of the public key in the name of a key. They are enough to make the names different.
 const NAME_DIGITS: usize = 16;
-/// Most refusals that the text output shows. The JSON output has all of them.
-const REFUSALS_SHOWN: usize = 10;
+/// Most keys of one list that the text output shows. The JSON output has all of them.
+const KEYS_SHOWN: usize = 10;
 
 impl NetworkArgs {
     /// The chain identity of the keys of this network.
@@ -71,6 +70,9 @@ struct AllView {
     /// Number of keys that needed no change.
     already: usize,
     refused: Vec<RefusedView>,
+    /// Only for an import: the names of the keys that the file lacks. They do not count in `keys`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    not_in_file: Option<Vec<String>>,
 }
 
 #[derive(Debug, Serialize)]
@@ -101,12 +103,12 @@ impl AllView {
 
     /// Shows the result. Returns an error if a key was refused.
     fn show(self, format: OutputFormat, done: &str) -> Result<(), CliError> {
-        let Self { keys, changed, already, refused } = &self;
+        let Self { keys, changed, already, refused, .. } = &self;
         output::note(&format!(
             "{keys} keys: {changed} {done}, {already} unchanged, {} refused",
             refused.len()
         ));
-        for RefusedView { key_name, problem } in refused.iter().take(REFUSALS_SHOWN) {
+        for RefusedView { key_name, problem } in refused.iter().take(KEYS_SHOWN) {
             output::note(&format!("{key_name}: {problem}"));
         }
         output::show(format, &self, |_| String::new())?;
@@ -293,11 +295,13 @@ pub(crate) async fn import_all(args: &KeyImportAllArgs) -> Result<(), CliError> 
     // Read the file before any request is sent, so that its errors come first. It is read once for all keys.
     let mut claims = history(&args.eip3076, args.network.root()?)?;
     let client = connect(&args.operator)?;
-    let (mut names, mut requests, mut all) = (Vec::new(), Vec::new(), AllView::default());
+    let mut names = Vec::new();
+    let mut requests = Vec::new();
+    let mut not_in_file = Vec::new();
     for key in args.network.keys(&client).await? {
         let Some(claim) = claims.remove(&public_key(&key)?) else {
             if KeyState::of(&key) != KeyState::Retired {
-                all.leave_out(key, "not in the file: what it signed elsewhere is unknown");
+                not_in_file.push(key.name);
             }
             continue;
         };
@@ -313,12 +317,23 @@ pub(crate) async fn import_all(args: &KeyImportAllArgs) -> Result<(), CliError> 
     if !claims.is_empty() {
         output::note(&format!("{} keys of the file are not in the cluster", claims.len()));
     }
+    if !not_in_file.is_empty() {
+        output::note(&format!(
+            "warning: {} keys of the cluster are not in the file. If they signed elsewhere, import that history too",
+            not_in_file.len()
+        ));
+    }
+    for name in not_in_file.iter().take(KEYS_SHOWN) {
+        output::note(&format!("{name}: not in the file"));
+    }
+    let mut all = AllView { not_in_file: Some(not_in_file), ..AllView::default() };
     all.add(&names, client.import_claims(requests).await?);
     all.show(args.output, "raised")
 }
 
 pub(crate) async fn export_all(args: &KeyExportAllArgs) -> Result<(), CliError> {
-    let keys = args.network.keys(&connect(&args.operator)?).await?;
+    let client = connect(&args.operator)?;
+    let keys = args.network.keys(&client).await?;
     let in_use = keys.iter().filter(|key| !KeyState::of(key).stays_stopped()).count();
     if in_use > 0 {
         return Err(CliError::SomeInUse { in_use, keys: keys.len() });
@@ -327,73 +342,13 @@ pub(crate) async fn export_all(args: &KeyExportAllArgs) -> Result<(), CliError> 
         |key: &v1::Key| -> Result<_, CliError> { Ok((public_key(key)?, ethereum_record_from_wire(key)?)) };
     let records = keys.iter().map(record).collect::<Result<Vec<_>, _>>()?;
     let records = records.iter().map(|(key, record)| (key, record));
+    freeze::record_export(&client, &keys).await?;
     output::data(&(Interchange::of_records(args.network.root()?, records).to_json() + "\n"))
-}
-
-pub(crate) async fn freeze_all(args: &KeyFreezeAllArgs) -> Result<(), CliError> {
-    reason(&args.reason)?;
-    let client = connect(&args.operator)?;
-    let keys = args.network.keys(&client).await?;
-    // Skip frozen keys: a second freeze would replace the first reason.
-    let (stopped, in_use): (Vec<_>, Vec<_>) =
-        keys.into_iter().partition(|key| KeyState::of(key).stays_stopped());
-    let (names, requests) = state_requests(in_use, &args.reason);
-    let mut all = AllView { keys: stopped.len(), already: stopped.len(), ..AllView::default() };
-    all.add(&names, client.freeze_keys(requests).await?);
-    all.show(args.output, "frozen")
-}
-
-pub(crate) async fn unfreeze_all(args: &KeyUnfreezeAllArgs) -> Result<(), CliError> {
-    let KeyUnfreezeAllArgs { all: args, frozen_for, signed_nothing_elsewhere } = args;
-    reason(&args.reason)?;
-    let client = connect(&args.operator)?;
-    let mut keys = args.network.keys(&client).await?;
-    keys.retain(|key| frozen_reason(key).is_some_and(|reason| is_reason(reason, frozen_for)));
-    let mut all = AllView::default();
-    if !signed_nothing_elsewhere {
-        let (raised, others) = raised::split_raised(&client, keys).await?;
-        if !others.is_empty() {
-            output::note(&format!(
-                "{} keys stay frozen: no import raised them since they were frozen. If they signed elsewhere, run `interlock key \
-                    import-all`. If not, repeat this command with --signed-nothing-elsewhere",
-                others.len()
-            ));
-        }
-        others.into_iter().for_each(|key| all.leave_out(key, "not raised since it was frozen"));
-        keys = raised;
-    }
-    let (names, requests) = state_requests(keys, &args.reason);
-    all.add(&names, client.unfreeze_keys(requests).await?);
-    all.show(args.output, "unfrozen")
-}
-
-/// Whether an operator gave exactly this reason. The guard node puts the name of the operator before it.
-fn is_reason(written: &str, given: &str) -> bool {
-    let of_operator = written.strip_prefix("operator ").and_then(|rest| rest.split_once(": "));
-    of_operator.map_or(written, |(_, reason)| reason) == given
-}
-
-fn state_requests(keys: Vec<v1::Key>, reason: &str) -> (Vec<String>, Vec<v1::FreezeKeyRequest>) {
-    let request = |key: v1::Key| {
-        let reason = reason.to_owned();
-        (key.name, v1::FreezeKeyRequest { key_id: key.key_id, expected_version: key.version, reason })
-    };
-    keys.into_iter().map(request).unzip()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn the_whole_reason_is_compared() {
-        assert!(is_reason("operator ops: moving: to B", "moving: to B"));
-        for part in ["to B", "moving", "moving: to b", "moving: to B, later", ""] {
-            assert!(!is_reason("operator ops: moving: to B", part), "{part}");
-        }
-        assert!(!is_reason("operator ops: double-sign-while-moving", "moving"));
-        assert!(!is_reason("left its identity lease: import it", "import it"), "no operator gave it");
-    }
 
     /// Bug: the first attestation of a key without history was refused as a jump of 13 million slots.
     #[test]

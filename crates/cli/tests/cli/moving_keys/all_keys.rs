@@ -73,7 +73,7 @@ fn each_key_gets_its_own_history_and_only_a_retired_key_needs_none() {
     expect(&guard, "freeze-all --reason moving", [3, 1], &[]);
     let import = "import-all --eip3076 history --reason back";
     write_history(&guard, &[(2, [3_500, 108, 109]), (1, [3_300, 102, 103]), (5, [3_400, 105, 106])]);
-    expect(&guard, import, [2, 0], &[3]);
+    assert_eq!(expect(&guard, import, [2, 0], &[])["not_in_file"], json!([name(3)]));
     let far = [(1, [3_300, 102, 103]), (2, [3_500, 108, 90_000]), (3, [3_600, 111, 112])];
     write_history(&guard, &far);
     let view = expect(&guard, import, [1, 1], &[2]);
@@ -97,8 +97,31 @@ fn each_key_gets_its_own_history_and_only_a_retired_key_needs_none() {
     assert_eq!(listed(&guard).split_off(4), others);
 }
 
+/// Bug: after an incident, `unfreeze-all` left all keys frozen, although none had left.
 #[test]
-fn only_a_newer_attestation_since_the_freeze_lets_a_key_sign_again() {
+fn only_keys_that_may_have_been_exported_stay_frozen() {
+    let guard = with_keys(&[1, 2, 3, 4]);
+    // Earlier releases froze all keys in this way, and did not record an export.
+    done(&guard, &format!("key freeze {} --reason incident", name(1)));
+    expect(&guard, "freeze-all --reason incident", [3, 1], &[]);
+    let export = |key: u8| format!("key export {} --form eip3076", name(key));
+    done(&guard, &export(2));
+    // A viewer cannot record an export, so it gets no file.
+    for command in [export(3), all("export-all")] {
+        let ended = guard.scratch.run(&format!("{command} --config viewer.toml"));
+        assert!(ended.stderr.contains("IL-0044") && ended.stdout.is_empty(), "{ended:?}");
+    }
+    expect(&guard, "unfreeze-all --frozen-for incident --reason over", [2, 0], &[1, 2]);
+    assert_eq!(column(&guard, "state"), json!(["frozen", "frozen", "active", "active"]));
+
+    // This reason leaves no room for the note.
+    let long = "r".repeat(240);
+    expect(&guard, &format!("freeze-all --reason {long}"), [2, 2], &[]);
+    expect(&guard, &format!("unfreeze-all --frozen-for {long} --reason over"), [0, 0], &[3, 4]);
+}
+
+#[test]
+fn only_a_newer_attestation_since_the_freeze_lets_an_exported_key_sign_again() {
     let guard = with_keys(&[1, 2, 3, 4, 5]);
     write_list(&guard, &[6]);
     guard.json(&all("add-all --public-keys keys --signer alpha --never-signed --epoch 0"));
@@ -107,6 +130,7 @@ fn only_a_newer_attestation_since_the_freeze_lets_a_key_sign_again() {
     };
     import(5, "none", "110/111");
     expect(&guard, "freeze-all --reason moving", [6, 0], &[]);
+    done(&guard, &all("export-all"));
     import(1, "none", "0/100");
     import(2, "3300", "none");
     import(3, "none", "98/99");
@@ -120,6 +144,7 @@ fn only_a_newer_attestation_since_the_freeze_lets_a_key_sign_again() {
     assert_eq!(column(&guard, "state"), json!(["active", "frozen", "frozen", "active", "frozen", "frozen"]));
     // The imports before a second freeze say nothing about the time after it.
     expect(&guard, "freeze-all --reason moving", [2, 4], &[]);
+    done(&guard, &all("export-all"));
     expect(&guard, unfreeze, [0, 0], &[1, 2, 3, 4, 5, 6]);
     expect(&guard, &format!("{unfreeze} --signed-nothing-elsewhere"), [6, 0], &[]);
     assert_eq!(column(&guard, "state"), json!(vec!["active"; 6]));
@@ -192,7 +217,7 @@ fn after_a_restore_new_keys_sign_only_as_the_operator_stated() {
     let (waits, signs) = ("quarantined", "active");
     assert_eq!(column(&guard, "state"), json!([waits, waits, waits, signs, waits, waits, signs]));
     write_history(&guard, &[(4, [9, 1, 2]), (7, [9, 1, 2])]);
-    expect(&guard, "import-all --eip3076 history --reason r", [1, 1], &[1, 2, 3, 5, 6]);
+    expect(&guard, "import-all --eip3076 history --reason r", [1, 1], &[]);
 
     // A freeze outlasts the quarantine.
     done(&guard, &format!("key freeze {} --reason alarm", name(1)));

@@ -96,14 +96,42 @@ fn the_advice_after_a_restore_says_what_its_import_reports_and_leads_to_all_keys
     let (command, _reason) = command.strip_prefix("interlock ").unwrap().split_once(" --reason").unwrap();
     let (scratch, file) = (&validators.guard.scratch, "signed-before-restore.json");
     std::fs::copy(scratch.path("state-alpha").join(file), scratch.path(file)).unwrap();
-    let reported =
-        validators.guard.refused(&format!("{command} --reason r --config operator.toml"), 1, "IL-0250");
+    let reported = done(&validators.guard, &format!("{command} --reason r")).stderr;
     assert!(reported.contains("2 raised") && reported.contains("not in the file"), "{reported}");
-    let expected = advice.lines().find(|line| line.contains("not in the file"));
-    assert!(expected.is_some_and(|line| line.contains("IL-0250")), "{advice}");
+    assert!(advice.contains("not in the file"), "{advice}");
 
     let (exit, counts, notes) = validators.enroll("--repin");
     assert_eq!((exit, counts), (0, json!([2, 1, 0])), "{notes}");
+}
+
+#[test]
+fn a_key_that_its_signer_gave_up_during_the_freeze_stays_frozen() {
+    let validators = Validators::add();
+    let guard = &validators.guard;
+    assert_eq!(validators.enroll("").0, 0);
+    // Returns when the guard node has a report of exactly this many healthy keys.
+    let start_without = |number: u8, healthy: usize| {
+        std::fs::remove_file(guard.scratch.path(&format!("keys/{number}.yaml"))).unwrap();
+        let signer = Running::start(&guard.scratch, "signer start --config alpha.toml", "alpha.log");
+        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
+        while guard.json("cluster status")["signers"].to_string().matches("\"fit\":true").count() != healthy {
+            assert!(std::time::Instant::now() < deadline, "{}", guard.json("cluster status"));
+            std::thread::sleep(std::time::Duration::from_millis(50));
+        }
+        signer
+    };
+    let unfreeze = "key unfreeze-all --network hoodi --frozen-for incident --reason over";
+    let states =
+        || [1, 2, 3].map(|number| guard.json(&format!("key show {}", name(number)))["state"].clone());
+    let signer = start_without(1, 2);
+    done(guard, "key freeze-all --network hoodi --reason incident");
+    drop(signer);
+    let _signer = start_without(2, 1);
+    let refused = guard.refused(&format!("{unfreeze} --config operator.toml"), 1, "IL-0250");
+    assert!(refused.contains("signer alpha"), "{refused}");
+    assert_eq!(states(), ["active", "frozen", "active"], "the first key was gone before the freeze");
+    done(guard, &format!("{unfreeze} --signed-nothing-elsewhere"));
+    assert_eq!(states(), ["active"; 3]);
 }
 
 #[test]
