@@ -1,8 +1,9 @@
 # Three guard nodes in three regions, each behind its own rules, and the inventory for Ansible.
 
+# A copy of ../user-data, so that this folder works alone.
 module "user_data" {
   count          = var.package_url == null ? 0 : 1
-  source         = "../user-data"
+  source         = "./user-data"
   package_url    = var.package_url
   package_sha256 = var.package_sha256
 }

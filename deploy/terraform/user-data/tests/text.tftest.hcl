@@ -1,5 +1,5 @@
 variables {
-  package_url    = "https://example.org/interlock_0.1.0_amd64.deb"
+  package_url    = "https://example.org/interlock_0.2.0_amd64.deb"
   package_sha256 = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 }
 
@@ -16,13 +16,13 @@ run "installs_the_package" {
 
 run "refuses_a_password" {
   command = plan
-  variables { package_url = "https://me:secret@example.org/interlock_0.1.0_amd64.deb" }
+  variables { package_url = "https://me:secret@example.org/interlock_0.2.0_amd64.deb" }
   expect_failures = [var.package_url]
 }
 
 run "refuses_plain_http" {
   command = plan
-  variables { package_url = "http://example.org/interlock_0.1.0_amd64.deb" }
+  variables { package_url = "http://example.org/interlock_0.2.0_amd64.deb" }
   expect_failures = [var.package_url]
 }
 
