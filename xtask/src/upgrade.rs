@@ -8,7 +8,7 @@ use crate::{Outcome, cargo, workspace_root};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// The released version that users have.
+/// The oldest release that users have.
 const RELEASED: &str = "44eeead";
 
 #[derive(Debug, clap::Args)]

@@ -24,7 +24,7 @@ fn address<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Erro
 }
 
 /// Removes a user name, which has no effect, and expands a short IPv4 address such as `10.1` to `10.0.0.1`. `None`: the
-/// address has neither. Release 0.1.0 accepted both, and a signer with such an address must start after an upgrade.
+/// address has neither. Earlier releases accepted both, and a signer with such an address must start after an upgrade.
 fn normalize(address: &str) -> Option<String> {
     let without_user = address.rsplit_once('@').map(|(_, address)| address);
     let (host, port) = without_user.unwrap_or(address).rsplit_once(':')?;

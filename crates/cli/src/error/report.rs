@@ -42,7 +42,7 @@ impl ErrorView {
     fn print(&self, form: OutputFormat) -> ExitCode {
         let text = match form {
             OutputFormat::Table => self.text.clone(),
-            // Scripts for release 0.1.0 search stderr for the text. Newer ones read the last line.
+            // Scripts for the first release search stderr for the text. Newer ones read the last line.
             OutputFormat::Json => {
                 let json =
                     serde_json::to_string(self).expect("it has text keys and numbers, which JSON can hold");

@@ -3,7 +3,7 @@
 use interlock_http::{Target, TargetError};
 use std::net::Ipv6Addr;
 
-/// Checks an address at the start of a signer. An address with a password passes, because release 0.1.0 started with
+/// Checks an address at the start of a signer. An address with a password passes, because earlier releases started with
 /// it. The signer does not use such an address, and its log reports the problem.
 pub(crate) fn check(url: &str) -> Result<(), String> {
     match url.parse::<Target>() {
@@ -26,7 +26,7 @@ pub(crate) fn target_of(url: &str) -> Result<Target, String> {
     }
 }
 
-/// Adds the brackets around an IPv6 address, because release 0.1.0 did not need them. `None`: the URL has no such
+/// Adds the brackets around an IPv6 address, because earlier releases did not need them. `None`: the URL has no such
 /// address.
 fn with_ipv6_brackets(url: &str) -> Option<String> {
     let (scheme, rest) = url.split_once("://")?;
