@@ -35,7 +35,6 @@ mod webhook;
 pub use audit_wire::{audit_record_to_wire, stored_record_from_wire};
 pub use config::NodeConfig;
 pub use data::{FormatError, format, format_on, format_to_join, format_to_join_on};
-pub use failover::{LookCost, look_cost};
 pub use interlock_telemetry::http::TokenError;
 pub use raft::founders_digest;
 pub use restore::{

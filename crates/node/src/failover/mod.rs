@@ -23,7 +23,6 @@ mod alarm_news;
 mod alarms;
 mod attention;
 mod backoff;
-mod bench;
 mod blocked;
 mod candidates;
 mod cause;
@@ -64,7 +63,6 @@ mod worlds_tests;
 
 pub(crate) use alarm_news::{AlarmNews, News};
 pub(crate) use alarms::{Alarm, AlarmKind, Alarms, Ended, HeardAlarm};
-pub use bench::{LookCost, look_cost};
 pub(crate) use counts::FailoverCounts;
 pub(crate) use driver::{Driver, run};
 pub(crate) use seek::{Hearing, Seeker};

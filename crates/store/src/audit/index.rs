@@ -2,7 +2,7 @@
 //!
 //! The index only repeats what the segments contain. Each segment has its own pair of trees, so when retention removes
 //! a segment, its part of the index goes without a search. sled 0.34 uses several times its cache size in memory, and
-//! more with batches and a large cache (the soak test shows it). So the cache and the batches stay small, and the index
+//! more with batches and a large cache (measured under load). So the cache and the batches stay small, and the index
 //! contains only what makes queries fast. Adding a record to a tree costs more than deciding its command did. So the
 //! index of the newest segment stays in memory. When the segment is complete, the index enters the tree, once for each
 //! key.

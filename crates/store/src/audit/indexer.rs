@@ -19,7 +19,7 @@ const STEP_RECORDS: usize = 16 * 1024;
 const BUILDS_MAX: u32 = 3;
 
 /// Most entries that one process adds to the trees of the index. For each entry, sled 0.34 keeps about 7 bytes of
-/// memory until the process ends (the soak test shows it). After this limit, queries read the segments until the next
+/// memory until the process ends (measured under load). After this limit, queries read the segments until the next
 /// start.
 const ENTRIES_MAX: u64 = if cfg!(test) { 200 } else { 50_000_000 };
 
