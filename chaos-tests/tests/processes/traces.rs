@@ -2,10 +2,8 @@
 //! follower, and in the spans that all of them export to a collector.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::{Arc, Mutex};
 
+use interlock_testkit::collector::Collector;
 use serde_json::Value;
 
 use crate::world::{SIGNERS, World};
@@ -21,53 +19,8 @@ struct Span {
     span: Value,
 }
 
-/// Accepts OTLP in JSON over HTTP, like a collector. It ends with the process.
-struct Collector {
-    address: SocketAddr,
-    spans: Arc<Mutex<Vec<Span>>>,
-}
-
-impl Collector {
-    fn start() -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let (address, spans) = (listener.local_addr().unwrap(), Arc::new(Mutex::new(Vec::new())));
-        let all = Arc::clone(&spans);
-        std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
-                // A process may be killed while it is posting. That is no error here.
-                if let Some(body) = take(stream) {
-                    all.lock().unwrap().extend(read(&body));
-                }
-            }
-        });
-        Self { address, spans }
-    }
-
-    fn of_trace(&self, trace: &str) -> Vec<Span> {
-        let spans = self.spans.lock().unwrap();
-        spans.iter().filter(|span| span.span["traceId"] == trace).cloned().collect()
-    }
-}
-
-fn take(mut stream: TcpStream) -> Option<Value> {
-    let mut bytes = Vec::new();
-    let (from, length) = loop {
-        let mut some = [0; 8192];
-        let count = stream.read(&mut some).ok().filter(|count| *count > 0)?;
-        bytes.extend_from_slice(&some[..count]);
-        if let Some(end) = bytes.windows(4).position(|four| four == b"\r\n\r\n") {
-            let head = String::from_utf8(bytes[..end].to_vec()).ok()?.to_lowercase();
-            assert!(head.starts_with("post /v1/traces http/1.1"), "{head}");
-            let length = head.lines().find_map(|line| line.strip_prefix("content-length: "))?;
-            break (end + 4, length.parse::<usize>().ok()?);
-        }
-    };
-    let missing = (from + length).saturating_sub(bytes.len());
-    let mut rest = vec![0; missing];
-    stream.read_exact(&mut rest).ok()?;
-    bytes.extend(rest);
-    stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\nConnection: close\r\n\r\n{}").ok()?;
-    serde_json::from_slice(&bytes[from..from + length]).ok()
+fn spans_of_trace(collector: &Collector, trace: &str) -> Vec<Span> {
+    collector.posts().iter().flat_map(read).filter(|span| span.span["traceId"] == trace).collect()
 }
 
 fn read(body: &Value) -> Vec<Span> {
@@ -109,7 +62,7 @@ fn told_by(world: &World, node: u64, id: &str) -> BTreeSet<String> {
 fn one_approval_is_followed_through_signer_leader_and_followers() {
     let collector = Collector::start();
     let mut world = World::created(2);
-    let endpoint = ("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{}", collector.address));
+    let endpoint = ("OTEL_EXPORTER_OTLP_ENDPOINT", collector.url());
     let export = (endpoint.0, endpoint.1.as_str());
     let nodes: (&[&str], &[(&str, &str)]) = (&["--log-format", "json"], &[("RUST_LOG", NODE_LINES), export]);
     let signers: (&[&str], &[(&str, &str)]) =
@@ -130,7 +83,7 @@ fn one_approval_is_followed_through_signer_leader_and_followers() {
 
     let trace = format!("{:0>32}", id);
     let spans = world.wait("a whole trace at the collector", |_| {
-        let spans = collector.of_trace(&trace);
+        let spans = spans_of_trace(&collector, &trace);
         let names = |name: &str| spans.iter().filter(|span| span.span["name"] == name).count();
         let once = ["approve", "lead", "queue", "replicate", "answer"].iter().all(|name| names(name) == 1);
         let whole = once && names("apply") == 3;

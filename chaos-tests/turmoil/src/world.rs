@@ -117,7 +117,7 @@ impl World<'_> {
     fn create(seed: u64, directory: &Path) -> Result<Self, Box<dyn std::error::Error>> {
         let (plan, random) = Plan::of(seed, BROKEN_MS);
         trace::note(format_args!("{plan:?}"));
-        let authority = Authority::new(&directory.join("pki"))?;
+        let authority = Authority::new(&directory.join("pki"));
         let key = |index| Key::create(seed, index, key_name(index), directory);
         let keys: Vec<Key> = (0..plan.keys).map(key).collect::<Result<_, _>>()?;
         if let Some(threshold) = plan.threshold {
@@ -132,7 +132,7 @@ impl World<'_> {
             plan.key_names().skip(plan.keys).map(validator).collect::<Result<_, _>>()?;
         let guards = guard::create(&plan, &authority)?;
         let signers = signer::create(&plan, &keys, &authority, directory)?;
-        let files = authority.issue(&Identity::new("ops", Role::Operator)?)?;
+        let files = authority.issue(&Identity::new("ops", Role::Operator)?);
         let operator = Operator::new(&plan, &keys, &validators, files);
         let duties = Duties::of(&plan);
         let public_keys = validators.iter().map(|validator| hex::encode(validator.public_key));

@@ -3,7 +3,7 @@
 use super::*;
 use crate::blocking::BlockingClient;
 use hyper::header::AUTHORIZATION;
-use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
+use interlock_tls::test_ca::{Authority, Issued};
 use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -170,44 +170,20 @@ async fn neither_silence_nor_a_trickle_takes_longer_than_the_deadline() {
     assert!(begun.elapsed() < SETTINGS.timeout * 2);
 }
 
-/// A CA. It signs certificates for `localhost`.
-struct Authority {
-    params: CertificateParams,
-    key: KeyPair,
-}
-
-impl Authority {
-    fn new() -> Self {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        Self { params, key: KeyPair::generate().unwrap() }
-    }
-
-    fn pem(&self) -> String {
-        self.params.self_signed(&self.key).unwrap().pem()
-    }
-
-    fn sign(&self) -> (rcgen::Certificate, KeyPair) {
-        let key = KeyPair::generate().unwrap();
-        let params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
-        (params.signed_by(&key, &Issuer::from_params(&self.params, &self.key)).unwrap(), key)
-    }
-
-    /// A server that requires a client certificate of this CA.
-    fn server(&self) -> ServerConfig {
-        let mut roots = RootCertStore::empty();
-        roots.add(self.params.self_signed(&self.key).unwrap().der().clone()).unwrap();
-        let provider = Arc::new(ring::default_provider());
-        let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-        let (certificate, key) = self.sign();
-        let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
-        ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_client_cert_verifier(clients.build().unwrap())
-            .with_single_cert(vec![certificate.der().clone()], key)
-            .unwrap()
-    }
+/// A server for `localhost` that requires a client certificate of this CA.
+fn tls_server(authority: &Authority) -> ServerConfig {
+    let mut roots = RootCertStore::empty();
+    roots.add(authority.issuer.der().clone()).unwrap();
+    let provider = Arc::new(ring::default_provider());
+    let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
+    let Issued { certificate, key } = authority.sign(&["localhost"], |_| {});
+    let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(key.serialize_der()));
+    ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_client_cert_verifier(clients.build().unwrap())
+        .with_single_cert(vec![certificate.der().clone()], key)
+        .unwrap()
 }
 
 #[tokio::test]
@@ -219,10 +195,11 @@ async fn both_sides_show_certificates_and_a_stranger_gets_nothing() {
         std::fs::write(&path, text).unwrap();
         path
     };
-    let (our_file, other_file) = (file("ours.pem", ours.pem()), file("others.pem", others.pem()));
-    let (address, mut seen) = server(Some(ours.server()), &[OK]).await;
+    let (our_file, other_file) =
+        (file("ours.pem", ours.issuer.pem()), file("others.pem", others.issuer.pem()));
+    let (address, mut seen) = server(Some(tls_server(&ours)), &[OK]).await;
     let url = format!("https://localhost:{}/in?key=s3cret", address.port());
-    let (certificate, key) = ours.sign();
+    let Issued { certificate, key } = ours.sign(&["localhost"], |_| {});
     let (chain, key) = (certificate.pem(), key.serialize_pem());
     let settings = |authorities| Settings {
         authorities: Some(authorities),
@@ -256,7 +233,7 @@ fn files_that_hold_no_certificate_are_named() {
     let error = made(&Settings { authorities: Some(&empty), ..SETTINGS }).unwrap_err();
     assert!(error.to_string().contains("empty.pem"), "{error}");
     let authority = directory.path().join("ca.pem");
-    std::fs::write(&authority, Authority::new().pem()).unwrap();
+    std::fs::write(&authority, Authority::new().issuer.pem()).unwrap();
     let certificate = Some(ClientCertificate { chain: b"", key: b"s3cret" });
     let error = made(&Settings { authorities: Some(&authority), certificate, ..SETTINGS }).unwrap_err();
     assert!(matches!(&error, TargetError::ClientCertificate { .. }), "{error}");
@@ -279,13 +256,17 @@ fn a_thread_can_wait_for_it() {
 fn damaged_files_are_explained_in_plain_words() {
     let (directory, authority) = (tempfile::tempdir().unwrap(), Authority::new());
     let path = directory.path().join("ca.pem");
-    let (certificate, key) = authority.sign();
-    let (ca, chain, key) = (authority.pem(), certificate.pem(), key.serialize_pem());
+    let Issued { certificate, key } = authority.sign(&["localhost"], |_| {});
+    let (ca, chain, key) = (authority.issuer.pem(), certificate.pem(), key.serialize_pem());
     for (ca, chain, expected) in [
         (ca.clone() + &ca[..100], chain.clone(), "damaged or incomplete; restore"),
         (ca.clone(), chain[..100].to_owned(), "damaged or incomplete; restore"),
         (ca.clone(), String::new(), "has no certificate"),
-        (ca.clone(), authority.sign().0.pem(), "the key does not belong to it"),
+        (
+            ca.clone(),
+            authority.sign(&["localhost"], |_| {}).certificate.pem(),
+            "the key does not belong to it",
+        ),
     ] {
         std::fs::write(&path, ca).unwrap();
         let certificate = Some(ClientCertificate { chain: chain.as_bytes(), key: key.as_bytes() });
@@ -373,15 +354,16 @@ async fn each_usable_certificate_of_a_ca_file_counts() {
     const UNUSABLE: &str = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
     let (directory, ours) = (tempfile::tempdir().unwrap(), Authority::new());
     let path = directory.path().join("ca.pem");
-    let (address, _seen) = server(Some(ours.server()), &[OK]).await;
+    let (address, _seen) = server(Some(tls_server(&ours)), &[OK]).await;
     let url = format!("https://localhost:{}", address.port());
-    let (certificate, key) = ours.sign();
+    let Issued { certificate, key } = ours.sign(&["localhost"], |_| {});
     let (chain, key) = (certificate.pem(), key.serialize_pem());
     let certificate = Some(ClientCertificate { chain: chain.as_bytes(), key: key.as_bytes() });
     let settings = Settings { authorities: Some(&path), certificate, ..SETTINGS };
     std::fs::write(&path, UNUSABLE).unwrap();
     let error = Client::new(url.parse().unwrap(), &settings).unwrap_err();
     assert!(error.to_string().contains("no usable certificate"), "{error}");
-    std::fs::write(&path, [Authority::new().pem(), UNUSABLE.to_owned(), ours.pem()].concat()).unwrap();
+    std::fs::write(&path, [Authority::new().issuer.pem(), UNUSABLE.to_owned(), ours.issuer.pem()].concat())
+        .unwrap();
     assert_eq!(body(&client(&url, &settings)).await.unwrap(), "ok");
 }

@@ -10,7 +10,7 @@ use crate::proposer::Proposer;
 use crate::raft::{Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers, RulesAsker};
 use crate::service::Shared;
 use crate::sessions::KeyReport;
-use crate::test_nodes::{authority, eventually, issue};
+use crate::test_nodes::eventually;
 use interlock_core::book::RULES_NEWEST;
 use interlock_core::{Action, ClusterId, Command, Holder, KeyId, KeyRecord, Policy, State};
 use interlock_disk::SimDisk;
@@ -18,6 +18,7 @@ use interlock_proto::{Identity, Role};
 use interlock_store::{
     AuditOptions, Disk, Expected, FatalHook, FormatSpec, FoundingMember, StateHandle, Store, StoreOptions,
 };
+use interlock_tls::test_ca::CaDirectory;
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::path::Path;
@@ -68,7 +69,9 @@ impl LoneNode {
 
     async fn of(store: Store, state: Option<StateHandle>) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        let tls = crate::tls::load(&issue(dir.path(), &authority(dir.path()), 1), 1).unwrap();
+        let tls =
+            crate::tls::load(&CaDirectory::new(dir.path()).issue(&interlock_proto::Identity::node(1)), 1)
+                .unwrap();
         let local = LocalNode { cluster: CLUSTER, node_id: 1, incarnation: [1; 16], run: 1, founders: 1 };
         let (state, patience) = (state.unwrap_or(store.state), Duration::from_secs(60));
         let peers = Arc::new(Peers::new(local, store.flushed, store.peers));

@@ -11,6 +11,7 @@ use common::{Directory, acquire, add_key, directory, entry_of, files_below, log_
 use interlock_core::{AuditChain, LogPosition, Rule};
 use interlock_disk::sim::SplitMix;
 use interlock_store::{AuditReader, AuditRecord, ChainCheck, ChainReport, Gap, IndexStatus, Store};
+use interlock_testkit::wait::eventually;
 use openraft::storage::{
     RaftLogStorage as _, RaftLogStorageExt as _, RaftSnapshotBuilder as _, RaftStateMachine as _,
 };
@@ -36,15 +37,11 @@ fn timeless(mut records: Vec<AuditRecord>) -> Vec<AuditRecord> {
 /// Waits until the trail has reached the state, and returns its records.
 async fn settled(store: &Store) -> Vec<AuditRecord> {
     let applied = store.state.read(|applied| applied.state.applied());
-    let deadline = std::time::Instant::now() + DEADLINE;
-    loop {
+    eventually(&format!("the audit trail to reach {applied:?}"), async || {
         let records = store.audit.tail(1000).unwrap();
-        if records.last().map(|record| record.at) == applied {
-            return timeless(records);
-        }
-        assert!(std::time::Instant::now() < deadline, "the audit trail never reached {applied:?}");
-        tokio::time::sleep(std::time::Duration::from_millis(2)).await;
-    }
+        (records.last().map(|record| record.at) == applied).then(|| timeless(records))
+    })
+    .await
 }
 
 /// All retained records, read page by page.

@@ -15,7 +15,7 @@ use ed25519_dalek::SigningKey;
 use sha2::{Digest as _, Sha256};
 
 use crate::ports::{NoFreePort, free_port};
-use crate::process::{RunError, run_to_end};
+use crate::process::{ProcessSpec, RunError, run_to_end};
 
 const PEER_PORT: u16 = 7400;
 const CLIENT_PORT: u16 = 7401;
@@ -143,20 +143,8 @@ impl ClusterFiles {
         founders: &[Member],
         settings: &str,
     ) -> Result<PathBuf, FilesError> {
-        let Member { id, peers, clients, http } = member;
-        let tls = self.tls("node", &id.to_string())?;
-        let mut text = format!("node_id = {id}\ndata_dir = {data:?}\n{settings}{tls}");
-        text += &format!("\n[listen]\npeers = \"{peers}\"\nclients = \"{clients}\"\n");
-        if let Some(http) = http {
-            let beyond_loopback = if http.ip().is_loopback() { "" } else { "plain_http = true\n" };
-            text += &format!("http = \"{http}\"\n{beyond_loopback}");
-        }
-        for Member { id, peers, clients, .. } in founders {
-            text += &format!(
-                "\n[[member]]\nid = {id}\npeer_address = \"{peers}\"\nclient_address = \"{clients}\"\n"
-            );
-        }
-        self.write(format!("guard-{id}/node.toml"), &text)
+        let settings = format!("{settings}{}", self.tls("node", &member.id.to_string())?);
+        self.write(format!("guard-{}/node.toml", member.id), &node_config(member, data, founders, &settings))
     }
 
     /// Formats a founding member, and returns the cluster ID. The first member has none to give.
@@ -169,6 +157,14 @@ impl ClusterFiles {
     pub fn format_joiner(&self, config: &Path, cluster_id: &str) -> Result<(), FilesError> {
         run_to_end(self.format_command(config).args(["--join", "--cluster-id", cluster_id]))?;
         Ok(())
+    }
+
+    /// How to start a guard node.
+    #[must_use]
+    pub fn node_spec(&self, id: u64, config: &Path) -> ProcessSpec {
+        let name = format!("guard-{id}");
+        let spec = ProcessSpec::new(&name, &self.program, self.log(&name));
+        spec.argument("node").argument("start").argument("--config").argument(config)
     }
 
     pub fn write_operator(&self, name: &str, guards: &[Member]) -> Result<PathBuf, FilesError> {
@@ -217,9 +213,35 @@ impl ClusterFiles {
     }
 
     fn tls(&self, role: &str, name: &str) -> Result<String, FilesError> {
-        let Certificate { ca, cert, key } = self.certificate(role, name)?;
-        Ok(format!("\n[tls]\nca = {ca:?}\ncert = {cert:?}\nkey = {key:?}\n"))
+        self.certificate(role, name)?;
+        Ok(format!("\n{}", tls_section(&self.home, &format!("{role}-{name}"))))
     }
+}
+
+/// The section for the certificate of an owner such as `signer-alpha`, in the directory `pki` below `home`.
+#[must_use]
+pub fn tls_section(home: &Path, owner: &str) -> String {
+    let ca = home.join("pki/ca.pem");
+    let cert = home.join(format!("pki/{owner}.pem"));
+    let key = home.join(format!("pki/{owner}.key"));
+    format!("[tls]\nca = {ca:?}\ncert = {cert:?}\nkey = {key:?}\n")
+}
+
+/// The configuration of a guard node. `settings` is further TOML, and includes the section `[tls]`.
+#[must_use]
+pub fn node_config(member: &Member, data: &Path, founders: &[Member], settings: &str) -> String {
+    let Member { id, peers, clients, http } = member;
+    let mut text = format!("node_id = {id}\ndata_dir = {data:?}\n{settings}");
+    text += &format!("[listen]\npeers = \"{peers}\"\nclients = \"{clients}\"\n");
+    if let Some(http) = http {
+        let beyond_loopback = if http.ip().is_loopback() { "" } else { "plain_http = true\n" };
+        text += &format!("http = \"{http}\"\n{beyond_loopback}");
+    }
+    for Member { id, peers, clients, .. } in founders {
+        text +=
+            &format!("[[member]]\nid = {id}\npeer_address = \"{peers}\"\nclient_address = \"{clients}\"\n");
+    }
+    text
 }
 
 #[must_use]

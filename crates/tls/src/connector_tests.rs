@@ -1,7 +1,8 @@
 //! A connector with a real socket.
 
 use crate::Speaks;
-use crate::tests::{Authority, YEAR, files, place};
+use crate::test_ca::Authority;
+use crate::tests::{YEAR, files, place};
 use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tower_service::Service as _;

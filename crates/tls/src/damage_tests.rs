@@ -1,6 +1,7 @@
 //! The error for a damaged file names the file, the cause and the remedy.
 
-use crate::tests::{Authority, YEAR, files, place};
+use crate::test_ca::Authority;
+use crate::tests::{YEAR, files, place};
 use crate::{certificates_in, facts_of, revoked_in};
 
 const SIGNER: &str = "alpha.signer.interlock";

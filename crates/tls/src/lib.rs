@@ -21,6 +21,8 @@ mod handshake;
 mod material;
 mod owner;
 mod renew;
+#[cfg(any(test, feature = "test-ca"))]
+pub mod test_ca;
 mod trust;
 
 pub use address::{DialAddress, host_and_port};

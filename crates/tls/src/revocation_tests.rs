@@ -1,8 +1,10 @@
 //! When a revocation takes effect: on SIGHUP, during a handshake, and on each open connection.
 
 use crate::guarded::{AllOpen, Guarded, Open};
-use crate::tests::{Authority, YEAR, files, place};
+use crate::test_ca::Authority;
+use crate::tests::{YEAR, files, place};
 use crate::{Look, Speaks};
+use interlock_testkit::wait::eventually;
 use std::io::{ErrorKind, IoSlice};
 use std::pin::pin;
 use std::sync::Arc;
@@ -54,12 +56,7 @@ async fn each_sighup_reads_the_files_without_waiting_for_the_schedule() {
             let hangup = format!("kill -s HUP {}", std::process::id());
             assert!(std::process::Command::new("sh").args(["-c", &hangup]).status().unwrap().success());
         }
-        let used = async {
-            while material.status().renewals < number {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(30), used).await.expect("the new list is used");
+        eventually("the new list", async || material.status().renewals >= number).await;
     }
 }
 

@@ -1,90 +1,38 @@
 //! Files as they occur on real machines: valid, damaged, renewed, revoked.
 
+use crate::test_ca::{Authority, Issued, write_private};
 use crate::{Look, Of, Speaks, TlsError, TlsFiles, TlsMaterial, revoked_in};
 use interlock_proto::{Identity, Role};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, CertifiedIssuer, DnType,
-    ExtendedKeyUsagePurpose, IsCa, KeyIdMethod, KeyPair, KeyUsagePurpose, RevokedCertParams, SerialNumber,
-};
-use std::io::Write as _;
-use std::os::unix::fs::{OpenOptionsExt as _, PermissionsExt as _};
+use interlock_testkit::wait::eventually;
+use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyPair, SerialNumber};
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 use time::OffsetDateTime;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-pub(crate) struct Authority {
-    pub(crate) issuer: CertifiedIssuer<'static, KeyPair>,
-}
-
-pub(crate) struct Issued {
-    certificate: rcgen::Certificate,
-    key: KeyPair,
-    serial: SerialNumber,
-}
-
 impl Authority {
-    pub(crate) fn new() -> Self {
-        Self::named("first")
-    }
-
-    fn named(name: &str) -> Self {
-        let mut params = CertificateParams::new(Vec::new()).unwrap();
-        params.distinguished_name.push(DnType::CommonName, name);
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let issuer = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-        Self { issuer }
-    }
-
     pub(crate) fn issue(&self, name: &str, serial: u64, ends_in: time::Duration) -> Issued {
         self.issue_with(name, serial, |params| params.not_after = OffsetDateTime::now_utc() + ends_in)
     }
 
     fn issue_with(&self, name: &str, serial: u64, change: impl FnOnce(&mut CertificateParams)) -> Issued {
-        let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
-        let serial = SerialNumber::from(serial);
-        params.serial_number = Some(serial.clone());
-        params.not_before = OffsetDateTime::now_utc() - time::Duration::days(400);
-        params.not_after = OffsetDateTime::now_utc() + YEAR;
-        change(&mut params);
-        let key = KeyPair::generate().unwrap();
-        let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        Issued { certificate, key, serial }
+        self.sign(&[name], |params| {
+            params.serial_number = Some(SerialNumber::from(serial));
+            params.not_before = OffsetDateTime::now_utc() - time::Duration::days(400);
+            params.not_after = OffsetDateTime::now_utc() + YEAR;
+            change(params);
+        })
     }
 
     pub(crate) fn list(&self, number: u64, revoked: &[&Issued]) -> String {
-        let now = OffsetDateTime::now_utc();
-        let entry = |issued: &&Issued| RevokedCertParams {
-            serial_number: issued.serial.clone(),
-            revocation_time: now,
-            reason_code: None,
-            invalidity_date: None,
-        };
-        CertificateRevocationListParams {
-            this_update: now,
-            next_update: now + time::Duration::days(1),
-            crl_number: SerialNumber::from(number),
-            issuing_distribution_point: None,
-            revoked_certs: revoked.iter().map(entry).collect(),
-            key_identifier_method: KeyIdMethod::Sha256,
-        }
-        .signed_by(&self.issuer)
-        .unwrap()
-        .pem()
-        .unwrap()
+        self.revocation_list(number, revoked.iter().map(|issued| issued.certificate.pem()))
     }
 }
 
 pub(crate) fn files(directory: &Path, stem: &str) -> TlsFiles {
     let file = |ending: &str| directory.join(format!("{stem}{ending}"));
     TlsFiles { ca: file("-ca.pem"), cert: file(".pem"), key: file(".key") }
-}
-
-fn write_private(path: &Path, text: &str) {
-    let _absent = std::fs::remove_file(path);
-    let mut file = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).unwrap();
-    file.write_all(text.as_bytes()).unwrap();
 }
 
 pub(crate) fn place(files: &TlsFiles, ca: &str, issued: &Issued) {
@@ -468,15 +416,8 @@ async fn files_are_checked_again_and_again_even_after_a_refusal() {
     let material = files.load().unwrap();
     std::fs::write(&files.ca, "").unwrap();
     let _fresh = tokio::spawn(material.clone().keep_fresh(Duration::from_millis(5)));
-    let followed = async {
-        while material.status().refused < 2 {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-        let stolen = authority.issue("beta.signer.interlock", 8, YEAR);
-        std::fs::write(&files.ca, authority.issuer.pem() + &authority.list(1, &[&stolen])).unwrap();
-        while material.status().revoked == 0 {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), followed).await.expect("the new list is used");
+    eventually("two refusals", async || material.status().refused >= 2).await;
+    let stolen = authority.issue("beta.signer.interlock", 8, YEAR);
+    std::fs::write(&files.ca, authority.issuer.pem() + &authority.list(1, &[&stolen])).unwrap();
+    eventually("the new list", async || material.status().revoked > 0).await;
 }

@@ -7,6 +7,7 @@ use crate::servers::Server;
 use crate::site::Site;
 use crate::slow_sync::Syncs;
 use interlock_bench::Client;
+use interlock_tls::test_ca::Authority;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use tonic::client::Grpc;
@@ -39,19 +40,17 @@ struct Files {
 }
 
 fn certificates(directory: &Path, site: &Site) -> Outcome<(Files, ClientTlsConfig)> {
-    let mut authority = rcgen::CertificateParams::new(Vec::new())?;
-    authority.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    let authority_key = rcgen::KeyPair::generate()?;
-    let authority_pem = authority.self_signed(&authority_key)?.pem();
-    let issuer = rcgen::Issuer::new(authority, authority_key);
-    let mut names: Vec<String> = (0..site.members()).map(|index| site.ip(index)).collect::<Outcome<_>>()?;
+    let addresses: Vec<String> = (0..site.members()).map(|index| site.ip(index)).collect::<Outcome<_>>()?;
+    let mut names: Vec<&str> = addresses.iter().map(String::as_str).chain(["localhost"]).collect();
     names.dedup();
-    names.push("localhost".to_owned());
-    let mut own = rcgen::CertificateParams::new(names)?;
-    own.extended_key_usages =
-        vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth, rcgen::ExtendedKeyUsagePurpose::ClientAuth];
-    let key = rcgen::KeyPair::generate()?;
-    let (own_pem, key_pem) = (own.signed_by(&key, &issuer)?.pem(), key.serialize_pem());
+    let authority = Authority::new();
+    let own = authority.sign(&names, |params| {
+        params.extended_key_usages =
+            vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth, rcgen::ExtendedKeyUsagePurpose::ClientAuth];
+    });
+    let authority_pem = authority.issuer.pem();
+    let own_pem = own.certificate.pem();
+    let key_pem = own.key.serialize_pem();
     let write = |name: &str, text: &str| -> Outcome<String> {
         let path = directory.join(name);
         std::fs::write(&path, text)?;

@@ -64,9 +64,9 @@ const ARROWS: [Arrow; 29] = [
     arrow(SHARES, &[], &[]),
     arrow(PROTO, &[CORE], &[]),
     arrow(STORE, &[CORE, DISK, HOST], &[TESTKIT]),
-    arrow(HTTP, &[HOST], &[]),
-    arrow(TELEMETRY, &[HTTP], &[]),
-    arrow(TLS, &[HOST, PROTO], &[]),
+    arrow(HTTP, &[HOST], &[TLS]),
+    arrow(TELEMETRY, &[HTTP], &[TESTKIT]),
+    arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
     arrow(NODE, &[CORE, DISK, HOST, PROTO, STORE, TELEMETRY, TLS], &[AGENT, CLIENT, TESTKIT]),
     arrow(CLIENT, &[CORE, PROTO, TLS], &[NODE, DISK, STORE, TESTKIT]),
     arrow(
@@ -90,7 +90,7 @@ const ARROWS: [Arrow; 29] = [
         ],
         &[PRIVVAL, STORE, TESTKIT],
     ),
-    arrow(COMPARE, &[BENCH, CHAINS, CORE, CLIENT, HOST, TESTKIT], &[]),
+    arrow(COMPARE, &[BENCH, CHAINS, CORE, CLIENT, HOST, TLS, TESTKIT], &[]),
     arrow(
         "chaos-tests",
         &[CORE, TESTKIT],
@@ -99,7 +99,7 @@ const ARROWS: [Arrow; 29] = [
     arrow("interlock-model", &[CORE], &[]),
     arrow(
         TURMOIL,
-        &[CORE, DISK, HOST, PROTO, STORE, NODE, CLIENT, SIGNER, HTTP, TOYCHAIN, CHECKER, CHAOS, TESTKIT],
+        &[CORE, DISK, HOST, PROTO, STORE, NODE, CLIENT, SIGNER, HTTP, TLS, TOYCHAIN, CHECKER, CHAOS, TESTKIT],
         &[],
     ),
     arrow(FUZZ, &[CORE, CHAINS, PRIVVAL, PROTO, STORE, DISK, NODE, SIGNER, TLS, SHARES], &[]),

@@ -1,12 +1,12 @@
 //! A guard node on a simulated host: its disk, its configuration, and the process that restarts on them.
 
 use crate::hosts::{Clock, Health};
-use crate::pki::{Authority, PkiError};
+use crate::pki::Authority;
 use crate::plan::{Plan, guard_name};
 use interlock_core::ClusterId;
 use interlock_disk::{Disk as _, SimDisk};
 use interlock_node::config::{
-    Failover, LeaderFollows, Limits, Listen, Member, Metrics, NodeConfig, Storage, Timing, TlsFiles,
+    Failover, LeaderFollows, Limits, Listen, Member, Metrics, NodeConfig, Storage, Timing,
 };
 use interlock_node::{FormatError, format_on, format_to_join_on, start_on};
 use interlock_proto::Identity;
@@ -52,7 +52,7 @@ pub(crate) fn create(plan: &Plan, authority: &Authority) -> Result<Vec<Guard>, C
         let joins = id > plan.guards;
         let members = if joins { Vec::new() } else { founders.clone() };
         let disk = SimDisk::new();
-        let config = config(plan, id, authority, members)?;
+        let config = config(plan, id, authority, members);
         match cluster.filter(|_| joins) {
             Some(cluster) => format_to_join_on(&disk, &config, cluster)?,
             None => cluster = Some(format_on(&disk, &config, cluster)?),
@@ -69,8 +69,6 @@ pub(crate) fn create(plan: &Plan, authority: &Authority) -> Result<Vec<Guard>, C
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CreateError {
     #[error(transparent)]
-    Pki(#[from] PkiError),
-    #[error(transparent)]
     Format(#[from] FormatError),
     #[error(transparent)]
     Disk(interlock_disk::DiskError),
@@ -80,14 +78,13 @@ pub(crate) fn member(id: u64) -> Member {
     Member { id, peer_address: peer_address(id), client_address: client_address(id) }
 }
 
-fn config(plan: &Plan, id: u64, authority: &Authority, member: Vec<Member>) -> Result<NodeConfig, PkiError> {
-    let files = authority.issue(&Identity::node(id))?;
+fn config(plan: &Plan, id: u64, authority: &Authority, member: Vec<Member>) -> NodeConfig {
     let everywhere = |port| SocketAddr::from(([0, 0, 0, 0], port));
-    Ok(NodeConfig {
+    NodeConfig {
         node_id: id,
         cluster_id: None,
         data_dir: PathBuf::from(DATA),
-        tls: TlsFiles { ca: files.ca, cert: files.cert, key: files.key },
+        tls: authority.issue(&Identity::node(id)),
         listen: Listen {
             peers: everywhere(PEER_PORT),
             clients: everywhere(CLIENT_PORT),
@@ -109,7 +106,7 @@ fn config(plan: &Plan, id: u64, authority: &Authority, member: Vec<Member>) -> R
         metrics: Metrics::default(),
         limits: Limits::default(),
         webhook: None,
-    })
+    }
 }
 
 /// The process. It never returns; it ends with its host.

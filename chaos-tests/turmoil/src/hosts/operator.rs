@@ -4,7 +4,6 @@
 use crate::hosts::guard::{client_address, peer_address};
 use crate::hosts::other_client::OtherClient;
 use crate::keys::{Key, Validator};
-use crate::pki::Files;
 use crate::plan::{Plan, signer_name};
 use interlock_client::{Channels, GuardEndpoint, KeySelector, OperatorClient, TlsFiles};
 use interlock_core::book::RULES_NEWEST;
@@ -64,7 +63,7 @@ pub(crate) enum Order {
 
 /// The operator, as the world sees it.
 pub(crate) struct Operator {
-    files: Files,
+    files: TlsFiles,
     guards: Vec<u64>,
     keys: Rc<Vec<v1::AddKeyRequest>>,
     validators: Rc<Vec<v1::AddKeyRequest>>,
@@ -76,7 +75,7 @@ pub(crate) struct Operator {
 }
 
 impl Operator {
-    pub(crate) fn new(plan: &Plan, keys: &[Key], validators: &[Validator], files: Files) -> Operator {
+    pub(crate) fn new(plan: &Plan, keys: &[Key], validators: &[Validator], files: TlsFiles) -> Operator {
         let (orders, inbox) = unbounded_channel();
         let signers: Vec<String> = (0..plan.signers).map(signer_name).collect();
         let add = |(key, window): (&Key, &u64)| v1::AddKeyRequest {
@@ -153,9 +152,8 @@ impl Operator {
     }
 }
 
-fn connect(files: &Files, guards: &[u64]) -> Result<OperatorClient, Box<dyn std::error::Error>> {
-    let Files { ca, cert, key } = files.clone();
-    let tls = TlsFiles { ca, cert, key }.load()?;
+fn connect(files: &TlsFiles, guards: &[u64]) -> Result<OperatorClient, Box<dyn std::error::Error>> {
+    let tls = files.load()?;
     let endpoint = |id: &u64| GuardEndpoint { id: *id, address: client_address(*id) };
     let endpoints: Vec<GuardEndpoint> = guards.iter().map(endpoint).collect();
     Ok(OperatorClient::new(Channels::new(&endpoints, &tls)?, PATIENCE))

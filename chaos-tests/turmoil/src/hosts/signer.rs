@@ -3,7 +3,7 @@
 use crate::hosts::guard::client_address;
 use crate::hosts::{Clock, Health, client};
 use crate::keys::Key;
-use crate::pki::{Authority, PkiError};
+use crate::pki::Authority;
 use crate::plan::{COSIGNER_PORT, Plan, chain_host, chain_port, signer_name};
 use interlock_disk::SimDisk;
 use interlock_proto::{Identity, IdentityError, Role};
@@ -36,8 +36,6 @@ pub(crate) struct SignerHost {
 /// Why the signers were not made.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CreateError {
-    #[error(transparent)]
-    Pki(#[from] PkiError),
     #[error(transparent)]
     Identity(#[from] IdentityError),
     #[error("a signer's configuration: {0}")]
@@ -72,7 +70,7 @@ pub(crate) fn create(
 
 /// As its operator would write it: what every signer needs.
 fn process_text(plan: &Plan, authority: &Authority, name: &str) -> Result<String, CreateError> {
-    let files = authority.issue(&Identity::new(name, Role::Signer)?)?;
+    let files = authority.issue(&Identity::new(name, Role::Signer)?);
     let mut text = format!(
         "state_dir = '/state'\n[tls]\nca = '{}'\ncert = '{}'\nkey = '{}'\n",
         files.ca.display(),

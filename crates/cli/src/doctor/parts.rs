@@ -235,7 +235,7 @@ async fn check_health(address: SocketAddr) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::io::{BufRead as _, BufReader, Write as _};
+    use interlock_testkit::http_server::Server;
 
     #[test]
     fn a_certificate_is_a_warning_in_its_last_month_and_wrong_in_its_last_week() {
@@ -258,16 +258,10 @@ mod tests {
             ("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 9\r\n\r\nno leader", "WRONG"),
             ("", "WRONG"),
         ] {
-            let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-            let address = listener.local_addr().ok();
-            std::thread::spawn(move || {
-                let (mut stream, _) = listener.accept().unwrap();
-                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-                let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-                assert!(head[0].starts_with("GET /readyz "), "{head:?}");
-                stream.write_all(answer.as_bytes()).unwrap();
-            });
+            let server = Server::start(|_| answer.to_owned());
+            let address = Some(server.address);
             let findings = check_process("node", Some(&process), &[address], address).await;
+            assert_eq!(server.end()[0].what, "GET /readyz");
             let results: Vec<_> = findings.iter().map(|found| (found.check, found.result)).collect();
             assert_eq!(results, [(PROCESS, "good"), (HEALTH, expected)], "{findings:?}");
         }

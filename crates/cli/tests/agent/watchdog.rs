@@ -1,5 +1,6 @@
 //! The watchdog process alone. The test takes the place of the agent.
 
+use interlock_testkit::wait::until;
 use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, Command, Stdio};
@@ -60,7 +61,7 @@ impl Watchdog {
     fn line(&self, name: &str) -> String {
         let path = self.directory.path().join(name);
         let read = || std::fs::read_to_string(&path).unwrap_or_default();
-        wait(name, || read().ends_with('\n'));
+        until(name, || read().ends_with('\n'));
         let line = read().trim().to_owned();
         std::fs::remove_file(&path).unwrap();
         line
@@ -75,14 +76,6 @@ impl Drop for Watchdog {
             std::thread::sleep(Duration::from_millis(5));
         }
         let _ended = (self.process.kill(), self.process.wait());
-    }
-}
-
-fn wait(what: &str, done: impl Fn() -> bool) {
-    let start = Instant::now();
-    while !done() {
-        assert!(start.elapsed() < PATIENCE, "waited for {what}");
-        std::thread::sleep(Duration::from_millis(5));
     }
 }
 
@@ -124,11 +117,7 @@ fn a_hook_that_runs_too_long_is_killed() {
     let is_child = |process: std::fs::DirEntry| {
         std::fs::read_to_string(process.path().join("status")).is_ok_and(|status| status.contains(&parent))
     };
-    let deadline = Instant::now() + PATIENCE;
-    while std::fs::read_dir("/proc").unwrap().flatten().any(is_child) {
-        assert!(Instant::now() < deadline, "the hook still runs");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    until("the end of the hook", || !std::fs::read_dir("/proc").unwrap().flatten().any(is_child));
 }
 
 #[test]
@@ -136,7 +125,7 @@ fn nothing_of_a_hook_outlives_its_end_or_the_next_order() {
     let mut watchdog = Watchdog::start("sleep 600 & echo $! > pid");
     assert_eq!(watchdog.ask(&hook("on_gain", LONG_MS)), hook_ended("on_gain", true, "exit code 0"));
     let id = watchdog.line("pid");
-    wait("the end of the hook's child", || !exists(&id));
+    until("the end of the hook's child", || !exists(&id));
     for (order, report) in [
         (hook("on_lose", LONG_MS), hook_ended("on_lose", true, "exit code 0")),
         (json!({"Terminate": {"order": 4, "limit_ms": LONG_MS}}), json!({"Gone": {"order": 4}})),
@@ -145,7 +134,7 @@ fn nothing_of_a_hook_outlives_its_end_or_the_next_order() {
         watchdog.send(&hook("on_gain", LONG_MS));
         let id = watchdog.line("pid");
         assert_eq!(watchdog.ask(&order), report);
-        wait("the end of the hook", || !exists(&id));
+        until("the end of the hook", || !exists(&id));
     }
 }
 

@@ -2,13 +2,13 @@
 
 use crate::host::Host;
 use crate::signed::Signed;
+use interlock_testkit::files::{ClusterFiles, Member, tls_section};
 use interlock_testkit::link::Link;
-use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
 use std::fmt::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
@@ -18,6 +18,9 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
 const SIGNS_FOR_A_WHILE: usize = 25;
 /// Long enough for a busy machine to renew the lease, and to kill in time.
 pub(crate) const TTL_MS: u64 = 6_000;
+/// Long timeouts, because the machine may be busy.
+const NODE_SETTINGS: &str = "[timing]\nheartbeat_interval_ms = 200\nelection_timeout_min_ms = 1000\n\
+                             election_timeout_max_ms = 2000\n[failover]\nheartbeat_timeout_ms = 3000\n";
 
 /// The validator and the hooks of a host.
 #[derive(Debug, Clone, Default)]
@@ -46,19 +49,18 @@ impl World {
     pub(crate) fn start_with(nodes: u64, ttl_ms: u64) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let signed = Signed::new(directory.path());
-        let (cluster_id, clients, started) = (String::new(), Vec::new(), Vec::new());
-        let mut world = Self { directory, ttl_ms, cluster_id, clients, nodes: started, signed };
-        world.issue(nodes);
-        world.format(nodes);
-        for id in 1..=nodes {
-            let spec =
-                ProcessSpec::new(format!("node-{id}"), interlock(), world.path(&format!("node-{id}.log")))
-                    .argument("node")
-                    .argument("start")
-                    .argument("--config")
-                    .argument(world.path(&format!("node-{id}.toml")));
-            world.nodes.push(spec.start().unwrap());
+        let files = ClusterFiles::create(&interlock(), directory.path()).unwrap();
+        let member = |id| Member { http: None, ..Member::on_free_ports(id).unwrap() };
+        let members: Vec<Member> = (1..=nodes).map(member).collect();
+        let (cluster_id, configs) = files.found(&members, |_| NODE_SETTINGS.to_owned()).unwrap();
+        files.write_operator("ops", &members).unwrap();
+        for name in ["alpha", "beta"] {
+            files.certificate("signer", name).unwrap();
         }
+        let clients = members.iter().map(|member| member.clients.to_string()).collect();
+        let nodes =
+            (1..).zip(&configs).map(|(id, config)| files.node_spec(id, config).start().unwrap()).collect();
+        let world = Self { directory, ttl_ms, cluster_id, clients, nodes, signed };
         world.wait("a leader", |world| world.try_run("cluster raise-rules --config operator.toml").is_ok());
         world.wait("rules of identity leases", |world| {
             let raised = world.try_run("cluster raise-rules --config operator.toml --output json");
@@ -94,44 +96,6 @@ impl World {
         self.try_run(line).unwrap()
     }
 
-    fn issue(&self, nodes: u64) {
-        self.run("pki init --dir pki");
-        let ids: Vec<String> = (1..=nodes).map(|id| id.to_string()).collect();
-        let nodes = ids.iter().map(|id| ("node", id.as_str()));
-        for (role, name) in nodes.chain([("operator", "ops"), ("signer", "alpha"), ("signer", "beta")]) {
-            self.run(&format!("pki issue --dir pki --role {role} --name {name}"));
-        }
-    }
-
-    fn format(&mut self, nodes: u64) {
-        let address = || format!("127.0.0.1:{}", free_port().unwrap());
-        let members: Vec<[String; 2]> = (0..nodes).map(|_| [address(), address()]).collect();
-        let mut list = String::new();
-        for ([peers, clients], id) in members.iter().zip(1..) {
-            writeln!(
-                list,
-                "[[member]]\nid = {id}\npeer_address = \"{peers}\"\nclient_address = \"{clients}\""
-            )
-            .unwrap();
-        }
-        for ([peers, clients], id) in members.iter().zip(1..) {
-            let text = format!(
-                "node_id = {id}\ndata_dir = \"data-{id}\"\n{}[listen]\npeers = \"{peers}\"\nclients = \"{clients}\"\n\
-                 [timing]\nheartbeat_interval_ms = 200\nelection_timeout_min_ms = 1000\n\
-                 election_timeout_max_ms = 2000\n\
-                 [failover]\nheartbeat_timeout_ms = 3000\n{list}",
-                tls(Path::new(""), &format!("node-{id}")),
-            );
-            self.write(&format!("node-{id}.toml"), &text);
-            let known = if id == 1 { String::new() } else { format!(" --cluster-id {}", self.cluster_id) };
-            let printed = self.run(&format!("node format --config node-{id}.toml{known}"));
-            self.cluster_id = printed.trim().to_owned();
-        }
-        self.clients = members.into_iter().map(|[_, clients]| clients).collect();
-        let guards = guards(&self.clients);
-        self.write("operator.toml", &(tls(Path::new(""), "operator-ops") + &guards));
-    }
-
     /// Writes the configuration and the files of a host. Call this before its agent starts.
     pub(crate) fn prepare(&self, name: &'static str, setup: &Setup, addresses: &[String]) -> PathBuf {
         let directory = self.path(name);
@@ -153,7 +117,7 @@ impl World {
             "key = \"val\"\ncluster_id = \"{}\"\nstate_dir = \"state\"\n{mode}\n[lease]\nttl_ms = {}\n{}{}{}",
             self.cluster_id,
             self.ttl_ms,
-            tls(self.directory.path(), &format!("signer-{name}")),
+            tls_section(self.directory.path(), &format!("signer-{name}")),
             guards(addresses),
             fill(sections),
         );
@@ -167,7 +131,7 @@ impl World {
             "cluster_id = \"{}\"\n[lease]\nttl_ms = {}\n{}{}",
             self.cluster_id,
             self.ttl_ms,
-            tls(self.directory.path(), &format!("signer-{signer}")),
+            tls_section(self.directory.path(), &format!("signer-{signer}")),
             guards(&self.clients)
         )
     }
@@ -204,7 +168,7 @@ impl World {
 
     fn logs(&self) -> String {
         let mut logs = String::new();
-        for name in ["node-1", "alpha", "beta"] {
+        for name in ["logs/guard-1", "alpha", "beta"] {
             let text = std::fs::read_to_string(self.path(&format!("{name}.log"))).unwrap_or_default();
             let from = text.lines().count().saturating_sub(25);
             writeln!(logs, "--- {name}").unwrap();
@@ -253,12 +217,6 @@ impl Drop for World {
 
 pub(crate) fn interlock() -> PathBuf {
     PathBuf::from(env!("CARGO_BIN_EXE_interlock"))
-}
-
-fn tls(directory: &Path, owner: &str) -> String {
-    let pki = directory.join("pki");
-    let pki = pki.display();
-    format!("[tls]\nca = \"{pki}/ca.pem\"\ncert = \"{pki}/{owner}.pem\"\nkey = \"{pki}/{owner}.key\"\n")
 }
 
 fn guards(addresses: &[String]) -> String {

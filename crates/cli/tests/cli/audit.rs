@@ -1,10 +1,11 @@
 //! The commands about the audit trail, from a running node and from its files.
 
 use crate::guard::Guard;
+use interlock_testkit::wait::until;
 use std::io::{BufRead as _, BufReader};
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -128,11 +129,11 @@ fn a_long_trail_is_read_to_its_end_and_early_damage_is_reported() {
     guard.json("key add-all --network mainnet --public-keys keys --never-signed --signer alpha");
     for source in ["--config operator.toml", "--data-dir data"] {
         let run = |command: &str| guard.scratch.run(&format!("audit {command} {source}")).stdout;
-        let deadline = Instant::now() + PATIENCE;
         // The node writes its audit trail after it has answered.
-        while lines(&run("verify --output json"))[0]["records"] != before + 1_010 {
-            assert!(Instant::now() < deadline, "{source}: {}", run("verify"));
-        }
+        until(&format!("all records with {source}"), || {
+            let report = run("verify --output json");
+            if lines(&report)[0]["records"] == before + 1_010 { Ok(()) } else { Err(report) }
+        });
         assert_eq!(run("export").lines().count() as u64, before + 1_010, "{source}");
         assert!(run(REPORT).contains(&format!("\n{} records of ", before + 1_010)), "{source}");
     }

@@ -3,15 +3,13 @@
 use crate::guard::{Guard, Running, guard_section, tls, write_node};
 use crate::support::Scratch;
 use crate::validator::{CHAIN, Validator, write_key, write_signer};
+use interlock_testkit::wait::until;
 use serde_json::{Value, json};
 use std::process::Child;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
-
-/// Longest wait for anything.
-const PATIENCE: Duration = Duration::from_secs(60);
+use std::time::Duration;
 
 /// A chain of two validator nodes with one key. A height ends when either node has its signature.
 struct Chain {
@@ -45,11 +43,8 @@ impl Chain {
 
     /// Waits for three more heights.
     fn goes_on(&self) {
-        let (from, deadline) = (self.height.load(Ordering::SeqCst), Instant::now() + PATIENCE);
-        while self.height.load(Ordering::SeqCst) < from + 3 {
-            assert!(Instant::now() < deadline, "the chain stands at height {from}");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        let from = self.height.load(Ordering::SeqCst);
+        until(&format!("three heights after {from}"), || self.height.load(Ordering::SeqCst) >= from + 3);
     }
 
     /// Call this before the signers end.
@@ -89,14 +84,11 @@ fn world() -> (Guard, [Running; 2], Chain) {
 
 /// Repeats a command that is refused until the standby has caught up.
 fn once_caught_up(guard: &Guard, line: &str) -> Value {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+    until(line, || {
         let ended = guard.scratch.run(&format!("{line} --config operator.toml --output json"));
-        if ended.code == 0 {
-            return serde_json::from_str(&ended.stdout).unwrap();
-        }
-        assert!(ended.stderr.contains("no standby is ready") && Instant::now() < deadline, "{ended:?}");
-    }
+        assert!(ended.code == 0 || ended.stderr.contains("no standby is ready"), "{ended:?}");
+        if ended.code == 0 { Ok(serde_json::from_str(&ended.stdout).unwrap()) } else { Err(ended.stderr) }
+    })
 }
 
 fn lines(text: &str) -> Vec<Value> {
@@ -160,10 +152,9 @@ fn a_drill_without_a_healthy_standby_moves_nothing() {
     chain.end();
     let [alpha, beta] = signers;
     drop(beta);
-    let deadline = Instant::now() + PATIENCE;
-    while guard.json("cluster status")["signers"].as_array().unwrap().len() > 1 {
-        assert!(Instant::now() < deadline, "beta's session does not end");
-    }
+    until("the end of beta's session", || {
+        guard.json("cluster status")["signers"].as_array().unwrap().len() <= 1
+    });
     let before = guard.json("key show val");
     let message = guard.refused("drill val --config operator.toml", 1, "IL-0046");
     assert!(message.contains("beta is not connected"), "{message}");
@@ -173,9 +164,7 @@ fn a_drill_without_a_healthy_standby_moves_nothing() {
     assert_eq!(guard.json("key show val")["epoch"], before["epoch"]);
     drop(alpha);
     // The key is neither frozen nor retired, so an outage of its signers must be shown.
-    while guard.json("key list")[0]["troubles"][0]["kind"] != "holder_gone" {
-        assert!(Instant::now() < deadline, "alpha's session does not end");
-    }
+    until("the end of alpha's session", || guard.json("key list")[0]["troubles"][0]["kind"] == "holder_gone");
     let list = guard.scratch.run("key list --config viewer.toml");
     assert!(list.code == 0 && list.stdout.contains("active, CANNOT SIGN"), "{list:?}");
     let explained = guard.scratch.run("key explain val --config viewer.toml").stdout;
@@ -250,8 +239,7 @@ fn follow(guard: &Guard) -> Follow {
 impl Follow {
     /// Waits until the output contains these grants.
     fn until(mut self, guard: &Guard, grants: &[Value]) {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
+        until("the grants", || {
             let text = std::fs::read_to_string(guard.scratch.path("events.out")).unwrap();
             let whole: String =
                 text.lines().filter(|line| line.ends_with('}')).map(|line| format!("{line}\n")).collect();
@@ -262,11 +250,11 @@ impl Follow {
                     .collect()
             };
             if places(&lines(&whole)) == places(grants) {
-                break;
+                return Ok(());
             }
-            assert!(Instant::now() < deadline && self.0.try_wait().unwrap().is_none(), "{text}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            assert!(self.0.try_wait().unwrap().is_none(), "{text}");
+            Err(text)
+        });
     }
 }
 

@@ -1,12 +1,10 @@
 //! Runs a guard cluster of one node for other tests. They check what operators and signers meet on a healthy cluster.
 
 use crate::support::Scratch;
-use interlock_testkit::ports::free_port;
+use interlock_testkit::files::{Member, node_config, tls_section};
+use interlock_testkit::wait::until;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
-
-/// Far longer than an election takes on a busy machine.
-const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A process that ends with the test.
 pub(crate) struct Running(Child);
@@ -48,14 +46,7 @@ impl Running {
 
     /// Waits until it has ended, and returns its exit code.
     pub(crate) fn ended(&mut self) -> i32 {
-        let deadline = Instant::now() + READY_TIMEOUT;
-        loop {
-            if let Some(status) = self.0.try_wait().unwrap() {
-                return status.code().expect("it ended by itself");
-            }
-            assert!(Instant::now() < deadline, "it did not end");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        until("the end of a process", || self.0.try_wait().unwrap()).code().expect("it ended by itself")
     }
 }
 
@@ -68,24 +59,27 @@ pub(crate) struct Guard {
 }
 
 pub(crate) fn tls(owner: &str) -> String {
-    format!("[tls]\nca = \"pki/ca.pem\"\ncert = \"pki/{owner}.pem\"\nkey = \"pki/{owner}.key\"\n")
+    tls_section(Path::new(""), owner)
 }
 
-/// Writes `<name>.toml` for a node; returns its client address.
+/// A guard node on free ports, without a status page.
+pub(crate) fn member(id: u64) -> Member {
+    Member { http: None, ..Member::on_free_ports(id).unwrap() }
+}
+
+/// Writes `<name>.toml` for a node.
+pub(crate) fn write_member(scratch: &Scratch, name: &str, own: &Member, data: &str, founders: &[Member]) {
+    let tls = tls(&format!("node-{}", own.id));
+    scratch.write(&format!("{name}.toml"), &node_config(own, Path::new(data), founders, &tls));
+}
+
+/// Writes `<name>.toml` for a node whose other members never start; returns its client address.
 pub(crate) fn write_node(scratch: &Scratch, name: &str, id: u64, data: &str, members: &[u64]) -> String {
-    let address = || format!("127.0.0.1:{}", free_port().unwrap());
-    let (peers, clients) = (address(), address());
-    let mut text = format!("node_id = {id}\ndata_dir = \"{data}\"\n{}", tls(&format!("node-{id}")));
-    text += &format!("[listen]\npeers = \"{peers}\"\nclients = \"{clients}\"\n");
-    for member in members {
-        let (peers, clients) =
-            if *member == id { (peers.clone(), clients.clone()) } else { (address(), address()) };
-        text += &format!(
-            "[[member]]\nid = {member}\npeer_address = \"{peers}\"\nclient_address = \"{clients}\"\n"
-        );
-    }
-    scratch.write(&format!("{name}.toml"), &text);
-    clients
+    let own = member(id);
+    let founders: Vec<Member> =
+        members.iter().map(|other| if *other == id { own } else { member(*other) }).collect();
+    write_member(scratch, name, &own, data, &founders);
+    own.clients.to_string()
 }
 
 impl Guard {
@@ -113,29 +107,20 @@ impl Guard {
     }
 
     pub(crate) fn wait_for_leader(&self) {
-        let deadline = Instant::now() + READY_TIMEOUT;
-        loop {
+        until("a leader", || {
             let ended = self.scratch.run("cluster status --config operator.toml --output json");
-            let view: Option<serde_json::Value> = serde_json::from_str(&ended.stdout).ok();
-            if view.is_some_and(|view| view["leader"] == 1) {
-                return;
-            }
-            let log = std::fs::read_to_string(self.scratch.path("node.log")).unwrap();
-            assert!(Instant::now() < deadline, "no leader: {ended:?}\n{log}");
-        }
+            let view: serde_json::Value = serde_json::from_str(&ended.stdout).unwrap_or_default();
+            let log = std::fs::read_to_string(self.scratch.path("node.log")).unwrap_or_default();
+            view["leader"].as_u64().ok_or_else(|| format!("{ended:?}\n{log}"))
+        });
     }
 
     /// Waits until the log of a process contains this text.
     pub(crate) fn wait_for_log(&self, log: &str, part: &str) {
-        let deadline = Instant::now() + READY_TIMEOUT;
-        loop {
+        until(&format!("{part:?} in {log}"), || {
             let text = std::fs::read_to_string(self.scratch.path(log)).unwrap();
-            if text.contains(part) {
-                return;
-            }
-            assert!(Instant::now() < deadline, "{log} lacks {part:?}: {text}");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+            if text.contains(part) { Ok(()) } else { Err(text) }
+        });
     }
 
     /// Runs a command that must succeed. Returns its JSON.

@@ -6,13 +6,9 @@ use crate::support::Scratch;
 use crate::validator::{CHAIN, write_key};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use interlock_testkit::http_server::{Server, response};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
-use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
-use std::thread::JoinHandle;
 
 const NEWEST: u64 = 500;
 const OTHER: &str = "0101010101010101010101010101010101010101";
@@ -96,46 +92,13 @@ impl Tale {
     }
 }
 
-/// A simulated CometBFT node. It answers one request on each connection.
-struct Node {
-    address: SocketAddr,
-    asked: Arc<Mutex<Vec<String>>>,
-    over: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
-}
-
-impl Node {
-    fn start(mut tale: Tale) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap();
-        let (asked, over) = (Arc::<Mutex<Vec<String>>>::default(), Arc::<AtomicBool>::default());
-        let (paths, ends) = (Arc::clone(&asked), Arc::clone(&over));
-        let thread = std::thread::spawn(move || {
-            for _ in 0..tale.answers {
-                let (mut stream, _) = listener.accept().unwrap();
-                if ends.load(Ordering::SeqCst) {
-                    return;
-                }
-                let mut request = [0; 1024];
-                let read = stream.read(&mut request).unwrap();
-                let request = std::str::from_utf8(&request[..read]).unwrap();
-                let path = request.strip_prefix("GET ").unwrap().split_once(" HTTP/1.1\r\n").unwrap().0;
-                paths.lock().unwrap().push(path.to_owned());
-                tale.newest += u64::from(tale.grows && path == "/status");
-                write!(stream, "HTTP/1.0 200 OK\r\n\r\n{}", tale.answer(path)).unwrap();
-            }
-        });
-        Self { address, asked, over, thread: Some(thread) }
-    }
-
-    /// Stops the node. Returns the requests that it got.
-    fn end(mut self) -> Vec<String> {
-        self.over.store(true, Ordering::SeqCst);
-        // This connection wakes the thread of the node, so that it ends. A node that has ended already refuses it.
-        let _woken = TcpStream::connect(self.address);
-        self.thread.take().unwrap().join().unwrap();
-        std::mem::take(&mut *self.asked.lock().unwrap())
-    }
+/// Starts a simulated CometBFT node.
+fn chain_node(mut tale: Tale) -> Server {
+    Server::start_for(tale.answers, move |request| {
+        let path = request.what.strip_prefix("GET ").unwrap();
+        tale.newest += u64::from(tale.grows && path == "/status");
+        response("200 OK", &tale.answer(path).to_string())
+    })
 }
 
 /// A restored cluster whose keys `val` and `baker` are quarantined; the address of `val`.
@@ -194,22 +157,22 @@ fn a_quarantine_is_lifted_only_by_a_whole_span_without_a_signature() {
         (Tale { answers: 0, ..clean() }, 3, "IL-0083", "refused"),
     ] {
         let told = format!("{tale:?}");
-        let node = Node::start(tale);
-        let error = guard.refused(&lift("val", &format!("http://{}", node.address), 100), exit, code);
+        let node = chain_node(tale);
+        let error = guard.refused(&lift("val", &node.url(), 100), exit, code);
         node.end();
         assert!(error.contains(part), "{told}: {error}");
         assert!(code != "IL-0085" || error.contains(&address), "{told}: {error}");
         assert_eq!(guard.json("key show val")["state"], "quarantined", "{told}");
     }
 
-    let node = Node::start(clean());
-    let url = format!("http://{}", node.address);
+    let node = chain_node(clean());
+    let url = node.url();
     let other_protocol = guard.refused(&lift("baker", &url, 10), 2, "IL-0005");
     assert!(other_protocol.contains("tezos"), "{other_protocol}");
     let lifted = guard.scratch.run(&lift("val", &url, 100));
     let words = format!("no signature in 100 blocks, heights 401 to 500, checked with {url}");
     assert!(lifted.code == 0 && lifted.stderr.contains(&words), "{lifted:?}");
-    let mut asked = node.end();
+    let mut asked: Vec<_> = node.end().iter().map(|request| request.what.replace("GET ", "")).collect();
     asked.retain(|path| !path.starts_with("/validators"));
     asked[1..].sort();
     let commits = (401..=500).map(|height| format!("/commit?height={height}"));
@@ -224,8 +187,8 @@ fn a_quarantine_is_lifted_only_by_a_whole_span_without_a_signature() {
 #[test]
 fn a_signature_older_than_the_span_does_not_count() {
     let (guard, address) = restored();
-    let node = Node::start(Tale::signed(NEWEST - 10, 2, &address));
-    let url = format!("http://{}", node.address);
+    let node = chain_node(Tale::signed(NEWEST - 10, 2, &address));
+    let url = node.url();
     guard.refused(&lift("val", &url, 11), 1, "IL-0085");
     let lifted = guard.scratch.run(&lift("val", &url, 10));
     node.end();
@@ -242,7 +205,7 @@ fn a_stopped_validator_is_known_by_new_blocks() {
     let address = hex::encode_upper(&digest[..20]);
     let check = |tale: Tale| {
         let wait = if tale.grows { 30 } else { 1 };
-        let node = Node::start(tale);
+        let node = chain_node(tale);
         let line = format!("key check-stopped --validator key.json --wait {wait} --comet-rpc");
         let ended = scratch.run(&format!("{line} http://{}", node.address));
         node.end();

@@ -3,9 +3,9 @@
 
 use crate::guard::{Guard, Running};
 use crate::validator::{CHAIN, Validator, write_key, write_signer};
+use interlock_testkit::wait::until;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 /// The file of a watermark has two slots, which are written in turn. This limit covers the first slot and half of the
 /// second. So one of the next two writes fails, while all other writes of a signer still fit.
@@ -52,10 +52,7 @@ fn a_signer_that_cannot_write_its_watermark_ends_with_5_and_signs_after_a_new_st
     let signer = Running::start(&guard.scratch, start, "again.log");
     validator.accept();
     // A lease that had a holder before goes only to a signer whose validator node sends requests.
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while let Err(refused) = validator.prevote(4, 1) {
-        assert!(Instant::now() < deadline, "it does not sign again: {refused}");
-    }
+    until("a signature", || validator.prevote(4, 1));
 
     // This kills the signer. The validator node then asks the new process for the same vote, as if it had got no
     // answer.

@@ -1,10 +1,9 @@
 //! After a majority is lost permanently, a new cluster starts from the data of one surviving node. This node may not
 //! know the newest signatures.
 
-use crate::guard::{Guard, Running, guard_section, tls, write_node};
+use crate::guard::{Guard, Running, guard_section, member, tls, write_member, write_node};
 use crate::support::Scratch;
 use crate::validator::{CHAIN, Validator, write_key, write_signer};
-use interlock_testkit::ports::free_port;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -12,20 +11,11 @@ const IDS: [u64; 3] = [1, 2, 3];
 
 /// Writes `node-<id>.toml` for three nodes that know one another; returns their client addresses.
 fn write_nodes(scratch: &Scratch) -> BTreeMap<u64, String> {
-    let address = || format!("127.0.0.1:{}", free_port().unwrap());
-    let addresses: BTreeMap<u64, [String; 2]> = IDS.map(|id| (id, [address(), address()])).into();
-    let members: String = addresses
-        .iter()
-        .map(|(id, [peers, clients])| {
-            format!("[[member]]\nid = {id}\npeer_address = \"{peers}\"\nclient_address = \"{clients}\"\n")
-        })
-        .collect();
-    for (id, [peers, clients]) in &addresses {
-        let head = format!("node_id = {id}\ndata_dir = \"data-{id}\"\n{}", tls(&format!("node-{id}")));
-        let listen = format!("[listen]\npeers = \"{peers}\"\nclients = \"{clients}\"\n");
-        scratch.write(&format!("node-{id}.toml"), &(head + &listen + &members));
+    let members = IDS.map(member);
+    for own in &members {
+        write_member(scratch, &format!("node-{}", own.id), own, &format!("data-{}", own.id), &members);
     }
-    addresses.into_iter().map(|(id, [_, clients])| (id, clients)).collect()
+    members.iter().map(|own| (own.id, own.clients.to_string())).collect()
 }
 
 fn guards(clients: &BTreeMap<u64, String>) -> String {
@@ -67,23 +57,9 @@ pub(crate) fn three_nodes() -> (Guard, BTreeMap<u64, Running>, String) {
     scratch.write("operator.toml", &(tls("operator-ops") + &guards));
     let start = |id| Running::start(scratch, &format!("node start --config node-{id}.toml"), "nodes.log");
     let nodes = IDS.map(|id| (id, start(id))).into();
-    guard.wait_for_some_leader();
+    guard.wait_for_leader();
     guard.cluster_id = first;
     (guard, nodes, guards)
-}
-
-impl Guard {
-    fn wait_for_some_leader(&self) {
-        let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
-        loop {
-            let ended = self.scratch.run("cluster status --config operator.toml --output json");
-            let view: Option<serde_json::Value> = serde_json::from_str(&ended.stdout).ok();
-            if view.is_some_and(|view| view["leader"].is_u64()) {
-                return;
-            }
-            assert!(std::time::Instant::now() < deadline, "no leader: {ended:?}");
-        }
-    }
 }
 
 #[test]
@@ -108,7 +84,7 @@ fn a_cluster_forced_up_from_a_minority_that_lags_does_not_double_sign() {
     let recover = "node recover --config recovered.toml --from data-3 --reason flood";
     guard.refused(&format!("{recover} {floors}"), 5, "IL-0023");
     drop(nodes.remove(&3));
-    guard.wait_for_some_leader();
+    guard.wait_for_leader();
     guard.wait_for_holder("alpha");
     for height in 9..=13 {
         assert_eq!(primary.prevote(height, 1), Ok(()));
@@ -135,7 +111,7 @@ fn a_cluster_forced_up_from_a_minority_that_lags_does_not_double_sign() {
     let section = guard_section(clients).replace("id = 1", "id = 3");
     scratch.write("operator.toml", &(tls("operator-ops") + &section));
     guard.node = Some(Running::start(scratch, "node start --config recovered.toml", "recovered.log"));
-    guard.wait_for_some_leader();
+    guard.wait_for_leader();
     write_signer(scratch, "beta", &section, &standby);
     assert_eq!(scratch.run("signer enroll --repin --config beta.toml").code, 0);
     assert_eq!(guard.json("key show val")["state"], "quarantined");

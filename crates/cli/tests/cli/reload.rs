@@ -3,10 +3,8 @@
 
 use crate::guard::{Guard, Running};
 use crate::validator::{CHAIN, Validator, write_key, write_signer};
+use interlock_testkit::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
-use std::time::{Duration, Instant};
-
-const PATIENCE: Duration = Duration::from_secs(60);
 
 fn hang_up(process: &Running) {
     let id = Pid::from_raw(i32::try_from(process.id()).unwrap()).unwrap();
@@ -16,16 +14,11 @@ fn hang_up(process: &Running) {
 /// Repeats SIGHUP until the log shows a reload. A process that has just started already survives SIGHUP, but does not
 /// react to it yet.
 fn hang_up_until_it_looks(guard: &Guard, process: &Running, log: &str) {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+    until(&format!("a reload in {log}"), || {
         hang_up(process);
         let text = std::fs::read_to_string(guard.scratch.path(log)).unwrap();
-        if text.contains("SIGHUP: reloading certificates") {
-            return;
-        }
-        assert!(Instant::now() < deadline, "{log}: {text}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
+        if text.contains("SIGHUP: reloading certificates") { Ok(()) } else { Err(text) }
+    });
 }
 
 fn renew(guard: &Guard, role: &str, name: &str) {

@@ -7,6 +7,7 @@ use interlock_privval::{
     Timestamp, Vote,
 };
 use interlock_testkit::files::{public_key_text, validator_key_file};
+use interlock_testkit::wait::until;
 use interlock_toychain::SigningKey;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
@@ -119,14 +120,12 @@ pub(crate) fn write_signer(scratch: &Scratch, signer: &str, guards: &str, valida
 impl Guard {
     /// Waits until this signer holds the lease of `val`.
     pub(crate) fn wait_for_holder(&self, signer: &str) {
-        let deadline = std::time::Instant::now() + PATIENCE;
-        loop {
+        until(&format!("{signer} to hold the lease"), || {
             let key = self.json("key show val");
-            if key["holder"] == signer {
-                return;
-            }
-            assert!(std::time::Instant::now() < deadline, "{key}\n{}", self.json("cluster status"));
-        }
+            (key["holder"] == signer)
+                .then_some(())
+                .ok_or_else(|| format!("{key}\n{}", self.json("cluster status")))
+        });
     }
 
     pub(crate) fn guards(&self) -> String {

@@ -2,34 +2,7 @@
 
 use crate::guard::write_node;
 use crate::support::Scratch;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::TcpListener;
-
-/// Answers one request with this status. Returns the address, and the body of the request.
-fn receiver(status: &'static str) -> (String, std::thread::JoinHandle<String>) {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}/s3cret", listener.local_addr().unwrap());
-    let got = std::thread::spawn(move || {
-        let mut stream = BufReader::new(listener.accept().unwrap().0);
-        let mut length = 0;
-        loop {
-            let mut line = String::new();
-            stream.read_line(&mut line).unwrap();
-            match line.to_lowercase().strip_prefix("content-length: ") {
-                Some(found) => length = found.trim().parse().unwrap(),
-                None if line.trim().is_empty() => break,
-                None => {}
-            }
-        }
-        let mut body = vec![0; length];
-        stream.read_exact(&mut body).unwrap();
-        let answer =
-            format!("HTTP/1.1 {status}\r\nContent-Length: 13\r\nConnection: close\r\n\r\ninvalid_token");
-        stream.get_mut().write_all(answer.as_bytes()).unwrap();
-        String::from_utf8(body).unwrap()
-    });
-    (url, got)
-}
+use interlock_testkit::http_server::{Server, response};
 
 #[test]
 fn a_test_message_arrives_or_the_answer_is_shown() {
@@ -42,11 +15,12 @@ fn a_test_message_arrives_or_the_answer_is_shown() {
     assert!(missing.code == 2 && missing.stderr.contains("the section [webhook] is missing"), "{missing:?}");
 
     for (status, code) in [("200 OK", 0), ("403 Forbidden", 3)] {
-        let (url, got) = receiver(status);
+        let receiver = Server::start(move |_| response(status, "invalid_token"));
+        let url = format!("{}/s3cret", receiver.url());
         let section = format!("\n[webhook]\nformat = \"slack\"\nurl = \"{url}\"\n");
         scratch.write("node.toml", &(without.clone() + &section));
         let ended = scratch.run("node test-webhook --config node.toml");
-        let text = got.join().unwrap();
+        let text = String::from_utf8(receiver.end().remove(0).body).unwrap();
         assert!(text.contains("Test: sent by `interlock node test-webhook`"), "{text}");
         assert_eq!(ended.code, code, "{ended:?}");
         assert!(!ended.stderr.contains("s3cret"), "{ended:?}");

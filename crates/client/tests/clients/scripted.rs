@@ -6,11 +6,11 @@ use futures::{FutureExt as _, StreamExt as _};
 use interlock_client::fake_guard::{PATIENCE, Pki};
 use interlock_client::{Channels, GuardEndpoint, OperatorClient};
 use interlock_proto::{CountingCodec, Identity, NotCommitted, Role, not_committed, v1};
+use interlock_testkit::wait::eventually;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
-use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::TcpListenerStream;
@@ -208,10 +208,5 @@ pub(crate) fn denied(rule: u32) -> v1::Denied {
 
 /// Waits until `condition` holds.
 pub(crate) async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let holds = async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    assert_eq!(tokio::time::timeout(PATIENCE, holds).await.ok(), Some(()), "waited in vain for {what}");
+    eventually(what, async || condition()).await;
 }

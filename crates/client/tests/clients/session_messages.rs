@@ -12,6 +12,7 @@ use interlock_core::{Digest, Epoch, Holder, Incarnation, KeyId, SignerId};
 use interlock_proto::v1::session_event::Kind;
 use interlock_proto::v1::session_request;
 use interlock_proto::{HolderSignature, Role, lease_to_wire, position_to_wire, timestamp_to_wire, v1};
+use interlock_tls::test_ca::Authority;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout};
@@ -121,11 +122,10 @@ impl World {
 
 /// Its certificate ends earlier than all others, so the end of the CAs is not that of the signer's certificate.
 fn trust_a_second_authority(nodes: &Nodes) {
-    let mut params = rcgen::CertificateParams::new(Vec::new()).unwrap();
-    params.distinguished_name.push(rcgen::DnType::CommonName, "second");
-    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
-    params.not_after = rcgen::date_time_ymd(3000, 1, 1);
-    let second = params.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+    let second = Authority::with(&rcgen::PKCS_ECDSA_P256_SHA256, |params| {
+        params.not_after = rcgen::date_time_ymd(3000, 1, 1)
+    })
+    .issuer;
     std::fs::write(nodes.pki.files("alpha", Role::Signer).ca, nodes.pki.ca_pem() + &second.pem()).unwrap();
 }
 

@@ -9,6 +9,7 @@ use interlock_core::{ClusterId, Epoch, Incarnation, KeyId, State};
 use interlock_proto::Role;
 use interlock_proto::v1::GetKeyRequest;
 use interlock_proto::v1::guard_client::GuardClient;
+use interlock_testkit::wait::eventually;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -66,12 +67,7 @@ async fn a_grant_reaches_the_view_and_the_leader_is_learnt() {
     assert!(after.log_index > before.log_index);
 
     // Only the leader itself reports that it is the leader.
-    let learnt = async {
-        while world.leader.leader() != Some(1) {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, learnt).await.expect("the leader was not learnt");
+    eventually("the leader to be known", async || world.leader.leader() == Some(1)).await;
 }
 
 #[tokio::test]
@@ -190,16 +186,8 @@ async fn never_used(world: World) {
         repeat: interlock_client::Repeat::Always,
     };
     // When every node is barred, the client has no node to ask.
-    let barred = async {
-        loop {
-            let selector = interlock_client::KeySelector::Id(world.key);
-            let answer = interlock_client::get_key(&world.leader, &selector, limits).await;
-            if answer.is_err() {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, barred).await.expect("the nodes are still used");
+    let selector = interlock_client::KeySelector::Id(world.key);
+    let is_refused = async || interlock_client::get_key(&world.leader, &selector, limits).await.is_err();
+    eventually("the nodes to be out of use", is_refused).await;
     assert_eq!(*world.sessions.view(world.key).unwrap().borrow(), None);
 }

@@ -11,6 +11,7 @@ use interlock_proto::v1::guard_client::GuardClient;
 use interlock_proto::v1::operator_client::OperatorClient;
 use interlock_proto::v1::{self, session_request};
 use interlock_proto::{Identity, Role};
+use interlock_testkit::http;
 use interlock_tls::{Look, TlsError};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -22,12 +23,10 @@ use tonic::{Code, Streaming};
 const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 async fn get(address: SocketAddr, path: &str) -> Option<String> {
-    let mut stream = TcpStream::connect(address).await.ok()?;
-    let request = format!("GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.ok()?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.ok()?;
-    Some(answer)
+    http::try_send(address, &format!("GET {path}"), "Host: 127.0.0.1\r\n", "")
+        .await
+        .ok()
+        .map(|page| page.body)
 }
 
 async fn metric(address: SocketAddr, series: &str) -> Option<f64> {

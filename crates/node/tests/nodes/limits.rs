@@ -5,6 +5,7 @@ use futures::FutureExt as _;
 use interlock_node::config::Limits;
 use interlock_proto::v1::operator_client::OperatorClient;
 use interlock_proto::{Identity, Role, not_committed_of, v1};
+use interlock_testkit::http;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -26,11 +27,7 @@ async fn cluster(change: impl Fn(&mut Limits)) -> Cluster {
 }
 
 async fn refusals(cluster: &Cluster, reason: &str) -> f64 {
-    let mut stream = TcpStream::connect(cluster.configs[0].listen.http.unwrap()).await.unwrap();
-    let request = b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n";
-    stream.write_all(request).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
+    let (_, answer) = http::ask(cluster.configs[0].listen.http.unwrap(), "GET /metrics", "").await;
     let series = format!("interlock_door_refusals_total{{reason=\"{reason}\"}} ");
     answer.lines().find_map(|line| line.strip_prefix(series.as_str())).unwrap().parse().unwrap()
 }

@@ -6,10 +6,9 @@ use crate::support::{Cluster, eventually, free_address};
 use interlock_node::{StartError, TokenError, start};
 use interlock_proto::v1;
 use interlock_proto::v1::operator_client::OperatorClient;
+use interlock_testkit::http;
 use std::collections::BTreeMap;
 use std::path::Path;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 async fn cluster() -> Cluster {
     let mut cluster = Cluster::formatted();
@@ -26,14 +25,7 @@ async fn cluster() -> Cluster {
 
 /// The status and the body of an answer.
 async fn get(cluster: &Cluster, index: usize, path: &str) -> (u16, String) {
-    let mut stream = TcpStream::connect(cluster.configs[index].listen.http.unwrap()).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-    (status, body.to_owned())
+    http::ask(cluster.configs[index].listen.http.unwrap(), &format!("GET {path}"), "").await
 }
 
 /// Values by series, and the type of each metric.

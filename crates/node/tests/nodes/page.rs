@@ -6,10 +6,9 @@ use crate::support::signer::{Signer, add_key, approved, committed, denied_rule, 
 use crate::support::{Cluster, eventually, free_address};
 use interlock_client::{Channels, GuardEndpoint, OperatorClient};
 use interlock_proto::{Identity, Role, v1};
+use interlock_testkit::http;
 use serde_json::Value;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// If this reason were not treated as text, it would run as code.
 const HOSTILE: &str = "</script><img src=x onerror=alert(1)>";
@@ -30,13 +29,9 @@ async fn cluster() -> Cluster {
 
 /// The headers and the body of an answer.
 async fn get(cluster: &Cluster, index: usize, path: &str, headers: &str) -> (String, String) {
-    let mut stream = TcpStream::connect(cluster.configs[index].listen.http.unwrap()).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\n{headers}Connection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    (head.to_owned(), body.to_owned())
+    let page =
+        http::send(cluster.configs[index].listen.http.unwrap(), &format!("GET {path}"), headers, "").await;
+    (page.head, page.body)
 }
 
 async fn json(cluster: &Cluster, index: usize, path: &str) -> Value {

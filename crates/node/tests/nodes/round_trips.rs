@@ -5,18 +5,14 @@ use crate::support::{Cluster, eventually, free_address};
 use interlock_proto::intent_to_wire;
 use interlock_proto::v1;
 use interlock_proto::v1::approve_response::Outcome;
+use interlock_testkit::http;
 use std::collections::BTreeMap;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 const APPROVALS: u64 = 40;
 
 /// The metrics of a node, by series.
 async fn page(cluster: &Cluster, index: usize) -> BTreeMap<String, f64> {
-    let mut stream = TcpStream::connect(cluster.configs[index].listen.http.unwrap()).await.unwrap();
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n").await.unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await.unwrap();
+    let (_, answer) = http::ask(cluster.configs[index].listen.http.unwrap(), "GET /metrics", "").await;
     let lines = answer.lines().filter(|line| line.starts_with("interlock_"));
     let samples = lines.filter_map(|line| line.rsplit_once(' '));
     samples.map(|(series, value)| (series.to_owned(), value.parse().unwrap())).collect()

@@ -11,48 +11,32 @@ use interlock_node::{StartError, start};
 use interlock_proto::v1::set_automation_request::{Change, Subject};
 use interlock_proto::v1::{EventKind, operator_client::OperatorClient};
 use interlock_proto::{Identity, Role, v1};
+use interlock_testkit::http_server::{Request, Server, response};
 use serde_json::Value;
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
-
-/// The received posts, each with headers and body.
-type Posts = Arc<Mutex<Vec<(String, Value)>>>;
+use tokio::net::TcpListener;
 
 /// A receiver that answers with these status codes in turn, and then always with 204.
-struct Receiver {
-    address: SocketAddr,
-    posts: Posts,
-    task: tokio::task::JoinHandle<()>,
-}
+struct Receiver(Server);
 
 impl Receiver {
-    async fn answering(codes: &'static [u16]) -> Self {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (address, posts) = (listener.local_addr().unwrap(), Posts::default());
-        let got = Arc::clone(&posts);
-        let task = tokio::spawn(async move {
-            let mut codes = codes.iter();
-            while let Ok((stream, _)) = listener.accept().await {
-                let code = *codes.next().unwrap_or(&204);
-                if let Some(post) = take(stream, code).await {
-                    got.lock().unwrap().push(post);
-                }
-            }
-        });
-        Self { address, posts, task }
+    fn answering(codes: &'static [u16]) -> Self {
+        let mut codes = codes.iter();
+        Self(Server::start(move |_| response(&format!("{} x", codes.next().unwrap_or(&204)), "")))
     }
 
     fn url(&self) -> String {
-        format!("http://{}/services/s3cret", self.address)
+        format!("{}/services/s3cret", self.0.url())
+    }
+
+    /// The bodies of all posts so far.
+    fn posts(&self) -> Vec<Value> {
+        self.0.requests().iter().map(Request::json).collect()
     }
 
     /// All messages so far. Messages of repeated posts appear more than once.
     fn messages(&self) -> Vec<Value> {
-        let posts = self.posts.lock().unwrap();
-        posts.iter().flat_map(|(_, body)| body["messages"].as_array().unwrap().clone()).collect()
+        self.posts().iter().flat_map(|body| body["messages"].as_array().unwrap().clone()).collect()
     }
 
     async fn wait_for(&self, kind: &str, text: &str) -> Value {
@@ -64,35 +48,6 @@ impl Receiver {
         })
         .await
     }
-}
-
-impl Drop for Receiver {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
-async fn take(mut stream: TcpStream, code: u16) -> Option<(String, Value)> {
-    let mut text = String::new();
-    let (head, length) = loop {
-        let mut some = [0; 4096];
-        let read = stream.read(&mut some).await.ok().filter(|read| *read > 0)?;
-        text.push_str(std::str::from_utf8(&some[..read]).ok()?);
-        if let Some((head, _)) = text.split_once("\r\n\r\n") {
-            let lower = head.to_lowercase();
-            let length = lower.lines().find_map(|line| line.strip_prefix("content-length: "))?;
-            break (head.to_owned(), length.parse::<usize>().ok()?);
-        }
-    };
-    while text.len() < head.len() + 4 + length {
-        let mut some = [0; 4096];
-        let read = stream.read(&mut some).await.ok().filter(|read| *read > 0)?;
-        text.push_str(std::str::from_utf8(&some[..read]).ok()?);
-    }
-    let body = serde_json::from_str(&text[head.len() + 4..]).ok()?;
-    let answer = format!("HTTP/1.1 {code} x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
-    stream.write_all(answer.as_bytes()).await.ok()?;
-    Some((head, body))
 }
 
 async fn cluster(url: &str) -> Cluster {
@@ -146,7 +101,7 @@ async fn all_events(cluster: &Cluster, index: usize) -> Vec<v1::Event> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pause_that_holds_a_lease_back_is_an_alarm_until_it_is_lifted() {
-    let receiver = Receiver::answering(&[]).await;
+    let receiver = Receiver::answering(&[]);
     let cluster = cluster(&receiver.url()).await;
     let key = add_key(&cluster).await;
     raise_rules(&cluster).await;
@@ -191,37 +146,34 @@ async fn a_pause_that_holds_a_lease_back_is_an_alarm_until_it_is_lifted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_post_that_fails_is_tried_again_with_the_same_ids_and_told_by_the_leader_only() {
-    let receiver = Receiver::answering(&[500, 429]).await;
+    let receiver = Receiver::answering(&[500, 429]);
     let cluster = cluster(&receiver.url()).await;
     let key = add_key(&cluster).await;
     let alpha = Actor::start(&cluster, "alpha", Script::new(&key, 1));
     alpha.wait_for_lease().await;
     drop(alpha);
     receiver.wait_for("alarm", "no standby is ready").await;
-    let tries = eventually("three tries", async || {
-        let posts = receiver.posts.lock().unwrap().clone();
-        (posts.len() >= 3).then_some(posts)
-    })
-    .await;
-    assert_eq!(tries[0].1, tries[1].1, "the same post, with the same ids");
-    assert_eq!(tries[1].1, tries[2].1);
-    let (head, body) = &tries[0];
-    assert!(head.starts_with("POST /services/s3cret HTTP/1.1"), "{head}");
-    assert!(head.to_lowercase().contains("content-type: application/json"), "{head}");
+    eventually("three tries", async || receiver.posts().len() >= 3).await;
+    let tries = receiver.posts();
+    assert_eq!(tries[0], tries[1], "the same post, with the same ids");
+    assert_eq!(tries[1], tries[2]);
+    let request = &receiver.0.requests()[0];
+    assert_eq!(request.what, "POST /services/s3cret");
+    assert_eq!(request.header("content-type"), Some("application/json"));
+    let body = &tries[0];
     assert_eq!((&body["version"], &body["cluster"]), (&1.into(), &cluster.id.to_string().into()));
     let beta = Actor::start(&cluster, "beta", Script::new(&key, 2));
     beta.wait_for_lease().await;
     receiver.wait_for("alarm_over", "no standby is ready").await;
     let leader = cluster.leader().await as u64 + 1;
-    let tellers: Vec<Value> =
-        receiver.posts.lock().unwrap().iter().map(|(_, body)| body["node"].clone()).collect();
+    let tellers: Vec<Value> = receiver.posts().iter().map(|body| body["node"].clone()).collect();
     assert!(tellers.iter().all(|node| *node == leader), "node {leader} is the leader, told by {tellers:?}");
 }
 
 /// Bug: if an alarm ended while the leader changed, no node reported the end. So its alert stayed open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_next_leader_tells_the_end_of_an_alarm_that_it_never_raised() {
-    let receiver = Receiver::answering(&[]).await;
+    let receiver = Receiver::answering(&[]);
     let mut cluster = cluster_with(&receiver.url(), 2_000).await;
     let key = add_key(&cluster).await;
     let alpha = Actor::start(&cluster, "alpha", Script::new(&key, 1));
@@ -242,7 +194,7 @@ async fn the_next_leader_tells_the_end_of_an_alarm_that_it_never_raised() {
 /// open.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_next_leader_tells_what_the_last_one_applied_and_did_not_tell() {
-    let receiver = Receiver::answering(&[]).await;
+    let receiver = Receiver::answering(&[]);
     let mut cluster = cluster(&receiver.url()).await;
     let key_id = add_key(&cluster).await;
     let leader = cluster.leader().await;
@@ -261,7 +213,7 @@ async fn the_next_leader_tells_what_the_last_one_applied_and_did_not_tell() {
 /// Bug: a post has room for 100 messages, and the others were only counted. So the ends of these freezes were lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_next_leader_tells_the_end_of_each_of_many_freezes() {
-    let receiver = Receiver::answering(&[]).await;
+    let receiver = Receiver::answering(&[]);
     let mut cluster = cluster(&receiver.url()).await;
     let request = v1::AddKeysRequest { keys: (1..=60).map(ethereum_key).collect(), shared: false };
     let added = async || cluster.operator(cluster.leader().await).add_keys(request.clone()).await;
@@ -278,9 +230,9 @@ async fn the_next_leader_tells_the_end_of_each_of_many_freezes() {
     cluster.operator(leader).unfreeze_keys(requests(2)).await.unwrap();
     cluster.stop(leader).await;
     eventually("the ends of all freezes, by the next leader", async || {
-        let posts = receiver.posts.lock().unwrap();
-        let next = posts.iter().filter(|(_, body)| body["node"] != leader as u64 + 1);
-        let messages = next.flat_map(|(_, body)| body["messages"].as_array().unwrap());
+        let posts = receiver.posts();
+        let next = posts.iter().filter(|body| body["node"] != leader as u64 + 1);
+        let messages = next.flat_map(|body| body["messages"].as_array().unwrap());
         (messages.filter(|message| message["kind"] == "key_unfrozen").count() == keys.len()).then_some(())
     })
     .await;

@@ -4,8 +4,9 @@ use super::StoreError;
 use super::aws::signature::{Credentials, Post};
 use super::server::Server;
 use interlock_http::header::HeaderName;
+use interlock_testkit::http_server::Request;
 use serde_json::Value;
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::sync::Arc;
 use std::thread;
@@ -15,7 +16,7 @@ use time::OffsetDateTime;
 pub(super) struct Asked {
     /// Method and path.
     pub(super) what: String,
-    headers: Vec<(String, String)>,
+    request: Request,
     pub(super) body: Value,
     /// The body as text.
     pub(super) text: String,
@@ -23,8 +24,7 @@ pub(super) struct Asked {
 
 impl Asked {
     pub(super) fn header(&self, name: &str) -> Option<&str> {
-        let found = self.headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-        found.map(|(_, value)| value.as_str())
+        self.request.header(name)
     }
 
     /// Whether AWS would accept its signature now, for this service in eu-central-1 and this secret access key.
@@ -102,27 +102,9 @@ fn whole(status: u16, body: &str) -> String {
 }
 
 fn read(stream: &mut BufReader<TcpStream>) -> Option<Asked> {
-    let mut lines = Vec::new();
-    loop {
-        let mut line = String::new();
-        stream.read_line(&mut line).ok().filter(|read| *read > 0)?;
-        match line.trim_end() {
-            "" => break,
-            line => lines.push(line.to_owned()),
-        }
-    }
-    let header =
-        |line: &String| line.split_once(": ").map(|(name, value)| (name.to_owned(), value.to_owned()));
-    let headers: Vec<_> = lines[1..].iter().filter_map(header).collect();
-    let what = lines[0].strip_suffix(" HTTP/1.1").unwrap().to_owned();
-    let mut asked = Asked { what, headers, body: Value::Null, text: String::new() };
-    if let Some(length) = asked.header("content-length") {
-        let mut body = vec![0; length.parse().unwrap()];
-        stream.read_exact(&mut body).ok()?;
-        asked.body = serde_json::from_slice(&body).unwrap_or_default();
-        asked.text = String::from_utf8_lossy(&body).into_owned();
-    }
-    Some(asked)
+    let request = Request::read(stream)?;
+    let text = String::from_utf8_lossy(&request.body).into_owned();
+    Some(Asked { what: request.what.clone(), body: request.json(), text, request })
 }
 
 /// The text of a failure that may pass.

@@ -3,12 +3,11 @@
 use super::oracle::{Message, Reached};
 use aes::cipher::{KeyIvInit as _, StreamCipher as _};
 use interlock_client::fake_guard::PATIENCE;
+use interlock_testkit::http;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::net::SocketAddr;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 pub const MAINNET: &str = "4b363db94e286120d76eb905340fdd4e54bfe9f06bf33ff6cf5ad27f511bfe95";
@@ -28,20 +27,9 @@ pub enum Answer {
 
 /// Sends a request. Returns status and body, or `None` if the client hung up first.
 pub async fn ask(address: SocketAddr, what: &str, body: &str, patience: Duration) -> Option<(u16, String)> {
-    let exchange = async {
-        let mut stream = TcpStream::connect(address).await.unwrap();
-        let length = body.len();
-        let request = format!(
-            "{what} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}"
-        );
-        stream.write_all(request.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        answer
-    };
-    let answer = timeout(patience, exchange).await.ok()?;
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-    Some((head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned()))
+    let host = format!("Host: {address}\r\n");
+    let page = timeout(patience, http::try_send(address, what, &host, body)).await.ok()?.unwrap();
+    Some((page.code(), page.body))
 }
 
 /// The error of a signer whose guard nodes were too slow. On a busy machine, this can happen.

@@ -6,6 +6,8 @@ use interlock_client::fake_guard::{Answer, Inner, PATIENCE};
 use interlock_core::Incarnation;
 use interlock_privval::{Message, NoiseId, PingRequest, SignBytesRequest, SignVoteRequest, Timestamp, Vote};
 use interlock_signer::{Severity, Signer, Surroundings, Undecided, enroll, examine};
+use interlock_testkit::http_server::{Server, response};
+use interlock_testkit::wait::eventually;
 use std::fmt::Debug;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -117,11 +119,7 @@ async fn over_noise_the_node_knows_the_signer_by_a_key_that_enrolling_makes() {
         let of_node = |line: &&String| *line == "connected" || line.contains(&format!("noise://{ours}@"));
         lines.iter().rfind(of_node).cloned().unwrap_or_default()
     };
-    let warned = async {
-        while !about_node().contains("priv_validator_laddr") {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
+    let warned = eventually("a warning", async || about_node().contains("priv_validator_laddr"));
     tokio::select! {
         () = node.accept() => panic!("it expects another signer"),
         () = warned => {}
@@ -131,12 +129,7 @@ async fn over_noise_the_node_knows_the_signer_by_a_key_that_enrolling_makes() {
     let mut node = Node::bind_at(&corrected).await;
     node.accept().await;
     node.vote(prevote(5, 1)).await.unwrap();
-    let connected = async {
-        while about_node() != "connected" {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, connected).await.expect("the warning stayed the last word");
+    eventually("a line that replaces the warning", async || about_node() == "connected").await;
 }
 
 #[tokio::test]
@@ -407,20 +400,10 @@ async fn a_held_vote_of_a_frozen_key_is_not_asked_for_again_and_delays_no_shutdo
 }
 
 /// The RPC of a node of this chain, which has caught up. Without a chain, it closes each connection.
-async fn rpc(chain: Option<&'static str>, height: u64) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
+fn rpc(chain: Option<&'static str>, height: u64) -> String {
     let sync_info = serde_json::json!({"latest_block_height": height.to_string(), "catching_up": false});
     let body = serde_json::json!({"node_info": {"network": chain}, "sync_info": sync_info});
-    let answer = chain.map(|_| format!("HTTP/1.0 200 OK\r\n\r\n{body}")).unwrap_or_default();
-    tokio::spawn(async move {
-        loop {
-            let (mut stream, _) = listener.accept().await.unwrap();
-            let _request = stream.read(&mut [0; 1024]).await;
-            let _gone = stream.write_all(answer.as_bytes()).await;
-        }
-    });
-    url
+    Server::start(move |_| chain.map(|_| response("200 OK", &body.to_string())).unwrap_or_default()).url()
 }
 
 #[tokio::test]
@@ -431,7 +414,7 @@ async fn nodes_that_say_nothing_of_the_chain_do_not_hide_those_that_do() {
     let answers = [(None, 0), (Some("chain-2"), 900), (Some(CHAIN), 40), (Some(CHAIN), 50), (None, 0)];
     for (number, (chain, height)) in answers.into_iter().enumerate() {
         let (name, address) = (format!("node-{number}").parse().unwrap(), socket(number).parse().unwrap());
-        let rpc_address = Some(rpc(chain, height).await);
+        let rpc_address = Some(rpc(chain, height));
         config.keys[0].nodes.push(interlock_signer::NodeConfig { name, address, rpc_address });
     }
     let _signer = rig.start_with("alpha", &config).await;

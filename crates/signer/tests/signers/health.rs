@@ -4,9 +4,10 @@ use crate::rig::{CHAIN, Node, Rig, prevote};
 use interlock_client::fake_guard::{Answer, Inner};
 use interlock_privval::{Message, SignVoteRequest};
 use interlock_proto::v1;
+use interlock_testkit::http_server::{Server, response};
+use interlock_testkit::wait::eventually;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 /// The RPC of a node. It answers each request with this text, or with an empty answer if there is no text.
@@ -14,20 +15,9 @@ use tokio::net::TcpListener;
 struct Rpc(Arc<Mutex<Option<String>>>);
 
 impl Rpc {
-    async fn start(&self) -> String {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
+    fn start(&self) -> String {
         let rpc = self.clone();
-        tokio::spawn(async move {
-            loop {
-                let (mut stream, _) = listener.accept().await.unwrap();
-                let _request = stream.read(&mut [0; 1024]).await.unwrap();
-                let answer = rpc.0.lock().unwrap().clone().unwrap_or_default();
-                // A signer that was just stopped does not read the answer.
-                let _gone = stream.write_all(answer.as_bytes()).await;
-            }
-        });
-        format!("http://{address}")
+        Server::start(move |_| rpc.0.lock().unwrap().clone().unwrap_or_default()).url()
     }
 
     fn says(&self, chain: &str, height: u64, catching_up: bool) {
@@ -35,7 +25,7 @@ impl Rpc {
             "{{\"result\":{{\"node_info\":{{\"network\":\"{chain}\"}},\"sync_info\":{{\"latest_block_height\":\
              \"{height}\",\"catching_up\":{catching_up}}}}}}}"
         );
-        *self.0.lock().unwrap() = Some(format!("HTTP/1.0 200 OK\r\n\r\n{body}"));
+        *self.0.lock().unwrap() = Some(response("200 OK", &body));
     }
 }
 
@@ -50,7 +40,7 @@ async fn a_node_that_is_behind_is_told_and_one_that_says_nothing_is_unknown() {
     let (rig, rpc, mut node) = (Rig::new().await, Rpc::default(), Node::bind().await);
     rpc.says(CHAIN, 40, true);
     let mut config = rig.config("alpha", &node.address());
-    config.keys[0].nodes[0].rpc_address = Some(rpc.start().await);
+    config.keys[0].nodes[0].rpc_address = Some(rpc.start());
     let _signer = rig.start_with("alpha", &config).await;
     node.accept().await;
     wait(&rig, "a node that catches up", |key| key.catching_up && key.chain_height == Some(40)).await;
@@ -84,9 +74,7 @@ async fn what_did_not_reach_its_node_is_not_told_as_signed() {
     node.send(Message::SignVoteRequest(request)).await;
     rig.guard.wait("the question", |inner| (inner.asked.len() > 1).then_some(())).await;
     node.hang_up();
-    while rig.tap("alpha").len() < 2 {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    eventually("two signatures", async || rig.tap("alpha").len() >= 2).await;
     // The signer reports any change to all three nodes, at the latest with the next heartbeat but one.
     let heartbeats = rig.guard.shared.inner().heartbeats;
     rig.guard.wait("heartbeats", |inner| (inner.heartbeats > heartbeats + 6).then_some(())).await;

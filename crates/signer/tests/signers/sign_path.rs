@@ -8,6 +8,7 @@ use interlock_privval::{
     proposal_sign_bytes, vote_extension_sign_bytes, vote_sign_bytes,
 };
 use interlock_signer::{Signer, Undecided};
+use interlock_testkit::wait::eventually;
 use std::time::{Duration, Instant};
 
 #[tokio::test]
@@ -149,14 +150,11 @@ async fn a_standby_passes_on_what_the_holder_signed_and_signs_nothing() {
     rig.guard.freeze(rig.key_id);
     beta_node.vote(prevote(6, 1)).await.unwrap();
     // A standby learns of the freeze a moment later.
-    let deadline = Instant::now() + Duration::from_secs(10);
-    let error = loop {
+    eventually("a refusal by R3", async || {
         let error = beta_node.vote(prevote(6, 2)).await.unwrap_err();
-        if error.starts_with("R3 KeyActive") || Instant::now() >= deadline {
-            break error;
-        }
-    };
-    assert!(error.starts_with("R3 KeyActive"), "{error}");
+        if error.starts_with("R3 KeyActive") { Ok(()) } else { Err(error) }
+    })
+    .await;
 
     assert!(rig.tap("beta").is_empty());
     let inner = rig.guard.shared.inner();

@@ -6,6 +6,7 @@ use interlock_client::fake_guard::{Inner, PATIENCE};
 use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
 use interlock_disk::{Disk, LockError, Operation, SimDisk};
 use interlock_signer::{Signer, enroll_on};
+use interlock_testkit::wait::eventually;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -79,12 +80,7 @@ async fn a_failed_probe_lifts_and_a_failed_watermark_does_not() {
 /// Waits until the probe was written this many times more. Then all writes except the last one have ended.
 async fn wait_probes(disk: &SimDisk, more: u64) {
     let before = probes(disk);
-    let probed = async {
-        while probes(disk) < before + more {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, probed).await.expect("the disk is not probed");
+    eventually("probes of the disk", async || probes(disk) >= before + more).await;
 }
 
 /// How often the probe was written.
@@ -150,12 +146,7 @@ async fn a_write_that_hangs_keeps_the_next_process_out() {
     gate.set_closed(false);
     late.unwrap_err();
     assert!(matches!(next, Err(LockError::Held { .. })), "{next:?}");
-    let free = async {
-        while lock().is_err() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(PATIENCE, free).await.expect("the lock is free once the write has ended");
+    eventually("a free lock after the write", async || lock().is_ok()).await;
 }
 
 #[tokio::test]

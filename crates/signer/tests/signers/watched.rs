@@ -1,13 +1,14 @@
 //! What a signer shows on its HTTP port after real requests: names that do not change, and plausible values.
 
 use crate::rig::{Node, Rig, precommit, prevote, proposal};
-use interlock_client::fake_guard::{Answer, PATIENCE};
+use interlock_client::fake_guard::Answer;
 use interlock_signer::Signer;
+use interlock_testkit::http;
 use interlock_testkit::ports::free_port;
+use interlock_testkit::wait::eventually;
 use std::net::SocketAddr;
 use std::path::Path;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
 /// A signer with the lease. Returns the address of its HTTP port, too.
 async fn watched(rig: &Rig) -> (Signer, Node, SocketAddr) {
@@ -27,32 +28,17 @@ async fn watched(rig: &Rig) -> (Signer, Node, SocketAddr) {
 
 /// Waits until the port is open, and sends a request. Returns status and body.
 async fn get(address: SocketAddr, path: &str) -> (u16, String) {
-    let asked = async {
-        loop {
-            let Ok(mut stream) = TcpStream::connect(address).await else {
-                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-                continue;
-            };
-            let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-            stream.write_all(request.as_bytes()).await.unwrap();
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).await.unwrap();
-            let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-            return (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned());
-        }
-    };
-    tokio::time::timeout(PATIENCE, asked).await.expect("nothing answers")
+    http::wait_for_port(address).await;
+    http::ask(address, &format!("GET {path}"), "").await
 }
 
 /// Waits until a path answers with this line.
 async fn wait_for(address: SocketAddr, path: &str, line: &str) {
-    let mut last = String::new();
-    let seen = async {
-        while !last.lines().any(|found| found == line) {
-            last = get(address, path).await.1;
-        }
-    };
-    assert!(tokio::time::timeout(PATIENCE, seen).await.is_ok(), "no {line:?} in {path}:\n{last}");
+    eventually(&format!("{line:?} in {path}"), async || {
+        let (_, page) = get(address, path).await;
+        if page.lines().any(|found| found == line) { Ok(()) } else { Err(page) }
+    })
+    .await;
 }
 
 /// Run this with `INTERLOCK_REWRITE=1` to record the current names. Commit only changes that you understand, because

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use interlock_core::{Action, ClusterId, Command, Epoch, Holder, Incarnation, KeyId, SignerId, State};
 use interlock_disk::sim::{Fault, FaultKind};
 use interlock_disk::{RealDisk, SimDisk};
+use interlock_testkit::wait::eventually;
 
 use super::segments::Location;
 use super::*;
@@ -45,14 +46,6 @@ async fn in_use(trail: &AuditTrail) {
     let built = |status: &IndexStatus| matches!(status, IndexStatus::Rebuilt { .. } | IndexStatus::Reopened);
     let mut status = trail.shared.status.subscribe();
     tokio::time::timeout(DEADLINE, status.wait_for(built)).await.unwrap().unwrap();
-}
-
-async fn eventually(mut check: impl FnMut() -> bool) {
-    let deadline = std::time::Instant::now() + DEADLINE;
-    while !check() {
-        assert!(std::time::Instant::now() < deadline, "it did not happen within {DEADLINE:?}");
-        tokio::time::sleep(Duration::from_millis(2)).await;
-    }
 }
 
 /// After an unclean stop. This test blocks the index build, and the trail must still accept more than its queue holds.
@@ -126,14 +119,17 @@ async fn the_index_forgets_what_the_segments_forget() {
         if log_index % 25 == 0 {
             trail.sync().await.unwrap();
             // Every segment must be indexed before it is removed.
-            eventually(|| trail.shared.index().map(|(_, done)| done) == trail.shared.end().end).await;
+            eventually("the index", async || {
+                trail.shared.index().map(|(_, done)| done) == trail.shared.end().end
+            })
+            .await;
         }
     }
     let retained = trail.reader().tail(500).unwrap().len();
     assert!(retained < 200, "{retained}");
     let indexed =
         || trail.shared.index().map(|(index, _)| index.newest_of(KeyId([3; 32]), 500).unwrap().len());
-    eventually(|| indexed() == Some(retained)).await;
+    eventually("the index", async || indexed() == Some(retained)).await;
 }
 
 /// The newest segment is indexed in memory, the others in trees. The index in memory is lost when the process ends.
@@ -153,7 +149,8 @@ async fn the_records_of_a_key_are_found_in_complete_segments_and_in_the_newest()
     for _ in 0..2 {
         let open = trail.take().unwrap_or_else(|| open_with(directory.path(), &options));
         in_use(&open).await;
-        eventually(|| open.shared.index().map(|(_, done)| done) == open.shared.end().end).await;
+        eventually("the index", async || open.shared.index().map(|(_, done)| done) == open.shared.end().end)
+            .await;
         let (index, _) = open.shared.index().unwrap();
         let segments = open.shared.segments.segments().unwrap();
         assert!(segments.len() >= 3, "{segments:?}");

@@ -2,10 +2,10 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use interlock_disk::sim::{Fault, FaultKind};
 use interlock_disk::{Disk as _, Operation, SimDisk};
+use interlock_testkit::wait::until;
 use openraft::impls;
 use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _};
 
@@ -17,8 +17,6 @@ use crate::{LeaderId, LogId, LogStore, Payload, Vote};
 
 const LEADER: LeaderId = LeaderId { term: 1, node_id: 1 };
 const FIRST_SEGMENT: &str = "/log/00000000000000000001.wal";
-/// A condition that takes this long never becomes true.
-const DEADLINE: Duration = Duration::from_secs(20);
 
 /// An open log with a few acknowledged records in its first page.
 async fn open_and_written(disk: &SimDisk) -> (LogStore, Failures) {
@@ -37,14 +35,6 @@ async fn open_and_written(disk: &SimDisk) -> (LogStore, Failures) {
     (log, failures)
 }
 
-fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + DEADLINE;
-    while !condition() {
-        assert!(Instant::now() < deadline, "did not happen within {DEADLINE:?}: {what}");
-        std::thread::yield_now();
-    }
-}
-
 fn used(disk: &SimDisk) -> usize {
     let bytes = disk.contents(Path::new(FIRST_SEGMENT)).unwrap();
     bytes.iter().rposition(|byte| *byte != 0).unwrap()
@@ -55,12 +45,12 @@ async fn after_a_quiet_moment_no_lost_sector_loses_an_acknowledged_record_of_a_k
     let disk = SimDisk::new();
     let (mut log, _) = open_and_written(&disk).await;
     assert!(used(&disk) < 4096, "all records lie in the first page");
-    wait_until("a marker in a page of its own", || used(&disk) >= 4096);
+    until("a marker in a page of its own", || used(&disk) >= 4096);
     // Each idle period must leave a proof of everything before it, not only the first one.
     let last = impls::Entry { log_id: LogId::new(LEADER, 6), payload: Payload::Normal(batch(6, 2)) };
     log.blocking_append([last]).await.unwrap();
     let written = contents(&mut log).await.unwrap();
-    wait_until("another marker", || used(&disk) >= 2 * 4096);
+    until("another marker", || used(&disk) >= 2 * 4096);
     disk.kill_process();
     drop(log);
     let path = Path::new(FIRST_SEGMENT);
@@ -91,7 +81,7 @@ async fn the_marker_of_a_quiet_log_is_synced_after_all_before_it() {
     let second =
         Fault { after: 1, once: true, ..Fault::from_now(Operation::SyncData, "/log/", FaultKind::Io) };
     disk.inject(second);
-    wait_until("a second sync", || !failures.lock().unwrap().is_empty());
+    until("a second sync", || !failures.lock().unwrap().is_empty());
     assert!(used(&disk) >= 4096, "the marker is written before it is synced");
     drop(log);
 }

@@ -99,30 +99,16 @@ mod tests {
     use super::*;
     use crate::post::Options;
     use interlock_http::header::{HeaderName, HeaderValue};
-    use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-    use std::net::TcpListener;
+    use interlock_testkit::http_server::{Server, response};
 
-    /// A collector that gives these answers. Returns the bodies that it got.
-    fn collector(answers: &'static [&'static str]) -> (String, std::thread::JoinHandle<Vec<Vec<u8>>>) {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = format!("http://{}", listener.local_addr().unwrap());
-        let serve = move |answer: &&str| {
-            let mut stream = BufReader::new(listener.accept().unwrap().0);
-            let (mut head, mut length) = (String::new(), 0);
-            while stream.read_line(&mut head).unwrap() > 2 {
-                let line = head.lines().last().unwrap().to_lowercase();
-                if let Some(value) = line.strip_prefix("content-length: ") {
-                    length = value.parse().unwrap();
-                }
-            }
-            assert!(head.contains("api-key: k3y"), "{head}");
-            let mut body = vec![0; length];
-            stream.read_exact(&mut body).unwrap();
-            let answer = format!("HTTP/1.1 {answer}\r\nContent-Length: 0\r\n\r\n");
-            stream.get_mut().write_all(answer.as_bytes()).unwrap();
-            body
-        };
-        (address, std::thread::spawn(move || answers.iter().map(serve).collect()))
+    /// A collector that gives these answers. Returns its address too.
+    fn collector(answers: &'static [&'static str]) -> (String, Server) {
+        let mut statuses = answers.iter();
+        let server = Server::start_for(answers.len(), move |request| {
+            assert_eq!(request.header("api-key"), Some("k3y"));
+            response(statuses.next().unwrap(), "")
+        });
+        (server.url(), server)
     }
 
     #[tokio::test]
@@ -138,7 +124,8 @@ mod tests {
             let key = (HeaderName::from_static("api-key"), HeaderValue::from_static("k3y"));
             let poster = Poster::new(&address, &options).unwrap().with_headers(vec![key]);
             assert_eq!(post(&poster, b"spans".to_vec()).await.is_ok(), is_taken);
-            assert_eq!(asked.join().unwrap(), vec![b"spans".to_vec(); answers.len()]);
+            let bodies: Vec<_> = asked.end().into_iter().map(|request| request.body).collect();
+            assert_eq!(bodies, vec![b"spans".to_vec(); answers.len()]);
         }
     }
 }

@@ -368,8 +368,5 @@ fn unknown(kind: &'static str, name: &str) -> ClusterError {
 }
 
 fn guard_node(files: &ClusterFiles, member: Member, config: &Path) -> GuardNode {
-    let name = format!("guard-{}", member.id);
-    let spec = ProcessSpec::new(&name, &files.program, files.log(&name));
-    let spec = spec.argument("node").argument("start").argument("--config").argument(config);
-    GuardNode { spec, process: None, member }
+    GuardNode { spec: files.node_spec(member.id, config), process: None, member }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::lab::error::LabError;
 use crate::lab::hosts::{Host, Lab};
+use crate::percentile::median;
 
 /// Longest round trip that is measured.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -35,7 +36,7 @@ impl Rtt {
 
     #[must_use]
     pub fn median(&self) -> Duration {
-        self.sorted.get(self.sorted.len() / 2).copied().unwrap_or_default()
+        median(&self.sorted)
     }
 
     #[must_use]

@@ -273,6 +273,7 @@ pub enum RunError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wait::until;
     use std::os::unix::process::ExitStatusExt;
 
     fn sleeper(directory: &Path) -> ProcessSpec {
@@ -285,11 +286,10 @@ mod tests {
     }
 
     fn wait_for_state(id: u32, wanted: Option<char>) {
-        wait_until("a process state", Duration::from_secs(10), || match state_of(id) {
-            state if state == wanted => Seen::Done(()),
-            state => Seen::Pending(format!("{state:?}")),
-        })
-        .unwrap();
+        until("a process state", || match state_of(id) {
+            state if state == wanted => Ok(()),
+            state => Err(format!("{state:?}")),
+        });
     }
 
     #[test]
@@ -340,11 +340,7 @@ mod tests {
             .argument("-c")
             .argument("echo broken pipe dream; exit 3");
         let mut process = spec.start().unwrap();
-        let error = wait_until("its end", Duration::from_secs(10), || match process.must_run() {
-            Err(error) => Seen::Done(error),
-            Ok(()) => Seen::Pending("running".into()),
-        })
-        .unwrap();
+        let error = until("its end", || process.must_run().err());
         assert!(error.to_string().contains("broken pipe dream"), "{error}");
     }
 }

@@ -3,13 +3,14 @@
 
 use super::keys::ValidatorKeys;
 use super::messages::Duties;
-use super::{SIGNER, SLOTS, median};
+use super::{SIGNER, SLOTS};
 use crate::Outcome;
 use crate::guard::{Guard, certificate};
 use interlock_client::{
     ApproveOutcome, CallLimits, Channels, Guard as Approver, KeySelector, LeaderClient, Repeat, get_key,
 };
 use interlock_core::{ChainIdentity, Epoch, Incarnation, KeyId, PublicKey};
+use interlock_testkit::percentile::median;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -48,5 +49,5 @@ pub(super) async fn measure(guard: &Guard, duties: &Duties<'_>, keys: &Validator
         }
         times.push(since.elapsed());
     }
-    Ok(median(times))
+    Ok(median(&times))
 }

@@ -1,8 +1,9 @@
 //! How long it takes to look at a cluster with many keys.
 
-use super::{Operator, median};
+use super::Operator;
 use crate::Outcome;
 use interlock_testkit::http;
+use interlock_testkit::percentile::median;
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::time::Instant;
@@ -27,7 +28,7 @@ pub(super) fn measure(operator: &Operator<'_>, nodes: &[String]) -> Outcome<Valu
             }
             bytes = page.body.len();
         }
-        found[name] = json!({ "ms": super::ms(median(times)), "bytes": bytes });
+        found[name] = json!({ "ms": super::ms(median(&times)), "bytes": bytes });
     }
     let (list, took) = operator.run(&["key", "list"])?;
     found["key_list"] = json!({ "ms": super::ms(took), "bytes": list.len() });

@@ -18,6 +18,7 @@ use crate::slow_sync::Syncs;
 use crate::{Outcome, say};
 use interlock_bench::Quantiles;
 use interlock_testkit::ethereum::SLOTS_PER_EPOCH;
+use interlock_testkit::percentile::median;
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
@@ -81,11 +82,6 @@ fn ms(time: Duration) -> Value {
     json!((time.as_secs_f64() * 1e4).round() / 10.0)
 }
 
-fn median(mut times: Vec<Duration>) -> Duration {
-    times.sort_unstable();
-    times.get(times.len() / 2).copied().unwrap_or_default()
-}
-
 /// Slot after slot: its attestations at once, then BLS signing alone for the same messages. Then the same once more
 /// while the selection proofs of all keys are asked for.
 async fn attestations(
@@ -118,16 +114,16 @@ async fn attestations(
     let proofs = proofs.join().map_err(|_| "the selection proofs were not asked for")??;
     let time = |us: f64| Duration::from_secs_f64(us / 1e6);
     let of = |slots: &[Quantiles], what: fn(&Quantiles) -> f64| {
-        median(slots.iter().map(|slot| time(what(slot))).collect())
+        median(&slots.iter().map(|slot| time(what(slot))).collect::<Vec<_>>())
     };
     let (all, alone_p99, signing) =
-        (of(&alone, |slot| slot.max_us), of(&alone, |slot| slot.p99_us), median(signing));
+        (of(&alone, |slot| slot.max_us), of(&alone, |slot| slot.p99_us), median(&signing));
     report["attestations"] = json!({
         "count": duties.of_slot(0).len(), "connections": CONNECTIONS, "p50_ms": ms(of(&alone, |slot| slot.p50_us)),
         "p99_ms": ms(alone_p99), "all_ms": ms(all),
     });
     report["bls_alone"] = json!({
-        "threads": signing::threads(), "ms": ms(signing), "each_message_mapped_ms": ms(median(each)),
+        "threads": signing::threads(), "ms": ms(signing), "each_message_mapped_ms": ms(median(&each)),
     });
     report["times_bls_alone"] = json!((all.as_secs_f64() / signing.as_secs_f64() * 100.0).round() / 100.0);
     let with_proofs = of(&beside, |slot| slot.p99_us);

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use interlock_privval::{Address, Connection, Listener, Message, SignVoteRequest};
 use interlock_testkit::files::{Member, public_key_text};
+use interlock_testkit::percentile::percentile;
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
@@ -133,12 +134,11 @@ impl Times {
     }
 
     /// The percentile for this share, in percent.
-    pub(super) fn at(&mut self, share: usize) -> Duration {
-        self.0.sort_unstable();
-        self.0.get(self.0.len() * share / 100).copied().unwrap_or_default()
+    pub(super) fn at(&self, share: usize) -> Duration {
+        percentile(&self.0, share)
     }
 
-    pub(super) fn report(&mut self) -> serde_json::Value {
+    pub(super) fn report(&self) -> serde_json::Value {
         serde_json::json!({ "p50_us": self.at(50).as_micros(), "p99_us": self.at(99).as_micros() })
     }
 }

@@ -28,6 +28,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use interlock_testkit::lab::{Standing, stand_in_own_user_namespace, standing};
+use interlock_testkit::percentile::median;
 use interlock_testkit::program;
 
 use crate::{Format, Outcome, workspace_root};
@@ -116,8 +117,8 @@ fn measure_at(options: &Options, program: &Path, rtt_ms: u64, home: &Path) -> Ou
     world.wait_until_steady()?;
     let checked = world.check_signatures()?;
     say(&format!("{checked} signatures came out, no two of them conflict"));
-    rtts.sort_unstable();
-    let (rtt_measured, windows) = (rtts[rtts.len() / 2], options.window_heights > 0);
+    let rtt_measured = median(&rtts);
+    let windows = options.window_heights > 0;
     Ok(measured
         .into_iter()
         .map(|(fault, runs)| Row::new(fault, rtt_ms, rtt_measured, &runs, windows))

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use interlock_testkit::percentile::percentile;
 use serde::Serialize;
 
 use super::budget::budget_ms;
@@ -35,8 +36,7 @@ struct HeightsLost {
 
 impl HeightsLost {
     fn of(runs: &[Run]) -> Self {
-        let mut heights: Vec<u64> = runs.iter().map(|run| run.heights_lost).collect();
-        heights.sort_unstable();
+        let heights: Vec<u64> = runs.iter().map(|run| run.heights_lost).collect();
         let at = |percent| percentile(&heights, percent);
         Self { p50: at(50), max: at(100) }
     }
@@ -50,7 +50,7 @@ impl Row {
         runs: &[Run],
         windows: bool,
     ) -> Self {
-        let times = sorted_times(runs);
+        let times: Vec<Duration> = runs.iter().map(|run| run.took).collect();
         Self {
             fault: fault.name(),
             rtt_ms,
@@ -70,18 +70,6 @@ impl Row {
     }
 }
 
-fn sorted_times(runs: &[Run]) -> Vec<Duration> {
-    let mut times: Vec<Duration> = runs.iter().map(|run| run.took).collect();
-    times.sort_unstable();
-    times
-}
-
-/// The smallest sorted value that is not exceeded by `percent` of the values.
-fn percentile<T: Copy + Default>(sorted: &[T], percent: usize) -> T {
-    let rank = (sorted.len() * percent).div_ceil(100).max(1);
-    sorted.get(rank - 1).copied().unwrap_or_default()
-}
-
 /// With one decimal.
 fn milliseconds(time: Duration) -> f64 {
     (time.as_secs_f64() * 10_000.0).round() / 10.0
@@ -89,10 +77,10 @@ fn milliseconds(time: Duration) -> f64 {
 
 /// One line of progress.
 pub(super) fn summary(runs: &[Run]) -> String {
-    let sorted = sorted_times(runs);
+    let times: Vec<Duration> = runs.iter().map(|run| run.took).collect();
     let HeightsLost { p50: lost_p50, max: lost_max } = HeightsLost::of(runs);
-    let [p50, p99, max] = [50, 99, 100].map(|percent| milliseconds(percentile(&sorted, percent)));
-    let count = sorted.len();
+    let [p50, p99, max] = [50, 99, 100].map(|percent| milliseconds(percentile(&times, percent)));
+    let count = times.len();
     format!(
         "x {count}: p50 {p50} ms, p99 {p99} ms, max {max} ms; heights lost {lost_p50}, at most {lost_max}"
     )

@@ -88,7 +88,7 @@ async fn measure(
             }
         }
     }
-    Ok(times.map(|mut times| times.report()))
+    Ok(times.map(|times| times.report()))
 }
 
 fn start_signer(program: &Path, files: &Files, key: &SigningKey, listener: &Listener) -> Outcome<Process> {

@@ -1,7 +1,5 @@
 //! A real cluster in one process, with real sockets, TLS and files. Each node has its own directory.
 
-#![allow(dead_code, reason = "examples use a part of it")]
-
 pub(crate) mod actor;
 pub(crate) mod caller;
 pub(crate) mod failovers;
@@ -21,32 +19,16 @@ use interlock_proto::v1::operator_client::OperatorClient;
 use interlock_proto::{Identity, Role, v1};
 use interlock_store::{IdentityError, StoreOpenError};
 use interlock_testkit::NodeFiles;
-use interlock_tls::{certificates_in, facts_of};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertificateRevocationListParams, DnType, IsCa, Issuer, KeyIdMethod,
-    KeyPair, RevokedCertParams, SerialNumber,
-};
-use std::fs::OpenOptions;
-use std::io::Write as _;
 use std::net::SocketAddr;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::Duration;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity as TlsIdentity};
 
-/// Longest wait for anything.
-pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
+pub(crate) use interlock_testkit::wait::eventually;
+pub(crate) use interlock_tls::test_ca::CaDirectory as Authority;
 
-pub(crate) async fn eventually<T>(what: &str, mut check: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        if let Some(value) = check().await {
-            return value;
-        }
-        assert!(Instant::now() < deadline, "did not happen within {DEADLINE:?}: {what}");
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
+/// Longest wait for an answer.
+pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
 /// Removes the data of a stopped node. Its last threads may still write to their files, and these must not appear
 /// again.
@@ -56,98 +38,6 @@ pub(crate) async fn remove_data(directory: &Path) {
         (closed && std::fs::remove_dir_all(directory).is_ok()).then_some(())
     })
     .await;
-}
-
-/// Writes a file that only its owner can read.
-pub(crate) fn write_private(path: &Path, text: &str) {
-    let _absent = std::fs::remove_file(path);
-    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path).unwrap();
-    file.write_all(text.as_bytes()).unwrap();
-}
-
-/// A CA, with the certificates and keys that it issues as files.
-pub(crate) struct Authority {
-    dir: PathBuf,
-    issuer: Issuer<'static, KeyPair>,
-    certificate: String,
-}
-
-impl Authority {
-    pub(crate) fn new(dir: &Path) -> Self {
-        std::fs::create_dir_all(dir).unwrap();
-        let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let certificate = params.self_signed(&key).unwrap();
-        std::fs::write(dir.join("ca.pem"), certificate.pem()).unwrap();
-        Self { dir: dir.to_owned(), issuer: Issuer::new(params, key), certificate: certificate.pem() }
-    }
-
-    /// Issues a certificate. The files have the same names as those of `interlock pki issue`.
-    pub(crate) fn issue(&self, identity: &Identity) -> TlsFiles {
-        self.issue_for_name(&identity.dns_name(), &format!("{}-{}", identity.role, identity.name))
-    }
-
-    pub(crate) fn issue_for_name(&self, name: &str, stem: &str) -> TlsFiles {
-        self.issue_until(name, stem, Duration::from_secs(365 * 24 * 60 * 60))
-    }
-
-    /// Issues a certificate that expires after `valid`.
-    pub(crate) fn issue_until(&self, name: &str, stem: &str, valid: Duration) -> TlsFiles {
-        self.issue_to(name, stem, SystemTime::now() + valid)
-    }
-
-    /// Issues an expired certificate. It expired a minute ago, because a certificate is valid until the end of its last
-    /// second (RFC 5280, 4.1.2.5). A fast machine would still accept one that expires now.
-    pub(crate) fn issue_expired(&self, name: &str, stem: &str) -> TlsFiles {
-        self.issue_to(name, stem, SystemTime::now() - Duration::from_secs(60))
-    }
-
-    fn issue_to(&self, name: &str, stem: &str, end: SystemTime) -> TlsFiles {
-        let key = KeyPair::generate().unwrap();
-        let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
-        params.distinguished_name.push(DnType::CommonName, stem);
-        params.not_before = (SystemTime::now() - Duration::from_secs(24 * 60 * 60)).into();
-        params.not_after = end.into();
-        let certificate = params.signed_by(&key, &self.issuer).unwrap();
-        let files = TlsFiles {
-            ca: self.dir.join("ca.pem"),
-            cert: self.dir.join(format!("{stem}.pem")),
-            key: self.dir.join(format!("{stem}.key")),
-        };
-        std::fs::write(&files.cert, certificate.pem()).unwrap();
-        write_private(&files.key, &key.serialize_pem());
-        files
-    }
-
-    /// Writes a revocation list next to the CA certificate, for all nodes and clients that use it.
-    pub(crate) fn revoke(&self, number: u64, revoked: &[&TlsFiles]) {
-        let now = SystemTime::now();
-        let entry = |files: &&TlsFiles| {
-            let certificates = certificates_in(&std::fs::read(&files.cert).unwrap()).unwrap();
-            let serial = facts_of(&certificates[0]).unwrap().serial;
-            let byte = |at: usize| u8::from_str_radix(&serial[at..at + 2], 16).unwrap();
-            let bytes: Vec<u8> = (0..serial.len()).step_by(2).map(byte).collect();
-            RevokedCertParams {
-                serial_number: SerialNumber::from_slice(&bytes),
-                revocation_time: now.into(),
-                reason_code: None,
-                invalidity_date: None,
-            }
-        };
-        let list = CertificateRevocationListParams {
-            this_update: now.into(),
-            next_update: (now + Duration::from_secs(60 * 60)).into(),
-            crl_number: SerialNumber::from(number),
-            issuing_distribution_point: None,
-            revoked_certs: revoked.iter().map(entry).collect(),
-            key_identifier_method: KeyIdMethod::Sha256,
-        };
-        let list = list.signed_by(&self.issuer).unwrap().pem().unwrap();
-        let draft = self.dir.join("ca.pem.new");
-        std::fs::write(&draft, self.certificate.clone() + &list).unwrap();
-        std::fs::rename(draft, self.dir.join("ca.pem")).unwrap();
-    }
 }
 
 pub(crate) fn free_address() -> SocketAddr {

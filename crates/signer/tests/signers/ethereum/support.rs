@@ -8,6 +8,7 @@ use blst::min_pk::SecretKey;
 use interlock_core::{ClusterId, State};
 use interlock_disk::{RealDisk, SimDisk};
 use interlock_signer::{EthereumConfig, enroll_ethereum_on, read_validator_marks};
+use interlock_testkit::wait::eventually;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -222,19 +223,18 @@ pub(super) fn assert_error(result: &Value, part: &str) {
 
 /// Waits until exactly these checks fail. Returns the data of all checks by their names.
 pub(super) async fn wait_for_checks(signer: &EthereumSigner, failing: &[&str]) -> BTreeMap<String, Value> {
-    let began = std::time::Instant::now();
-    loop {
+    eventually(&format!("the failing checks {failing:?}"), async || {
         let (status, health) = ask_json(signer, "GET /healthcheck", &Value::Null).await;
         let checks = health["checks"].as_array().unwrap();
         let name = |check: &Value| check["id"].as_str().unwrap().to_owned();
         let down: Vec<String> = checks.iter().filter(|check| check["status"] != "UP").map(name).collect();
-        if down == failing {
-            assert_eq!(status, if failing.is_empty() { 200 } else { 503 }, "{health}");
-            return checks.iter().map(|check| (name(check), check["data"].clone())).collect();
+        if down != failing {
+            return Err(health.to_string());
         }
-        assert!(began.elapsed() < PATIENCE, "{failing:?}: {health}");
-        sleep(Duration::from_millis(20)).await;
-    }
+        assert_eq!(status, if failing.is_empty() { 200 } else { 503 }, "{health}");
+        Ok(checks.iter().map(|check| (name(check), check["data"].clone())).collect())
+    })
+    .await
 }
 
 /// Moves the clock of this runtime forward.

@@ -9,20 +9,19 @@ mod start;
 
 use crate::rig::{CHAIN, FLOOR, Node, Rig, write_key_file};
 use ed25519_dalek::SigningKey;
-use interlock_client::fake_guard::{Inner, PATIENCE};
+use interlock_client::fake_guard::Inner;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::{Action, Claim, ClusterId, Command, KeyId, Reason, State};
 use interlock_disk::sim::{Fault, FaultKind};
 use interlock_disk::{Disk, Operation, SimDisk};
 use interlock_signer::{CosignerConfig, Enrolled, KeyConfig, Signer, SignerConfig, read_watermark};
+use interlock_testkit::http::{send, wait_for_port};
 use interlock_testkit::ports::free_port;
 use rand_core::OsRng;
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 const NOWHERE: &str = "unix:///nonexistent/node.sock";
 const STATE: &str = "/state";
@@ -199,24 +198,9 @@ fn names(enrolled: &[Enrolled]) -> Vec<&str> {
 
 /// Sends an HTTP request once the port is open. Returns status and body.
 async fn http(address: SocketAddr, request: &str, headers: &str, body: &str) -> (u16, String) {
-    let asked = async {
-        let mut stream = loop {
-            match TcpStream::connect(address).await {
-                Ok(stream) => break stream,
-                Err(_) => tokio::time::sleep(std::time::Duration::from_millis(5)).await,
-            }
-        };
-        let length = body.len();
-        let text = format!(
-            "{request} HTTP/1.1\r\n{headers}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-        );
-        stream.write_all(text.as_bytes()).await.unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await.unwrap();
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap();
-        (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
-    };
-    tokio::time::timeout(PATIENCE, asked).await.expect("nothing answers")
+    wait_for_port(address).await;
+    let page = send(address, request, &format!("{headers}\r\n"), body).await;
+    (page.code(), page.body)
 }
 
 async fn get(address: SocketAddr, path: &str) -> (u16, String) {

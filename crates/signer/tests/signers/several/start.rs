@@ -3,7 +3,7 @@
 use super::{STATE, World, free_address, get, http, write_private};
 use crate::rig::{CHAIN, prevote, write_key_file};
 use ed25519_dalek::SigningKey;
-use interlock_client::fake_guard::{Answer, PATIENCE};
+use interlock_client::fake_guard::Answer;
 use interlock_core::Incarnation;
 use interlock_disk::Disk as _;
 use interlock_privval::{Message, SignVoteRequest};
@@ -11,6 +11,7 @@ use interlock_proto::Role;
 use interlock_signer::{
     Signer, SignerConfig, SplitKeyError, StartError, check_shares, check_start, read_watermarks,
 };
+use interlock_testkit::wait::eventually;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -134,19 +135,12 @@ async fn under_a_public_name_metrics_need_the_token_and_health_does_not() {
 
 /// Waits until a page has all these lines. Returns its status.
 async fn shows(address: SocketAddr, path: &str, lines: &[&str]) -> u16 {
-    let mut page = String::new();
-    let seen = async {
-        loop {
-            let status;
-            (status, page) = get(address, path).await;
-            if lines.iter().all(|line| page.lines().any(|found| found == *line)) {
-                return status;
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-    };
-    let status = tokio::time::timeout(PATIENCE, seen).await;
-    status.unwrap_or_else(|_| panic!("not all of {lines:?} in\n{page}"))
+    eventually(&format!("{lines:?} in {path}"), async || {
+        let (status, page) = get(address, path).await;
+        let is_complete = lines.iter().all(|line| page.lines().any(|found| found == *line));
+        if is_complete { Ok(status) } else { Err(page) }
+    })
+    .await
 }
 
 #[tokio::test]

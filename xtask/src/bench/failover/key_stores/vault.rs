@@ -1,6 +1,6 @@
 //! A simulated Vault. It signs, or hangs on request.
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::io::{BufReader, Write as _};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,6 +9,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_testkit::files::public_key_text;
+use interlock_testkit::http_server::Request;
 use interlock_toychain::{Signer as _, SigningKey};
 use serde_json::{Value, json};
 
@@ -53,23 +54,11 @@ impl Vault {
 
 /// Answers one request. Returns `None` if the connection has ended.
 fn answer(stream: &TcpStream, key: &SigningKey, hangs: &AtomicBool) -> Option<()> {
-    let mut reader = BufReader::new(stream);
-    let mut length = 0;
-    loop {
-        let mut line = String::new();
-        reader.read_line(&mut line).ok().filter(|read| *read > 0)?;
-        match line.trim_end().to_ascii_lowercase().split_once(": ") {
-            Some(("content-length", value)) => length = value.parse().ok()?,
-            None if line.trim_end().is_empty() => break,
-            _ => {}
-        }
-    }
-    let mut body = vec![0; length];
-    reader.read_exact(&mut body).ok()?;
+    let request = Request::read(&mut BufReader::new(stream))?;
     while hangs.load(Ordering::Relaxed) {
         std::thread::sleep(LOOK_EVERY);
     }
-    let data = match serde_json::from_slice::<Value>(&body) {
+    let data = match serde_json::from_slice::<Value>(&request.body) {
         Ok(asked) => {
             let message = BASE64.decode(asked.get("input")?.as_str()?).ok()?;
             json!({ "signature": format!("vault:v1:{}", BASE64.encode(key.sign(&message).to_bytes())) })
