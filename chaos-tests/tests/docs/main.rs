@@ -76,6 +76,9 @@ fn a_validator_signs_again_after_a_restore_by_the_page() {
 }
 
 fn in_lab(work: fn(Lab)) {
+    if !interlock_testkit::software::has_or_skip(&["curl"]) {
+        return;
+    }
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
     test_in_lab(&HOSTS.map(|(name, region)| HostPlan::new(name, region)), work);
 }

@@ -30,6 +30,7 @@ const RULES: &[(&str, Tier, usize)] = &[
     ("testkit/plain_network ", Tier::Full, MACHINE),
     ("chaos-tests/docs the_installation", Tier::Ci, MACHINE),
     ("chaos-tests/docs three_machines::", Tier::Ci, MACHINE),
+    ("turmoil/seeds seeds_are_safe_and_live", Tier::Quick, BUSY),
     ("chaos/run no_promise_breaks_under_the_faults_of_smoke", Tier::Quick, CLUSTER),
     ("chaos/run ", Tier::Ci, MACHINE),
     ("chaos-tests/processes holders::a_holder_cut_off", Tier::Quick, CLUSTER),

@@ -36,6 +36,9 @@ fn no_promise_breaks_under_faults_of_ethereum_signers() {
 
 /// Runs the calling test again, as the only one of a new process.
 fn in_own_namespaces(test: impl FnOnce()) {
+    if !interlock_testkit::software::has_or_skip(&["ip"]) {
+        return;
+    }
     if let Some(reason) = missing() {
         return skip(reason);
     }

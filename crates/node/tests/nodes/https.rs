@@ -23,14 +23,16 @@ struct Asked {
 }
 
 impl Asked {
-    async fn start() -> Self {
+    /// `None` on a machine without curl.
+    async fn start() -> Option<Self> {
+        interlock_testkit::software::has_or_skip(&["curl"]).then_some(())?;
         let mut cluster = Cluster::formatted();
         let address = free_address();
         cluster.configs[0].listen.https = Some(address);
         for index in 0..3 {
             cluster.start(index).await;
         }
-        Self { cluster, address }
+        Some(Self { cluster, address })
     }
 
     /// Sends a request like a client on another machine: to the node's name, with its own certificate or without one.
@@ -93,7 +95,7 @@ async fn lives(stream: &mut TlsStream<TcpStream>) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_and_viewers_read_everything_and_others_nothing() {
-    let asked = Asked::start().await;
+    let Some(asked) = Asked::start().await else { return };
     for role in [Role::Viewer, Role::Operator] {
         let files = asked.files(role, "reader");
         eventually("a node that is ready", async || {
@@ -119,7 +121,7 @@ async fn operators_and_viewers_read_everything_and_others_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn without_a_certificate_or_with_one_of_another_authority_nobody_is_answered() {
-    let asked = Asked::start().await;
+    let Some(asked) = Asked::start().await else { return };
     let elsewhere =
         crate::support::Authority::new(&asked.cluster.configs[0].data_dir.with_file_name("elsewhere"));
     let stranger = elsewhere.issue(&Identity::new("ops", Role::Operator).unwrap());
@@ -137,7 +139,7 @@ async fn without_a_certificate_or_with_one_of_another_authority_nobody_is_answer
 /// Like at the gRPC port, a revoked caller cannot connect, and its open connections are closed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_revoked_reader_is_cut_off_without_a_restart_and_others_are_not() {
-    let asked = Asked::start().await;
+    let Some(asked) = Asked::start().await else { return };
     let revoked = [asked.files(Role::Operator, "ops"), asked.files(Role::Viewer, "eve")];
     let other = asked.files(Role::Viewer, "prometheus");
     let mut open = [asked.connect(&revoked[0]).await, asked.connect(&revoked[1]).await];
