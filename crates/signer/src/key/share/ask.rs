@@ -13,11 +13,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// Pause before the sets are asked again, if none was reachable. Each further pause is twice as long.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
-/// Pause between two trial signatures while the key is not healthy.
+/// Shortest pause between two trial signatures.
 const TRIAL_PAUSE: Duration = Duration::from_millis(500);
 
 type Signatures = Vec<Vec<u8>>;
@@ -30,7 +30,8 @@ struct Answer {
 }
 
 impl SplitKey {
-    /// Signs messages that belong together. If too few cosigners answer, the key is not healthy.
+    /// Signs messages that belong together. If too few cosigners answer, or they refuse a trial, the key is not
+    /// healthy.
     pub(in crate::key) async fn sign<const N: usize>(
         &self,
         messages: [Vec<u8>; N],
@@ -39,7 +40,8 @@ impl SplitKey {
         let signed = self.sign_in_time(link, &messages).await;
         match &signed {
             Ok(_) => publish(&self.works, Ok(())),
-            Err(StoreError::Declined(_)) => {}
+            // The reason may be this one message, and then a standby would be refused too. A trial shows it.
+            Err(StoreError::Declined(_)) if messages[..] != [TRIAL] => self.declined.notify_one(),
             Err(error) => publish(&self.works, Err(&error.to_string())),
         }
         signed?.try_into().map_err(|_| StoreError::Unavailable("a signature is missing".to_owned()))
@@ -51,7 +53,11 @@ impl SplitKey {
         loop {
             // The result is in `works`.
             let _published = self.sign([TRIAL.to_vec()]).await;
-            let _due = timeout(CHECK_EVERY, async { works.wait_for(|works| !works).await.is_ok() }).await;
+            tokio::select! {
+                _ = works.wait_for(|works| !works) => {}
+                () = self.declined.notified() => {}
+                () = sleep(CHECK_EVERY) => {}
+            }
             sleep(TRIAL_PAUSE).await;
         }
     }

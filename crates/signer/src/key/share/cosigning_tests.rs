@@ -4,7 +4,7 @@ use super::cosigner::commitment_to_wire;
 use super::give::tests::{World, bytes, extension};
 use super::listen::serve_on;
 use super::{Cosigner, Service, TrialError, serve, try_with};
-use crate::key::worker::TRIAL;
+use crate::key::worker::{CHECK_EVERY, TRIAL};
 use crate::key::{SchemeKey, StoreError};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::Pki;
@@ -199,7 +199,7 @@ async fn a_cosigner_that_fails_first_does_not_stop_a_slower_one() {
 
 /// A standby would be refused too, so the lease must not move.
 #[tokio::test]
-async fn a_refusal_of_any_cosigner_leaves_the_health_of_the_key_as_it_is() {
+async fn a_refusal_of_one_request_leaves_the_health_of_the_key_as_it_is() {
     for moods in [[Mood::Refuses, Mood::Refuses], [Mood::Refuses, Mood::Away], [Mood::Away, Mood::Refuses]] {
         let three = Three::new(2, moods, LONG).await;
         three.let_gamma_answer_last();
@@ -208,6 +208,27 @@ async fn a_refusal_of_any_cosigner_leaves_the_health_of_the_key_as_it_is() {
             assert!(matches!(signed, Err(StoreError::Declined(_))), "{moods:?}: {signed:?}");
             assert_eq!(is_healthy, was_healthy, "{moods:?}");
         }
+    }
+}
+
+#[tokio::test]
+async fn a_key_is_not_healthy_while_its_cosigners_refuse_every_request() {
+    let three = Three::new(2, [Mood::Signs; 2], LONG).await;
+    let alpha = &three.signers[0].split;
+    let mut works = alpha.works.subscribe();
+    let _trying = tokio::spawn(Arc::clone(alpha).keep_trying());
+    for (moods, is_healthy) in
+        [([Mood::Signs; 2], true), ([Mood::Refuses, Mood::Away], false), ([Mood::Signs, Mood::Away], true)]
+    {
+        for (server, mood) in three.servers[1..].iter().zip(moods) {
+            server.script.lock().unwrap().mood = mood;
+        }
+        if !is_healthy {
+            assert!(matches!(alpha.sign(precommit()).await, Err(StoreError::Declined(_))));
+        }
+        // Shorter than the pause between the trials of a healthy key.
+        let changed = timeout(CHECK_EVERY * 2 / 3, works.wait_for(|works| *works == is_healthy));
+        assert!(changed.await.is_ok(), "{moods:?}");
     }
 }
 

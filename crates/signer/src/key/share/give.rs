@@ -22,7 +22,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::{Duration, SystemTime};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 /// How long a request waits for the news of its approval. Each guard node tells all signers of the key, but the answer
@@ -36,6 +36,8 @@ pub(crate) struct SplitKey {
     pub(crate) threshold: u16,
     /// Whether enough cosigners answer, as far as this process knows.
     pub(in crate::key) works: watch::Sender<bool>,
+    /// Starts a trial after a request was refused.
+    pub(super) declined: Notify,
     nonces_made: AtomicU64,
     /// Set when the signer runs. Without it, the share is not used.
     link: OnceLock<Link>,
@@ -125,7 +127,7 @@ enum Heard {
 impl SplitKey {
     pub(super) fn new(share: Share, threshold: u16) -> Self {
         let (works, nonces_made) = (watch::channel(false).0, AtomicU64::new(0));
-        Self { share, threshold, works, nonces_made, link: OnceLock::new() }
+        Self { share, threshold, works, declined: Notify::new(), nonces_made, link: OnceLock::new() }
     }
 
     pub(crate) fn public_key(&self) -> [u8; 32] {
