@@ -6,6 +6,7 @@ use crate::cluster::Cluster;
 use crate::config::Failover;
 use crate::failover::testing::{CLUSTER, add_key, command, raise_rules, reason};
 use crate::leadership::Leadership;
+use crate::membership::Steady;
 use crate::proposer::Proposer;
 use crate::raft::{Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers, RulesAsker};
 use crate::service::Shared;
@@ -74,7 +75,7 @@ impl LoneNode {
                 .unwrap();
         let local = LocalNode { cluster: CLUSTER, node_id: 1, incarnation: [1; 16], run: 1, founders: 1 };
         let (state, patience) = (state.unwrap_or(store.state), Duration::from_secs(60));
-        let peers = Arc::new(Peers::new(local, store.flushed, store.peers));
+        let peers = Arc::new(Peers::new(local, store.flushed, store.peers, Steady::new(patience)));
         let network = PeerNetwork::new(Lanes::new(tls.clone(), patience), Arc::clone(&peers), Arc::default());
         let config = Arc::new(openraft::Config::default().validate().unwrap());
         let raft = openraft::Raft::new(1, config, network.clone(), store.log, store.machine).await.unwrap();
@@ -106,6 +107,15 @@ impl LoneNode {
         }
         eventually("a leader", async || self.linearizable().await.ok()).await;
         self
+    }
+
+    /// New connections to peers.
+    pub(crate) fn lanes(&self) -> Lanes {
+        Lanes::new(self.tls.clone(), self.leader_patience)
+    }
+
+    pub(crate) fn network(&self) -> PeerNetwork {
+        PeerNetwork::new(self.lanes(), Arc::clone(&self.peers), Arc::default())
     }
 
     /// Commits commands that the approval rules accept.
@@ -154,7 +164,7 @@ fn member() -> FoundingMember {
     FoundingMember { id: 1, peer_address: "a:1".into(), client_address: "a:2".into() }
 }
 
-fn store(restored: Option<&State>) -> Store {
+pub(crate) fn store(restored: Option<&State>) -> Store {
     let mut options = StoreOptions::new(FatalHook::new(|error| panic!("{error}")));
     options.audit = AuditOptions { index: false, ..AuditOptions::default() };
     let (disk, path): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::new()), Path::new("/data"));

@@ -129,3 +129,69 @@ fn a_node_without_its_majority_does_not_answer_for_the_cluster() {
     assert!(started.elapsed() >= Duration::from_secs(1));
     assert_eq!(guard.scratch.run("status --config operator.toml").code, 3);
 }
+
+#[test]
+fn an_id_stays_used_after_every_member_has_moved() {
+    let guard = Guard::start();
+    let addresses = || {
+        let [peers, clients] = std::array::from_fn(|_| format!("127.0.0.1:{}", free_port().unwrap()));
+        format!("--peer-address {peers} --client-address {clients}")
+    };
+    let add = format!("cluster add 5 {} --one-step", addresses());
+    for line in [&add, "cluster remove 5", &format!("cluster set-address 1 {}", addresses())] {
+        assert_eq!(until(&guard, line, |ended, _| ended.code == 0).1["highest_id"], 5, "{line}");
+    }
+    until(&guard, &add, |ended, _| ended.code != 0 && ended.stderr.contains("above 5"));
+}
+
+/// Formats node 2 and makes it a learner. Returns the command for its next step.
+fn add_learner(guard: &Guard) -> String {
+    let scratch = &guard.scratch;
+    assert_eq!(scratch.run("pki issue --dir pki --role node --name 2").code, 0);
+    let clients = write_node(scratch, "node-2", 2, "data-2", &[]);
+    let read = |name: &str| std::fs::read_to_string(scratch.path(name)).unwrap();
+    let config: toml::Table = toml::from_str(&read("node-2.toml")).unwrap();
+    let peers = config["listen"]["peers"].as_str().unwrap();
+    let format = format!("node format --join --cluster-id {} --config node-2.toml", guard.cluster_id);
+    assert_eq!(scratch.run(&format).code, 0);
+    let section = format!("[[guard]]\nid = 2\naddress = \"{clients}\"\n");
+    scratch.write("operator.toml", &(read("operator.toml") + &section));
+    let add = format!("cluster add 2 --peer-address {peers} --client-address {clients} --one-step");
+    until(guard, &add, |ended, _| ended.code == 0);
+    add
+}
+
+fn start_learner(guard: &Guard) -> Running {
+    Running::start(&guard.scratch, "node start --config node-2.toml", "node-2.log")
+}
+
+/// A lower limit, so a busy machine cannot make it fail.
+fn assert_votes_after_three_seconds(guard: &Guard, add: &str, started: Instant) {
+    until(guard, add, |ended, view| ended.code == 0 && view["stage"] != "catching-up");
+    assert!(started.elapsed() >= Duration::from_secs(3), "a voter after {:?}", started.elapsed());
+}
+
+#[test]
+fn a_new_node_votes_only_after_it_has_answered_for_three_seconds() {
+    let guard = Guard::start();
+    let add = add_learner(&guard);
+    let started = Instant::now();
+    let _node = start_learner(&guard);
+    assert_votes_after_three_seconds(&guard, &add, started);
+}
+
+#[test]
+fn a_learner_that_was_away_between_two_commands_begins_again() {
+    let guard = Guard::start();
+    let add = add_learner(&guard);
+    let node = start_learner(&guard);
+    until(&guard, "cluster members", |_, view| view["members"][1]["silent_ms"].is_u64());
+    std::thread::sleep(Duration::from_secs(3));
+    drop(node);
+    // When node 2 has this record, its new process has answered the leader.
+    until(&guard, "cluster raise-rules", |ended, _| ended.code == 0);
+    let started = Instant::now();
+    let _node = start_learner(&guard);
+    until(&guard, "audit verify --node 2", |_, view| view["records"].as_u64() > Some(0));
+    assert_votes_after_three_seconds(&guard, &add, started);
+}

@@ -1,7 +1,6 @@
 //! Commits one step of a membership change, after a check of the present state.
 
 use crate::membership::plan::{Step, View};
-use crate::membership::steady::Steady;
 use interlock_store::{LogId, Payload, StateMachine, TypeConfig};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
@@ -11,13 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 /// If a member does not answer for this many election timeouts, it counts as unreachable.
-const HEARD_ELECTION_TIMEOUTS: u32 = 2;
+pub(super) const HEARD_ELECTION_TIMEOUTS: u32 = 2;
 
 type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// What the leader knows, and the log ID of the membership in that view. `None` while a membership is not committed
-/// yet.
-pub(crate) fn view(raft: &Raft, steady: &Steady) -> Option<(View, Option<LogId>)> {
+/// yet. Only the learners in `steady` may become voters.
+pub(crate) fn view(raft: &Raft, steady: BTreeSet<u64>) -> Option<(View, Option<LogId>)> {
     let metrics = raft.metrics().borrow_watched().clone();
     let (effective, committed) = (&metrics.membership_config, &metrics.committed_membership_config);
     if effective.log_id() != committed.log_id() {
@@ -25,7 +24,7 @@ pub(crate) fn view(raft: &Raft, steady: &Steady) -> Option<(View, Option<LogId>)
     }
     let membership = effective.membership().clone();
     let heard = reachable(raft, &metrics);
-    let view = View { membership, behind: behind(&metrics), steady: steady.look(&heard), heard };
+    let view = View { membership, behind: behind(&metrics), steady, heard };
     Some((view, *effective.log_id()))
 }
 

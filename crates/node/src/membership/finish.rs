@@ -2,8 +2,8 @@
 
 use crate::membership::change::{commit, view};
 use crate::membership::plan::{Stage, Step, end_of_joint};
-use crate::membership::steady::Steady;
 use interlock_store::{StateMachine, TypeConfig};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// A membership change that stays unfinished for this long is completed. A normal change takes far less.
@@ -14,7 +14,7 @@ pub(crate) async fn finish_changes(raft: openraft::Raft<TypeConfig, StateMachine
     let mut abandoned = None;
     loop {
         tokio::time::sleep(FINISH_AFTER).await;
-        let Some((view, seen)) = raft.is_leader().then(|| view(&raft, &Steady::default())).flatten() else {
+        let Some((view, seen)) = raft.is_leader().then(|| view(&raft, BTreeSet::new())).flatten() else {
             abandoned = None;
             continue;
         };

@@ -219,6 +219,9 @@ impl Answers {
         };
         let Some(message) = message else { return Ok(None) };
         self.peers.hear(self.target, message.presence.as_ref())?;
+        if let Some(presence) = &message.presence {
+            self.peers.steady.record(self.target, presence.run);
+        }
         let response = wire::append_response_from_wire(message)?;
         let sent = self.outstanding.pop()?;
         if sent.with_entries {

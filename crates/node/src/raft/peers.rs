@@ -3,7 +3,7 @@
 //! Invariant: no message of a peer reaches openraft before [`Peers::hear`] has accepted the peer's data. This node
 //! sends no message of openraft before its own data is admitted.
 
-use crate::membership::highest_id;
+use crate::membership::{Steady, highest_id};
 use crate::raft::admission::Admission;
 use crate::raft::ticks::LeaderHeard;
 use crate::raft::{LocalNode, wire};
@@ -22,6 +22,7 @@ pub(crate) struct Peers {
     pub(crate) local: LocalNode,
     pub(crate) admission: Admission,
     pub(crate) leader_heard: LeaderHeard,
+    pub(crate) steady: Steady,
     flushed: Flushed,
     book: PeerBook,
     refusals: Mutex<BTreeMap<u64, proto::Refusal>>,
@@ -42,10 +43,10 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Peers {
-    pub(crate) fn new(local: LocalNode, flushed: Flushed, book: PeerBook) -> Self {
+    pub(crate) fn new(local: LocalNode, flushed: Flushed, book: PeerBook, steady: Steady) -> Self {
         let (refusals, addresses, members) = (Mutex::default(), Mutex::default(), Mutex::default());
         let (admission, leader_heard) = (Admission::default(), LeaderHeard::default());
-        Self { local, admission, leader_heard, flushed, book, refusals, addresses, members }
+        Self { local, admission, leader_heard, steady, flushed, book, refusals, addresses, members }
     }
 
     /// Describes the data of this process, and how far it is on disk.

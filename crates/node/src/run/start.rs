@@ -10,7 +10,7 @@ use crate::failover::{self, Driver, Findings, Seeker};
 use crate::http::{self, Site};
 use crate::leader_follows::{self, Follower};
 use crate::leadership::Leadership;
-use crate::membership::finish_changes;
+use crate::membership::{Steady, finish_changes};
 use crate::metrics::{self, Metrics};
 use crate::proposer::Proposer;
 use crate::proposer::applied_log;
@@ -131,8 +131,9 @@ pub async fn start_on(
     let local = local_node(&store, &founders)?;
     let Listeners { peers, clients, http, https } = listen_everywhere(&config.listen).await?;
     let state = store.state.clone();
-    let known_peers = Arc::new(Peers::new(local, store.flushed, store.peers));
-    let lanes = Lanes::new(tls.clone(), Duration::from_millis(config.timing.election_timeout_max_ms));
+    let election_timeout = Duration::from_millis(config.timing.election_timeout_max_ms);
+    let known_peers = Arc::new(Peers::new(local, store.flushed, store.peers, Steady::new(election_timeout)));
+    let lanes = Lanes::new(tls.clone(), election_timeout);
     let network = PeerNetwork::new(lanes.clone(), Arc::clone(&known_peers), Arc::clone(&metrics));
     let findings = Arc::new(Findings::default());
     let asker = ChainAsker::new(lanes, Arc::clone(&known_peers), Arc::clone(&metrics), Arc::clone(&findings));
@@ -147,7 +148,7 @@ pub async fn start_on(
         state: state.clone(),
         leadership: leadership.clone(),
         leadership_asker: LeadershipAsker::new(raft.clone(), network.clone()),
-        leader_patience: Duration::from_millis(config.timing.election_timeout_max_ms) * LEADER_TIMEOUTS,
+        leader_patience: election_timeout * LEADER_TIMEOUTS,
     });
     let shared = Arc::new(Shared {
         cluster,

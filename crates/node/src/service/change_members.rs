@@ -15,7 +15,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) async fn step(cluster: &Cluster, steady: &Steady, goal: &Goal) -> Result<Stage, Status> {
     cluster.linearizable().await?;
     let own = cluster.local.node_id;
-    let Some((view, seen)) = view(&cluster.raft, steady) else {
+    let Some((view, seen)) = view(&cluster.raft, steady.members()) else {
         return Err(retry(own, "committing a membership change"));
     };
     let step = next_step(&view, goal).map_err(|refused| refusal(&refused))?;

@@ -3,7 +3,7 @@
 use crate::admission::caller::caller;
 use crate::cluster::Cluster;
 use crate::leadership::TransferError;
-use crate::membership::{Goal, Stage, Steady, highest_id, view};
+use crate::membership::{Goal, Stage, highest_id, view};
 use crate::raft::Peers;
 use crate::service::change_members::step;
 use interlock_proto::v1::change_members_request::Goal as WireGoal;
@@ -12,7 +12,7 @@ use interlock_proto::{NotCommitted, Role, not_committed, v1};
 use interlock_store::{GuardNode, Mark};
 use interlock_tls::host_and_port;
 use openraft::async_runtime::WatchReceiver;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -20,12 +20,11 @@ use tonic::{Request, Response, Status};
 pub(crate) struct MembershipService {
     cluster: Arc<Cluster>,
     peers: Arc<Peers>,
-    steady: Steady,
 }
 
 impl MembershipService {
     pub(crate) fn new(cluster: Arc<Cluster>, peers: Arc<Peers>) -> Self {
-        Self { cluster, peers, steady: Steady::default() }
+        Self { cluster, peers }
     }
 
     fn members(&self) -> v1::MembersResponse {
@@ -51,7 +50,7 @@ impl MembershipService {
     }
 }
 
-fn role(configs: &[std::collections::BTreeSet<u64>], id: u64) -> v1::MemberRole {
+fn role(configs: &[BTreeSet<u64>], id: u64) -> v1::MemberRole {
     let old = configs.first().is_some_and(|voters| voters.contains(&id));
     let new = configs.last().is_some_and(|voters| voters.contains(&id));
     match (old, new) {
@@ -138,7 +137,7 @@ impl Membership for MembershipService {
         caller(&request, &[Role::Operator, Role::Viewer])?;
         if !request.get_ref().local {
             self.cluster.linearizable().await?;
-            if view(&self.cluster.raft, &self.steady).is_none() {
+            if view(&self.cluster.raft, BTreeSet::new()).is_none() {
                 let message = "committing a membership change".to_owned();
                 let leader = Some(self.cluster.local.node_id);
                 return Err(not_committed(&NotCommitted { leader, message }));
@@ -154,7 +153,7 @@ impl Membership for MembershipService {
         let who = caller(&request, &[Role::Operator])?;
         let goal = parse_goal(request.get_ref())?;
         tracing::info!(%who, ?goal, "membership change requested");
-        step(&self.cluster, &self.steady, &goal).await.map(|stage| Response::new(stage_to_wire(stage)))
+        step(&self.cluster, &self.peers.steady, &goal).await.map(|stage| Response::new(stage_to_wire(stage)))
     }
 
     async fn transfer_leader(
