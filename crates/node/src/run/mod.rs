@@ -2,6 +2,8 @@
 
 #[cfg(test)]
 mod idle_tests;
+#[cfg(test)]
+mod peers_tests;
 mod running;
 mod serving;
 mod start;

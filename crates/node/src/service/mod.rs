@@ -34,7 +34,11 @@ mod candidates_tests;
 #[cfg(test)]
 mod guard_tests;
 #[cfg(test)]
+mod membership_tests;
+#[cfg(test)]
 mod operator_tests;
+#[cfg(test)]
+mod peer_tests;
 
 pub(crate) use condition::KeyChecks;
 pub(crate) use guard::GuardService;

@@ -1,0 +1,80 @@
+//! Answers and membership changes depend on the confirmed state of the leader.
+
+use super::MembershipService;
+use crate::cluster::Cluster;
+use crate::membership::{Goal, commit, next_step, view};
+use crate::raft::{LeadershipAsker, follow_members};
+use crate::test_nodes::eventually;
+use crate::test_services::{LoneNode, from};
+use futures::FutureExt as _;
+use interlock_proto::v1::membership_server::Membership as _;
+use interlock_proto::{Role, not_committed_of, v1};
+use interlock_store::GuardNode;
+use interlock_testkit::ports::free_port;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The cluster of `node`, in which the voters confirm the leadership only if `confirmed` leads.
+fn cluster(node: &LoneNode, confirmed: &LoneNode) -> Cluster {
+    Cluster {
+        local: node.local,
+        raft: node.raft.clone(),
+        state: node.state.clone(),
+        leadership: node.leadership.clone(),
+        leadership_asker: LeadershipAsker::new(confirmed.raft.clone(), confirmed.network()),
+        leader_patience: node.leader_patience,
+    }
+}
+
+#[tokio::test]
+async fn a_read_needs_both_the_newest_state_and_the_confirmation_of_the_voters() {
+    let leader = LoneNode::leader().await;
+    let follower = leader.follower().await;
+    cluster(&leader, &follower).linearizable().await.unwrap_err();
+    cluster(&follower, &leader).linearizable().await.unwrap_err();
+}
+
+#[tokio::test]
+async fn a_leader_that_is_not_confirmed_neither_lists_nor_changes_members() {
+    let leader = LoneNode::leader().await;
+    let unconfirmed = Arc::new(cluster(&leader, &leader.follower().await));
+    let service = MembershipService::new(unconfirmed, Arc::clone(&leader.peers));
+    let remove = v1::ChangeMembersRequest { goal: Some(v1::change_members_request::Goal::Remove(2)) };
+    let refusals = [
+        service.members(from("ops", Role::Operator, v1::MembersRequest::default())).await.err(),
+        service.change_members(from("ops", Role::Operator, remove)).await.err(),
+    ];
+    assert!(
+        refusals.iter().all(|refusal| refusal.as_ref().and_then(not_committed_of).is_some()),
+        "{refusals:?}"
+    );
+}
+
+/// The new node has addresses at which nothing listens.
+fn join(id: u64) -> Goal {
+    let [peer_address, client_address] = [(); 2].map(|()| format!("127.0.0.1:{}", free_port().unwrap()));
+    Goal::Voters { join: Some((id, GuardNode { peer_address, client_address, ids_used_to: 0 })), leave: None }
+}
+
+#[tokio::test]
+async fn a_step_is_not_committed_if_the_members_changed_since_it_was_planned() {
+    let node = LoneNode::leader().await;
+    let (before, seen) = eventually("committed members", async || view(&node.raft, BTreeSet::new())).await;
+    let [first, second] = [5, 4].map(|id| next_step(&before, &join(id)).unwrap());
+    commit(&node.raft, first, seen).await.unwrap();
+    commit(&node.raft, second, seen).await.unwrap_err();
+}
+
+#[tokio::test]
+async fn a_node_learns_from_the_log_which_ids_belong_to_no_member() {
+    let node = LoneNode::leader().await;
+    let (before, seen) = eventually("committed members", async || view(&node.raft, BTreeSet::new())).await;
+    commit(&node.raft, next_step(&before, &join(3)).unwrap(), seen).await.unwrap();
+    eventually("applied members", async || {
+        node.state.read(|applied| applied.membership.get_node(&3).map(drop))
+    })
+    .await;
+    let following = follow_members(Arc::clone(&node.peers), node.raft.clone(), node.state.clone());
+    assert_eq!(following.now_or_never(), None);
+    assert_eq!([1, 2, 3].map(|id| node.peers.is_removed(id)), [false, true, false]);
+}
