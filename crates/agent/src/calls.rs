@@ -110,3 +110,33 @@ impl Caller {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_client::fake_guard::{CLUSTER, FakeGuard, PATIENCE};
+    use interlock_client::{Channels, LeaderClient};
+    use interlock_core::Incarnation;
+
+    #[tokio::test]
+    async fn a_renewal_lets_the_validator_run_only_if_it_grants_the_whole_lease() {
+        let cluster = FakeGuard::start(1).await;
+        let tls = cluster.tls("alpha", interlock_proto::Role::Signer).load().unwrap();
+        let leader = LeaderClient::new(Channels::new(&cluster.endpoints, &tls).unwrap());
+        let guard = Guard::new(leader, CLUSTER, Incarnation([1; 16]), PATIENCE);
+        let ttl = Duration::from_secs(6);
+        let caller = Caller { guard, key: KeyId([1; 32]), limit: PATIENCE, ttl, too_short: Arc::default() };
+        for (runs_for, lets_run) in [(None, false), (Some(ttl / 2), false), (Some(ttl), true)] {
+            let renewed = Renewed {
+                holder: None,
+                is_ours: true,
+                epoch: Epoch(1),
+                active: true,
+                log_index: 1,
+                silent_after: ttl,
+                runs_for,
+            };
+            assert_eq!(caller.seen(&renewed).lets_run, lets_run, "{runs_for:?}");
+        }
+    }
+}

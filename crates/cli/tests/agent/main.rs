@@ -7,6 +7,7 @@ mod chains;
 mod checks;
 mod examples;
 mod faults;
+mod guard_child;
 mod host;
 mod killed;
 mod planned;

@@ -1,18 +1,19 @@
 //! A validator that runs as a unit of a service manager. Stand-ins replace `systemctl` and the manager.
 
-use crate::host::{lives, signal};
+use crate::host::{Host, lives, signal};
 use crate::world::{Setup, World, identity_mode, run_mode};
 use interlock_testkit::process::{Process, ProcessSpec};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::path::PathBuf;
 
 /// Supports `show`, `start`, `stop` and `kill`. The file `unit.pid` contains the session of the unit. `start` returns
-/// when the unit runs.
+/// when the unit runs. While the file `deaf` exists, orders have no effect.
 const SYSTEMCTL: &str = r#"#!/bin/sh
 cd DIR || exit 1
 alive() { [ -s unit.pid ] && kill -s 0 -- "-$(cat unit.pid)" 2> /dev/null; }
 restarts() { [ -e restarts ] && [ ! -e stopped ]; }
 echo "$*" >> systemctl.log
+[ -e deaf ] && [ "$1" != show ] && exit 0
 case "$1 $2" in
   "show --property=ActiveState") if alive; then echo active; else echo inactive; fi ;;
   "show --property=ActiveState,InvocationID")
@@ -93,8 +94,11 @@ fn run_unit(name: &str) -> Setup {
 /// Starts the manager of a host. Call this before the agent starts.
 fn manager(world: &World, name: &'static str, setup: &Setup) -> Manager {
     let directory = world.prepare(name, setup, &world.clients);
+    // The start of the agent writes the files of the host again, perhaps while the shell reads this one.
+    let script = directory.join("running-manager.sh");
+    std::fs::rename(directory.join("manager.sh"), &script).unwrap();
     let spec = ProcessSpec::new("manager", "sh", world.path(&format!("{name}-manager.log")));
-    let process = spec.argument(directory.join("manager.sh")).start().unwrap();
+    let process = spec.argument(script).start().unwrap();
     Manager { process, unit: directory.join("unit.pid") }
 }
 
@@ -158,9 +162,63 @@ fn a_unit_that_its_manager_starts_again_does_not_keep_the_lease_without_signing(
 
 #[test]
 fn a_unit_that_starts_at_boot_is_refused_in_mode_run() {
-    let world = World::start(1);
+    let mut world = World::start(1);
     let _manager = manager(&world, "alpha", &run_unit("alpha"));
     world.write("alpha/enabled", "enabled\n");
+    // Without a guard node, an agent that accepts the unit ends too.
+    world.nodes[0].kill().unwrap();
     let error = world.try_run("agent start --config alpha/agent.toml").unwrap_err();
     assert!(error.contains("error IL-0103: ") && error.contains("validator.service is enabled"), "{error}");
+}
+
+/// Whether the unit of alpha was found running several times, after a kill that no watchdog made.
+fn is_killed_repeatedly(world: &World) -> bool {
+    let calls = std::fs::read_to_string(world.path("alpha/systemctl.log")).unwrap_or_default();
+    calls.matches("show --property=ActiveState --value").count() >= 10
+}
+
+/// The watchdog cannot confirm the end of the unit, so the agent takes over.
+fn assert_lease_is_kept_until_the_unit_ends(demote: impl Fn(&World, &Host)) {
+    let world = World::start(1);
+    let setup = run_unit("alpha");
+    let _manager = manager(&world, "alpha", &setup);
+    let alpha = world.host("alpha", &setup);
+    world.wait_until_signs("alpha");
+    let returns = || alpha.log().matches("lease returned").count();
+    let before = returns();
+    world.write("alpha/deaf", "");
+    demote(&world, &alpha);
+    world.wait("the agent to take over", |world| is_killed_repeatedly(world) || returns() > before);
+    let is_kept = returns() == before;
+    std::fs::remove_file(world.path("alpha/deaf")).unwrap();
+    assert!(is_kept, "the validator signs without the lease");
+    world.wait("the lease to be returned", |_| returns() > before);
+}
+
+#[test]
+fn a_unit_that_does_not_end_keeps_the_lease_from_being_returned() {
+    assert_lease_is_kept_until_the_unit_ends(|_, alpha| signal(alpha.watchdog(), Signal::KILL));
+}
+
+#[test]
+fn the_lease_of_a_frozen_key_is_returned_only_after_its_unit_has_ended() {
+    let freeze = "key freeze val --reason test --config operator.toml";
+    assert_lease_is_kept_until_the_unit_ends(|world, _| drop(world.run(freeze)));
+}
+
+#[test]
+fn a_fence_succeeds_only_when_the_unit_has_ended() {
+    let world = World::start(1);
+    let _manager = manager(&world, "alpha", &run_unit("alpha"));
+    world.write("alpha/deaf", "");
+    world.write("alpha/wanted", "");
+    world.wait_until_signs("alpha");
+    std::thread::scope(|scope| {
+        let fence =
+            scope.spawn(|| world.run_with(&[("EXIT_CODE", "killed"), ("EXIT_STATUS", "KILL")], FENCE));
+        world.wait("several kills", |world| is_killed_repeatedly(world) || fence.is_finished());
+        assert!(!fence.is_finished(), "the validator still signs");
+        std::fs::remove_file(world.path("alpha/deaf")).unwrap();
+        fence.join().unwrap().unwrap();
+    });
 }
