@@ -198,3 +198,14 @@ fn a_copy_that_does_not_read_costs_nothing_while_its_slot_has_another() {
         assert!(matches!(refused, RecordError::Disk(_)), "the slot may hold the newest record: {refused}");
     }
 }
+
+#[test]
+fn a_record_that_a_dead_process_created_is_durable_once_it_is_opened() {
+    let disk = SimDisk::new();
+    disk.inject(Fault::from_now(Operation::SyncDir, "/", FaultKind::Io));
+    assert!(RecordFile::create(&disk, Path::new(PATH), VERSION, b"one", 64).is_err());
+    disk.kill_process();
+    disk.clear_faults();
+    open(&disk).unwrap().update(b"two").unwrap();
+    assert_eq!(open(&disk.durable_copy(Path::new("/"))).unwrap().content(), b"two");
+}

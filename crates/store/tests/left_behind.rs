@@ -1,5 +1,4 @@
-//! Data that a dead process left in the kernel's memory must be made durable before it is used. All tests except the
-//! last reproduce losses that the power-cut tests found.
+//! Data that a dead process left in the kernel's memory must be made durable before it is used.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod common;
@@ -131,6 +130,23 @@ async fn the_trail_of_what_was_applied_is_durable_before_an_installed_snapshot_l
     }
 }
 
+#[tokio::test]
+async fn a_snapshot_left_by_a_dead_process_is_durable_before_the_log_forgets() {
+    for seed in SEEDS {
+        let node = Node::formatted();
+        let mut store = node.start().await;
+        write(&mut store, 0..3).await;
+        node.fail_once(Operation::SyncDir, "/data/snapshot");
+        build(&mut store).await.unwrap_err();
+        node.die(store);
+        let mut store = node.start().await;
+        store.log.purge(log_id(2)).await.unwrap();
+        node.disk.power_cut(seed);
+        drop(store);
+        assert_eq!(node.start().await.state.read(|applied| applied.state.keys().len()), 3, "seed {seed}");
+    }
+}
+
 /// After a start, the state must match the entries, whatever the dead process left.
 #[tokio::test]
 async fn entries_left_by_a_dead_process_are_durable_once_they_are_read() {
@@ -144,8 +160,8 @@ async fn entries_left_by_a_dead_process_are_durable_once_they_are_read() {
         node.die(store);
         let mut store = node.start().await;
         let read = store.log.get_log_state().await.unwrap().last_log_id;
-        drop(store);
         node.disk.power_cut(seed);
+        drop(store);
         assert_eq!(node.start().await.log.get_log_state().await.unwrap().last_log_id, read, "seed {seed}");
     }
 }

@@ -6,10 +6,16 @@ mod common;
 use std::sync::Arc;
 
 use common::{CLUSTER, directory, entry, expected, files_below, log_id, options, spec, write};
-use interlock_core::ClusterId;
-use interlock_disk::{Disk as _, RealDisk, SimDisk};
-use interlock_store::{SnapshotData, Store, StoreOpenError, format};
-use openraft::storage::{RaftLogStorage as _, RaftSnapshotBuilder as _, RaftStateMachine as _};
+use interlock_core::book::RULES_NEWEST;
+use interlock_core::{Action, ClusterId, Command, KeyId};
+use interlock_disk::{Disk as _, RealDisk, SimDisk, checksummed, verify_checksum};
+use interlock_store::{
+    FatalHook, SnapshotData, SnapshotError, Store, StoreOpenError, StoreOptions, SurvivorError, Vote, format,
+    read_survivor,
+};
+use openraft::storage::{
+    RaftLogStorage as _, RaftLogStorageExt as _, RaftSnapshotBuilder as _, RaftStateMachine as _,
+};
 
 async fn build(store: &mut Store) -> interlock_store::Snapshot {
     store.machine.get_snapshot_builder().await.build_snapshot().await.unwrap()
@@ -253,4 +259,59 @@ async fn a_snapshot_that_contradicts_what_was_applied_is_not_taken() {
     let chains = to.state.read(|applied| (applied.chains.at(1), applied.chains.at(2), applied.chains.at(3)));
     assert_eq!((chains.1, chains.2), (Some(before.audit_chain()), None));
     assert_eq!(chains.0, from.state.read(|applied| applied.chains.at(1)));
+}
+
+/// Entry 0, which puts each rule version up to this one in force.
+fn raise_rules(newest: u32) -> interlock_store::Entry {
+    let raise = |rules| Command {
+        cluster: CLUSTER,
+        key: KeyId::of_cluster(CLUSTER),
+        action: Action::RaiseRules { expected_rules: rules - 1, rules },
+    };
+    common::entry_of(0, (2..=newest).map(raise).collect())
+}
+
+#[tokio::test]
+async fn a_command_of_a_later_release_is_neither_applied_nor_recovered() {
+    let data = directory();
+    data.format();
+    let mut store = data.start_with(&StoreOptions { on_fatal: FatalHook::new(|_| ()), ..options() }).await;
+    let entry = raise_rules(RULES_NEWEST + 1);
+    store.log.blocking_append([entry.clone()]).await.unwrap();
+    store.machine.apply(futures::stream::iter([Ok((entry, None))])).await.unwrap_err();
+    drop(store);
+    let error =
+        read_survivor(Arc::new(RealDisk), &data.path, &data.path.with_extension("copy")).await.unwrap_err();
+    assert!(matches!(error, SurvivorError::NotUnderstood(_)), "{error}");
+}
+
+#[tokio::test]
+async fn a_snapshot_with_a_right_checksum_is_refused_if_it_is_of_another_cluster_or_release() {
+    let data = directory();
+    data.format();
+    let mut store = data.start().await;
+    store.machine.apply(futures::stream::iter([Ok((raise_rules(RULES_NEWEST), None))])).await.unwrap();
+    let whole = build(&mut store).await.snapshot.read_all().unwrap();
+    let body = verify_checksum(&whole).unwrap();
+    let error = |body: Vec<u8>, ours| SnapshotData::from_bytes(checksummed(body)).verify(ours).err();
+    assert!(error(body.to_vec(), CLUSTER).is_none());
+
+    let other = ClusterId([9; 16]);
+    let with_other_header = [&body[..20], &other.0, &body[36..]].concat();
+    assert!(error(with_other_header.clone(), CLUSTER).is_some(), "the header is of another cluster");
+    assert!(error(with_other_header, other).is_some(), "the state is of another cluster");
+    assert!(error([body, &[0]].concat(), CLUSTER).is_some(), "a later release wrote more");
+    // One of these bytes is the rule version.
+    let mut places = (0..body.len()).filter(|at| u32::from(body[*at]) == RULES_NEWEST);
+    let raised = |at: usize| error([&body[..at], &[body[at] + 1], &body[at + 1..]].concat(), CLUSTER);
+    assert!(places.any(|at| matches!(raised(at), Some(SnapshotError::NewerRules { .. }))));
+}
+
+#[tokio::test]
+async fn peers_are_shown_a_vote_as_soon_as_it_is_on_disk() {
+    let data = directory();
+    data.format();
+    let mut store = data.start().await;
+    store.log.save_vote(&Vote::new(4, 2)).await.unwrap();
+    assert_eq!(store.flushed.now().term, 4);
 }

@@ -1,9 +1,12 @@
 //! What a node does with the reports of its peers about its own data and about the members.
 
+use super::admission::ask_peers;
 use super::wire::peer_mark_to_wire;
 use crate::test_services::LoneNode;
 use interlock_store::{GuardNode, LeaderId, LogId, Mark, Membership, PeerMark, StoredMembership};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 use tonic::Code;
 
 fn members(ids: &[u64], ids_used_to: u64) -> Membership {
@@ -55,4 +58,18 @@ async fn a_node_that_waits_keeps_the_newest_members_that_it_hears_of() {
     let newer = |known| futures::FutureExt::now_or_never(node.peers.admission.newer_members(at(known)));
     assert_eq!(newer(5).map(|members| *members.log_id()), Some(at(9)));
     assert!(newer(9).is_none());
+}
+
+#[tokio::test]
+async fn a_node_whose_peers_are_silent_is_never_admitted() {
+    let node = LoneNode::leader().await;
+    let network = node.network();
+    // Nothing listens at this address.
+    let peer_address = format!("127.0.0.1:{}", interlock_testkit::ports::free_port().unwrap());
+    let silent = GuardNode { peer_address, ..GuardNode::default() };
+    let asking =
+        ask_peers(Arc::clone(&node.peers), members(&[1, 2, 3], 3), |id, _| network.dial(id, &silent));
+    tokio::time::pause();
+    tokio::time::timeout(Duration::from_secs(10), Box::pin(asking)).await.unwrap_err();
+    node.peers.admission.check().unwrap_err();
 }

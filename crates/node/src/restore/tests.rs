@@ -110,3 +110,18 @@ fn a_low_claim_lowers_nothing() {
     let restored = outlook(&before, &[source]).unwrap().after;
     assert_eq!(restored.key(key).unwrap().watermark, before.key(key).unwrap().watermark);
 }
+
+#[test]
+fn a_signing_history_that_the_rules_refuse_stops_the_restore() {
+    let chain = ChainIdentity::Ethereum { genesis_validators_root: Digest([5; 32]) };
+    let claim = |epochs| Claim::Ethereum(interlock_core::ethereum::EthereumClaim { slot: None, epochs });
+    let record = state(&[add("eth", chain, claim(None), &["alpha"])]);
+    let source_after_target = interlock_core::ethereum::ClaimedEpochs { source_epoch: 9, target_epoch: 5 };
+    let source = FloorSource::Claim {
+        key: "eth".parse().unwrap(),
+        claim: claim(Some(source_after_target)),
+        origin: ClaimOrigin::ByHand,
+    };
+    let error = restored_record(&record, NEW, &[source], "lost").unwrap_err();
+    assert!(matches!(error, RestoreError::Refused { .. }), "{error}");
+}

@@ -7,7 +7,7 @@ use crate::failover::testing::{CLUSTER, acquire, command, freeze, holder, positi
 use crate::test_nodes::eventually;
 use crate::test_services::{LoneNode, from};
 use interlock_core::generic::GenericIntent;
-use interlock_core::{Action, Digest, Epoch, Holder, Intent, KeyId, Policy};
+use interlock_core::{Action, Digest, Epoch, Grounds, Holder, Intent, KeyId, Policy};
 use interlock_proto::v1::guard_client::GuardClient;
 use interlock_proto::v1::guard_server::{Guard as _, GuardServer};
 use interlock_proto::v1::item_outcome::Outcome;
@@ -314,4 +314,29 @@ async fn a_renewal_lets_only_the_holder_of_an_active_key_run_and_only_on_the_lea
     );
     node.apply(key, freeze(1)).await;
     assert_eq!(renew(&node, &alpha).await.unwrap(), (false, None));
+}
+
+#[tokio::test]
+async fn a_renewal_lets_no_validator_run_while_its_lease_is_being_moved() {
+    let (node, alpha) = (LoneNode::leader().await, holder("alpha", 1));
+    let key = node.add_keys(1, Policy { lease_ttl_ms: Some(9_000), ..Policy::default() }).await[0];
+    node.apply(key, acquire(&alpha)).await;
+    let grounds = Some(Grounds::Fenced(reason("off")));
+    let take = Action::Handover {
+        expected_epoch: Epoch(1),
+        to: holder("beta", 1),
+        reason: reason("drill"),
+        grounds,
+    };
+    let identity = node.proposer.identity();
+    let _moving = identity.admit(identity.leadership(), &command(key, take)).unwrap();
+    let request = v1::RenewRequest {
+        cluster_id: CLUSTER.0.to_vec(),
+        key_id: key.0.to_vec(),
+        incarnation: alpha.incarnation.0.to_vec(),
+        health: Some(health(key)),
+        certificate_expires_at: None,
+    };
+    let answer = guard(&node).renew(from("alpha", Role::Signer, request)).await.unwrap();
+    assert_eq!(answer.get_ref().runs_for_ms, None);
 }

@@ -96,3 +96,18 @@ fn the_last_record_that_is_stated_to_be_durable_is_never_cut_off() {
     assert!(matches!(refused, Err(WalOpenError::AcknowledgedDamaged { .. })), "{refused:?}");
     assert_eq!(open(&damaged(2)).1, [1]);
 }
+
+#[test]
+fn an_older_record_in_the_place_of_a_newer_one_is_damage() {
+    let disk = SimDisk::new();
+    create_log(&disk, &wal_options(PlantedBug::None));
+    let (wal, _) = open(&disk);
+    write(&wal, &[1, 2]).unwrap();
+    write(&wal, &[3]).unwrap();
+    drop(wal);
+    let bytes = disk.contents(Path::new(SEGMENT)).unwrap();
+    let end_of = |vote: u8| bytes.windows(24).position(|bytes| bytes == [vote; 24]).unwrap() + 24;
+    let length = end_of(2) - end_of(1);
+    disk.damage(Path::new(SEGMENT), end_of(1) as u64, &bytes[end_of(1) - length..end_of(1)]);
+    assert!(matches!(try_open(&disk), Err(WalOpenError::AcknowledgedDamaged { .. })));
+}

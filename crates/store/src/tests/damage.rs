@@ -111,6 +111,13 @@ async fn a_missing_segment_is_refused() {
 }
 
 #[tokio::test]
+async fn a_segment_that_was_cut_short_is_refused() {
+    let (disk, _) = written_log(12).await;
+    disk.open(Path::new(FIRST_SEGMENT)).unwrap().set_size(512).unwrap();
+    open_log(&disk, &wal_options(PlantedBug::None)).unwrap_err();
+}
+
+#[tokio::test]
 async fn purged_segments_are_removed_and_the_rest_opens() {
     let (disk, _) = written_log(100).await;
     let options = wal_options(PlantedBug::None);
