@@ -308,10 +308,15 @@ async fn a_snapshot_with_a_right_checksum_is_refused_if_it_is_of_another_cluster
 }
 
 #[tokio::test]
-async fn peers_are_shown_a_vote_as_soon_as_it_is_on_disk() {
+async fn peers_are_shown_each_vote_entry_and_snapshot_as_soon_as_it_is_on_disk() {
     let data = directory();
     data.format();
     let mut store = data.start().await;
-    store.log.save_vote(&Vote::new(4, 2)).await.unwrap();
-    assert_eq!(store.flushed.now().term, 4);
+    store.log.save_vote(&Vote::new_committed(1, 1)).await.unwrap();
+    assert_eq!(store.flushed.now().term, 1);
+    write(&mut store, 0..3).await;
+    assert_eq!(store.flushed.now().next_index, 3);
+    // openraft does this after it has installed a snapshot.
+    store.log.purge(log_id(9)).await.unwrap();
+    assert_eq!(store.flushed.now().next_index, 10);
 }

@@ -13,6 +13,7 @@ mod killed;
 mod planned;
 mod signed;
 mod solana;
+mod takeover;
 mod units;
 mod watchdog;
 mod world;

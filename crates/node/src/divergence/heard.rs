@@ -43,7 +43,7 @@ impl Heard {
         inner.reports.retain(|index, _| *index > log_index);
     }
 
-    pub(super) fn all(&self) -> Reports {
+    pub(crate) fn all(&self) -> Reports {
         self.inner().reports.clone()
     }
 

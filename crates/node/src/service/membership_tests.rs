@@ -11,6 +11,7 @@ use interlock_proto::v1::membership_server::Membership as _;
 use interlock_proto::{Role, not_committed_of, v1};
 use interlock_store::GuardNode;
 use interlock_testkit::ports::free_port;
+use openraft::async_runtime::WatchReceiver as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -77,4 +78,23 @@ async fn a_node_learns_from_the_log_which_ids_belong_to_no_member() {
     let following = follow_members(Arc::clone(&node.peers), node.raft.clone(), node.state.clone());
     assert_eq!(following.now_or_never(), None);
     assert_eq!([1, 2, 3].map(|id| node.peers.is_removed(id)), [false, true, false]);
+}
+
+#[tokio::test]
+async fn no_step_is_planned_while_another_one_is_not_committed() {
+    let node = LoneNode::leader().await;
+    let (before, seen) = eventually("committed members", async || view(&node.raft, BTreeSet::new())).await;
+    commit(&node.raft, next_step(&before, &join(2)).unwrap(), seen).await.unwrap();
+    let with_learner = async || view(&node.raft, BTreeSet::from([2])).filter(|(_, newest)| *newest != seen);
+    let (mut learned, seen) = eventually("a learner", with_learner).await;
+    learned.heard.insert(2);
+    learned.behind.insert(2, 0);
+    let join = Some((2, learned.membership.get_node(&2).unwrap().clone()));
+    let joint = next_step(&learned, &Goal::Voters { join, leave: None }).unwrap();
+    // Node 2 does not run, so this is never committed.
+    let raft = node.raft.clone();
+    tokio::spawn(async move { commit(&raft, joint, seen).await });
+    let voters = || node.raft.metrics().borrow_watched().membership_config.voter_ids().count();
+    eventually("two voters", async || (voters() == 2).then_some(())).await;
+    assert!(view(&node.raft, BTreeSet::new()).is_none());
 }

@@ -394,3 +394,16 @@ async fn a_node_stops_if_a_request_rejects_its_data_or_remembers_more_of_it() {
     service(&node).append(request(append)).await.unwrap_err();
     assert!(is_rejected(&node.peers));
 }
+
+/// A diverged peer may stop before this node asks it.
+#[tokio::test]
+async fn the_state_in_the_question_of_a_peer_is_kept_for_the_comparison() {
+    let node = admitted_node().await;
+    let heard = Heard::default();
+    let chain = node.state.read(|applied| applied.state.audit_chain());
+    let sender = Some(node_2(&node, known_disk()));
+    let question =
+        proto::ChainQuestion { sender, log_index: 5, chain: chain.as_bytes().to_vec(), members: None };
+    PeerService::new(&node, heard.clone(), store(None).inbox).compare_chain(request(question)).await.unwrap();
+    assert_eq!(heard.all().get(&5).and_then(|reports| reports.get(&2)), Some(&chain));
+}

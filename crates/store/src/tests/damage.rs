@@ -110,6 +110,23 @@ async fn a_missing_segment_is_refused() {
     open_log(&disk, &wal_options(PlantedBug::None)).unwrap();
 }
 
+/// The last record of a segment says that another one follows. After a crash before that record, a start writes it.
+#[tokio::test]
+async fn the_loss_of_the_newest_segment_is_noticed_also_after_a_crash_at_its_beginning() {
+    for has_crashed in [false, true] {
+        let (disk, _) = written_log(100).await;
+        let names = disk.list(Path::new("/log")).unwrap();
+        let [newest, before] = [1, 2].map(|back| Path::new("/log").join(&names[names.len() - back]));
+        if has_crashed {
+            let last_byte = disk.contents(&before).unwrap().iter().rposition(|byte| *byte != 0).unwrap();
+            disk.damage(&before, last_byte as u64, &[0]);
+            drop(open_log(&disk, &wal_options(PlantedBug::None)).unwrap());
+        }
+        disk.remove(&newest).unwrap();
+        assert!(open_log(&disk, &wal_options(PlantedBug::None)).is_err(), "{has_crashed}");
+    }
+}
+
 #[tokio::test]
 async fn a_segment_that_was_cut_short_is_refused() {
     let (disk, _) = written_log(12).await;

@@ -144,6 +144,13 @@ fn a_renewal_that_lets_nobody_run_extends_nothing_and_begins_nothing() {
 }
 
 #[test]
+fn a_renewal_whose_answer_is_late_begins_nothing() {
+    let mut story = Story::plain(Mode::Run);
+    story.renewed(0, 3_000, OURS);
+    assert_eq!(story.machine.state(), State::Standby);
+}
+
+#[test]
 fn silence_demotes_in_order_and_only_then_gives_the_lease_back() {
     let mut story = Story::active(Mode::Identity);
     let effects = story.tell(3_000, Input::Tick);
