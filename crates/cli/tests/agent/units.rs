@@ -94,7 +94,7 @@ fn run_unit(name: &str) -> Setup {
 /// Starts the manager of a host. Call this before the agent starts.
 fn manager(world: &World, name: &'static str, setup: &Setup) -> Manager {
     let directory = world.prepare(name, setup, &world.clients);
-    // The start of the agent writes the files of the host again, perhaps while the shell reads this one.
+    // The start of the agent writes the files of the host again. The shell may still read this one then.
     let script = directory.join("running-manager.sh");
     std::fs::rename(directory.join("manager.sh"), &script).unwrap();
     let spec = ProcessSpec::new("manager", "sh", world.path(&format!("{name}-manager.log")));
