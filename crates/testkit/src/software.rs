@@ -1,4 +1,4 @@
-//! What a test needs besides Rust and this repository. If it is missing, these functions [`skip`] the test.
+//! What a test needs besides Rust and this repository. If it is missing, these functions skip the test.
 
 use std::env;
 use std::path::{Path, PathBuf};

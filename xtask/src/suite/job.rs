@@ -94,7 +94,8 @@ impl Job {
 }
 
 fn judge(status: ExitStatus, output: &str, has_harness: bool) -> Verdict {
-    let skips = skip_reasons(output);
+    let mut skips = skip_reasons(output);
+    skips.dedup();
     if !skips.is_empty() && (status.success() || status.code() == Some(EXIT_SKIPPED.into())) {
         Verdict::Skipped(skips.join("; "))
     } else if !status.success() {
