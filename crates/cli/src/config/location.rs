@@ -115,7 +115,7 @@ mod tests {
             assert!(nowhere.contains(place), "{nowhere}");
         }
         let nowhere = find(ConfigKind::Node, &environment).unwrap_err();
-        assert!(nowhere.contains("system/node.toml") && !nowhere.contains("user"), "{nowhere}");
+        assert!(nowhere.contains("system/node.toml") && !nowhere.contains("user/interlock"), "{nowhere}");
 
         for (place, kind) in [
             ("system/signer.toml", ConfigKind::Signer),

@@ -82,6 +82,8 @@ pub(super) mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("pin");
         let read = |text: &str, mode| {
+            // Only root can write to the read-only file of an earlier case.
+            let _absent = std::fs::remove_file(&path);
             write(&path, text).unwrap();
             set_permissions(&path, Permissions::from_mode(mode)).unwrap();
             read_secret(&path).map(|secret| secret.to_string()).map_err(|error| error.to_string())
