@@ -59,7 +59,12 @@ impl Probe<'_> {
         }
         let version = self.record()?.version;
         let (expected_version, attestation) = (version, reason());
-        let lift = Action::LiftQuarantine { expected_version, attestation, never_in_old_cluster: false };
+        let lift = Action::LiftQuarantine {
+            expected_version,
+            attestation,
+            never_in_old_cluster: false,
+            lost_signers: Vec::new(),
+        };
         self.apply(lift);
         (self.record()?.state == KeyState::Active).then_some(())
     }

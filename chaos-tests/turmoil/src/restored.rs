@@ -1,15 +1,18 @@
 //! All guard nodes are lost for good, and a new cluster continues from a backup that knows less than was signed since.
 //!
 //! As `docs/operating/backup-and-restore.md` has it: the record is raised by the heads of the chains, each signer is
-//! pinned anew, quarantines are lifted, and other nodes join the first.
+//! pinned anew, quarantines are lifted, and other nodes join the first. In every second world, the operator states
+//! positions from the time of the backup, and lifts before the last signer is back. Then only the reports of the signers
+//! protect the keys.
 
 use crate::hosts::guard::member;
 use crate::hosts::operator::Order;
 use crate::keys::Validator;
 use crate::trace;
 use crate::world::World;
+use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
-use interlock_core::{Claim, ClusterId, KeyName};
+use interlock_core::{Claim, ClusterId, KeyName, KeyRecord};
 use interlock_disk::Disk as _;
 use interlock_node::{ClaimOrigin, FloorSource, format_to_join_on, restored_record};
 use interlock_store::{Backup, FoundingMember, WalOptions};
@@ -30,6 +33,8 @@ const MISSED_MS: u64 = 20_000;
 const AUDITED_MS: u64 = 50;
 /// How long it may take until every key signs again, ms: first the heights pass that the heads exclude.
 const BACK_MS: u64 = 60_000;
+/// How much later than the others a signer is pinned anew, ms.
+const LATE_MS: u64 = 3_000;
 const SIGNED_MIN: u64 = 3;
 
 impl World<'_> {
@@ -61,9 +66,11 @@ impl World<'_> {
         for index in 0..self.guards.len() {
             self.stop_guard(index, None);
         }
-        self.found_anew()?;
+        let is_careless = self.random.next_u64().is_multiple_of(2);
+        self.found_anew(is_careless)?;
         self.restored = true;
-        for index in 0..self.signers.len() {
+        let late = is_careless.then(|| usize::from(self.random.next_u64().is_multiple_of(2)));
+        for index in (0..self.signers.len()).filter(|index| Some(*index) != late) {
             self.start_signer(index);
         }
         for id in 2..=self.plan.guards {
@@ -73,6 +80,12 @@ impl World<'_> {
             self.operator.order(Order::LiftQuarantine { key });
         }
         self.chains.iter().for_each(|chain| chain.tempt(0));
+        if let Some(late) = late.filter(|late| *late < self.signers.len()) {
+            for _ in 0..LATE_MS {
+                self.step()?;
+            }
+            self.start_signer(late);
+        }
         if self.step_until(BACK_MS, |world, from| world.all_signed(from, SIGNED_MIN))?.is_none() {
             self.violation(format!("not every key signed within {BACK_MS} ms after the restore"));
         }
@@ -85,11 +98,12 @@ impl World<'_> {
     }
 
     /// Gives every founding node the data of the new cluster.
-    fn found_anew(&mut self) -> Result<(), Box<dyn std::error::Error>> {
+    fn found_anew(&mut self, is_careless: bool) -> Result<(), Box<dyn std::error::Error>> {
         let bytes = self.operator.backup.borrow_mut().take().ok_or("the backup is gone")?;
         let head = |(key, chain): (&crate::keys::Key, &crate::hosts::chain::ChainHost)| FloorSource::Head {
             chain_id: key.chain_id.clone(),
             height: chain.chain().map_or(0, |chain| chain.report().heights) + 1,
+            is_typed: true,
         };
         // Nothing is signed at the moment, and nobody asked for a later epoch.
         let epoch = self.duties.borrow().newest_epoch;
@@ -99,10 +113,19 @@ impl World<'_> {
             let key = KeyName::parse(&validator.name);
             key.map(|key| FloorSource::Claim { key, claim: claim.clone(), origin: ClaimOrigin::ByHand })
         };
-        let mut heads: Vec<FloorSource> = self.keys.iter().zip(&self.chains).map(head).collect();
+        let state = Backup::decode(&bytes)?.state;
+        let outdated = |(_, record): (_, &KeyRecord)| {
+            let claim = Claim::Cometbft(CometbftClaim::floor(record.reach_height() + 1));
+            let source = FloorSource::Claim { key: record.name.clone(), claim, origin: ClaimOrigin::ByHand };
+            record.watermark.cometbft().map(|_| source)
+        };
+        let mut heads: Vec<FloorSource> = if is_careless {
+            state.keys().filter_map(outdated).collect()
+        } else {
+            self.keys.iter().zip(&self.chains).map(head).collect()
+        };
         heads.extend(self.validators.iter().map(claimed).collect::<Result<Vec<_>, _>>()?);
-        let record =
-            restored_record(&Backup::decode(&bytes)?.state, RESTORED, &heads, "all nodes were lost")?;
+        let record = restored_record(&state, RESTORED, &heads, "all nodes were lost")?;
         let founders = usize::try_from(self.plan.guards)?;
         for (id, guard) in (1..).zip(&self.guards[..founders]) {
             let mut config = guard.config.borrow_mut();

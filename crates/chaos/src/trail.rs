@@ -29,7 +29,8 @@ pub fn applied(
     command: &Command,
     verdict: &Verdict,
 ) -> Result<Applied, UnsupportedProtocol> {
-    let about_all = matches!(command.action, Action::RaiseRules { .. } | Action::SetAutomation { .. });
+    let about_all = matches!(command.action, Action::RaiseRules { .. } | Action::SetAutomation { .. })
+        || is_report_without_record(command, verdict);
     Ok(Applied {
         node,
         log_index: at.log_index,
@@ -38,6 +39,12 @@ pub fn applied(
         key: (!about_all).then(|| key(command.key)),
         what: item(command, verdict)?,
     })
+}
+
+/// A report about an unknown key, or the end of a signer's reports.
+fn is_report_without_record(command: &Command, verdict: &Verdict) -> bool {
+    matches!(command.action, Action::Report { .. })
+        && matches!(verdict, Verdict::Changed { version: 0 } | Verdict::AlreadyDone { version: 0, .. })
 }
 
 /// The name of a key in a history.
@@ -107,6 +114,7 @@ pub fn item(command: &Command, verdict: &Verdict) -> Result<Item, UnsupportedPro
             })
         }
         Verdict::Released { epoch } => released(command, epoch.0),
+        _ if is_report_without_record(command, verdict) => Ok(Item::Other { what: "reported".to_owned() }),
         Verdict::Changed { .. } => changed(command),
     }
 }
@@ -133,7 +141,7 @@ fn changed(command: &Command) -> Result<Item, UnsupportedProtocol> {
             let (floor_height, marks) = claimed(&add.claim)?;
             Item::Added { floor_height, marks }
         }
-        Action::Import { claim, .. } => {
+        Action::Import { claim, .. } | Action::Report { claim: Some(claim), .. } => {
             let (floor_height, marks) = claimed(claim)?;
             Item::Raised { floor_height, marks }
         }
@@ -154,6 +162,7 @@ fn changed(command: &Command) -> Result<Item, UnsupportedProtocol> {
             Item::Changed { what: "policy set".to_owned(), signers: None, ends_lease: policy.shared }
         }
         Action::LiftQuarantine { .. } => change("quarantine lifted"),
+        Action::Report { claim: None, .. } => change("reported"),
         Action::SetAutomation { .. } => Item::Other { what: "automation set".to_owned() },
         Action::RaiseRules { .. }
         | Action::Acquire { .. }
@@ -178,7 +187,11 @@ fn claimed(claim: &Claim) -> Result<(Option<u64>, Vec<Mark>), UnsupportedProtoco
                     round: message.position.round,
                     step: step(message.position.step),
                 },
-                payload: message.content.map(|content| Digest(content.payload.0)),
+                payload: message
+                    .content
+                    .map(|content| content.payload)
+                    .or(message.pending)
+                    .map(|payload| Digest(payload.0)),
             });
             Ok((Some(claim.floor_height), mark.into_iter().collect()))
         }

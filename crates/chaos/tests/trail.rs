@@ -182,6 +182,7 @@ impl World {
                     payload: intent.payload,
                     timestamp: intent.timestamp,
                 }),
+                pending: None,
             });
         }
         Some(Watermark::Cometbft(watermark))
@@ -245,6 +246,7 @@ impl World {
                     position: intent.position,
                     content: None,
                     block: None,
+                    pending: None,
                 });
                 let claim = Claim::Cometbft(CometbftClaim { floor_height, signed });
                 Action::Import { expected_version, claim, jump_confirmed: false, reason }

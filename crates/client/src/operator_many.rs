@@ -117,6 +117,20 @@ impl OperatorClient {
         self.change_many(claims, call).await
     }
 
+    /// Lifts the quarantines of keys.
+    ///
+    /// # Errors
+    /// Like [`Self::add_shared_keys`].
+    pub async fn lift_quarantines(
+        &self,
+        keys: Vec<v1::LiftQuarantineRequest>,
+    ) -> Result<Changes, OperatorError> {
+        let call = |mut rpc: Rpc<Channel>, keys| async move {
+            rpc.lift_quarantines(v1::LiftQuarantinesRequest { keys }).await
+        };
+        self.change_many(keys, call).await
+    }
+
     /// Freezes keys.
     ///
     /// # Errors

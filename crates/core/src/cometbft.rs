@@ -105,6 +105,25 @@ pub struct LastApproved {
     /// Its payload. `None` if it was imported without a payload: then everything at this position is refused.
     #[n(1)]
     pub content: Option<Content>,
+    /// See [`ClaimedMessage::pending`]. This payload is the one exception to that refusal.
+    #[n(2)]
+    pub pending: Option<Digest>,
+}
+
+impl LastApproved {
+    /// The only payload that can be approved at this position.
+    #[must_use]
+    pub fn payload(self) -> Option<Digest> {
+        self.content.map(|content| content.payload).or(self.pending)
+    }
+
+    /// Adds what another source knows of the same position. If the payloads differ, neither can be signed.
+    fn join(&mut self, other: Self) {
+        let differs = self.content.zip(other.content).is_some_and(|(ours, theirs)| ours != theirs);
+        if differs || self.payload() != other.payload() {
+            (self.content, self.pending) = (None, None);
+        }
+    }
 }
 
 /// The lease and node that created the lock. Only this node under this lease may vote against it.
@@ -177,9 +196,39 @@ pub struct ClaimedMessage {
     /// The block of a precommit, if known. The key is then locked on this block.
     #[n(2)]
     pub block: Option<Digest>,
+    /// The payload in a local watermark, which has no timestamp. The chain may wait for this message. It can be
+    /// approved once more, and that request sets the timestamp. Only without `content`.
+    #[n(3)]
+    pub pending: Option<Digest>,
+}
+
+impl ClaimedMessage {
+    /// A message with an unknown payload.
+    #[must_use]
+    pub fn at(position: Position) -> Self {
+        Self { position, content: None, block: None, pending: None }
+    }
+
+    fn last(self) -> LastApproved {
+        LastApproved { position: self.position, content: self.content, pending: self.pending }
+    }
 }
 
 impl CometbftClaim {
+    /// The claim that covers both claims.
+    pub(crate) fn joined(&self, other: &Self) -> Self {
+        let floor_height = self.floor_height.max(other.floor_height);
+        let signed = match (self.signed, other.signed) {
+            (Some(ours), Some(theirs)) if ours.position == theirs.position => {
+                let mut last = ours.last();
+                last.join(theirs.last());
+                Some(ClaimedMessage { content: last.content, pending: last.pending, ..ours })
+            }
+            (ours, theirs) => ours.into_iter().chain(theirs).max_by_key(|message| message.position),
+        };
+        Self { floor_height, signed: signed.filter(|message| message.position.height > floor_height) }
+    }
+
     /// Claims that nothing above this height was signed.
     #[must_use]
     pub fn floor(floor_height: u64) -> Self {
@@ -218,8 +267,7 @@ impl CometbftRecord {
 
     /// Position of the newest approval, with its payload if known.
     pub(crate) fn mark(&self) -> Option<(AnyPosition, Option<Digest>)> {
-        let payload = |last: LastApproved| last.content.map(|content| content.payload);
-        self.last.map(|last| (AnyPosition::Cometbft(last.position), payload(last)))
+        self.last.map(|last| (AnyPosition::Cometbft(last.position), last.payload()))
     }
 
     /// Checks R8 to R12 in order. Changes nothing.
@@ -231,7 +279,7 @@ impl CometbftRecord {
     ) -> Result<Judgement, Denial> {
         let position = intent.position;
         let asked = AnyPosition::Cometbft(position);
-        if let Some(LastApproved { position: newest, content: Some(content) }) = self.last
+        if let Some(LastApproved { position: newest, content: Some(content), .. }) = self.last
             && newest == position
             && content.payload == intent.payload
         {
@@ -245,11 +293,9 @@ impl CometbftRecord {
             if position < last.position {
                 return Err(Denial::Regression { last: newest, asked });
             }
-            if position == last.position {
-                return Err(match last.content {
-                    Some(Content { payload, .. }) => {
-                        Denial::Conflict { at: asked, recorded: payload, asked: intent.payload }
-                    }
+            if position == last.position && last.pending != Some(intent.payload) {
+                return Err(match last.payload() {
+                    Some(recorded) => Denial::Conflict { at: asked, recorded, asked: intent.payload },
                     None => Denial::BelowFloor { floor: Floor::At(newest), asked },
                 });
             }
@@ -284,12 +330,14 @@ impl CometbftRecord {
     /// Records an approval. [`Self::judge`] must have returned that it advances the watermark.
     pub(crate) fn advance(&mut self, intent: &CometbftIntent, epoch: Epoch) -> Result<(), Invariant> {
         let position = intent.position;
-        let rises = self.last.is_none_or(|last| last.position < position);
+        let is_pending =
+            |last: LastApproved| last.position == position && last.pending == Some(intent.payload);
+        let rises = self.last.is_none_or(|last| last.position < position || is_pending(last));
         if !rises || position.height <= self.floor_height {
             return Err(Invariant::WatermarkRises);
         }
         let content = Some(Content { payload: intent.payload, timestamp: intent.timestamp });
-        self.last = Some(LastApproved { position, content });
+        self.last = Some(LastApproved { position, content, pending: None });
         let Some(block) = intent.block else { return Ok(()) };
         let height = position.height;
         if position.step != Step::Proposal {
@@ -310,15 +358,13 @@ impl CometbftRecord {
         if let Some(last) = &mut self.last
             && last.position.height <= claim.floor_height
         {
-            last.content = None;
+            (last.content, last.pending) = (None, None);
         }
         let Some(message) = claim.signed else { return };
         match &mut self.last {
             Some(last) if message.position < last.position => {}
-            Some(last) if message.position == last.position => {
-                last.content = last.content.filter(|ours| message.content == Some(*ours));
-            }
-            _ => self.last = Some(LastApproved { position: message.position, content: message.content }),
+            Some(last) if message.position == last.position => last.join(message.last()),
+            _ => self.last = Some(message.last()),
         }
         self.raise_votes(message, newest.filter(|_| rules >= RULES_WITH_VOTE_POSITIONS));
     }
@@ -360,7 +406,8 @@ impl CometbftRecord {
         let vote = |record: &Self| record.vote.map(|vote| vote.height);
         let same_content = match (self.last, earlier.last) {
             (Some(now), Some(before)) if now.position == before.position => {
-                now.content.is_none() || now.content == before.content
+                let is_timed_now = before.pending.is_some() && now.payload() == before.pending;
+                now.payload().is_none() || now == before || is_timed_now
             }
             _ => true,
         };

@@ -2,7 +2,8 @@
 //! saw (an epoch or a record version) and an absolute target, so a duplicate is harmless.
 
 use crate::book::{
-    RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL, RULES_WITH_SEEN_REMOVALS,
+    RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL, RULES_WITH_REPORTS,
+    RULES_WITH_SEEN_REMOVALS,
 };
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Claim, Intent, Watermark};
@@ -164,6 +165,9 @@ pub enum Action {
         /// The operator states that the key, added after a restore, never was in the old cluster (R39).
         #[cbor(n(2), skip_if = "is_false")]
         never_in_old_cluster: bool,
+        /// Signers whose local watermarks are lost, so that they cannot report (R39).
+        #[cbor(n(3), skip_if = "is_empty")]
+        lost_signers: Vec<SignerId>,
     },
     /// Raises the rule version of the cluster. A node proposes this only if every voter supports the new version.
     #[n(13)]
@@ -195,6 +199,20 @@ pub enum Action {
         #[n(1)]
         reason: Reason,
     },
+    /// A signer tells a restored cluster what it may have signed in an old one (R39). With [`KeyId::of_cluster`], the
+    /// signer says that it has reported all its watermarks.
+    #[n(16)]
+    Report {
+        #[n(0)]
+        signer: SignerId,
+        /// `None`: the signer has no watermark of this key from an old cluster.
+        #[n(1)]
+        claim: Option<Claim>,
+    },
+}
+
+fn is_empty(signers: &&Vec<SignerId>) -> bool {
+    signers.is_empty()
 }
 
 /// The encoder passes a reference to a reference for a field of an enum variant.
@@ -233,7 +251,8 @@ impl Action {
             | Self::LiftQuarantine { .. }
             | Self::RaiseRules { .. }
             | Self::SetAutomation { .. }
-            | Self::Remove { .. } => None,
+            | Self::Remove { .. }
+            | Self::Report { .. } => None,
         }
     }
 
@@ -245,6 +264,8 @@ impl Action {
             Self::SetAutomation { .. } | Self::Handover { grounds: Some(_), .. } => RULES_WITH_GROUNDS,
             Self::Remove { .. } => RULES_WITH_REMOVAL,
             Self::AddKey(add) => add.rules_needed(),
+            Self::Report { .. } => RULES_WITH_REPORTS,
+            Self::LiftQuarantine { lost_signers, .. } if !lost_signers.is_empty() => RULES_WITH_REPORTS,
             Self::LiftQuarantine { never_in_old_cluster: true, .. } => RULES_WITH_OLD_CLUSTER,
             Self::SetPolicy { policy, .. } => policy.rules_needed(),
             _ => RULES_OLDEST,
@@ -287,13 +308,20 @@ pub enum OldCluster {
     /// The claim covers everything that the key signed in the old cluster.
     #[n(1)]
     Covered,
+    /// Like `Never`, and the operator has named the cluster that gets the command. So this is no old script.
+    #[n(2)]
+    NeverNamed,
 }
 
 impl AddKey {
     /// The oldest rule version that knows every field of this.
     pub(crate) fn rules_needed(&self) -> u32 {
         let of_removal = self.removed_version.map_or(RULES_OLDEST, |_| RULES_WITH_SEEN_REMOVALS);
-        let of_old_cluster = self.old_cluster.map_or(RULES_OLDEST, |_| RULES_WITH_OLD_CLUSTER);
+        let of_old_cluster = match self.old_cluster {
+            None => RULES_OLDEST,
+            Some(OldCluster::Never | OldCluster::Covered) => RULES_WITH_OLD_CLUSTER,
+            Some(OldCluster::NeverNamed) => RULES_WITH_REPORTS,
+        };
         self.policy.rules_needed().max(of_removal).max(of_old_cluster)
     }
 

@@ -6,6 +6,7 @@ use crate::invariant::Invariant;
 use crate::key::{KeyState, Protocol};
 use crate::rule::Rule;
 use crate::text::{KeyName, Reason, SignerId};
+use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 pub use crate::floor::Floor;
@@ -388,6 +389,20 @@ pub enum Denial {
         #[n(2)]
         max_jump_epochs: u64,
     },
+    /// These signers have not reported what they signed in the old cluster.
+    #[n(48)]
+    ReportsMissing {
+        #[n(0)]
+        name: KeyName,
+        #[n(1)]
+        signers: Vec<SignerId>,
+    },
+    /// The sender states that the key never was in the old cluster, but a signer has a watermark from there.
+    #[n(49)]
+    SeenInOldCluster {
+        #[n(0)]
+        name: KeyName,
+    },
 }
 
 impl Denial {
@@ -422,7 +437,10 @@ impl Denial {
             }
             Self::StateUnfit { .. } | Self::IdentityHeld { .. } => Rule::StateFits,
             Self::KeyUsed { .. } => Rule::KeyUnused,
-            Self::OldHistoryMissing { .. } | Self::WasInOldCluster { .. } => Rule::HistoryStated,
+            Self::OldHistoryMissing { .. }
+            | Self::WasInOldCluster { .. }
+            | Self::ReportsMissing { .. }
+            | Self::SeenInOldCluster { .. } => Rule::HistoryStated,
             Self::LeaseOnly { .. } => Rule::LeaseOnly,
             Self::Shared => Rule::NoLease,
             Self::AutomationPaused { .. } => Rule::AutomationRuns,

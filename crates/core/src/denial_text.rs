@@ -4,7 +4,7 @@
 use crate::denial::Denial;
 use crate::ids::Holder;
 use crate::key::{KeyState, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, Protocol, WINDOW_HEIGHTS_MAX};
-use crate::text::KeyName;
+use crate::text::{KeyName, SignerId};
 use core::fmt;
 
 struct HolderOrNobody<'a>(&'a Option<Holder>);
@@ -15,6 +15,14 @@ impl fmt::Display for HolderOrNobody<'_> {
             Some(holder) => holder.fmt(f),
             None => f.write_str("no signer"),
         }
+    }
+}
+
+struct Signers<'a>(&'a [SignerId]);
+
+impl fmt::Display for Signers<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|signer| write!(f, " {signer}"))
     }
 }
 
@@ -145,6 +153,12 @@ texts! {
         ImportAbove(name, protocol, above);
     Self::WasInOldCluster { name } =>
         "{name} was in the old cluster: it is in the state that was restored. Give --attestation instead of --never-in-old-cluster";
+    Self::SeenInOldCluster { name } =>
+        "{name} was in the old cluster: a signer has a local watermark from there. Leave out --never-in-old-cluster, and state what it signed \
+            until the loss";
+    Self::ReportsMissing { name, signers } =>
+        "{name} waits for what these signers signed in the old cluster:{}. Run `interlock signer enroll --repin` on each. If the state \
+            directory of a signer is lost, add --lost-signer NAME and --cluster-id", Signers(signers);
     Self::StateUnfit { state: state @ KeyState::Frozen { .. } } =>
         "the key is {state}, and only an active key can be removed: find out why it was frozen, then run `interlock key unfreeze`";
     Self::StateUnfit { state } => "the key is {state}, so this command does not apply";

@@ -94,6 +94,25 @@ pub enum Claim {
 }
 
 impl Claim {
+    /// Adds another claim about the same key, so that this one covers both. A claim of another protocol adds nothing.
+    pub fn join(&mut self, other: &Self) {
+        match (self, other) {
+            (Self::Cometbft(ours), Self::Cometbft(theirs)) => *ours = ours.joined(theirs),
+            (Self::Ethereum(ours), Self::Ethereum(theirs)) => *ours = ours.joined(*theirs),
+            (Self::Tezos(ours), Self::Tezos(theirs)) => {
+                ours.floor_level = ours.floor_level.max(theirs.floor_level);
+                ours.block = ours.block.max(theirs.block);
+                ours.preattestation = ours.preattestation.max(theirs.preattestation);
+                ours.attestation = ours.attestation.max(theirs.attestation);
+            }
+            (Self::Generic(ours), Self::Generic(theirs)) => {
+                ours.floor_height = ours.floor_height.max(theirs.floor_height);
+                ours.newest = ours.newest.max(theirs.newest);
+            }
+            _ => {}
+        }
+    }
+
     /// The highest height in the claim.
     #[must_use]
     pub fn reach_height(&self) -> u64 {

@@ -373,7 +373,8 @@ pub enum OldHistory {
     /// The key was added after the restore. Its operator has stated what it signed before.
     #[n(1)]
     Stated,
-    /// The statement was missing when the cluster was restored again. So the key certainly was in an old cluster.
+    /// The statement was missing when the cluster was restored again, or a signer has disproved it. So the key
+    /// certainly was in an old cluster.
     #[n(2)]
     MissingSince,
 }

@@ -5,7 +5,8 @@
 //! exception is a pause of automation: it does not affect approvals, so the window stays open.
 
 use crate::book::{
-    RULES_WITH_AUTOMATION, RULES_WITH_OLD_CLUSTER, RULES_WITH_UNSEEN_FROZEN, Settings, added_later,
+    ADDED_LATER, RULES_WITH_AUTOMATION, RULES_WITH_OLD_CLUSTER, RULES_WITH_UNSEEN_FROZEN, Settings,
+    quarantined,
 };
 use crate::denial::Denial;
 use crate::ethereum;
@@ -89,13 +90,9 @@ pub(crate) fn lift_quarantine(
     cluster: &Settings,
 ) -> Result<Verdict, Denial> {
     check_not_retired(record)?;
-    let state = match &record.state {
-        KeyState::Quarantined { frozen: Some(reason), .. } => KeyState::Frozen { reason: reason.clone() },
-        KeyState::Quarantined { frozen: None, .. } => KeyState::Active,
-        KeyState::Active | KeyState::Frozen { .. } | KeyState::Retired { .. } => {
-            return Ok(already_done(record));
-        }
-    };
+    if !matches!(record.state, KeyState::Quarantined { .. }) {
+        return Ok(already_done(record));
+    }
     check_version(record, expected)?;
     if never_in_old_cluster {
         cluster.check_rules(RULES_WITH_OLD_CLUSTER)?;
@@ -106,9 +103,36 @@ pub(crate) fn lift_quarantine(
     } else if lacks_old_history(record) && record.policy.lease_ttl_ms.is_none() {
         return Err(old_history_missing(record));
     }
-    record.state = state;
-    Ok(finish_change(record))
+    Ok(end_quarantine(record))
 }
+
+pub(crate) fn end_quarantine(record: &mut KeyRecord) -> Verdict {
+    if let KeyState::Quarantined { frozen, .. } = &record.state {
+        record.state = frozen.clone().map_or(KeyState::Active, |reason| KeyState::Frozen { reason });
+    }
+    finish_change(record)
+}
+
+/// Raises the watermark to the report of a signer. A report above the record disproves what the operator has stated
+/// about the old cluster. So the key is quarantined, even if it was active, and its history is missing again (R39).
+pub(crate) fn raise_by_report(
+    record: &mut KeyRecord,
+    claim: &Claim,
+    cluster: &Settings,
+) -> Result<(), Denial> {
+    let (reach_height, old_history) = (record.reach_height(), record.old_history);
+    import(record, record.version, claim, false, cluster)?;
+    // One signer does not know what the others signed, so its report is no statement.
+    (record.old_history, record.unused) = (old_history, None);
+    if record.reach_height() > reach_height {
+        record.old_history = Some(OldHistory::MissingSince);
+        record.state = quarantined_again(&record.state, DISPROVED);
+    }
+    Ok(())
+}
+
+/// Why a key is quarantined after a report.
+const DISPROVED: &str = "a signer has signed more than the restore excluded";
 
 fn lacks_old_history(record: &KeyRecord) -> bool {
     record.old_history.is_some_and(OldHistory::is_missing)
@@ -170,7 +194,7 @@ pub(crate) fn set_policy(
     }
     if record.policy.lease_ttl_ms.is_some() && policy.lease_ttl_ms.is_none() && lacks_old_history(record) {
         // From now on, heights matter for this key, including those from the old cluster.
-        record.state = quarantined_again(&record.state);
+        record.state = quarantined_again(&record.state, ADDED_LATER);
     }
     record.policy = policy;
     let verdict = finish_change(record);
@@ -180,11 +204,11 @@ pub(crate) fn set_policy(
     Ok(verdict)
 }
 
-/// Quarantines the key again, as when it was added after a restore. A frozen key also stays frozen.
-fn quarantined_again(state: &KeyState) -> KeyState {
+/// Quarantines the key again. A frozen key also stays frozen.
+fn quarantined_again(state: &KeyState, why: &'static str) -> KeyState {
     match state {
-        KeyState::Frozen { reason } => frozen(&added_later(), reason),
-        KeyState::Active => added_later(),
+        KeyState::Frozen { reason } => frozen(&quarantined(why), reason),
+        KeyState::Active => quarantined(why),
         KeyState::Quarantined { .. } | KeyState::Retired { .. } => state.clone(),
     }
 }

@@ -3,7 +3,7 @@
 //! Replicas that applied the same log have the same bytes.
 
 use crate::audit::AuditChain;
-use crate::book::{Book, RULES_NEWEST};
+use crate::book::{Book, Findings, RULES_NEWEST};
 use crate::command::Command;
 use crate::ids::{ClusterId, Digest, KeyId, LogPosition};
 use crate::key::KeyRecord;
@@ -49,15 +49,27 @@ impl State {
         Self { book: Book::new(cluster), applied: None, chain: AuditChain::start() }
     }
 
-    /// The first state of a new cluster after a restore or a forced recovery ([`Book::restored_as`]). Its audit chain
-    /// starts with a digest of this state. So replicas that were restored from different backups differ from the first
-    /// command on.
+    /// The first state of a new cluster after a restore or a forced recovery.
+    ///
+    /// # Panics
+    /// If it is the same cluster.
+    #[must_use]
+    pub fn restored_with(&self, cluster: ClusterId, reason: &Reason, findings: Findings) -> Self {
+        Self::first_of(self.book.restored_with(cluster, reason, findings))
+    }
+
+    /// The same under rule version 6 ([`Book::restored_as`]), as release 3159e506 restores.
     ///
     /// # Panics
     /// If it is the same cluster.
     #[must_use]
     pub fn restored_as(&self, cluster: ClusterId, reason: &Reason) -> Self {
-        let book = self.book.restored_as(cluster, reason);
+        Self::first_of(self.book.restored_as(cluster, reason))
+    }
+
+    /// The audit chain starts with a digest of the state. So replicas that were restored from different backups differ
+    /// from the first command on.
+    fn first_of(book: Book) -> Self {
         let mut restored = Self { book, applied: None, chain: AuditChain::start() };
         restored.chain = AuditChain::after_restore(restored.digest());
         restored

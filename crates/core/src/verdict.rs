@@ -10,6 +10,7 @@ use minicbor::{Decode, Encode};
 
 /// The answer of the state machine to one command.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
+#[allow(clippy::large_enum_variant, reason = "a verdict lives only until it is sent")]
 pub enum Verdict {
     /// The payload may be signed.
     #[n(0)]

@@ -74,12 +74,16 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
         }
         Action::Retire { reason, .. } => format!("retire ({reason})"),
         Action::Remove { reason, .. } => format!("remove ({reason})"),
-        Action::LiftQuarantine { attestation, never_in_old_cluster: false, .. } => {
-            format!("lift quarantine ({attestation})")
+        Action::LiftQuarantine { attestation, never_in_old_cluster, lost_signers, .. } => {
+            let never = if *never_in_old_cluster { ", never in the old cluster" } else { "" };
+            let lost: Vec<_> =
+                lost_signers.iter().map(|signer| format!(", signer {signer} is lost")).collect();
+            format!("lift quarantine{never}{} ({attestation})", lost.concat())
         }
-        Action::LiftQuarantine { attestation, .. } => {
-            format!("lift quarantine, never in the old cluster ({attestation})")
+        Action::Report { signer, claim: Some(claim) } => {
+            format!("report of {signer}: signed up to height {}", claim.reach_height())
         }
+        Action::Report { signer, claim: None } => format!("report of {signer}: no further local watermark"),
         Action::SetAutomation { paused: Some(_), reason, .. } => {
             format!("pause automatic failover ({reason})")
         }

@@ -39,7 +39,7 @@ pub use interlock_telemetry::http::TokenError;
 pub use raft::founders_digest;
 pub use restore::{
     ClaimOrigin, Doubt, EPOCH_MARGIN, FloorError, FloorSource, HEAD_MARGIN_HEIGHTS, KeyFloor, Outlook,
-    RestoreError, Restored, outlook, restore, restored_record, survivor,
+    RestoreError, Restored, check_jumps, outlook, restore, restored_record, survivor,
 };
 pub use run::{RunningNode, StartError, StopError, check_data, check_start, start, start_on};
 pub use webhook::{TestWebhookError, test_webhook};

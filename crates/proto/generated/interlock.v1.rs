@@ -1119,6 +1119,39 @@ pub struct GetKeyResponse {
     #[prost(message, optional, tag = "30")]
     pub automation: ::core::option::Option<Automation>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ReportRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub cluster_id: ::prost::alloc::vec::Vec<u8>,
+    /// At most 1000.
+    #[prost(message, repeated, tag = "2")]
+    pub keys: ::prost::alloc::vec::Vec<KeyReport>,
+    /// Earlier calls have reported all local watermarks of the caller, without a refusal. Only without keys.
+    #[prost(bool, tag = "3")]
+    pub finished: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeyReport {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key_id: ::prost::alloc::vec::Vec<u8>,
+    /// Absent: the caller has no local watermark of this key from an old cluster.
+    #[prost(message, optional, tag = "2")]
+    pub claim: ::core::option::Option<Claim>,
+    /// CometBFT: the payload of the message in the claim, 32 bytes. This message can then be approved once more.
+    #[prost(bytes = "vec", optional, tag = "3")]
+    pub pending_payload: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReportResponse {
+    #[prost(bytes = "vec", tag = "1")]
+    pub cluster_id: ::prost::alloc::vec::Vec<u8>,
+    /// False: the cluster was not restored under rule version 7 or later, and has ignored the request.
+    #[prost(bool, tag = "2")]
+    pub takes_reports: bool,
+    /// One line for each report that the approval rules refused.
+    #[prost(string, repeated, tag = "3")]
+    pub refusals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 /// Generated client implementations.
 pub mod guard_client {
     #![allow(
@@ -1413,6 +1446,29 @@ pub mod guard_client {
             req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "GetKey"));
             self.inner.unary(req, path, codec).await
         }
+        /// After a restore: says what the caller may have signed in an old cluster, and raises the keys to it. A quarantine
+        /// waits for the report of each signer. An empty request only asks whether this cluster takes reports. Asking again is
+        /// harmless.
+        pub async fn report(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Guard/Report",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Report"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1490,6 +1546,13 @@ pub mod guard_server {
             &self,
             request: tonic::Request<super::GetKeyRequest>,
         ) -> std::result::Result<tonic::Response<super::GetKeyResponse>, tonic::Status>;
+        /// After a restore: says what the caller may have signed in an old cluster, and raises the keys to it. A quarantine
+        /// waits for the report of each signer. An empty request only asks whether this cluster takes reports. Asking again is
+        /// harmless.
+        async fn report(
+            &self,
+            request: tonic::Request<super::ReportRequest>,
+        ) -> std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct GuardServer<T> {
@@ -1916,6 +1979,49 @@ pub mod guard_server {
                     };
                     Box::pin(fut)
                 }
+                "/interlock.v1.Guard/Report" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReportSvc<T: Guard>(pub Arc<T>);
+                    impl<T: Guard> tonic::server::UnaryService<super::ReportRequest>
+                    for ReportSvc<T> {
+                        type Response = super::ReportResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Guard>::report(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReportSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -1996,6 +2102,10 @@ pub struct AddKeyRequest {
     /// enough to lift this.
     #[prost(bool, tag = "33")]
     pub covers_old_cluster: bool,
+    /// The restored cluster that these statements are for; any other refuses them. Without it, never_in_old_cluster counts
+    /// only after each signer of the key has reported.
+    #[prost(bytes = "vec", optional, tag = "34")]
+    pub cluster_id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemovedVersionsRequest {
@@ -2465,6 +2575,18 @@ pub struct LiftQuarantineRequest {
     /// The key was added after a restore, and never was in the cluster that this one continues.
     #[prost(bool, tag = "4")]
     pub never_in_old_cluster: bool,
+    /// Signers whose local watermarks are lost. The quarantine waits for the report of every other signer.
+    #[prost(string, repeated, tag = "5")]
+    pub lost_signers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The restored cluster that these statements are for; any other refuses them. Required with lost_signers.
+    #[prost(bytes = "vec", optional, tag = "6")]
+    pub cluster_id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LiftQuarantinesRequest {
+    /// At most 1000.
+    #[prost(message, repeated, tag = "1")]
+    pub keys: ::prost::alloc::vec::Vec<LiftQuarantineRequest>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SetAutomationRequest {
@@ -3256,6 +3378,30 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("interlock.v1.Operator", "LiftQuarantine"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn lift_quarantines(
+            &mut self,
+            request: impl tonic::IntoRequest<super::LiftQuarantinesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ChangesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Operator/LiftQuarantines",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Operator", "LiftQuarantines"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Brings the next rule version in force, when every voter says that it knows it.
         pub async fn raise_rules(
             &mut self,
@@ -3485,6 +3631,10 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::LiftQuarantineRequest>,
         ) -> std::result::Result<tonic::Response<super::ChangeResponse>, tonic::Status>;
+        async fn lift_quarantines(
+            &self,
+            request: tonic::Request<super::LiftQuarantinesRequest>,
+        ) -> std::result::Result<tonic::Response<super::ChangesResponse>, tonic::Status>;
         /// Brings the next rule version in force, when every voter says that it knows it.
         async fn raise_rules(
             &self,
@@ -4517,6 +4667,51 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LiftQuarantineSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Operator/LiftQuarantines" => {
+                    #[allow(non_camel_case_types)]
+                    struct LiftQuarantinesSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::LiftQuarantinesRequest>
+                    for LiftQuarantinesSvc<T> {
+                        type Response = super::ChangesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::LiftQuarantinesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::lift_quarantines(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LiftQuarantinesSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

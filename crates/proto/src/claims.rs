@@ -42,7 +42,7 @@ fn cometbft(wire: &v1::CometbftClaim) -> Result<CometbftClaim, ConversionError> 
             };
             let block = message.block.as_deref().map(|block| bytes("claim.cometbft.signed.block", block));
             let block = block.transpose()?.map(Digest);
-            Some(ClaimedMessage { position: position_from_wire(position)?, content, block })
+            Some(ClaimedMessage { position: position_from_wire(position)?, content, block, pending: None })
         }
     };
     Ok(CometbftClaim { floor_height: required("claim.cometbft.floor_height", wire.floor_height)?, signed })
@@ -212,9 +212,14 @@ mod tests {
     #[test]
     fn claims_survive_the_wire() {
         let position = Position { height: 7, round: 1, step: Step::Precommit };
-        let signed = Some(ClaimedMessage { position, content: None, block: None });
+        let signed = Some(ClaimedMessage { position, content: None, block: None, pending: None });
         let content = Content { payload: Digest([1; 32]), timestamp: Timestamp { seconds: 5, nanos: 6 } };
-        let known = Some(ClaimedMessage { position, content: Some(content), block: Some(Digest([2; 32])) });
+        let known = Some(ClaimedMessage {
+            position,
+            content: Some(content),
+            block: Some(Digest([2; 32])),
+            pending: None,
+        });
         let at = Some(LevelRound { level: 4, round: 2 });
         for claim in [
             Claim::Cometbft(CometbftClaim::floor(0)),

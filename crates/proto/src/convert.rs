@@ -4,7 +4,7 @@
 use crate::positions::{any_position_from_wire, any_position_to_wire};
 use crate::v1;
 use interlock_core::book::Settings;
-use interlock_core::cometbft::{Position as CometbftPosition, Step, Timestamp};
+use interlock_core::cometbft::{LastApproved, Position as CometbftPosition, Step, Timestamp};
 use interlock_core::ethereum::{AttestationMark, BlockMark, EthereumRecord};
 use interlock_core::text::TextError;
 use interlock_core::{
@@ -160,7 +160,7 @@ pub fn encoded_bytes<T: prost::Message>(message: &T) -> usize {
 pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
     let (state, state_reason) = (record.state.name().as_str(), state_reason(&record.state));
     let last = record.watermark.cometbft().and_then(|watermark| watermark.last);
-    let content = last.and_then(|last| last.content);
+    let payload = last.and_then(LastApproved::payload);
     v1::Key {
         key_id: key.0.to_vec(),
         name: record.name.to_string(),
@@ -174,7 +174,7 @@ pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
         version: record.version,
         floor_height: record.watermark.floor_height().unwrap_or(0),
         approved: last.map(|last| position_to_wire(last.position)),
-        approved_payload: content.map(|content| content.payload.0.to_vec()).unwrap_or_default(),
+        approved_payload: payload.map(|payload| payload.0.to_vec()).unwrap_or_default(),
         max_jump_heights: record.policy.max_jump_heights,
         lock_rule: record.policy.lock_rule,
         marks: record.watermark.marks().map(|(position, payload)| mark_to_wire(position, payload)).collect(),

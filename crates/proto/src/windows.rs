@@ -98,7 +98,7 @@ fn last_approved(wire: &v1::CometbftApproval) -> Result<LastApproved, Conversion
             timestamp: timestamp_from_wire(required("watermark.timestamp", timestamp.as_ref())?),
         }),
     };
-    Ok(LastApproved { position, content })
+    Ok(LastApproved { position, content, pending: None })
 }
 
 fn locked(wire: &v1::CometbftLock) -> Result<Lock, ConversionError> {

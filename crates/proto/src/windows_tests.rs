@@ -10,7 +10,7 @@ fn cometbft_record() -> CometbftRecord {
     let by = Some(Locker { epoch: Epoch(4), node: NodeName::parse("node-a").unwrap() });
     CometbftRecord {
         floor_height: 7,
-        last: Some(LastApproved { position, content: Some(content) }),
+        last: Some(LastApproved { position, content: Some(content), pending: None }),
         lock: Some(Lock { height: 9, block: Digest([4; 32]), by }),
         vote: Some(BlockVote { height: 9, block: Digest([5; 32]) }),
     }

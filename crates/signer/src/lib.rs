@@ -34,7 +34,9 @@ pub use config::{
     SignerConfig, TezosConfig, Timing, Undecided,
 };
 pub use doctor::{Finding, Severity, Surroundings, check_examined, examine, fork_warning};
-pub use enroll::{EnrollError, Enrolled, Repinned, enroll, enroll_again, enroll_on, repin, repin_on};
+pub use enroll::{
+    EnrollError, Enrolled, Repinned, ReportError, enroll, enroll_again, enroll_on, repin, repin_on,
+};
 pub use ethereum::{
     EnrolledKeys, EthereumError, EthereumSigner, Newest, NotGuarded, RefusedKey, check_start_ethereum,
     enroll_ethereum, enroll_ethereum_again, enroll_ethereum_on, read_validator_marks,

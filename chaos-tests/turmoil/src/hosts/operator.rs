@@ -253,7 +253,7 @@ async fn lift_quarantine(client: &OperatorClient, name: String) -> Result<String
                 key_id,
                 expected_version,
                 attestation: attestation.clone(),
-                never_in_old_cluster: false,
+                ..v1::LiftQuarantineRequest::default()
             };
             match client.lift_quarantine(request).await {
                 Ok(change) => return Ok(format!("version {}", change.version)),

@@ -46,5 +46,5 @@ pub fn claimed_message(chain_id: &ChainId, sign_bytes: &[u8]) -> Option<ClaimedM
         }
     };
     let content = Some(Content { payload: intent.payload, timestamp: intent.timestamp });
-    Some(ClaimedMessage { position: intent.position, content, block: intent.block })
+    Some(ClaimedMessage { position: intent.position, content, block: intent.block, pending: None })
 }

@@ -36,7 +36,7 @@ mod request_error;
 mod signing_root;
 mod ssz;
 
-pub use network::{ForkDate, Network, NetworkError};
+pub use network::{AHEAD_MAX_S, ForkDate, Network, NetworkError};
 pub use request::{
     HarmlessMessage, REQUEST_MAX_BYTES, SignRequest, SlashableMessage, exact_message, parse_identifier,
 };

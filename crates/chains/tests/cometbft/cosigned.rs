@@ -65,7 +65,8 @@ fn other_chains_and_other_bytes_are_refused() {
 fn signed_bytes_claim_the_position_content_and_block_of_their_request() {
     let check = |bytes: Vec<u8>, intent: &CometbftIntent| {
         let content = Some(Content { payload: intent.payload, timestamp: intent.timestamp });
-        let expected = ClaimedMessage { position: intent.position, content, block: intent.block };
+        let expected =
+            ClaimedMessage { position: intent.position, content, block: intent.block, pending: None };
         assert_eq!(claimed_message(&chain_id(), &bytes), Some(expected));
         assert_eq!(parse_cosigned(&chain_id(), &bytes), guarded(intent));
         assert_eq!(claimed_message(&ChainId::parse("chain-8").unwrap(), &bytes), None);

@@ -1,20 +1,17 @@
 //! `interlock backup`, and code that restore and recovery share.
 
 pub(crate) mod args;
-mod floors;
 mod series;
-
-pub(crate) use floors::Evidence;
 
 use crate::error::CliError;
 use crate::key::view::KeyView;
 use crate::operator::connect;
-use crate::restore::survey::Survey;
-use crate::{node, output, restore};
+use crate::restore::Origin;
+use crate::{node, output};
 use args::{BackupCommand, BackupRestoreArgs, BackupSaveArgs, BackupVerifyArgs};
 use interlock_core::{ClusterId, KeyId, KeyRecord, State};
 use interlock_disk::RealDisk;
-use interlock_node::{Backup, BackupLabel, NodeConfig, Restored, write_backup};
+use interlock_node::{Backup, BackupLabel, Restored, write_backup};
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -130,27 +127,12 @@ fn verify(args: &BackupVerifyArgs) -> Result<(), CliError> {
 
 async fn restore_backup(args: &BackupRestoreArgs) -> Result<(), CliError> {
     let (_, config) = node::read(&args.config)?;
-    let backup = Backup::read(&RealDisk, &args.file).map_err(|error| CliError::backup(&args.file, error))?;
+    let origin = Origin::backup(&args.file)?;
     if args.floors.is_empty() {
         return Err(CliError::FloorsMissing);
     }
-    let Backup { label, state } = backup;
-    let evidence = args.floors.gather(&state, Some(label.saved_at_unix_seconds)).await?;
-    let restored = restore_covered(&config, &state, &evidence, &args.reason)?;
+    let restored = origin.restore(&config, &args.floors, &args.reason).await?;
     output::show(args.output, &RestoredView::of(&restored)?, |view| format!("{}\n", view.cluster_id))
-}
-
-/// Restores the state if every key is covered, and shows people the result.
-pub(crate) fn restore_covered(
-    config: &NodeConfig,
-    state: &State,
-    evidence: &Evidence,
-    reason: &str,
-) -> Result<Restored, CliError> {
-    Survey::of(state, evidence)?.require_covered()?;
-    let restored = interlock_node::restore(config, state, &evidence.sources, reason)?;
-    restore::report_restored(&restored, evidence);
-    Ok(restored)
 }
 
 /// The new cluster. Programs rely on the JSON names.

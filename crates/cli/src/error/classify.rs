@@ -181,6 +181,7 @@ pub(crate) fn stop_code(error: &interlock_node::StopError) -> &'static Code {
 pub(crate) fn enroll_code(error: &EnrollError) -> &'static Code {
     match error {
         EnrollError::Start(error) => signer_code(error),
+        EnrollError::Report(error) => report_code(error),
         EnrollError::Guard { source: GetKeyError::Unavailable { .. }, .. } => &codes::UNAVAILABLE,
         EnrollError::Guard { source: GetKeyError::Refused { .. }, .. } => &codes::REFUSED,
         EnrollError::Guard { source: GetKeyError::Malformed(_), .. } | EnrollError::Malformed { .. } => {
@@ -196,6 +197,16 @@ pub(crate) fn enroll_code(error: &EnrollError) -> &'static Code {
         EnrollError::Differs { .. } | EnrollError::OtherChain { .. } | EnrollError::OtherCluster { .. } => {
             &codes::SIGNER_MISMATCH
         }
+    }
+}
+
+fn report_code(error: &interlock_signer::ReportError) -> &'static Code {
+    use interlock_signer::ReportError;
+    match error {
+        ReportError::Guard(GetKeyError::Unavailable { .. }) => &codes::UNAVAILABLE,
+        ReportError::Guard(GetKeyError::Refused { .. }) => &codes::REFUSED,
+        ReportError::Guard(GetKeyError::Malformed(_)) => &codes::ANSWER_UNREADABLE,
+        ReportError::Unreadable(error) => watermark_code(error),
     }
 }
 
@@ -225,6 +236,7 @@ pub(crate) fn signer_code(error: &interlock_signer::StartError) -> &'static Code
 pub(crate) fn ethereum_code(error: &EthereumError) -> &'static Code {
     match error {
         EthereumError::Start(error) => signer_code(error),
+        EthereumError::Report(error) => report_code(error),
         EthereumError::Https(_) | EthereumError::Folder { .. } => &codes::CONFIG_WRONG,
         EthereumError::NotGuarded {
             reason: NotGuarded::NoAnswer(GetKeyError::Unavailable { .. }), ..

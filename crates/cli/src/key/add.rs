@@ -1,7 +1,7 @@
 //! `interlock key add`: adds a key, with its signing history.
 
 use crate::error::CliError;
-use crate::key::args::{KeyAddArgs, OnOff, ProtocolName};
+use crate::key::args::{KeyAddArgs, OldClusterFlags, OnOff, ProtocolName};
 use crate::key::change::{ChangeView, read_after};
 use crate::key::read_validator::{describe, height_zero, unusable};
 use crate::key::signer_names::unknown_signers;
@@ -58,6 +58,7 @@ pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
         None => subject.read,
     };
     let client = connect(&args.operator)?;
+    super::lift_quarantine::check_cluster(&client, args.old_cluster.cluster_id).await?;
     // Operators add thousands of Ethereum keys at once. For each of them, this check would read the list of all keys.
     let unknown = match args.protocol {
         ProtocolName::Ethereum => None,
@@ -80,15 +81,21 @@ pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
         .await
         .is_some_and(|key| matches!(KeyState::of(&key), KeyState::Quarantined { .. }))
     {
-        output::note(&quarantine_advice(&args.name, args.old_cluster.covers_old_cluster));
+        output::note(&quarantine_advice(&args.name, args.old_cluster));
     }
     let view = ChangeView::of(Some(&args.name), &change);
     output::show(args.output, &view, |view| format!("{}\n", view.key_id))
 }
 
 /// What an operator must do with a key that was added after a restore (R39).
-fn quarantine_advice(name: &str, covers_old_cluster: bool) -> String {
-    if covers_old_cluster {
+fn quarantine_advice(name: &str, stated: OldClusterFlags) -> String {
+    if stated.never_in_old_cluster {
+        return format!(
+            "{name} is quarantined until each of its signers has run `interlock signer enroll` in this restored cluster. To lift it \
+                earlier, run `interlock key lift-quarantine {name} --never-in-old-cluster`. With --cluster-id, a new key does not wait"
+        );
+    }
+    if stated.covers_old_cluster {
         return format!(
             "{name} is quarantined: fence the old signers, then run `interlock key lift-quarantine {name} --attestation TEXT`"
         );
@@ -318,6 +325,7 @@ fn request(args: &KeyAddArgs, subject: &Subject) -> Result<v1::AddKeyRequest, Cl
         removed_version: None,
         never_in_old_cluster: args.old_cluster.never_in_old_cluster,
         covers_old_cluster: args.old_cluster.covers_old_cluster,
+        cluster_id: args.old_cluster.cluster_id.map(|cluster| cluster.0.to_vec()),
     })
 }
 

@@ -9,6 +9,7 @@ use crate::key::explain::args::KeyExplainArgs;
 use crate::operator::OperatorArgs;
 use crate::output::OutputFormat;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
+use interlock_core::ClusterId;
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
@@ -100,6 +101,13 @@ pub(crate) struct ClaimFlags {
     pub(crate) never_signed: bool,
 }
 
+fn cluster_id(text: &str) -> Result<ClusterId, &'static str> {
+    let mut id = [0; 16];
+    hex::decode_to_slice(text, &mut id)
+        .map_err(|_| "use the 32 hex digits that `interlock cluster status` shows")?;
+    Ok(ClusterId(id))
+}
+
 /// What is said of a key that is added after a restore.
 #[derive(Debug, Clone, Copy, Default, Args)]
 pub(crate) struct OldClusterFlags {
@@ -111,6 +119,10 @@ pub(crate) struct OldClusterFlags {
     /// cluster, until the loss
     #[arg(long)]
     pub(crate) covers_old_cluster: bool,
+    /// ID of the restored cluster that these statements are for; any other cluster refuses them. Without it, a key
+    /// with --never-in-old-cluster is quarantined until each of its signers has enrolled there
+    #[arg(long, value_name = "HEX", value_parser = cluster_id)]
+    pub(crate) cluster_id: Option<ClusterId>,
 }
 
 /// Settings; what is not given keeps its value, or the default of a new key.
@@ -279,7 +291,17 @@ pub(crate) struct KeySignersArgs {
 #[command(group(ArgGroup::new("proof").required(true).args(["attestation", "comet_rpc", "never_in_old_cluster"])))]
 pub(crate) struct KeyLiftArgs {
     /// Name of the key
-    pub(crate) name: String,
+    #[arg(required_unless_present = "all")]
+    pub(crate) name: Option<String>,
+    /// Lift the quarantines of all keys. Frozen keys stay frozen
+    #[arg(long, requires = "cluster_id", conflicts_with_all = ["name", "comet_rpc", "never_in_old_cluster"])]
+    pub(crate) all: bool,
+    /// ID of the restored cluster that this command is for; any other cluster refuses it
+    #[arg(long, value_name = "HEX", value_parser = cluster_id)]
+    pub(crate) cluster_id: Option<ClusterId>,
+    /// A signer whose state directory is lost, so that it cannot report what it signed; repeat for each
+    #[arg(long = "lost-signer", value_name = "NAME", requires = "cluster_id")]
+    pub(crate) lost_signers: Vec<String>,
     #[command(flatten)]
     pub(crate) operator: OperatorArgs,
     /// How you fenced the old nodes and signers, and how you know that the key was not frozen, retired or moved

@@ -1,9 +1,10 @@
 //! `interlock node recover`: creates a new cluster from the data of one surviving node, after a majority is lost
 //! permanently.
 
-use crate::backup::{self, RestoredView};
+use crate::backup::RestoredView;
 use crate::error::CliError;
 use crate::node::args::NodeRecoverArgs;
+use crate::restore::Origin;
 use crate::{node, output};
 use serde::Serialize;
 
@@ -54,14 +55,13 @@ pub(crate) async fn run(args: &NodeRecoverArgs) -> Result<(), CliError> {
         keys: survivor.state.keys().len(),
         last_log_term: survivor.last.map(|last| last.leader_id.term),
         last_log_index: survivor.last.map(|last| last.index),
-        doubt: survivor.doubt,
+        doubt: survivor.doubt.clone(),
     };
     if args.look {
         return show(args, RecoveredView { survivor: found, restored: None });
     }
-    let evidence = args.floors.gather(&survivor.state, None).await?;
     let reason = args.reason.as_deref().unwrap_or_default();
-    let restored = backup::restore_covered(&config, &survivor.state, &evidence, reason)?;
+    let restored = Origin::survivor(survivor, &args.from).restore(&config, &args.floors, reason).await?;
     show(args, RecoveredView { survivor: found, restored: Some(RestoredView::of(&restored)?) })
 }
 

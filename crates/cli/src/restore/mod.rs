@@ -5,43 +5,26 @@
 
 pub(crate) mod args;
 mod next_steps;
+mod origin;
+mod sources;
 pub(crate) mod survey;
 
+pub(crate) use origin::Origin;
+
 use crate::error::CliError;
+use crate::node;
 use crate::operator::reason;
 use crate::output::{self, OutputFormat};
-use crate::{backup, node};
 use args::RestoreArgs;
-use interlock_core::State;
-use interlock_disk::RealDisk;
-use interlock_node::{Backup, NodeConfig};
+use interlock_node::NodeConfig;
 use next_steps::{Step, next_steps};
+use origin::OriginView;
 use serde::Serialize;
 use survey::{KeyRow, Survey, UnknownKey};
 
-/// The state to restore, and what is known about it.
-struct Before {
-    state: State,
-    view: BeforeView,
-}
-
-/// Programs rely on the JSON names.
-#[derive(Debug, Clone, Serialize)]
-struct BeforeView {
-    /// `backup` or `survivor`.
-    kind: &'static str,
-    cluster_id: String,
-    /// The newest log entry that it contains.
-    log_index: Option<u64>,
-    /// Only for a backup.
-    saved_at_unix_seconds: Option<u64>,
-    /// Why the data of the survivor may be wrong.
-    doubt: Option<String>,
-}
-
 #[derive(Debug, Serialize)]
 struct RestoreView<'a> {
-    from: &'a BeforeView,
+    from: &'a OriginView,
     /// For each key it is known how far it signed.
     covered: bool,
     keys: &'a [KeyRow],
@@ -56,9 +39,9 @@ struct RestoreView<'a> {
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     args.reason.as_deref().map_or(Ok(()), reason)?;
     let (_, config) = node::read(&args.config)?;
-    let Before { state, view: before } = read(args, &config).await?;
-    let evidence = args.floors.gather(&state, before.saved_at_unix_seconds).await?;
-    let survey = Survey::of(&state, &evidence)?;
+    let origin = read(args, &config).await?;
+    let (evidence, survey) = origin.survey(&args.floors).await?;
+    let Origin { state, view: before, .. } = origin;
     let configuration = required_changes(&config);
     let view = |cluster_id, next_steps| RestoreView {
         from: &before,
@@ -91,28 +74,14 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     output::show(args.output, &view(Some(restored.cluster.to_string()), steps), |_| String::new())
 }
 
-async fn read(args: &RestoreArgs, config: &NodeConfig) -> Result<Before, CliError> {
+async fn read(args: &RestoreArgs, config: &NodeConfig) -> Result<Origin, CliError> {
     if args.from.is_dir() {
-        let survivor = interlock_node::survivor(&config.data_dir, &args.from).await?;
-        let view = BeforeView {
-            kind: "survivor",
-            cluster_id: survivor.identity.cluster_id.to_string(),
-            log_index: survivor.last.map(|last| last.index),
-            saved_at_unix_seconds: None,
-            doubt: survivor.doubt,
-        };
-        return Ok(Before { state: survivor.state, view });
+        return Ok(Origin::survivor(
+            interlock_node::survivor(&config.data_dir, &args.from).await?,
+            &args.from,
+        ));
     }
-    let Backup { label, state } =
-        Backup::read(&RealDisk, &args.from).map_err(|error| CliError::backup(&args.from, error))?;
-    let view = BeforeView {
-        kind: "backup",
-        cluster_id: label.cluster.to_string(),
-        log_index: label.applied.map(|at| at.log_index),
-        saved_at_unix_seconds: Some(label.saved_at_unix_seconds),
-        doubt: None,
-    };
-    Ok(Before { state, view })
+    Origin::backup(&args.from)
 }
 
 /// What the operator must change in the configuration of the new node. Otherwise the restore would refuse it.
@@ -130,7 +99,7 @@ fn required_changes(config: &NodeConfig) -> Vec<String> {
     changes
 }
 
-fn draw(before: &BeforeView, survey: &Survey, configuration: &[String]) -> String {
+fn draw(before: &OriginView, survey: &Survey, configuration: &[String]) -> String {
     let log_index =
         before.log_index.map_or_else(|| "nothing".to_owned(), |index| format!("log index {index}"));
     let mut text = format!("{} of cluster {}, up to {log_index}\n", before.kind, before.cluster_id);
@@ -144,20 +113,19 @@ fn draw(before: &BeforeView, survey: &Survey, configuration: &[String]) -> Strin
     text
 }
 
-fn confirmation(before: &BeforeView, survey: &Survey) -> String {
+fn confirmation(before: &OriginView, survey: &Survey) -> String {
     format!(
         "This creates a new cluster that continues cluster {}.\n\
          - All old guard nodes are stopped and cannot start again.\n\
          - All signers are stopped: {}, and each signer that was added after this {}.",
         before.cluster_id,
-        survey.signers().join(", "),
+        survey.signers(|_| true).join(", "),
         before.kind
     )
 }
 
 /// Shows people what was restored, one line for each key.
-pub(crate) fn report_restored(restored: &interlock_node::Restored, evidence: &backup::Evidence) {
-    let survey = Survey::read(&restored.before, &restored.after, &restored.keys, evidence);
+fn report_restored(restored: &interlock_node::Restored, survey: &Survey) {
     for (row, (_, record)) in survey.keys.iter().zip(restored.after.keys()) {
         output::note(&row.restored(&record.state));
     }

@@ -1,14 +1,13 @@
 //! The steps that remain for the operator after a restore, in order and with the values of this cluster.
 
-use crate::restore::survey::{KeyRow, Survey};
-use interlock_core::{ClusterId, StateName};
+use crate::restore::survey::Survey;
+use interlock_core::ClusterId;
 use interlock_node::NodeConfig;
 use serde::Serialize;
 use std::fmt::Write as _;
 use std::path::Path;
 
-/// How many keys get written commands. The commands of the other keys follow the same pattern. Keys that must be
-/// stopped again have no limit, because a forgotten one would sign in two places.
+/// How many of the keys that must be added again are listed. The JSON output has all of them.
 const KEYS_SHOWN: usize = 10;
 
 /// One step. Programs rely on the JSON names.
@@ -41,7 +40,7 @@ pub(crate) fn next_steps(cluster: ClusterId, file: &Path, config: &NodeConfig, s
         ),
         name_first_node(cluster, config),
     ];
-    steps.extend(sign_again(survey, packaged.is_some()));
+    steps.extend(sign_again(cluster, survey, packaged.is_some()));
     let others = others(config);
     for other in &others {
         steps.extend(join(cluster, other, packaged.is_some()));
@@ -65,8 +64,9 @@ fn name_first_node(cluster: ClusterId, config: &NodeConfig) -> Step {
 }
 
 /// The steps until the keys sign again, with one guard node.
-fn sign_again(survey: &Survey, is_packaged: bool) -> Vec<Step> {
-    let signers = survey.signers().join(", ");
+fn sign_again(cluster: ClusterId, survey: &Survey, is_packaged: bool) -> Vec<Step> {
+    let signers = survey.signers(|key| !key.is_identity).join(", ");
+    let agents = survey.signers(|key| key.is_identity).join(", ");
     let (enroll, start) = if is_packaged {
         (
             "runuser -u interlock -- interlock signer enroll --repin --config /etc/interlock/signer.toml",
@@ -75,43 +75,46 @@ fn sign_again(survey: &Survey, is_packaged: bool) -> Vec<Step> {
     } else {
         ("interlock signer enroll --repin", "interlock signer start")
     };
-    let unknown = survey.unknown.iter().take(KEYS_SHOWN);
-    let mut steps = vec![
-        step(
-            "On your own machine, add each key that was added after this state was saved, with `interlock key add \
-             --covers-old-cluster`. State how far it signed until the loss, not the height at which it was added. It \
-             begins quarantined, like the others.",
-            unknown.map(|key| format!("# key {} signed up to {}", key.key_id, key.signed_position)).collect(),
-        ),
-        step(format!("On each stopped signer ({signers}), accept the new cluster."), vec![enroll.to_owned()]),
-    ];
-    let stopped_later =
-        |key: &&KeyRow| matches!(key.later_state, Some(StateName::Frozen | StateName::Retired));
-    let again: Vec<String> = survey.keys.iter().filter(stopped_later).map(stop_again).collect();
-    if !again.is_empty() {
+    let unknown =
+        survey.unknown.iter().map(|key| format!("# key {} signed up to {}", key.key_id, key.signed_position));
+    let more = survey.unknown.len().checked_sub(KEYS_SHOWN).filter(|more| *more > 0);
+    let mut steps = vec![step(
+        "On your own machine, add each key that was added after this state was saved, with `interlock key add \
+         --covers-old-cluster`. State how far it signed until the loss, not the height at which it was added. It \
+         begins quarantined, like the others.",
+        unknown.take(KEYS_SHOWN).chain(more.map(|more| format!("# and {more} more"))).collect(),
+    )];
+    if !signers.is_empty() {
         steps.push(step(
-            "On your own machine, stop these keys again: exports show that they were stopped after this state was saved.",
-            again,
+            format!(
+                "On each stopped signer ({signers}), accept the new cluster. This reports what it has signed."
+            ),
+            vec![enroll.to_owned()],
         ));
     }
-    let here =
-        survey.keys.iter().filter(|key| [StateName::Active, StateName::Quarantined].contains(&key.state));
-    let lift = |key: &KeyRow| {
-        let attestation = "HOW YOU KNOW THAT NOTHING ELSE SIGNS";
-        format!("interlock key lift-quarantine {} --attestation \"{attestation}\"", key.key_name)
-    };
     steps.push(step(
-        "On your own machine, lift the quarantine only of keys that should sign here. Leave out keys that were frozen, retired or \
-         moved to another signer after this state was saved: freeze or retire them again.",
-        here.filter(|key| !stopped_later(key)).take(KEYS_SHOWN).map(lift).collect(),
+        "On your own machine, first freeze or retire each key that was frozen, retired or moved elsewhere after this state was \
+         saved. Then lift the quarantines. For each signer whose state directory is lost, add --lost-signer NAME.",
+        vec![format!(
+            "interlock key lift-quarantine --all --cluster-id {cluster} --attestation \"HOW YOU KNOW THAT NOTHING ELSE SIGNS\""
+        )],
     ));
-    steps.push(step(
-        format!(
-            "On each signer ({signers}), start it. The keys then sign again. If a chain waits for one of them, restart its \
-             validator nodes."
-        ),
-        vec![start.to_owned()],
-    ));
+    if !signers.is_empty() {
+        steps.push(step(
+            format!(
+                "On each signer ({signers}), start it. The keys then sign again. If a chain waits for one of them, restart its \
+                 validator nodes."
+            ),
+            vec![start.to_owned()],
+        ));
+    }
+    if !agents.is_empty() {
+        let restart = if is_packaged { "systemctl restart interlock-agent" } else { "interlock agent start" };
+        steps.push(step(
+            format!("On each agent ({agents}), start it with the new agent.toml."),
+            vec![restart.to_owned()],
+        ));
+    }
     steps
 }
 
@@ -188,11 +191,6 @@ fn join(cluster: ClusterId, other: &JoiningNode, is_packaged: bool) -> [Step; 2]
     ]
 }
 
-fn stop_again(key: &KeyRow) -> String {
-    let verb = if key.later_state == Some(StateName::Retired) { "retire" } else { "freeze" };
-    format!("interlock key {verb} {} --reason \"as before the loss\"", key.key_name)
-}
-
 /// The other nodes, in the order in which to add them: those of the configuration, or two placeholders. Each added node
 /// needs a higher ID than all nodes before it. So a node with a lower ID than the first node gets a new one.
 fn others(config: &NodeConfig) -> Vec<JoiningNode> {
@@ -237,11 +235,6 @@ pub(crate) fn draw(steps: &[Step]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::backup::Evidence;
-    use crate::restore::survey::tests::{CLUSTER, state};
-    use interlock_core::cometbft::CometbftClaim;
-    use interlock_core::{ChainIdentity, Claim};
-    use interlock_node::{ClaimOrigin, FloorSource};
 
     fn config(ids: &[u64]) -> NodeConfig {
         let member = |id: &u64| {
@@ -252,52 +245,6 @@ mod tests {
         let head = "node_id = 3\ndata_dir = \"d\"\n[tls]\nca = \"a\"\ncert = \"b\"\nkey = \"c\"\n\
                     [listen]\npeers = \"10.0.0.3:7400\"\nclients = \"10.0.0.3:7401\"\n";
         toml::from_str(&(head.to_owned() + &ids.iter().map(member).collect::<String>())).unwrap()
-    }
-
-    /// Bug: the steps lifted the quarantine of a key that was retired because it signs elsewhere.
-    #[test]
-    fn a_key_that_was_stopped_after_the_backup_is_stopped_again() {
-        let chain = |name: &str| ChainIdentity::Cometbft(name.parse().unwrap());
-        let state = state(&[("here", chain("a")), ("moved", chain("b")), ("paused", chain("c"))]);
-        let export = |key: &str, state, log_index| FloorSource::Claim {
-            key: key.parse().unwrap(),
-            claim: Claim::Cometbft(CometbftClaim::floor(99)),
-            origin: ClaimOrigin::Export { cluster: CLUSTER, log_index, state },
-        };
-        // The backup contains the log up to entry 3.
-        let sources = [
-            ("here", StateName::Frozen, 3),
-            ("moved", StateName::Retired, 4),
-            ("paused", StateName::Frozen, 4),
-        ];
-        let sources = sources.map(|(key, state, log_index)| export(key, state, log_index)).into();
-        let evidence = Evidence { sources, from: vec![String::new(); 3] };
-        let survey = Survey::of(&state, &evidence).unwrap();
-        let steps = next_steps(ClusterId([2; 16]), Path::new("node.toml"), &config(&[3]), &survey);
-        let lines = |verb: &str| -> Vec<String> {
-            let lines = steps.iter().flat_map(|step| &step.lines);
-            lines.filter_map(|line| Some(line.strip_prefix(verb)?.split(' ').next()?.to_owned())).collect()
-        };
-        assert_eq!(lines("interlock key lift-quarantine "), ["here"]);
-        assert_eq!(lines("interlock key retire "), ["moved"]);
-        assert_eq!(lines("interlock key freeze "), ["paused"]);
-    }
-
-    #[test]
-    fn every_key_that_must_be_stopped_again_is_named() {
-        let names: Vec<String> = (0..=KEYS_SHOWN).map(|number| format!("key-{number}")).collect();
-        let keys = names.iter().map(|name| (name.as_str(), ChainIdentity::Cometbft(name.parse().unwrap())));
-        let export = |name: &String| FloorSource::Claim {
-            key: name.parse().unwrap(),
-            claim: Claim::Cometbft(CometbftClaim::floor(99)),
-            origin: ClaimOrigin::Export { cluster: CLUSTER, log_index: 100, state: StateName::Retired },
-        };
-        let sources = names.iter().map(export).collect();
-        let evidence = Evidence { sources, from: vec![String::new(); names.len()] };
-        let survey = Survey::of(&state(&keys.collect::<Vec<_>>()), &evidence).unwrap();
-        let steps = sign_again(&survey, false);
-        let lines = steps.iter().flat_map(|step| &step.lines);
-        assert_eq!(lines.filter(|line| line.starts_with("interlock key retire ")).count(), names.len());
     }
 
     #[test]

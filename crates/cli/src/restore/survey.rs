@@ -1,6 +1,6 @@
 //! Shows how far each key signed before the loss of a majority, and which information is still missing.
 
-use crate::backup::Evidence;
+use super::sources::Evidence;
 use crate::error::CliError;
 use crate::output::table;
 use interlock_chains::ethereum::Network;
@@ -8,7 +8,7 @@ use interlock_core::ethereum::EthereumClaim;
 use interlock_core::{
     ChainIdentity, Claim, Digest, KeyId, KeyRecord, KeyState, SignerId, State, StateName, Watermark,
 };
-use interlock_node::{ClaimOrigin, FloorSource, KeyFloor, Outlook};
+use interlock_node::{FloorSource, KeyFloor, Outlook};
 use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,9 +25,12 @@ pub(crate) struct KeyRow {
     /// Its state before the loss.
     #[serde(serialize_with = "name")]
     pub(crate) state: StateName,
-    /// Its state in an export that is newer than the backup or the survivor. The new cluster does not know this state.
+    /// Its state in an export that is newer than the backup or the survivor. The new cluster stops the key again.
     #[serde(serialize_with = "name_if_known")]
     pub(crate) later_state: Option<StateName>,
+    /// It has an identity lease, so its signers are agents.
+    #[serde(skip)]
+    pub(crate) is_identity: bool,
     pub(crate) signers: Vec<String>,
     /// How far it signed, according to the backup or the survivor.
     known_position: String,
@@ -62,15 +65,8 @@ pub(crate) struct Survey {
 impl Survey {
     pub(crate) fn of(before: &State, evidence: &Evidence) -> Result<Self, CliError> {
         let Outlook { after, keys } = interlock_node::outlook(before, &evidence.sources)?;
-        Ok(Self::read(before, &after, &keys, evidence))
-    }
-
-    /// Describes the keys from the state before and after a restore.
-    pub(crate) fn read(before: &State, after: &State, keys: &[KeyFloor], evidence: &Evidence) -> Self {
         let row = |floor: &KeyFloor| {
-            let row = KeyRow::new(before.key(floor.key)?, after.key(floor.key)?, floor, &evidence.from);
-            let sources = floor.heard.iter().filter_map(|(index, _)| evidence.sources.get(*index));
-            Some(KeyRow { later_state: later_state(before, sources), ..row })
+            Some(KeyRow::new(before.key(floor.key)?, after.key(floor.key)?, floor, &evidence.from))
         };
         let mut unknown: BTreeMap<KeyId, (Claim, String)> = BTreeMap::new();
         for (source, from) in evidence.sources.iter().zip(&evidence.from) {
@@ -79,27 +75,29 @@ impl Survey {
             {
                 let (known, known_from) =
                     unknown.entry(*key).or_insert_with(|| (claim.clone(), from.clone()));
-                let both = combine(known, claim);
+                let mut both = known.clone();
+                both.join(claim);
                 if both != *known {
                     *known_from = if both == *claim { from.clone() } else { format!("{known_from}; {from}") };
                     *known = both;
                 }
             }
         }
-        let unknown = unknown.into_iter().map(|(key, (claim, from))| {
-            let (_, signed_position) = claimed(&claim);
-            UnknownKey { key_id: key.to_string(), signed_position, from }
+        let unknown = unknown.into_iter().map(|(key, (claim, from))| UnknownKey {
+            key_id: key.to_string(),
+            signed_position: claimed(&claim),
+            from,
         });
-        Self { keys: keys.iter().filter_map(row).collect(), unknown: unknown.collect() }
+        Ok(Self { keys: keys.iter().filter_map(row).collect(), unknown: unknown.collect() })
     }
 
     pub(crate) fn uncovered(&self) -> usize {
         self.keys.iter().filter(|key| !key.covered).count()
     }
 
-    /// The signers of all keys that can sign again.
-    pub(crate) fn signers(&self) -> Vec<String> {
-        let used = self.keys.iter().filter(|key| key.state != StateName::Retired);
+    /// The signers of the wanted keys that can sign again.
+    pub(crate) fn signers(&self, is_wanted: impl Fn(&KeyRow) -> bool) -> Vec<String> {
+        let used = self.keys.iter().filter(|key| key.state != StateName::Retired && is_wanted(key));
         let signers: BTreeSet<&String> = used.flat_map(|key| &key.signers).collect();
         signers.into_iter().cloned().collect()
     }
@@ -159,7 +157,8 @@ impl KeyRow {
             protocol: before.chain.protocol().to_string(),
             chain_id: before.chain.name().into_owned(),
             state: state(before),
-            later_state: None,
+            later_state: floor.later_state,
+            is_identity: floor.is_identity,
             signers: before.signers.iter().map(ToString::to_string).collect(),
             known_position: position(before),
             new_position: position(after),
@@ -178,6 +177,9 @@ impl KeyRow {
     fn notes(&self) -> String {
         if self.state == StateName::Retired {
             return "retired: it never signs again".to_owned();
+        }
+        if self.is_identity && self.because.is_empty() {
+            return "identity lease: it has no heights".to_owned();
         }
         if self.covered {
             return self.because.join("; ");
@@ -227,20 +229,6 @@ fn name_if_known<S: Serializer>(state: &Option<StateName>, to: S) -> Result<S::O
     state.map(StateName::as_str).serialize(to)
 }
 
-/// The state of the key in the newest export, if this export is of the same cluster and newer than the restored state.
-fn later_state<'a>(before: &State, sources: impl Iterator<Item = &'a FloorSource>) -> Option<StateName> {
-    let known = before.applied().map_or(0, |at| at.log_index);
-    let exports = sources.filter_map(|source| match source {
-        FloorSource::Claim { origin: ClaimOrigin::Export { cluster, log_index, state }, .. }
-            if *cluster == before.cluster() && *log_index > known =>
-        {
-            Some((*log_index, *state))
-        }
-        _ => None,
-    });
-    exports.max_by_key(|(log_index, _)| *log_index).map(|(_, state)| state)
-}
-
 /// How far a key signed, in the units of its protocol.
 pub(crate) fn position(record: &KeyRecord) -> String {
     match &record.watermark {
@@ -260,23 +248,14 @@ fn ethereum(claim: &EthereumClaim) -> String {
     }
 }
 
-/// How far a key signed according to a local watermark: as a number to compare, and as text.
-fn claimed(claim: &Claim) -> (u64, String) {
+/// How far a key signed according to a local watermark.
+fn claimed(claim: &Claim) -> String {
     match claim {
-        Claim::Ethereum(claim) => (claim.epochs.map_or(0, |epochs| epochs.target_epoch), ethereum(claim)),
+        Claim::Ethereum(claim) => ethereum(claim),
         Claim::Cometbft(_) | Claim::Tezos(_) | Claim::Generic(_) => {
-            (claim.reach_height(), format!("height {}", claim.reach_height()))
+            format!("height {}", claim.reach_height())
         }
     }
-}
-
-/// Combines what two signers signed with one key. One may have signed the newest block, and the other the newest
-/// attestation.
-fn combine(one: &Claim, other: &Claim) -> Claim {
-    let (Claim::Ethereum(ours), Claim::Ethereum(theirs)) = (one, other) else {
-        return if claimed(one).0 < claimed(other).0 { other } else { one }.clone();
-    };
-    Claim::Ethereum(ours.joined(*theirs))
 }
 
 /// The options that would cover this key. One of them is enough.
@@ -295,8 +274,8 @@ fn missing(record: &KeyRecord, silent_signers: &[SignerId]) -> Vec<String> {
         ChainIdentity::Tezos(_) => vec![format!("--chain-height {chain}=LEVEL")],
         ChainIdentity::Generic(_) => vec![format!("--chain-height {chain}=HEIGHT")],
     };
-    // Suggest `--watermark` only if one is missing: if all are given, they end too early. Agents have none.
-    if record.policy.lease_ttl_ms.is_none() && !silent_signers.is_empty() {
+    // Suggest `--watermark` only if one is missing: if all are given, they end too early.
+    if !silent_signers.is_empty() {
         let silent: Vec<&str> = silent_signers.iter().map(SignerId::as_str).collect();
         options.push(format!("--watermark STATE_DIR of {}", silent.join(" and of ")));
     }

@@ -7,6 +7,7 @@ use interlock_core::ethereum::ClaimedEpochs;
 use interlock_core::generic::GenericClaim;
 use interlock_core::tezos::TezosClaim;
 use interlock_core::{Action, ClusterId, Command, LogPosition, Policy, Protocol, PublicKey, Reason, Verdict};
+use interlock_node::ClaimOrigin;
 
 pub(in crate::restore) const CLUSTER: ClusterId = ClusterId([1; 16]);
 
@@ -51,7 +52,7 @@ fn each_key_names_the_option_that_would_cover_it() {
     ]);
     let survey = Survey::of(&state, &Evidence::default()).unwrap();
     assert_eq!(survey.uncovered(), 4);
-    assert_eq!(survey.signers(), ["alpha", "beta"]);
+    assert_eq!(survey.signers(|_| true), ["alpha", "beta"]);
     let missing = |name: &str| {
         let key = survey.keys.iter().find(|key| key.key_name == name).unwrap();
         assert_eq!(key.missing.last().unwrap(), "--watermark STATE_DIR of alpha and of beta");
@@ -88,6 +89,7 @@ fn a_key_that_was_added_later_is_named_with_what_it_signed() {
         claim: Claim::Cometbft(CometbftClaim::floor(height)),
         signer: None,
         file: file.into(),
+        chain: None,
     };
     let evidence = Evidence {
         sources: vec![watermark(99, "a"), watermark(1000, "b"), watermark(5, "c")],
@@ -109,6 +111,7 @@ fn the_signers_of_a_shared_key_are_taken_together() {
         }),
         signer: None,
         file: "a".into(),
+        chain: None,
     };
     let evidence = Evidence {
         sources: vec![watermark(Some(320), 51), watermark(Some(1605), 50)],
@@ -183,11 +186,17 @@ pub(in crate::restore) fn export(
 
 pub(in crate::restore) fn watermark(key: KeyId, signer: &str, height: u64) -> FloorSource {
     let claim = Claim::Cometbft(CometbftClaim::floor(height));
-    FloorSource::Watermark { key, claim, signer: Some(signer.parse().unwrap()), file: signer.into() }
+    FloorSource::Watermark {
+        key,
+        claim,
+        signer: Some(signer.parse().unwrap()),
+        file: signer.into(),
+        chain: None,
+    }
 }
 
 fn head(chain: &str, height: u64) -> FloorSource {
-    FloorSource::Head { chain_id: chain.to_owned(), height }
+    FloorSource::Head { chain_id: chain.to_owned(), height, is_typed: true }
 }
 
 fn row<'a>(survey: &'a Survey, name: &str) -> &'a KeyRow {
@@ -228,7 +237,7 @@ fn only_the_newest_export_of_this_cluster_after_the_backup_shows_a_later_state()
 fn a_frozen_key_stays_frozen_through_a_second_restore() {
     let states = |state: &State| {
         let survey = survey(state, Vec::new());
-        assert_eq!(survey.signers(), ["alpha", "beta", "gamma"], "delta has only a retired key");
+        assert_eq!(survey.signers(|_| true), ["alpha", "beta", "gamma"], "delta has only a retired key");
         assert_eq!(survey.uncovered(), 2, "a retired key needs no source");
         assert!(line(&survey, "retired").ends_with("retired: it never signs again"));
         ["active", "frozen", "retired"].map(|name| row(&survey, name).state)

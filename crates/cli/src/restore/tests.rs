@@ -1,6 +1,6 @@
 //! What a restore tells the operator before it creates the cluster, and afterwards.
 
-use super::survey::tests::{CLUSTER, comet, export, keys_in_each_state, state, survey, watermark};
+use super::survey::tests::{CLUSTER, comet, export, state, survey, watermark};
 use super::*;
 use interlock_core::{ClusterId, KeyId, StateName};
 use std::path::Path;
@@ -28,13 +28,6 @@ fn lines(file: &Path, members: &[u64], survey: &Survey) -> Vec<String> {
     text.lines().filter_map(|line| line.strip_prefix("     ")).map(str::to_owned).collect()
 }
 
-/// Each `interlock key` command as its verb and its key.
-fn key_commands(survey: &Survey) -> Vec<String> {
-    let lines = lines(Path::new("new.toml"), &[3], survey);
-    let command = |line: &String| Some(line.strip_prefix("interlock key ")?.split_once(" --")?.0.to_owned());
-    lines.iter().filter_map(command).collect()
-}
-
 #[test]
 fn the_steps_come_in_the_order_of_work_with_the_values_of_the_new_cluster() {
     let sources =
@@ -48,8 +41,7 @@ address = "node-3:7401"
 # cluster_id = "{NEW}"
 # key {unknown} signed up to height 77
 interlock signer enroll --repin
-interlock key retire gone --reason "as before the loss"
-interlock key lift-quarantine val --attestation "HOW YOU KNOW THAT NOTHING ELSE SIGNS"
+interlock key lift-quarantine --all --cluster-id {NEW} --attestation "HOW YOU KNOW THAT NOTHING ELSE SIGNS"
 interlock signer start
 interlock node format --join --cluster-id {NEW} --config node.toml
 interlock node start --config node.toml
@@ -79,39 +71,14 @@ fn nodes_are_added_with_rising_ids() {
 }
 
 #[test]
-fn only_keys_that_signed_until_the_loss_are_lifted() {
-    let first = keys_in_each_state();
-    assert_eq!(key_commands(&survey(&first, Vec::new())), ["lift-quarantine active"]);
-    let second = first.restored_as(ClusterId([5; 16]), &"flood".parse().unwrap());
-    assert_eq!(key_commands(&survey(&second, Vec::new())), ["lift-quarantine active"]);
-    let later = |name: &str, state| key_commands(&survey(&first, vec![export(name, CLUSTER, 8, state)]));
-    assert_eq!(later("active", StateName::Active), ["lift-quarantine active"]);
-    assert_eq!(later("active", StateName::Frozen), ["freeze active"]);
-    assert_eq!(later("frozen", StateName::Retired), ["retire frozen", "lift-quarantine active"]);
-}
-
-#[test]
-fn a_stopped_key_among_many_is_stopped_again_and_never_lifted() {
-    let names: Vec<String> = (10..24).map(|number| format!("k{number}")).collect();
-    let state = state(&names.iter().map(|name| (name.as_str(), comet("a"))).collect::<Vec<_>>());
-    let retired = |name: &String| export(name, CLUSTER, 99, StateName::Retired);
-    for name in &names {
-        let commands = key_commands(&survey(&state, vec![retired(name)]));
-        assert_eq!(commands[0], format!("retire {name}"));
-        assert!(!commands.contains(&format!("lift-quarantine {name}")), "{commands:?}");
-    }
-    let commands = key_commands(&survey(&state, names.iter().map(retired).collect()));
-    assert!(commands.iter().all(|command| command.starts_with("retire ")), "{commands:?}");
-}
-
-#[test]
 fn the_service_of_the_package_starts_with_the_new_configuration() {
     let scratch = tempfile::tempdir().unwrap();
     let directory = scratch.path().canonicalize().unwrap().join("etc/interlock");
     std::fs::create_dir_all(&directory).unwrap();
     let steps = |name: &str| {
         std::fs::write(directory.join(name), "").unwrap();
-        let lines = lines(&directory.join(name), &[3, 4], &survey(&state(&[]), Vec::new()));
+        let lines =
+            lines(&directory.join(name), &[3, 4], &survey(&state(&[("val", comet("a"))]), Vec::new()));
         lines.join("\n").replace(directory.to_str().unwrap(), "DIR")
     };
     let start = "chown -R interlock: DIR /data\nsystemctl enable --now interlock-node\n";
@@ -121,8 +88,9 @@ fn the_service_of_the_package_starts_with_the_new_configuration() {
     let text = steps("new.toml");
     assert!(text.starts_with(&format!("mv DIR/node.toml DIR/old-node.toml\n{rename}{start}")), "{text}");
 
-    let enroll = "runuser -u interlock -- interlock signer enroll --repin --config /etc/interlock/signer.toml\n\
-                  systemctl enable --now interlock-signer\n";
+    let enroll =
+        "runuser -u interlock -- interlock signer enroll --repin --config /etc/interlock/signer.toml\n";
+    assert!(text.contains(enroll), "{text}");
     let join = format!(
         r"sed -i -e '/^cluster_id/d' -e '/^\[\[member\]\]/,/^$/d' /etc/interlock/node.toml
 chown -R interlock: /etc/interlock
@@ -130,7 +98,7 @@ runuser -u interlock -- interlock node format --join --cluster-id {NEW} --config
 systemctl enable --now interlock-node
 interlock cluster add 4 "
     );
-    assert!(text.contains(&format!("{enroll}{join}")), "{text}");
+    assert!(text.contains(&format!("systemctl enable --now interlock-signer\n{join}")), "{text}");
 }
 
 #[test]
@@ -151,7 +119,7 @@ fn each_mistake_in_the_configuration_is_named() {
 
 #[test]
 fn a_doubt_and_each_change_of_the_configuration_are_shown_before_the_question() {
-    let before = BeforeView {
+    let before = OriginView {
         kind: "survivor",
         cluster_id: CLUSTER.to_string(),
         log_index: Some(7),
@@ -164,5 +132,5 @@ fn a_doubt_and_each_change_of_the_configuration_are_shown_before_the_question() 
     {
         assert!(text.contains(part), "{part}: {text}");
     }
-    assert!(!draw(&BeforeView { doubt: None, ..before }, &survey, &[]).contains("may be wrong"));
+    assert!(!draw(&OriginView { doubt: None, ..before }, &survey, &[]).contains("may be wrong"));
 }

@@ -41,9 +41,16 @@ impl Disaster {
         Self { guard, standby }
     }
 
-    /// Restores the backup with these options about later signatures, starts the new cluster and lifts the quarantine.
-    /// Then beta, which never signed, enrolls in the new cluster and takes the lease.
+    /// Restores the backup, and lets beta sign without a report of alpha.
     fn restore(&mut self, floors: &str) -> (Running, String) {
+        let cluster_id = self.create_cluster(floors);
+        let lost = self.guard.lost_signers();
+        (self.lift(&lost), cluster_id)
+    }
+
+    /// Restores the backup with these options about later signatures, and starts the new cluster. Then beta, which
+    /// never signed, enrolls there.
+    fn create_cluster(&mut self, floors: &str) -> String {
         let Self { guard, standby } = self;
         let scratch = &guard.scratch;
         guard.clients = write_node(scratch, "restored", 1, "data-restored", &[1]);
@@ -63,15 +70,21 @@ impl Disaster {
         let repinned = scratch.run("signer enroll --repin --config beta.toml");
         assert!(repinned.code == 0 && repinned.stderr.contains(&cluster_id), "{repinned:?}");
         guard.refused("signer enroll --repin --config beta.toml", 2, "IL-0031");
-        let lift = "key lift-quarantine val --config operator.toml --attestation fenced";
-        assert_eq!(scratch.run(lift).code, 0);
+        cluster_id
+    }
+
+    /// Lifts the quarantine with these options. Beta takes the lease.
+    fn lift(&mut self, options: &str) -> Running {
+        let Self { guard, standby } = self;
+        let scratch = &guard.scratch;
+        guard.json(&format!("key lift-quarantine val --attestation fenced {options}"));
         let beta = Running::start(scratch, "signer start --config beta.toml", "beta.log");
         standby.accept();
         // A signer takes the lease when its validator node asks near the newest height. The answer does not matter
         // here.
         let _asked = standby.prevote(12, 2);
         guard.wait_for_holder("beta");
-        (beta, cluster_id)
+        beta
     }
 }
 
@@ -79,10 +92,12 @@ impl Disaster {
 fn a_restored_old_backup_does_not_sign_what_contradicts_later_signatures() {
     let mut disaster = Disaster::strike();
     let floors = "--watermark state-alpha/val.watermark --watermark state-beta/val.watermark";
-    let (_beta, cluster_id) = disaster.restore(floors);
+    let cluster_id = disaster.create_cluster(floors);
+    let _beta = disaster.lift("");
     let standby = &mut disaster.standby;
     let refused = standby.prevote(13, 2).unwrap_err();
-    assert!(refused.contains("R9 AboveFloor") || refused.contains("S7"), "{refused}");
+    assert!(refused.contains("R11 NoConflict") || refused.contains("S7"), "{refused}");
+    assert_eq!(standby.prevote(13, 1), Ok(()), "the chain may wait for this vote");
     assert!(standby.prevote(12, 2).is_err());
     assert_eq!(standby.prevote(14, 2), Ok(()));
     // Alpha still trusts only the old cluster, so it cannot sign until an operator enrolls it in the new one.
@@ -104,6 +119,31 @@ fn the_backup_by_itself_would_have_double_signed() {
     assert_eq!(disaster.standby.prevote(13, 2), Ok(()), "alpha signed block 1 here");
 }
 
+/// The same signing history is harmless if alpha is not lost.
+#[test]
+fn the_report_of_a_signer_corrects_a_history_that_is_too_low() {
+    let mut disaster = Disaster::strike();
+    let line = "{\"name\":\"val\",\"protocol\":\"cometbft\",\"at_height\":9,\"by_hand\":true}\n";
+    disaster.guard.scratch.write("claims", line);
+    let cluster_id = disaster.create_cluster("--claims claims");
+    let guard = &disaster.guard;
+    let lift =
+        |options: &str| format!("key lift-quarantine {options} --attestation fenced --config operator.toml");
+    let waits = guard.refused(&lift("val"), 1, "IL-0040");
+    assert!(waits.contains("signed in the old cluster: alpha."), "{waits}");
+    let all = lift(&format!("--all --cluster-id {cluster_id}"));
+    guard.refused(&all, 1, "IL-0250");
+    let old_script = lift(&format!("val --lost-signer alpha --cluster-id {}", guard.cluster_id));
+    assert!(guard.refused(&old_script, 2, "IL-0005").contains(&cluster_id));
+
+    write_signer(&guard.scratch, "alpha", &guard.guards(), &Validator::bind());
+    assert_eq!(guard.scratch.run("signer enroll --repin --config alpha.toml").code, 0);
+    assert!(guard.scratch.run(&all).stderr.contains("1 keys: 1 lifted"));
+    let _beta = disaster.lift("");
+    assert!(disaster.standby.prevote(13, 2).is_err());
+    assert_eq!(disaster.standby.prevote(14, 2), Ok(()));
+}
+
 /// The script that added the key to the old cluster still contains the old height.
 #[test]
 fn a_key_that_is_added_after_a_restore_needs_a_word_on_the_old_cluster() {
@@ -114,7 +154,8 @@ fn a_key_that_is_added_after_a_restore_needs_a_word_on_the_old_cluster() {
         format!("key add --config operator.toml {key} --at-height 7 {options}")
     };
     let (first, old, late) = (add("first", 4, ""), add("val", 1, ""), add("late", 2, ""));
-    let new = add("new", 3, "--never-in-old-cluster");
+    let (new, unnamed) =
+        (add("new", 3, "--never-in-old-cluster"), add("unnamed", 5, "--never-in-old-cluster"));
     assert_eq!(guard.scratch.run(&first).code, 0);
     guard.json("backup save --out backup");
     assert_eq!(guard.scratch.run(&old).code, 0);
@@ -139,10 +180,12 @@ fn a_key_that_is_added_after_a_restore_needs_a_word_on_the_old_cluster() {
         assert_eq!(ended.code, 0, "{ended:?}");
     };
     done("key import val --at-height 900 --reason chain-is-at-890");
-    assert_eq!(guard.scratch.run(lift).code, 0);
-    assert_eq!(guard.scratch.run(&new).code, 0);
+    let lost = guard.lost_signers();
+    done(&format!("key lift-quarantine val --attestation fenced {lost}"));
+    assert!(guard.scratch.run(&unnamed).stderr.contains("is quarantined until each of its signers"));
+    assert_eq!(guard.scratch.run(&format!("{new} --cluster-id {}", restored.stdout.trim())).code, 0);
     assert_eq!(guard.scratch.run(&late).code, 0);
-    done("key lift-quarantine late --never-in-old-cluster");
+    done(&format!("key lift-quarantine late --never-in-old-cluster {lost}"));
     for name in ["val", "new", "late"] {
         assert_eq!(guard.json(&format!("key show {name}"))["state"], "active", "{name}");
     }

@@ -226,7 +226,7 @@ fn quarantined_keys_are_frozen_before_they_are_given_away() {
     done(&guard, export_all);
     done(&guard, export);
     let lift = "key lift-quarantine eth-a5a5a5a5a5a5a5a5 --attestation fenced --config operator.toml";
-    done(&guard, lift);
+    done(&guard, &format!("{lift} {}", guard.lost_signers()));
     assert_eq!(guard.json("key show eth-a5a5a5a5a5a5a5a5")["state"], "frozen");
 }
 

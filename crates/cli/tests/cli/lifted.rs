@@ -169,7 +169,7 @@ fn a_quarantine_is_lifted_only_by_a_whole_span_without_a_signature() {
     let url = node.url();
     let other_protocol = guard.refused(&lift("baker", &url, 10), 2, "IL-0005");
     assert!(other_protocol.contains("tezos"), "{other_protocol}");
-    let lifted = guard.scratch.run(&lift("val", &url, 100));
+    let lifted = guard.scratch.run(&format!("{} {}", lift("val", &url, 100), guard.lost_signers()));
     let words = format!("no signature in 100 blocks, heights 401 to 500, checked with {url}");
     assert!(lifted.code == 0 && lifted.stderr.contains(&words), "{lifted:?}");
     let mut asked: Vec<_> = node.end().iter().map(|request| request.what.replace("GET ", "")).collect();
@@ -190,7 +190,7 @@ fn a_signature_older_than_the_span_does_not_count() {
     let node = chain_node(Tale::signed(NEWEST - 10, 2, &address));
     let url = node.url();
     guard.refused(&lift("val", &url, 11), 1, "IL-0085");
-    let lifted = guard.scratch.run(&lift("val", &url, 10));
+    let lifted = guard.scratch.run(&format!("{} {}", lift("val", &url, 10), guard.lost_signers()));
     node.end();
     assert!(lifted.code == 0 && lifted.stderr.contains("heights 491 to 500"), "{lifted:?}");
     assert_eq!(guard.json("key show val")["state"], "active");

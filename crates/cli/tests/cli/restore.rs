@@ -55,6 +55,11 @@ fn one_command_leads_from_a_backup_to_a_new_cluster() {
     assert_eq!((&found["covered"], &found["cluster_id"]), (&false.into(), &Value::Null));
     assert!(!scratch.path("data-restored").exists());
 
+    let mistyped = format!("{restore} --clock --chain-height {CHAIN}=1000000");
+    let refused = scratch.run(&mistyped);
+    assert!(refused.code == 2 && refused.stderr.contains("add --confirm-jump"), "{refused:?}");
+    assert_eq!(scratch.run(&format!("{mistyped} --confirm-jump")).code, 0);
+
     let all = format!("{restore} --clock --chain-height {CHAIN}=1000");
     let looked = scratch.run(&all);
     assert!(looked.code == 0 && looked.stdout.contains("height 1024"), "{looked:?}");
@@ -72,8 +77,7 @@ fn one_command_leads_from_a_backup_to_a_new_cluster() {
         &*format!("interlock node format --join --cluster-id {cluster_id}"),
         "interlock cluster add 5 --peer-address 127.0.0.1:",
         "interlock signer enroll --repin",
-        "interlock key lift-quarantine val",
-        "interlock key lift-quarantine eth",
+        &*format!("interlock key lift-quarantine --all --cluster-id {cluster_id}"),
     ] {
         assert!(steps.contains(part), "{part}: {steps}");
     }

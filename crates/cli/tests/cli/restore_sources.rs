@@ -81,7 +81,7 @@ fn a_script_creates_a_cluster_only_with_a_reason_and_yes() {
 
     let create = format!("{covered} --reason flood --yes");
     let made = scratch.run(&create);
-    assert!(made.code == 0 && made.stdout.contains("interlock key lift-quarantine a "), "{made:?}");
+    assert!(made.code == 0 && made.stdout.contains("interlock key lift-quarantine --all "), "{made:?}");
     let again = scratch.run(&create);
     assert!(
         again.code == 2 && again.stderr.contains("IL-0021") && !again.stdout.contains("Next steps"),
@@ -196,7 +196,7 @@ fn a_backup_and_its_restore_show_each_value_in_its_place() {
     let guard = Guard { scratch, cluster_id: String::new(), clients, node };
     guard.wait_for_leader();
     assert_eq!(guard.json("cluster status")["cluster_id"], made["cluster_id"]);
-    guard.json("key lift-quarantine b --attestation fenced");
+    guard.json(&format!("key lift-quarantine b --attestation fenced {}", guard.lost_signers()));
     let report =
         answer(&guard.scratch, "audit report --from 2020-01-01 --to 2200-01-01 --config operator.toml", 5);
     let change = report["changes"].as_array().unwrap().last().unwrap();

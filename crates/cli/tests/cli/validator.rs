@@ -118,6 +118,15 @@ pub(crate) fn write_signer(scratch: &Scratch, signer: &str, guards: &str, valida
 }
 
 impl Guard {
+    /// The options of `key lift-quarantine` that declare alpha and beta lost.
+    pub(crate) fn lost_signers(&self) -> String {
+        let status = self.json("cluster status");
+        format!(
+            "--lost-signer alpha --lost-signer beta --cluster-id {}",
+            status["cluster_id"].as_str().unwrap()
+        )
+    }
+
     /// Waits until this signer holds the lease of `val`.
     pub(crate) fn wait_for_holder(&self, signer: &str) {
         until(&format!("{signer} to hold the lease"), || {

@@ -330,6 +330,24 @@ impl Guard for Service {
         Ok(Response::new(v1::ReserveResponse { outcome: Some(outcome) }))
     }
 
+    async fn report(
+        &self,
+        request: Request<v1::ReportRequest>,
+    ) -> Result<Response<v1::ReportResponse>, Status> {
+        let signer = calling_signer(&request)?;
+        let commands = interlock_proto::reports_from_wire(&signer, request.get_ref());
+        let commands = commands.map_err(admission::malformed)?;
+        self.check_leader()?;
+        let cluster_id = self.shared.inner().state.cluster().0.to_vec();
+        let takes_reports = self.shared.inner().state.book().takes_reports();
+        let refusal = |command: &Command| match self.shared.apply(command) {
+            Verdict::Denied(denial) => Some(format!("key {}: {denial}", command.key)),
+            _ => None,
+        };
+        let refusals = commands.iter().filter(|_| takes_reports).filter_map(refusal).collect();
+        Ok(Response::new(v1::ReportResponse { cluster_id, takes_reports, refusals }))
+    }
+
     async fn get_key(
         &self,
         request: Request<v1::GetKeyRequest>,

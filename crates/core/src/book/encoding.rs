@@ -2,6 +2,7 @@
 
 use super::Book;
 use super::cluster::{Automation, Settings};
+use super::evidence::Evidence;
 use super::removal::Removed;
 use super::restored::Continued;
 use crate::ids::{ClusterId, KeyId};
@@ -29,6 +30,8 @@ struct EncodedBook<'a> {
     removed: Option<&'a Removed>,
     #[n(6)]
     continued: Option<Continued>,
+    #[n(7)]
+    evidence: Option<&'a Evidence>,
 }
 
 /// The same, as it is decoded.
@@ -50,6 +53,8 @@ struct Read {
     /// Absent in a cluster that was not restored.
     #[n(6)]
     continued: Option<Continued>,
+    #[n(7)]
+    evidence: Option<Evidence>,
 }
 
 impl<C> Encode<C> for Book {
@@ -58,19 +63,22 @@ impl<C> Encode<C> for Book {
         let (rules, automation) = (self.settings.rules(), self.settings.automation());
         let removed = Some(&self.removed).filter(|removed| !removed.is_empty());
         let (cluster, keys, continued) = (self.cluster, &self.keys, self.continued);
-        EncodedBook { cluster, rules, keys, names, automation, removed, continued }.encode(e, context)
+        let evidence = self.evidence.as_ref();
+        EncodedBook { cluster, rules, keys, names, automation, removed, continued, evidence }
+            .encode(e, context)
     }
 }
 
 impl<'b, C> Decode<'b, C> for Book {
     fn decode(d: &mut Decoder<'b>, context: &mut C) -> Result<Self, DecodeError> {
-        let Read { cluster, rules, keys, names, automation, removed, continued } = Read::decode(d, context)?;
+        let Read { cluster, rules, keys, names, automation, removed, continued, evidence } =
+            Read::decode(d, context)?;
         if names.len() != keys.len() || keys.iter().any(|(key, record)| names.get(&record.name) != Some(key))
         {
             return Err(DecodeError::message("names and keys differ"));
         }
         let (settings, removed) = (Settings::decoded(rules, automation), removed.unwrap_or_default());
-        let mut book = Self { settings, removed, continued, ..Self::new(cluster) };
+        let mut book = Self { settings, removed, continued, evidence, ..Self::new(cluster) };
         keys.into_iter().for_each(|(key, record)| book.insert(key, *record));
         Ok(book)
     }

@@ -6,6 +6,7 @@
 
 mod cluster;
 mod encoding;
+mod evidence;
 mod removal;
 mod restored;
 
@@ -27,7 +28,8 @@ use alloc::sync::Arc;
 use core::ops::Bound;
 
 pub use cluster::Settings;
-pub(crate) use restored::added_later;
+pub use evidence::Findings;
+pub(crate) use restored::{ADDED_LATER, quarantined};
 
 /// Rule version of a new cluster.
 pub const RULES_OLDEST: u32 = 1;
@@ -39,7 +41,8 @@ pub const RULES_OLDEST: u32 = 1;
 /// - 5: shared keys; one log entry for a request about many keys; adding a removed key again must name its removal; a
 ///   key that leaves its identity lease is frozen.
 /// - 6: a key added after a restore needs a statement about the old cluster; Ethereum epochs are compared with epochs.
-pub const RULES_NEWEST: u32 = 6;
+/// - 7: a restored cluster stores its evidence, and waits for the reports of signers.
+pub const RULES_NEWEST: u32 = 7;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
 pub(crate) const RULES_WITH_AUTOMATION: u32 = 3;
@@ -54,10 +57,12 @@ pub const RULES_WITH_SHARED: u32 = 5;
 pub const RULES_WITH_SEEN_REMOVALS: u32 = 5;
 /// A key that leaves its identity lease is frozen.
 pub(crate) const RULES_WITH_UNSEEN_FROZEN: u32 = 5;
-/// After a restore, an added key needs a statement about the old cluster. A restore puts this rule version in force.
+/// After a restore, an added key needs a statement about the old cluster.
 pub const RULES_WITH_OLD_CLUSTER: u32 = 6;
 /// The jump of an attestation is limited in epochs.
 pub(crate) const RULES_WITH_EPOCH_JUMPS: u32 = 6;
+/// Signers report to a restored cluster. A restore puts this rule version in force.
+pub const RULES_WITH_REPORTS: u32 = 7;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -72,6 +77,8 @@ pub struct Book {
     removed: removal::Removed,
     /// `None` unless this cluster was restored.
     continued: Option<restored::Continued>,
+    /// `None` unless this cluster was restored under rule version 7 or later.
+    evidence: Option<evidence::Evidence>,
     /// Only saves memory.
     pool: Pool,
 }
@@ -90,7 +97,7 @@ impl Book {
     pub fn new(cluster: ClusterId) -> Self {
         let (keys, names, pool) = (Records::new(), Names::default(), Pool::default());
         let (settings, removed) = (Settings::new(), removal::Removed::new());
-        Self { cluster, settings, keys, names, removed, continued: None, pool }
+        Self { cluster, settings, keys, names, removed, continued: None, evidence: None, pool }
     }
 
     #[must_use]
@@ -180,6 +187,7 @@ impl Book {
                 self.raise_rules(command.key, *expected_rules, *rules)
             }
             Action::Remove { expected_version, reason: _ } => self.remove_key(command, *expected_version),
+            Action::Report { signer, claim } => self.report(command, signer, claim.as_ref()),
             Action::SetAutomation { expected_version, paused, reason: _ }
                 if command.key == KeyId::of_cluster(command.cluster) =>
             {
@@ -194,13 +202,16 @@ impl Book {
             }
             action => {
                 let (cluster, settings) = (self.cluster, self.settings.clone());
-                let record = self.record(command)?;
+                let record = self.record(command)?.clone();
                 let mut next = record.clone();
                 let context =
                     |epoch| LeaseContext { cluster, key: command.key, epoch, at, rules: settings.rules() };
                 let verdict = change(&mut next, action, context, &settings)?;
-                invariant::check(record, &next).map_err(|invariant| Denial::Broken { invariant })?;
-                *record = next;
+                invariant::check(&record, &next).map_err(|invariant| Denial::Broken { invariant })?;
+                if let Some(evidence) = &mut self.evidence {
+                    evidence.change(command.key, action, &record, &next)?;
+                }
+                *self.record(command)? = next;
                 self.share(command.key);
                 Ok(verdict)
             }
@@ -228,7 +239,8 @@ impl Book {
             return Err(Denial::KeyIdMismatch { computed, asked: key });
         }
         if let Some(existing) = self.keys.get(&key) {
-            return repeat_add(existing, add, self.rules());
+            let is_called_new = self.evidence.as_ref().is_some_and(|evidence| evidence.is_called_new(key));
+            return repeat_add(existing, add, is_called_new, self.rules());
         }
         if let Some((by, _)) = self.key_named(&add.name) {
             return Err(Denial::NameTaken { name: add.name.clone(), by });
@@ -239,9 +251,12 @@ impl Book {
         watermark.raise(&add.claim, self.rules())?;
         self.check_removal_seen(key, add)?;
         self.settings.check_rules(add.rules_needed())?;
+        if let Some(evidence) = &self.evidence {
+            evidence.raise(key, add, &mut watermark, self.rules())?;
+        }
         let mut record = new_record(add, watermark);
+        self.continue_old_cluster(key, add, &mut record)?;
         self.continue_removed(key, &mut record);
-        self.continue_old_cluster(add, &mut record);
         let version = record.version;
         self.insert(key, record);
         Ok(Verdict::Changed { version })
@@ -298,9 +313,11 @@ fn change(
     settings: &Settings,
 ) -> Result<Verdict, Denial> {
     match action {
-        Action::AddKey(_) | Action::RaiseRules { .. } | Action::Approve { .. } | Action::Remove { .. } => {
-            unreachable!("decided before")
-        }
+        Action::AddKey(_)
+        | Action::RaiseRules { .. }
+        | Action::Approve { .. }
+        | Action::Remove { .. }
+        | Action::Report { .. } => unreachable!("decided before"),
         Action::Acquire { holder, expected_epoch } => {
             check_active(record)?;
             lease::acquire(record, holder, *expected_epoch)
@@ -333,7 +350,10 @@ fn change(
             operator::set_signers(record, *expected_version, signers)
         }
         Action::Retire { expected_version, reason } => operator::retire(record, *expected_version, reason),
-        Action::LiftQuarantine { expected_version, attestation: _, never_in_old_cluster } => {
+        Action::LiftQuarantine { expected_version, attestation: _, never_in_old_cluster, lost_signers } => {
+            if !lost_signers.is_empty() {
+                settings.check_rules(RULES_WITH_REPORTS)?;
+            }
             operator::lift_quarantine(record, *expected_version, *never_in_old_cluster, settings)
         }
     }
@@ -368,7 +388,12 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
 
 /// Answers an `AddKey` for an existing key. A copy of the command that created the record is harmless, even after the
 /// key has signed. Anything else would register the key again, which S4 forbids.
-fn repeat_add(existing: &KeyRecord, add: &AddKey, rules: u32) -> Result<Verdict, Denial> {
+fn repeat_add(
+    existing: &KeyRecord,
+    add: &AddKey,
+    is_called_new: bool,
+    rules: u32,
+) -> Result<Verdict, Denial> {
     let mut raised = existing.watermark.clone();
     let covered = raised.raise(&add.claim, rules).is_ok() && raised == existing.watermark;
     let same =
@@ -379,7 +404,10 @@ fn repeat_add(existing: &KeyRecord, add: &AddKey, rules: u32) -> Result<Verdict,
         let stated = existing.old_history == Some(OldHistory::Stated);
         return match add.old_cluster {
             Some(OldCluster::Covered) if waits && !stated => Err(operator::old_history_missing(existing)),
-            Some(OldCluster::Never) if waits => Err(operator::old_history_missing(existing)),
+            Some(OldCluster::Never) if is_called_new => Ok(operator::already_done(existing)),
+            Some(OldCluster::Never | OldCluster::NeverNamed) if waits => {
+                Err(operator::old_history_missing(existing))
+            }
             _ => Ok(operator::already_done(existing)),
         };
     }

@@ -82,7 +82,7 @@ impl Book {
             record.unused = Some(Unused::Yes).filter(|_| !record.watermark.may_repeat());
         }
         if let Some(Trace { epoch, version }) = self.removed.remove(&key) {
-            (record.epoch, record.version) = (epoch, version.saturating_add(1));
+            (record.epoch, record.version) = (record.epoch.max(epoch), version.saturating_add(1));
             record.removed_version = Some(version);
         }
     }

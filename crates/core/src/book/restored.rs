@@ -4,15 +4,16 @@
 //! were added. So every key starts quarantined, even a key that is added later (R39). Every lease epoch is higher than
 //! the old ones.
 
-use super::{Book, RULES_WITH_OLD_CLUSTER};
+use super::{Book, Findings, RULES_WITH_OLD_CLUSTER, RULES_WITH_REPORTS};
 use crate::command::{AddKey, OldCluster};
-use crate::ids::{ClusterId, Epoch};
+use crate::denial::Denial;
+use crate::ids::{ClusterId, Epoch, KeyId};
 use crate::key::{KeyRecord, KeyState, OldHistory};
 use crate::text::Reason;
 use minicbor::{Decode, Encode};
 
 /// Why a key is quarantined that was added after a restore.
-const ADDED_LATER: &str = "added after a restore";
+pub(crate) const ADDED_LATER: &str = "added after a restore";
 
 /// What a restored cluster stores about the cluster that it continues.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
@@ -32,10 +33,19 @@ impl Book {
         self.continued.map(|continued| continued.cluster)
     }
 
-    /// The book of a new cluster that continues this one after a restore or a forced recovery. Every key that is not
-    /// retired is quarantined and has no holder. All heights of its window are excluded. Watermarks stay or rise: later
-    /// commands import the claims that raise them. The new cluster starts with one node of this release, so the rules
-    /// needed here are in force from the start.
+    /// The book of a new cluster that continues this one after a restore or a forced recovery: [`Self::restored_as`],
+    /// with the evidence. The new cluster starts with one node of this release, so the rules needed here are in force
+    /// from the start.
+    pub(crate) fn restored_with(&self, cluster: ClusterId, reason: &Reason, findings: Findings) -> Self {
+        let mut restored = self.restored_as(cluster, reason);
+        restored.settings.raise_rules(self.rules().max(RULES_WITH_REPORTS));
+        restored.evidence.get_or_insert_default().restore(findings, &restored.keys);
+        restored
+    }
+
+    /// The book of a restored cluster under rule version 6, which stores no evidence. Every key that is not retired is
+    /// quarantined and has no holder. All heights of its window are excluded. Watermarks stay or rise: later commands
+    /// import the claims that raise them.
     ///
     /// # Panics
     /// When it is the same cluster: commands of its old signers would stay valid.
@@ -84,18 +94,24 @@ impl Book {
 
     /// R39: in a restored cluster, a new key starts quarantined, unless the sender states that it never was in the old
     /// cluster. The old cluster may have had this key, and may have signed with it.
-    pub(super) fn continue_old_cluster(&self, add: &AddKey, record: &mut KeyRecord) {
-        let Some(Continued { first_epoch, .. }) = self.continued else { return };
-        record.epoch = record.epoch.max(first_epoch);
+    pub(super) fn continue_old_cluster(
+        &mut self,
+        key: KeyId,
+        add: &AddKey,
+        record: &mut KeyRecord,
+    ) -> Result<(), Denial> {
+        let Some(Continued { first_epoch, .. }) = self.continued else { return Ok(()) };
+        record.epoch = first_epoch;
         record.old_history = Some(add.old_cluster.map_or(OldHistory::Missing, |_| OldHistory::Stated));
-        if add.old_cluster != Some(OldCluster::Never) {
-            record.state = added_later();
+        if !matches!(add.old_cluster, Some(OldCluster::Never | OldCluster::NeverNamed)) {
+            record.state = quarantined(ADDED_LATER);
         }
+        self.evidence.as_mut().map_or(Ok(()), |evidence| evidence.add(key, add, record))
     }
 }
 
-/// The state of a key that is added after a restore.
-pub(crate) fn added_later() -> KeyState {
-    let Ok(reason) = Reason::parse(ADDED_LATER) else { unreachable!("the text is short and printable") };
+/// The state of a key that the rules themselves quarantine.
+pub(crate) fn quarantined(why: &'static str) -> KeyState {
+    let Ok(reason) = Reason::parse(why) else { unreachable!("the text is short and printable") };
     KeyState::Quarantined { reason, frozen: None }
 }

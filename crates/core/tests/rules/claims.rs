@@ -15,7 +15,7 @@ use interlock_core::{
 
 fn cometbft(floor_height: u64, signed: u64) -> Claim {
     let position = Position { height: signed, round: 0, step: Step::Prevote };
-    let signed = Some(ClaimedMessage { position, content: None, block: None });
+    let signed = Some(ClaimedMessage { position, content: None, block: None, pending: None });
     Claim::Cometbft(CometbftClaim { floor_height, signed })
 }
 
@@ -77,7 +77,12 @@ fn import(claim: Claim) -> impl FnOnce(u64) -> Action {
 }
 
 fn lift(expected_version: u64) -> Action {
-    Action::LiftQuarantine { expected_version, attestation: reason("fenced"), never_in_old_cluster: false }
+    Action::LiftQuarantine {
+        expected_version,
+        attestation: reason("fenced"),
+        never_in_old_cluster: false,
+        lost_signers: Vec::new(),
+    }
 }
 
 #[test]
@@ -212,6 +217,7 @@ fn a_command_enters_the_log_only_under_rules_that_know_all_its_fields() {
         expected_version: 1,
         attestation: why(),
         never_in_old_cluster,
+        lost_signers: Vec::new(),
     };
     for (action, needed) in [
         (adding(plain, None, None), 1),

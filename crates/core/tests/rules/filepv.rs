@@ -112,7 +112,7 @@ fn an_imported_state_file_is_judged_as_upstream_judges_its_own() {
                 let signed = intent(last, 1, 10, "n1");
                 let content = Content { payload: signed.payload, timestamp: signed.timestamp };
                 let content = has_sign_bytes.then_some(content);
-                let message = ClaimedMessage { position: last, content, block: signed.block };
+                let message = ClaimedMessage { position: last, content, block: signed.block, pending: None };
                 let claim = Claim::Cometbft(CometbftClaim { floor_height: 0, signed: Some(message) });
                 let mut machine =
                     Machine::with(COMETBFT, claim, Policy { lock_rule: false, ..Policy::default() });

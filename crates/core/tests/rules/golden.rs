@@ -5,8 +5,8 @@
 //! released format changes, users lose their states.
 
 use crate::build::{CLUSTER, COMETBFT, ETHEREUM, GENERIC, Machine, TEZOS};
-use crate::build::{add_key, holder, intent, key_id, nothing_signed, reason, signer};
-use interlock_core::book::RULES_NEWEST;
+use crate::build::{add_key, chain, holder, intent, key_id, nothing_signed, reason, signer};
+use interlock_core::book::{Findings, RULES_NEWEST};
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::ethereum::EthereumIntent;
@@ -114,7 +114,8 @@ fn rules_4() -> Machine {
     accepted(machine.apply(&add_key(12, Policy::default()).into_command(CLUSTER)));
     for (round, block) in [(0, 1), (1, 2)] {
         let position = Position { height: 7, round, step: Step::Precommit };
-        let message = ClaimedMessage { position, content: None, block: Some(Digest([block; 32])) };
+        let message =
+            ClaimedMessage { position, content: None, block: Some(Digest([block; 32])), pending: None };
         let claim = CometbftClaim { floor_height: 0, signed: Some(message) };
         accepted(machine.import(12, Claim::Cometbft(claim)));
     }
@@ -148,6 +149,32 @@ fn rules_6() -> State {
         let at = LogPosition { log_index: key.into(), item: 0 };
         accepted(state.apply(at, &add.into_command(RESTORED)));
     }
+    state
+}
+
+/// Adds what is new in rule version 7: the evidence of a restore, and each kind of report.
+fn rules_7() -> State {
+    let position = Position { height: 900, round: 0, step: Step::Prevote };
+    let signed = Some(ClaimedMessage { pending: Some(Digest([5; 32])), ..ClaimedMessage::at(position) });
+    let claim = || Claim::Cometbft(CometbftClaim { floor_height: 800, signed });
+    let findings = Findings {
+        unknown_keys: [(key_id(16), claim())].into(),
+        chains: vec![(chain(COMETBFT), Claim::Cometbft(CometbftClaim::floor(700)))],
+        watermarks: vec![(key_id(16), signer(0))],
+    };
+    let cluster = ClusterId([9; 16]);
+    let mut state = rules_6().restored_with(cluster, &reason("lost again"), findings);
+    let report =
+        |key, by, claim| Command { cluster, key, action: Action::Report { signer: signer(by), claim } };
+    let commands = [
+        report(key_id(COMETBFT), 0, Some(claim())),
+        report(key_id(COMETBFT), 1, None),
+        report(key_id(20), 0, Some(claim())),
+        report(KeyId::of_cluster(cluster), 0, None),
+        AddKey { old_cluster: Some(OldCluster::Never), ..add_key(24, Policy::default()) }
+            .into_command(cluster),
+    ];
+    state.apply_batch(2, &commands).into_iter().for_each(accepted);
     state
 }
 
@@ -253,6 +280,11 @@ fn a_state_of_rules_5_is_read_and_written_as_it_was() {
 #[test]
 fn a_state_of_rules_6_is_read_and_written_as_it_was() {
     golden("state-rules-6", &rules_6());
+}
+
+#[test]
+fn a_state_of_rules_7_is_read_and_written_as_it_was() {
+    golden("state-rules-7", &rules_7());
 }
 
 /// Releases before rule version 6 restored in another way. Such a cluster must continue unchanged.

@@ -14,6 +14,7 @@ mod lock;
 mod oracle;
 mod properties;
 mod regressions;
+mod reports;
 mod steps;
 mod tezos;
 mod world;

@@ -280,7 +280,8 @@ impl Message {
                 let signed = intent(position, self.block.max(1), self.seconds, "n1");
                 let content = Content { payload: signed.payload, timestamp: signed.timestamp };
                 let content = (self.round == 0).then_some(content);
-                let signed = names.then_some(ClaimedMessage { position, content, block: signed.block });
+                let signed =
+                    names.then_some(ClaimedMessage { position, content, block: signed.block, pending: None });
                 Claim::Cometbft(CometbftClaim { floor_height: floor, signed })
             }
             ETHEREUM => Claim::Ethereum(EthereumClaim {
@@ -341,7 +342,12 @@ fn grounds(how: u8) -> Option<Grounds> {
 }
 
 fn lift_quarantine(expected_version: u64, never_in_old_cluster: bool) -> Action {
-    Action::LiftQuarantine { expected_version, attestation: reason(""), never_in_old_cluster }
+    Action::LiftQuarantine {
+        expected_version,
+        attestation: reason(""),
+        never_in_old_cluster,
+        lost_signers: Vec::new(),
+    }
 }
 
 /// Creates the command of a step for this state. `None` if the step is not a command.

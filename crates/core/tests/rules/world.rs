@@ -352,7 +352,7 @@ fn ahead(watermark: &Watermark, height: u64) -> Watermark {
     match watermark {
         Watermark::Cometbft(record) => {
             let position = Position { height, round: 0, step: VoteStep::Precommit };
-            let last = Some(LastApproved { position, content: None });
+            let last = Some(LastApproved { position, content: None, pending: None });
             Watermark::Cometbft(CometbftRecord { last, ..record.clone() })
         }
         Watermark::Ethereum(record) => Watermark::Ethereum(*record),

@@ -47,7 +47,7 @@ fn cometbft_signed(line: &mut Line, names: &mut Names) -> Option<ClaimedMessage>
         Content { payload, timestamp: Timestamp { seconds, nanos: 0 } }
     });
     let block = line.option("signed-block").and_then(|block| names.block(&block));
-    Some(ClaimedMessage { position, content, block })
+    Some(ClaimedMessage { position, content, block, pending: None })
 }
 
 fn level_round(name: &str, line: &mut Line) -> Option<LevelRound> {

@@ -34,6 +34,11 @@ impl World {
                     "acquire" | "release" | "handover" | "approve" | "reserve" => {
                         self.signers_action(verb, key, line)
                     }
+                    "report" => {
+                        let signer = signers(&line.word("a signer")).remove(0);
+                        let claim = claim(self.names.protocol_of(&name), line, &mut self.names);
+                        Action::Report { signer, claim: Some(claim) }
+                    }
                     _ => self.operators_action(verb, &name, line),
                 };
                 Command { cluster, key, action }
@@ -119,7 +124,12 @@ impl World {
             "lift-quarantine" => {
                 let attestation = Reason::parse(&line.text("attest")).unwrap();
                 let never_in_old_cluster = line.option("old").is_some_and(|value| value == "never");
-                Action::LiftQuarantine { expected_version, attestation, never_in_old_cluster }
+                Action::LiftQuarantine {
+                    expected_version,
+                    attestation,
+                    never_in_old_cluster,
+                    lost_signers: Vec::new(),
+                }
             }
             "import" => {
                 let own = self.names.protocol_of(key_name);

@@ -11,7 +11,7 @@
 //! freeze version=V reason=WORD      unfreeze version=V [reason=WORD]    retire version=V reason=WORD
 //! import version=V CLAIM [claim-for=PROTOCOL] [confirm=yes]             lift-quarantine version=V attest=WORD
 //! policy version=V POLICY           signers version=V signers=alpha,beta
-//! raise-rules expected=N to=N [id-of=NAME]
+//! raise-rules expected=N to=N [id-of=NAME]                              report SIGNER CLAIM
 //!
 //! MESSAGE  height=H round=R proposal|prevote|precommit block=NAME|nil [time=T] [node=N]
 //!          ethereum block slot=S root=NAME
@@ -35,7 +35,8 @@
 //! window HOLDER closes epoch=E          the process closes its window; `give-back=window` then sends its approvals
 //! batch, commands, end                  one log entry; each verdict names its item
 //! backup NAME                           keeps a copy of the state
-//! restore cluster=NAME [from=NAME] reason=WORD    continues as another cluster, from a copy or from the current state
+//! restore cluster=NAME [from=NAME] reason=WORD    continues as another cluster, from a copy or from the current state;
+//!                                                 under rule version 7 with reports=yes
 //! ```
 //! There is no command for a crash: the restarted process has another number and remembers nothing.
 

@@ -85,6 +85,8 @@ refusals! {
     UnsoundShared { lease_ttl_ms: None, window_heights: 0, protocol: Protocol::Cometbft },
     OldHistoryMissing { name: name(), protocol: Protocol::Cometbft, above: 7, was_there: false },
     WasInOldCluster { name: name() },
+    SeenInOldCluster { name: name() },
+    ReportsMissing { name: name(), signers: vec![holder().signer] },
     EpochJump { settled_epoch: 7, asked_epoch: 9_999, max_jump_epochs: 8 },
     Broken { invariant: Invariant::WatermarkRises },
 }

@@ -179,7 +179,11 @@ impl World {
             Some(name) => self.backups.get(&name).expect("a backup of this name").clone(),
             None => self.state.clone(),
         };
-        self.state = from.restored_as(self.names.cluster(&cluster_name), &reason);
+        let cluster = self.names.cluster(&cluster_name);
+        self.state = match line.option("reports") {
+            Some(_) => from.restored_with(cluster, &reason, interlock_core::book::Findings::default()),
+            None => from.restored_as(cluster, &reason),
+        };
         self.origin = self.state.clone();
         self.log.clear();
         self.processes.pin(self.state.cluster());

@@ -34,7 +34,7 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 50] = [
+pub(crate) const METHODS: [Method; 52] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
@@ -55,6 +55,7 @@ pub(crate) const METHODS: [Method; 50] = [
     method("/interlock.v1.Guard/GetKey", KEY, Kind::Plain),
     method("/interlock.v1.Guard/Release", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Renew", SIGNER, Kind::Plain),
+    method("/interlock.v1.Guard/Report", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Reserve", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Session", SIGNER, Kind::Stream),
     method("/interlock.v1.Membership/ChangeMembers", CHANGE, Kind::Plain),
@@ -72,6 +73,7 @@ pub(crate) const METHODS: [Method; 50] = [
     method("/interlock.v1.Operator/ImportClaim", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/ImportClaims", CHANGE, Kind::Large),
     method("/interlock.v1.Operator/LiftQuarantine", CHANGE, Kind::Plain),
+    method("/interlock.v1.Operator/LiftQuarantines", CHANGE, Kind::Large),
     method("/interlock.v1.Operator/ListKeys", READ, Kind::Large),
     method("/interlock.v1.Operator/NodeStatus", READ, Kind::Large),
     method("/interlock.v1.Operator/RaiseRules", CHANGE, Kind::Plain),

@@ -44,6 +44,7 @@ pub(crate) fn record(holder: Option<Holder>, approved_height: Option<u64>) -> Ke
     watermark.last = approved_height.map(|height| LastApproved {
         position: Position { height, round: 0, step: Step::Precommit },
         content: None,
+        pending: None,
     });
     KeyRecord {
         name: KeyName::parse("val").unwrap(),

@@ -5,7 +5,7 @@ use super::*;
 use crate::test_nodes::config_in;
 
 fn head() -> [FloorSource; 1] {
-    [FloorSource::Head { chain_id: "a".into(), height: 500 }]
+    [FloorSource::Head { chain_id: "a".into(), height: 500, is_typed: true }]
 }
 
 #[test]

@@ -4,9 +4,12 @@
 //! source that shows how far it signed until the loss. A source covers a key only up to what it proves (S6). These
 //! sources cover keys: a position of the chain, a position that an operator looked up, or the local watermarks of all
 //! signers. These say nothing about later signatures: an export from before the loss, an old copy, and a number of
-//! heights above the record.
+//! heights above the record. A statement covers nothing if any other source disproves it.
 
 use super::compare::{Compared, compare, is_older};
+use super::signatures::{Signature, Signatures, epoch_height, signed_height};
+use super::sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
+use interlock_core::book::Findings;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::generic::GenericClaim;
@@ -17,109 +20,10 @@ use interlock_core::{
     StateName,
 };
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-/// A floor from the newest height of a chain also excludes the largest reserved window, and this many heights more. The
-/// chain may grow by this much between the look at its height and the fencing of the last old signer.
-pub const HEAD_MARGIN_HEIGHTS: u64 = 16;
-/// The same margin for Ethereum, in epochs above the present one.
-pub const EPOCH_MARGIN: u64 = 1;
-
-/// A source that shows what keys may have signed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum FloorSource {
-    /// A signing history of one key.
-    Claim { key: KeyName, claim: Claim, origin: ClaimOrigin },
-    /// The local watermark of one signer.
-    Watermark {
-        key: KeyId,
-        claim: Claim,
-        /// The signer that wrote the watermark. Files of older releases do not contain it.
-        signer: Option<SignerId>,
-        /// The file, with all links resolved. So one file is never counted twice.
-        file: PathBuf,
-    },
-    /// The newest height of a chain other than Ethereum, looked up after the loss.
-    Head {
-        chain_id: String,
-        /// Its newest height or level. For generic chains: the first number of the position.
-        height: u64,
-    },
-    /// The present epoch of an Ethereum network.
-    Epoch {
-        /// The network.
-        genesis_validators_root: Digest,
-        epoch: u64,
-        slots_per_epoch: u64,
-    },
-    /// An estimate for every key: it signed at most this many heights after the record was saved. It covers no key. If
-    /// a key was idle, its record is below the position of its chain, and the record does not show by how much.
-    Bump { heights: u64 },
-}
-
-/// Where a signing history comes from.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ClaimOrigin {
-    /// An operator looked up the position after the loss.
-    ByHand,
-    /// `interlock key export`.
-    Export {
-        /// The cluster that exported it.
-        cluster: ClusterId,
-        /// The exported state is the one after this log entry.
-        log_index: u64,
-        /// State of the key in the export.
-        state: StateName,
-    },
-    /// Unknown. An export of an older release does not name its origin, and it was made before the loss.
-    Unknown,
-}
-
-/// Why a source does not cover a key.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Doubt {
-    /// See [`FloorSource::Bump`].
-    #[error(
-        "--bump-heights counts from the record of the key, which can be far below the chain: it does not cover this key"
-    )]
-    FromRecord,
-    /// See [`ClaimOrigin::Unknown`].
-    #[error(
-        "the signing history does not say when it was written, and an export from before the loss misses later signatures. If you looked up \
-            the position after the loss, add \"by_hand\": true to its line"
-    )]
-    Undated,
-    /// The key could still sign after the export.
-    #[error(
-        "the signing history was exported at log index {log_index}, when the key was {state}, and nothing shows that it signed nothing later. \
-            If you looked up the position after the loss, add \"by_hand\": true to its line"
-    )]
-    MayHaveGoneOn { log_index: u64, state: StateName },
-    /// The export is from a cluster that this record does not continue.
-    #[error("the signing history is from cluster {0}, not from the cluster that is restored")]
-    OtherCluster(ClusterId),
-    /// The history is not above the record, so it proves nothing about later signatures.
-    #[error("the signing history is not above the known position, so it says nothing about later signatures")]
-    RaisesNothing,
-    /// A chain cannot be below what was signed on it, so the given position is wrong.
-    #[error(
-        "the key signed above this position of the chain: the chain node is behind, the height is too old, or the clock is slow"
-    )]
-    ChainBelow,
-    /// Watermarks of some signers are missing. Those signers may have signed more.
-    #[error("the local watermarks of {found} of {signers} signers were given: it takes all")]
-    SignersMissing {
-        /// Number of signers whose watermarks were given.
-        found: usize,
-        /// Number of signers that may have signed with the key.
-        signers: usize,
-    },
-    /// The watermarks are older than the record. The cluster had approved more before the record was saved.
-    #[error(
-        "the local watermarks are older than this state: copy them again from the state directories of the stopped signers"
-    )]
-    OldWatermarks,
-}
+/// A key signs the block after the newest one, and a node of the chain may be one block behind.
+const SIGNED_AHEAD_HEIGHTS: u64 = 2;
 
 /// What the sources show about one key.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -127,28 +31,30 @@ pub struct KeyFloor {
     pub key: KeyId,
     /// A retired key never signs again, so it needs no source.
     pub is_retired: bool,
+    /// A key with an identity lease has no heights, so it needs no source either.
+    pub is_identity: bool,
+    /// Its state in the newest export of the old cluster, if that is newer than the restored state.
+    pub later_state: Option<StateName>,
     /// Each source about this key, by its index in the list, and whether it covers the key.
     pub heard: Vec<(usize, Result<(), Doubt>)>,
     /// Registered signers without a watermark. If a watermark does not name its signer, that signer may be listed here
     /// too.
     pub silent_signers: Vec<SignerId>,
-    claims: Vec<Claim>,
+    /// The signers whose watermarks count as their reports.
+    reporters: Vec<SignerId>,
+    pub(super) claims: Vec<Claim>,
 }
 
 impl KeyFloor {
     /// Whether a source shows how far the key signed.
     #[must_use]
     pub fn is_covered(&self) -> bool {
-        self.is_retired || self.heard.iter().any(|(_, covers)| covers.is_ok())
+        self.is_retired || self.is_identity || self.heard.iter().any(|(_, covers)| covers.is_ok())
     }
 
     /// The reason of each source that does not cover the key.
     pub fn doubts(&self) -> impl Iterator<Item = &Doubt> {
         self.heard.iter().filter_map(|(_, covers)| covers.as_ref().err())
-    }
-
-    pub(super) fn claims(&self) -> impl Iterator<Item = (KeyId, &Claim)> {
-        self.claims.iter().map(|claim| (self.key, claim))
     }
 }
 
@@ -172,17 +78,15 @@ pub enum FloorError {
     /// The protocol cannot express this height.
     #[error("key {name}: height {height} is too high for its protocol")]
     TooHigh { name: KeyName, height: u64 },
+    #[error(
+        "key {name}: the stated position excludes everything up to height {stated}, but the highest known height is {known}, and no chain \
+            grows that much in {age_seconds} s. Check the number: nothing lowers it later. If it is correct, add --confirm-jump"
+    )]
+    Jump { name: KeyName, stated: u64, known: u64, age_seconds: u64 },
 }
 
 fn why(doubts: &[Doubt]) -> String {
     doubts.iter().map(|doubt| format!("; {doubt}")).collect()
-}
-
-/// Identifies the signer of a watermark.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Whose<'a> {
-    Signer(&'a SignerId),
-    File(&'a Path),
 }
 
 /// Returns what the sources show about each key.
@@ -205,71 +109,201 @@ pub(super) fn floors(state: &State, sources: &[FloorSource]) -> Result<Vec<KeyFl
             None => for_many_keys.push(index),
         }
     }
+    let signatures = Signatures::of(state, sources);
     let floor = |(key, record): (KeyId, &KeyRecord)| {
         let own = for_one_key.get(&key).into_iter().flatten();
-        let about = own.chain(&for_many_keys).map(|index| (*index, &sources[*index]));
-        floor(state.cluster(), key, record, about)
+        let about: Vec<_> = own.chain(&for_many_keys).map(|index| (*index, &sources[*index])).collect();
+        floor(state, (key, record), &about, signatures.on(&record.chain))
     };
     state.keys().map(floor).collect()
 }
 
-fn floor<'a>(
-    cluster: ClusterId,
-    key: KeyId,
-    record: &KeyRecord,
-    about: impl Iterator<Item = (usize, &'a FloorSource)>,
+/// `newest` is the newest signature of any key on its chain.
+fn floor(
+    state: &State,
+    (key, record): (KeyId, &KeyRecord),
+    about: &[(usize, &FloorSource)],
+    newest: Option<Signature<'_>>,
 ) -> Result<KeyFloor, FloorError> {
-    let is_retired = matches!(record.state, KeyState::Retired { .. });
+    let own = about.iter().filter_map(|(_, source)| match source {
+        FloorSource::Watermark { claim, .. } => {
+            Some(Signature { height: signed_height(claim), key, source: Some(source) })
+        }
+        _ => None,
+    });
+    let own = own.max_by_key(|signature| signature.height);
+    let check =
+        |signature: Option<Signature<'_>>, stated| check_not_disproved(state, record, signature, stated);
     let (mut claims, mut heard, mut watermarks) = (Vec::new(), Vec::new(), Vec::new());
-    for (index, source) in about {
-        let (claim, covers) = match source {
-            FloorSource::Claim { claim, origin, .. } => {
-                (claim.clone(), check_history_covers(cluster, record, claim, origin))
+    for (index, source) in about.iter().copied() {
+        let Some(claim) = claim_of(record, source)? else {
+            heard.extend(
+                matches!(source, FloorSource::Bump { .. }).then_some((index, Err(Doubt::FromRecord))),
+            );
+            continue;
+        };
+        let on_chain = |stated| check(newest, stated).and_then(|()| check_not_below(record, &claim));
+        let covers = match source {
+            FloorSource::Claim { origin, .. } => {
+                check_history_covers(state.cluster(), record, &claim, origin).and_then(|()| {
+                    check(own.filter(|_| *origin == ClaimOrigin::ByHand), claim.reach_height())
+                })
             }
-            FloorSource::Head { chain_id, height } if is_of_chain(record, chain_id) => on_chain(
-                record,
-                up_to(record, height.saturating_add(WINDOW_HEIGHTS_MAX + HEAD_MARGIN_HEIGHTS))?,
-            ),
-            FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch }
-                if is_of_network(record, *genesis_validators_root) =>
-            {
-                on_chain(record, up_to_epoch(epoch.saturating_add(EPOCH_MARGIN), *slots_per_epoch))
-            }
-            FloorSource::Bump { .. } => {
-                heard.push((index, Err(Doubt::FromRecord)));
+            FloorSource::Head { height, .. } => on_chain(height.saturating_add(SIGNED_AHEAD_HEIGHTS)),
+            FloorSource::Epoch { epoch, .. } => on_chain(epoch_height(epoch.saturating_add(EPOCH_MARGIN))),
+            FloorSource::Bump { .. } => Err(Doubt::FromRecord),
+            FloorSource::Watermark { claim: own, signer, file, .. } => {
+                watermarks.push(Given { index, claim: own, signer: signer.as_ref(), file });
+                claims.push(claim);
                 continue;
             }
-            FloorSource::Watermark { claim, signer, file, .. } => {
-                watermarks.push((index, claim, signer.as_ref(), file.as_path()));
-                claims.push(claim.clone());
-                continue;
-            }
-            FloorSource::Head { .. } | FloorSource::Epoch { .. } => continue,
         };
         claims.push(claim);
         heard.push((index, covers));
     }
-    // A copy of the file under another name is from the same signer. It says nothing about the other signers.
-    let whose = watermarks.iter().filter_map(|(_, _, signer, file)| match signer {
-        Some(signer) => record.is_registered(signer).then_some(Whose::Signer(signer)),
-        None => Some(Whose::File(file)),
+    let are_old = is_older(watermarks.iter().map(|given| given.claim), record);
+    let covers = check_watermarks_cover(record, &watermarks, are_old);
+    heard.extend(watermarks.iter().map(|given| (given.index, covers.clone())));
+    let named: Vec<SignerId> = watermarks.iter().filter_map(|given| given.signer.cloned()).collect();
+    Ok(KeyFloor {
+        key,
+        is_retired: matches!(record.state, KeyState::Retired { .. }),
+        is_identity: record.policy.lease_ttl_ms.is_some(),
+        later_state: later_state(state, about.iter().map(|(_, source)| *source)),
+        heard,
+        silent_signers: record.signers.iter().filter(|signer| !named.contains(signer)).cloned().collect(),
+        reporters: if are_old { Vec::new() } else { named },
+        claims,
+    })
+}
+
+/// A local watermark among the sources of a key.
+struct Given<'a> {
+    index: usize,
+    claim: &'a Claim,
+    signer: Option<&'a SignerId>,
+    file: &'a Path,
+}
+
+/// The watermark of one signer does not show what another signer signed, so it takes those of all.
+fn check_watermarks_cover(record: &KeyRecord, watermarks: &[Given<'_>], are_old: bool) -> Result<(), Doubt> {
+    // A copy of the file under another name is from the same signer.
+    let named =
+        watermarks.iter().filter_map(|given| given.signer.filter(|signer| record.is_registered(signer)));
+    let named: BTreeSet<&SignerId> = named.collect();
+    // A file without a signer name may be an older copy of a file with a name.
+    let unnamed: BTreeSet<&Path> =
+        watermarks.iter().filter(|given| given.signer.is_none()).map(|given| given.file).collect();
+    let (signers, found) = (record.signers.len(), if named.is_empty() { unnamed.len() } else { named.len() });
+    if found < signers {
+        return Err(Doubt::SignersMissing { found, signers });
+    }
+    if are_old { Err(Doubt::OldWatermarks) } else { Ok(()) }
+}
+
+/// How far the key may have signed according to this source. `None`: the source says nothing about it.
+fn claim_of(record: &KeyRecord, source: &FloorSource) -> Result<Option<Claim>, FloorError> {
+    Ok(match source {
+        FloorSource::Claim { claim, .. } | FloorSource::Watermark { claim, .. } => Some(claim.clone()),
+        FloorSource::Head { chain_id, height, .. } if is_of_chain(record, chain_id) => {
+            Some(up_to(record, height.saturating_add(WINDOW_HEIGHTS_MAX + HEAD_MARGIN_HEIGHTS))?)
+        }
+        FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch, .. }
+            if is_of_network(record, *genesis_validators_root) =>
+        {
+            Some(up_to_epoch(epoch.saturating_add(EPOCH_MARGIN), *slots_per_epoch))
+        }
+        FloorSource::Head { .. } | FloorSource::Epoch { .. } | FloorSource::Bump { .. } => None,
+    })
+}
+
+/// Each claim that an operator typed, with the key that it raises.
+pub(super) fn stated_claims<'a>(
+    state: &'a State,
+    sources: &[FloorSource],
+) -> Result<Vec<(&'a KeyRecord, Claim)>, FloorError> {
+    let mut stated = Vec::new();
+    for source in sources {
+        match source {
+            FloorSource::Claim { key, claim, origin: ClaimOrigin::ByHand | ClaimOrigin::Unknown } => {
+                stated.extend(state.key_named(key).map(|(_, record)| (record, claim.clone())));
+            }
+            FloorSource::Head { is_typed: true, .. } | FloorSource::Epoch { is_typed: true, .. } => {
+                for (_, record) in state.keys() {
+                    stated.extend(claim_of(record, source)?.map(|claim| (record, claim)));
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(stated)
+}
+
+/// What the new cluster stores besides the positions of its keys.
+pub(super) fn findings(
+    state: &State,
+    sources: &[FloorSource],
+    keys: &[KeyFloor],
+) -> Result<Findings, FloorError> {
+    let mut findings = Findings::default();
+    for key in keys {
+        findings.watermarks.extend(key.reporters.iter().map(|signer| (key.key, signer.clone())));
+    }
+    let chains: BTreeMap<&ChainIdentity, &KeyRecord> =
+        state.keys().map(|(_, record)| (&*record.chain, record)).collect();
+    for source in sources {
+        match source {
+            FloorSource::Watermark { key, claim, signer, .. } if state.key(*key).is_none() => {
+                findings.unknown_keys.entry(*key).or_insert_with(|| claim.clone()).join(claim);
+                findings.watermarks.extend(signer.clone().map(|signer| (*key, signer)));
+            }
+            FloorSource::Head { .. } | FloorSource::Epoch { .. } => {
+                for (chain, record) in &chains {
+                    findings.chains.extend(claim_of(record, source)?.map(|claim| ((*chain).clone(), claim)));
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(findings)
+}
+
+/// The state of the key in the newest export, if this export is of the same cluster and newer than the restored state.
+fn later_state<'a>(state: &State, sources: impl Iterator<Item = &'a FloorSource>) -> Option<StateName> {
+    let known = state.applied().map_or(0, |at| at.log_index);
+    let exports = sources.filter_map(|source| match source {
+        FloorSource::Claim {
+            origin: ClaimOrigin::Export { cluster, log_index, state: exported }, ..
+        } if *cluster == state.cluster() && *log_index > known => Some((*log_index, *exported)),
+        _ => None,
     });
-    let whose: BTreeSet<Whose<'_>> = whose.collect();
-    // The watermark of one signer does not show what another signer signed. A file without a signer name may be an
-    // older copy of a file with a name.
-    let named = whose.iter().filter(|whose| matches!(whose, Whose::Signer(_))).count();
-    let (signers, found) = (record.signers.len(), if named > 0 { named } else { whose.len() });
-    let covers = if found < signers {
-        Err(Doubt::SignersMissing { found, signers })
-    } else if is_older(watermarks.iter().map(|(_, claim, ..)| *claim), record) {
-        Err(Doubt::OldWatermarks)
-    } else {
-        Ok(())
+    exports.max_by_key(|(log_index, _)| *log_index).map(|(_, exported)| exported)
+}
+
+/// Refuses a statement that nothing was signed above the height `stated`, if this signature is above it.
+fn check_not_disproved(
+    state: &State,
+    record: &KeyRecord,
+    signature: Option<Signature<'_>>,
+    stated: u64,
+) -> Result<(), Doubt> {
+    let Some(Signature { height, key, source }) = signature.filter(|signature| signature.height > stated)
+    else {
+        return Ok(());
     };
-    heard.extend(watermarks.iter().map(|(index, ..)| (*index, covers.clone())));
-    let silent = |signer: &&SignerId| !whose.contains(&Whose::Signer(signer));
-    let silent_signers = record.signers.iter().filter(silent).cloned().collect();
-    Ok(KeyFloor { key, is_retired, heard, silent_signers, claims })
+    let signed = match record.chain.protocol() {
+        Protocol::Ethereum => format!("epoch {}", height / epoch_height(1)),
+        Protocol::Cometbft | Protocol::Tezos | Protocol::Generic => format!("height {height}"),
+    };
+    let witness = match source {
+        Some(FloorSource::Watermark { signer: Some(signer), .. }) => {
+            format!("the local watermark of {signer}")
+        }
+        Some(FloorSource::Watermark { file, .. }) => file.display().to_string(),
+        _ => "the state that is restored".to_owned(),
+    };
+    let key = state.key(key).map_or_else(|| key.to_string(), |record| record.name.to_string());
+    Err(Doubt::Disproved { key, signed, witness })
 }
 
 fn is_of_chain(record: &KeyRecord, chain_id: &str) -> bool {
@@ -354,9 +388,8 @@ fn check_history_covers(
 
 /// A key signs nothing above the position of its chain. So the claim covers the key, unless the given position is
 /// wrong.
-fn on_chain(record: &KeyRecord, claim: Claim) -> (Claim, Result<(), Doubt>) {
-    let covers = if compare(record, &claim).below { Err(Doubt::ChainBelow) } else { Ok(()) };
-    (claim, covers)
+fn check_not_below(record: &KeyRecord, claim: &Claim) -> Result<(), Doubt> {
+    if compare(record, claim).below { Err(Doubt::ChainBelow) } else { Ok(()) }
 }
 
 /// Returns a claim that everything up to this height may have been signed.

@@ -26,18 +26,18 @@ fn doubts(state: &State, sources: &[FloorSource]) -> Vec<Doubt> {
 
 fn watermark(command: &Command, file: &str) -> FloorSource {
     let position = CometbftPosition { height: 120, round: 0, step: Step::Prevote };
-    let signed = Some(ClaimedMessage { position, content: None, block: None });
+    let signed = Some(ClaimedMessage { position, content: None, block: None, pending: None });
     let claim = Claim::Cometbft(CometbftClaim { floor_height: 100, signed });
-    FloorSource::Watermark { key: command.key, claim, signer: None, file: file.into() }
+    FloorSource::Watermark { key: command.key, claim, signer: None, file: file.into(), chain: None }
 }
 
 fn watermark_of(command: &Command, signer: &str, file: &str) -> FloorSource {
     let FloorSource::Watermark { key, claim, file, .. } = watermark(command, file) else { unreachable!() };
-    FloorSource::Watermark { key, claim, signer: Some(signer.parse().unwrap()), file }
+    FloorSource::Watermark { key, claim, signer: Some(signer.parse().unwrap()), file, chain: None }
 }
 
 fn head(chain: &str, height: u64) -> FloorSource {
-    FloorSource::Head { chain_id: chain.into(), height }
+    FloorSource::Head { chain_id: chain.into(), height, is_typed: true }
 }
 
 fn line(height: u64, origin: ClaimOrigin) -> FloorSource {
@@ -212,7 +212,12 @@ fn an_epoch_excludes_what_its_network_can_have_signed_until_now() {
         let slot = Some((now - 1_080) * slots_per_epoch);
         let add = add("eth", chain, Claim::Ethereum(EthereumClaim { slot, epochs }), &["alpha"]);
         let state = state(std::slice::from_ref(&add));
-        let epoch = |epoch| FloorSource::Epoch { genesis_validators_root: ROOT, epoch, slots_per_epoch };
+        let epoch = |epoch| FloorSource::Epoch {
+            genesis_validators_root: ROOT,
+            epoch,
+            slots_per_epoch,
+            is_typed: true,
+        };
         let after = restored_record(&state, ClusterId([2; 16]), &[epoch(now)], "lost").unwrap();
         let record = after.key(add.key).unwrap();
         let Watermark::Ethereum(known) = &record.watermark else { panic!("{record:?}") };
@@ -241,6 +246,7 @@ fn sources_that_do_not_fit_are_named() {
     assert_eq!(floors(&state, &[claim("vla", floor)]), Err(FloorError::UnknownKey("vla".into())));
     assert_eq!(floors(&state, &[FloorSource::Bump { heights: 0 }]), Err(FloorError::NoBump));
     assert!(matches!(floors(&state, &[head("a", u64::MAX)]), Err(FloorError::TooHigh { .. })));
-    let epoch = FloorSource::Epoch { genesis_validators_root: ROOT, epoch: 1, slots_per_epoch: 32 };
+    let epoch =
+        FloorSource::Epoch { genesis_validators_root: ROOT, epoch: 1, slots_per_epoch: 32, is_typed: true };
     assert_eq!(floors(&state, &[epoch]), Err(FloorError::UnknownChain(ROOT.to_string())));
 }

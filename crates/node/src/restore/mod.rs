@@ -2,16 +2,23 @@
 //!
 //! This enforces S4 and S6. The new cluster has its own ID, every key is quarantined and has no holder, and no
 //! watermark is lower than before. Nothing is created before sources show how far each key signed.
+//!
+//! All decisions of a restore are here: `sources` lists what can be known, `signatures` checks statements against it,
+//! and `floors` decides for each key. After the restore, `book/evidence.rs` of the approval rules continues.
 
 mod compare;
 mod floors;
+mod signatures;
+mod sources;
 
-pub use floors::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorError, FloorSource, HEAD_MARGIN_HEIGHTS, KeyFloor};
+pub use floors::{FloorError, KeyFloor};
+pub use signatures::check_jumps;
+pub use sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
 
 use crate::config::{ConfigError, NodeConfig, check_addresses};
 use crate::data::random;
 use interlock_core::text::TextError;
-use interlock_core::{Action, ClusterId, Command, KeyId, LogPosition, Reason, State, Verdict};
+use interlock_core::{Action, ClusterId, Command, KeyId, LogPosition, Reason, State, StateName, Verdict};
 use interlock_disk::RealDisk;
 use interlock_store::{FIRST_INDEX, FoundingMember, Survivor, SurvivorError, WalOptions, read_survivor};
 use std::path::{Path, PathBuf};
@@ -118,7 +125,7 @@ fn outlook_if_covered(
         let doubts = open.doubts().cloned().collect();
         return Err(FloorError::Uncovered { name: uncovered.name.clone(), doubts }.into());
     }
-    let after = new_record(record, cluster, &keys, &reason)?;
+    let after = new_record(record, cluster, sources, &keys, &reason)?;
     Ok(Outlook { after, keys })
 }
 
@@ -130,7 +137,7 @@ pub fn outlook(record: &State, sources: &[FloorSource]) -> Result<Outlook, Resto
     let keys = floors::floors(record, sources)?;
     // Any ID is good enough here, because this record is only displayed.
     let cluster = ClusterId(record.cluster().0.map(|byte| !byte));
-    let after = new_record(record, cluster, &keys, &Reason::parse("restored")?)?;
+    let after = new_record(record, cluster, sources, &keys, &Reason::parse("restored")?)?;
     Ok(Outlook { after, keys })
 }
 
@@ -172,21 +179,40 @@ fn this_member(config: &NodeConfig) -> Result<FoundingMember, ConfigError> {
 fn new_record(
     record: &State,
     cluster: ClusterId,
+    sources: &[FloorSource],
     keys: &[KeyFloor],
     reason: &Reason,
 ) -> Result<State, RestoreError> {
-    let mut state = record.restored_as(cluster, reason);
-    let claims = keys.iter().filter(|key| !key.is_retired).flat_map(KeyFloor::claims);
-    for (item, (key, claim)) in (0_u32..).zip(claims) {
-        let action = Action::Import {
-            expected_version: state.key(key).map_or(0, |record| record.version),
-            claim: claim.clone(),
-            jump_confirmed: true,
-            reason: reason.clone(),
-        };
+    let mut state = record.restored_with(cluster, reason, floors::findings(record, sources, keys)?);
+    let mut item = 0;
+    let mut apply = |key: KeyId, action: &dyn Fn(u64, Reason) -> Action| {
+        let action = action(state.key(key).map_or(0, |record| record.version), reason.clone());
         let at = LogPosition { log_index: FIRST_INDEX, item };
-        if let Verdict::Denied(denial) = state.apply(at, &Command { cluster, key, action }) {
-            return Err(RestoreError::Refused { key, denial: Box::new(denial) });
+        item += 1;
+        match state.apply(at, &Command { cluster, key, action }) {
+            Verdict::Denied(denial) => Err(RestoreError::Refused { key, denial: Box::new(denial) }),
+            _ => Ok(()),
+        }
+    };
+    for floor in keys.iter().filter(|key| !key.is_retired) {
+        for claim in &floor.claims {
+            let import = |expected_version, reason| Action::Import {
+                expected_version,
+                claim: claim.clone(),
+                jump_confirmed: true,
+                reason,
+            };
+            apply(floor.key, &import)?;
+        }
+        // The key was stopped after the state was saved. It may sign elsewhere now.
+        match floor.later_state {
+            Some(StateName::Retired) => {
+                apply(floor.key, &|expected_version, reason| Action::Retire { expected_version, reason })?
+            }
+            Some(StateName::Frozen) => {
+                apply(floor.key, &|expected_version, reason| Action::Freeze { expected_version, reason })?
+            }
+            Some(StateName::Active | StateName::Quarantined) | None => {}
         }
     }
     Ok(state)
@@ -196,6 +222,10 @@ fn new_record(
 mod directory_tests;
 #[cfg(test)]
 mod protocols_tests;
+#[cfg(test)]
+mod sequence_tests;
+#[cfg(test)]
+mod signatures_tests;
 #[cfg(test)]
 #[path = "tests.rs"]
 mod tests;

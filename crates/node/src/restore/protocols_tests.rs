@@ -45,11 +45,17 @@ fn by_hand(name: &str, claim: Claim) -> FloorSource {
 }
 
 fn watermark(of: &Command, signer: &str, claim: Claim) -> FloorSource {
-    FloorSource::Watermark { key: of.key, claim, signer: Some(signer.parse().unwrap()), file: signer.into() }
+    FloorSource::Watermark {
+        key: of.key,
+        claim,
+        signer: Some(signer.parse().unwrap()),
+        file: signer.into(),
+        chain: None,
+    }
 }
 
 fn head(chain: &str, height: u64) -> FloorSource {
-    FloorSource::Head { chain_id: chain.into(), height }
+    FloorSource::Head { chain_id: chain.into(), height, is_typed: true }
 }
 
 /// The state after alpha got these approvals.
@@ -180,8 +186,12 @@ fn a_source_covers_and_raises_only_the_keys_that_it_is_about() {
         ethereum("other", 5, slot()),
     ];
     let state = state(&adds);
-    let epoch =
-        FloorSource::Epoch { genesis_validators_root: Digest([4; 32]), epoch: 10, slots_per_epoch: 32 };
+    let epoch = FloorSource::Epoch {
+        genesis_validators_root: Digest([4; 32]),
+        epoch: 10,
+        slots_per_epoch: 32,
+        is_typed: true,
+    };
     // Above the newest height of a chain, the largest window of 8 heights and a margin of 16 are excluded.
     for (source, about, height) in [
         (head("a", 500), 0, 524),

@@ -68,7 +68,7 @@ fn a_restored_record_refuses_what_was_signed_after_the_backup() {
     let backup = state(&[add, command(acquire), command(approve(101, 1))]);
 
     // With the margin above the newest height, the floor is 111.
-    let sources = [FloorSource::Head { chain_id: "chain".into(), height: 87 }];
+    let sources = [FloorSource::Head { chain_id: "chain".into(), height: 87, is_typed: true }];
     let reason: Reason = "restored".parse().unwrap();
     let mut restored = restored_record(&backup, NEW, &sources, "restored").unwrap();
 
@@ -86,7 +86,12 @@ fn a_restored_record_refuses_what_was_signed_after_the_backup() {
     let acquire = || Action::Acquire { holder: holder(), expected_epoch: before };
     assert_eq!(rule(&mut restored, acquire()), Rule::KeyActive);
     let expected_version = restored.key(key).unwrap().version;
-    let lift = Action::LiftQuarantine { expected_version, attestation: reason, never_in_old_cluster: false };
+    let lift = Action::LiftQuarantine {
+        expected_version,
+        attestation: reason,
+        never_in_old_cluster: false,
+        lost_signers: Vec::new(),
+    };
     assert_eq!(rule(&mut restored, lift), Rule::KeyChanged);
     assert_eq!(rule(&mut restored, acquire()), Rule::LeaseGranted);
     let now = restored.key(key).unwrap().epoch;

@@ -3,7 +3,7 @@
 use crate::admission::caller::{caller, calling_signer};
 use crate::service::answer::{Changed, changed, malformed, no_verdict, unexpected_verdict};
 use crate::service::session::{self, SessionStream};
-use crate::service::{Shared, approve_batch, operator, unary};
+use crate::service::{Shared, approve_batch, operator, report, unary};
 use interlock_core::{Action, Command, Epoch, Holder, Verdict};
 use interlock_proto::v1::guard_server::Guard;
 use interlock_proto::{
@@ -138,6 +138,14 @@ impl Guard for GuardService {
             Changed::Denied(denied) => v1::release_response::Outcome::Denied(denied),
         };
         Ok(Response::new(v1::ReleaseResponse { outcome: Some(outcome) }))
+    }
+
+    async fn report(
+        &self,
+        request: Request<v1::ReportRequest>,
+    ) -> Result<Response<v1::ReportResponse>, Status> {
+        let signer = calling_signer(&request)?;
+        report::serve(&self.shared, &signer, request.get_ref()).await.map(Response::new)
     }
 
     async fn get_key(

@@ -7,8 +7,11 @@ use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::{
     Action, ChainIdentity, ClusterId, Command, Digest, KeyName, Policy, PublicKey, Reason, SignerId,
 };
-use interlock_proto::{Identity, claim_from_wire, key_id, policy_from_wire, v1};
+use interlock_proto::{Identity, claim_from_wire, cluster_id, key_id, policy_from_wire, v1};
 use tonic::Status;
+
+/// Four times as many as one key can have: one command can lift keys with different signers.
+const LOST_SIGNERS_MAX: usize = 64;
 
 pub(super) trait KeyChange {
     fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status>;
@@ -17,6 +20,11 @@ pub(super) trait KeyChange {
 fn command(cluster: ClusterId, key: &[u8], action: Action) -> Result<Command, Status> {
     let key = key_id(key).map_err(|error| malformed(&error))?;
     Ok(Command { cluster, key, action })
+}
+
+/// The cluster that a statement about the old cluster is for. The rules refuse a command for another cluster (R2).
+fn addressed(named: Option<&[u8]>, ours: ClusterId) -> Result<ClusterId, Status> {
+    named.map_or(Ok(ours), cluster_id).map_err(|error| malformed(&error))
 }
 
 impl KeyChange for v1::AddKeyRequest {
@@ -38,12 +46,13 @@ impl KeyChange for v1::AddKeyRequest {
             },
             removed_version: self.removed_version,
             old_cluster: match (self.never_in_old_cluster, self.covers_old_cluster) {
+                (true, _) if self.cluster_id.is_some() => Some(OldCluster::NeverNamed),
                 (true, _) => Some(OldCluster::Never),
                 (false, true) => Some(OldCluster::Covered),
                 (false, false) => None,
             },
         };
-        Ok(add.into_command(cluster))
+        Ok(add.into_command(addressed(self.cluster_id.as_deref(), cluster)?))
     }
 }
 
@@ -76,9 +85,15 @@ impl KeyChange for v1::ImportClaimRequest {
 impl KeyChange for v1::LiftQuarantineRequest {
     fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status> {
         let (expected_version, attestation) = (self.expected_version, reason(who, &self.attestation)?);
-        let never_in_old_cluster = self.never_in_old_cluster;
-        let action = Action::LiftQuarantine { expected_version, attestation, never_in_old_cluster };
-        command(cluster, &self.key_id, action)
+        let (never_in_old_cluster, lost_signers) = (self.never_in_old_cluster, signers(&self.lost_signers)?);
+        if lost_signers.len() > LOST_SIGNERS_MAX || (!lost_signers.is_empty() && self.cluster_id.is_none()) {
+            return Err(Status::invalid_argument(format!(
+                "lost_signers: give at most {LOST_SIGNERS_MAX}, together with the cluster_id of this cluster"
+            )));
+        }
+        let action =
+            Action::LiftQuarantine { expected_version, attestation, never_in_old_cluster, lost_signers };
+        command(addressed(self.cluster_id.as_deref(), cluster)?, &self.key_id, action)
     }
 }
 

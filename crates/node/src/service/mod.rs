@@ -23,6 +23,7 @@ mod membership;
 mod operator;
 mod outlet;
 mod peer;
+mod report;
 mod rules;
 mod sent_updates;
 mod session;

@@ -8,6 +8,7 @@ use crate::service::keys::{self, KeyChange};
 use crate::service::keys_page::{Page, page};
 use crate::service::{condition, many};
 use interlock_core::book::RULES_WITH_SEEN_REMOVALS;
+use interlock_core::command::OldCluster;
 use interlock_core::{Action, Command, KeyId, KeyName, KeyRecord, LogPosition, Reason};
 use interlock_proto::v1::operator_server::Operator;
 use interlock_proto::{Identity, Role, key_id, key_to_wire, v1};
@@ -54,6 +55,9 @@ impl OperatorService {
             }
             if applied.state.rule_version() < RULES_WITH_SEEN_REMOVALS {
                 add.removed_version = None;
+            }
+            if add.old_cluster == Some(OldCluster::NeverNamed) && !applied.state.book().takes_reports() {
+                add.old_cluster = Some(OldCluster::Never);
             }
             add.old_cluster = add.old_cluster.filter(|_| applied.state.book().continues().is_some());
         });
@@ -336,6 +340,15 @@ impl Operator for OperatorService {
         request: Request<v1::LiftQuarantineRequest>,
     ) -> Result<Response<v1::ChangeResponse>, Status> {
         self.change(request).await
+    }
+
+    async fn lift_quarantines(
+        &self,
+        request: Request<v1::LiftQuarantinesRequest>,
+    ) -> Result<Response<v1::ChangesResponse>, Status> {
+        let (who, cluster) = (caller(&request, CHANGE)?, self.shared.local.cluster);
+        let commands = many::parse(&request.get_ref().keys, |key| key.parse(&who, cluster))?;
+        many::propose(&self.shared, commands).await.map(Response::new)
     }
 
     async fn retire_key(

@@ -78,8 +78,13 @@ async fn a_key_that_is_added_after_a_restore_signs_only_after_a_statement_about_
     let node = LoneNode::restored().await;
     let lift = async |key: KeyId, never_in_old_cluster| {
         let (key_id, attestation) = (key.0.to_vec(), "fenced".to_owned());
-        let request =
-            v1::LiftQuarantineRequest { key_id, expected_version: 1, attestation, never_in_old_cluster };
+        let request = v1::LiftQuarantineRequest {
+            key_id,
+            expected_version: 1,
+            attestation,
+            never_in_old_cluster,
+            ..Default::default()
+        };
         operator(&node).lift_quarantine(ops(request)).await.unwrap();
         node.record(key).state == KeyState::Active
     };

@@ -97,7 +97,12 @@ async fn a_quarantined_key_that_is_frozen_is_told_once_until_it_is_unfrozen() {
     let key = node.add_keys(1, Policy::default()).await[0];
     let (mut poster, mut waiting) = poster(&node);
     let attestation = reason("fenced");
-    let lift = Action::LiftQuarantine { expected_version: 2, attestation, never_in_old_cluster: true };
+    let lift = Action::LiftQuarantine {
+        expected_version: 2,
+        attestation,
+        never_in_old_cluster: true,
+        lost_signers: Vec::new(),
+    };
     for (action, expected) in
         [(freeze(1), &["key_frozen key-0"][..]), (lift, &[]), (unfreeze(3), &["key_unfrozen key-0"])]
     {

@@ -38,6 +38,7 @@ const MATRIX: &str = "
     interlock.v1.Guard/GetKey                                        sov
     interlock.v1.Guard/Release                                       s
     interlock.v1.Guard/Renew                                         s
+    interlock.v1.Guard/Report                                        s
     interlock.v1.Guard/Reserve                                       s
     interlock.v1.Guard/Session                                       s
     interlock.v1.Membership/ChangeMembers                            o
@@ -55,6 +56,7 @@ const MATRIX: &str = "
     interlock.v1.Operator/ImportClaim                                o
     interlock.v1.Operator/ImportClaims                               o
     interlock.v1.Operator/LiftQuarantine                             o
+    interlock.v1.Operator/LiftQuarantines                            o
     interlock.v1.Operator/ListKeys                                   ov
     interlock.v1.Operator/NodeStatus                                 ov
     interlock.v1.Operator/RaiseRules                                 o

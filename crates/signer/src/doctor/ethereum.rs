@@ -84,13 +84,14 @@ pub(super) async fn look(
 
 async fn journal(config: &SignerConfig, findings: &mut Vec<Finding>) -> Option<(Owner, Marks)> {
     let path = journal_path(&config.state_dir);
-    let mut read = read_file(&RealDisk, &path);
+    let read_once = || read_file(&RealDisk, &path).map(|content| (content.owner, content.marks));
+    let mut read = read_once();
     for _ in 1..READ_ATTEMPTS {
         if !matches!(read, Err(MarksError::Journal(JournalError::Damaged { .. }))) {
             break;
         }
         tokio::time::sleep(PAUSE).await;
-        read = read_file(&RealDisk, &path);
+        read = read_once();
     }
     let (finding, known) = match read {
         Ok((owner, marks)) => {

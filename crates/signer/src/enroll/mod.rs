@@ -5,9 +5,12 @@
 
 mod again;
 mod repin;
+mod report;
 
 pub use again::enroll_again;
 pub use repin::{Repinned, repin, repin_on};
+pub use report::ReportError;
+pub(crate) use report::report;
 
 use crate::config::{KeyConfig, KeyProtocol, SignerConfig};
 use crate::key::{Key, SchemeKey};
@@ -93,6 +96,8 @@ pub enum EnrollError {
     )]
     NothingAgain,
     #[error(transparent)]
+    Report(#[from] ReportError),
+    #[error(transparent)]
     Watermark(#[from] WatermarkError),
 }
 
@@ -127,6 +132,8 @@ pub async fn enroll_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Vec<Enr
         enrolled.taken_over = local.taken_over;
         found.push((new_watermark, enrolled, local.watermark.is_none(), local.lacks_shares));
     }
+    let enrolling = found.iter().map(|(new_watermark, ..)| new_watermark.key).collect();
+    report(disk, &config.state_dir, &leader, pinned, enrolling).await?;
     // Operators need the peer ID of this key before the first start, for the configuration of the nodes. It is created
     // before the watermarks, because enrollment cannot be repeated once they exist.
     noise_key::open(disk, config)?;

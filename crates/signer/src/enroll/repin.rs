@@ -4,13 +4,15 @@
 //! the record of the new cluster can only raise it. This signer still refuses whatever conflicts with its signatures
 //! under the old cluster (S7).
 //!
-//! Other signers do not know what this one signed. If the new cluster knows less about a key than this signer, the key
-//! stays pinned to the old cluster, until an operator has imported its signing history into the new one.
+//! Other signers do not know what this one signed. So it first reports its watermarks, which raises the new cluster.
+//! A cluster of an older release takes no reports, and any cluster refuses one that is too far above its record. If it
+//! still knows less about a key, the key stays pinned to the old cluster until an operator has imported its history.
 
 use super::{
-    EnrollError, Enrolled, Enrolling, LocalKey, missing, new_watermark, one_cluster, open_all, read,
+    EnrollError, Enrolled, Enrolling, LocalKey, missing, new_watermark, one_cluster, open_all, read, report,
 };
 use crate::config::SignerConfig;
+use crate::run::open_shares;
 use crate::watermark::{Excess, NewWatermark, Watermark};
 use interlock_chains::cometbft::{StateForm, write_state_file};
 use interlock_client::{GetKeyError, KeyState};
@@ -43,19 +45,27 @@ pub async fn repin_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Repinned
     let Enrolling { signer, leader, _lock } = Enrolling::begin(disk, config, |_, _| Ok(()))?;
     // Check everything before the first file is changed.
     let (mut found, mut refused, mut pinned, mut unenrolled) = (Vec::new(), Vec::new(), None, None);
-    for LocalKey { section, ours, watermark, taken_over, .. } in open_all(disk, config)? {
+    let all = open_all(disk, config)?;
+    // Without a watermark, this may be the wrong directory. Its report would say that this signer signed nothing.
+    if all.iter().any(|local| local.watermark.is_some()) {
+        report(disk, &config.state_dir, &leader, None, Vec::new()).await?;
+    }
+    for LocalKey { section, ours, watermark, taken_over, lacks_shares } in all {
         let Some(watermark) = watermark else {
             unenrolled.get_or_insert(&section.name);
             continue;
         };
+        let shares = if lacks_shares { None } else { open_shares(disk, config, section, &ours)? };
+        // The file that decides whether the key is pinned comes last.
+        let watermarks: Vec<Watermark> = shares.into_iter().chain([watermark]).collect();
         let asked = read(&leader, section).await.and_then(|(cluster, wire)| {
             let asked = new_watermark(cluster, &wire, section, &ours, &signer)?;
-            check(&mut pinned, &watermark, asked, KeyState::of(&wire) == KeyState::Retired)
+            check(&mut pinned, &watermarks, asked, KeyState::of(&wire) == KeyState::Retired)
         });
         match asked {
             Ok(None) => {}
             Ok(Some((new_watermark, enrolled))) => {
-                found.push((watermark, new_watermark, Enrolled { taken_over, ..enrolled }));
+                found.push((watermarks, new_watermark, Enrolled { taken_over, ..enrolled }));
             }
             Err(error) => refused.push(key_error_or_abort(error)?),
         }
@@ -67,8 +77,10 @@ pub async fn repin_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Repinned
         });
     }
     let mut enrolled = Vec::new();
-    for (mut watermark, new_watermark, key) in found {
-        watermark.repin(&key.key, new_watermark)?;
+    for (watermarks, new_watermark, key) in found {
+        for mut watermark in watermarks {
+            watermark.repin(&key.key, new_watermark.clone())?;
+        }
         enrolled.push(key);
     }
     Ok(Repinned { enrolled, refused })
@@ -79,17 +91,17 @@ type NewPin = (NewWatermark, Enrolled);
 /// Returns what to pin. `None`: the key trusts this cluster already.
 fn check(
     pinned: &mut Option<ClusterId>,
-    watermark: &Watermark,
+    watermarks: &[Watermark],
     (new_watermark, enrolled): NewPin,
     is_retired: bool,
 ) -> Result<Option<NewPin>, EnrollError> {
     one_cluster(pinned, &enrolled)?;
-    if watermark.cluster() == enrolled.cluster {
+    if watermarks.last().is_some_and(|watermark| watermark.cluster() == enrolled.cluster) {
         return Ok(None);
     }
     // No signer signs with a retired key again, and its watermark in the guard cluster cannot be raised.
     let by_kind = new_watermark.by_kind;
-    match watermark.excess(&new_watermark).filter(|_| !is_retired) {
+    match watermarks.iter().find_map(|watermark| watermark.excess(&new_watermark)).filter(|_| !is_retired) {
         None => Ok(Some((new_watermark, enrolled))),
         Some(excess) => Err(knows_less(&enrolled, excess, by_kind)),
     }

@@ -4,7 +4,7 @@ use super::guarded::{Guarded, Newest, NotGuarded, read};
 use super::load::public_keys;
 use super::{EthereumError, check_owner, open_certificate};
 use crate::config::SignerConfig;
-use crate::enroll::make_state_dir;
+use crate::enroll::{make_state_dir, report};
 use crate::run::lock_state_dir;
 use crate::watermark::LocalRefusal;
 use crate::watermark::validators::{Journal, KeyNotes, Marks, Opened, Owner, raised};
@@ -82,6 +82,12 @@ pub async fn enroll_ethereum_on(
     if to_enroll.is_empty() {
         return Err(all_enrolled());
     }
+    let enrolling: Vec<KeyId> =
+        to_enroll.iter().filter(|key| !old_marks.contains_key(key)).copied().collect();
+    let report = |pinned| report(&*disk, &config.state_dir, &leader, pinned, enrolling.clone());
+    if known.is_some() {
+        report(pinned.filter(|_| !repin)).await?;
+    }
     let mut answers = read(&leader, &signer, to_enroll).await;
     let Some(cluster) = one_cluster(answers.values().flatten())? else {
         return Err(all_guarded(answers, &keys).err().unwrap_or_else(all_enrolled));
@@ -96,9 +102,10 @@ pub async fn enroll_ethereum_on(
     }
     let (answers, refused) = without_refused(answers, &keys, &old_marks, repin);
     let guarded = all_guarded(answers, &keys)?;
-    let new_mark = |(key, guarded): (&KeyId, &Guarded)| {
-        (*key, old_marks.get(key).map_or(guarded.newest, |known| raised(known, &guarded.newest)))
-    };
+    if known.is_none() {
+        report(Some(cluster)).await?;
+    }
+    let new_mark = |(key, guarded): (&KeyId, &Guarded)| (*key, new_mark(old_marks.get(key), guarded.newest));
     let mut new_marks: Marks = guarded.iter().map(new_mark).collect();
     let enrolled = new_marks.keys().filter(|key| !is_enrolled(key)).count();
     // If the cluster is new, it was not asked about keys without files. So these keys are left out.
@@ -119,6 +126,14 @@ pub async fn enroll_ethereum_on(
     }
     let already = keys.len() - enrolled - refused.len();
     Ok(EnrolledKeys { cluster, genesis_validators_root, enrolled, already, failures, refused })
+}
+
+/// A key with marks learns only signatures from the guard cluster. An operator has stated the rest, and a new restore
+/// must be able to correct it.
+fn new_mark(known: Option<&EthereumRecord>, guard: EthereumRecord) -> EthereumRecord {
+    let block = guard.block.filter(|block| block.signing_root.is_some());
+    let attestation = guard.attestation.filter(|attestation| attestation.signing_root.is_some());
+    known.map_or(guard, |known| raised(known, &EthereumRecord { block, attestation }))
 }
 
 /// What the guard cluster knows of each key, or why the key cannot be used with it.

@@ -48,6 +48,8 @@ use tokio::task::JoinSet;
 pub enum EthereumError {
     #[error(transparent)]
     Start(#[from] StartError),
+    #[error(transparent)]
+    Report(#[from] crate::enroll::ReportError),
     #[error("cannot create the state directory: {0}; make its parent directory first")]
     CreateStateDir(DiskError),
     #[error("[ethereum.https]: {0}")]

@@ -13,7 +13,7 @@ use super::metrics::SignMetrics;
 use crate::key::{Harmless, Key};
 use crate::watermark::LocalRefusal;
 use crate::watermark::validators::{Journal, KeyNotes, Marks, check, with};
-use interlock_chains::ethereum::{HarmlessMessage, Network, SlashableMessage};
+use interlock_chains::ethereum::{AHEAD_MAX_S, HarmlessMessage, Network, SlashableMessage};
 use interlock_client::{Guard, Refusal, unix_seconds};
 use interlock_core::ethereum::{EthereumIntent, EthereumRecord};
 use interlock_core::{Epoch, Intent, KeyId};
@@ -34,8 +34,6 @@ const ANSWER_MARGIN: Duration = Duration::from_millis(50);
 /// If an Ethereum epoch is at most this far above all known epochs, its mark is written while the guard cluster
 /// decides. `approve.rs` gives the reason.
 const NEAR_EPOCHS: u64 = 8;
-/// Messages further in the future are refused, as the specification advises. Signing one excludes all earlier duties.
-const AHEAD_MAX_S: u64 = 6 * 3600;
 /// Bulk requests pause this long while urgent requests run. Then both run side by side for the same time.
 const BULK_PAUSE: Duration = Duration::from_millis(500);
 /// How often a paused thread checks whether the urgent requests have ended.
@@ -199,7 +197,7 @@ fn check_time(network: &Network, asked: &EthereumIntent, now: SystemTime) -> Res
     let start = network.slot_at(now).and_then(|_| network.time_of(epoch_of(network, asked)));
     match start.map(|start| start.saturating_sub(now)) {
         Some(ahead) if ahead > AHEAD_MAX_S => {
-            Err(LocalRefusal::FarAhead { asked: asked.position(), hours: ahead / 3600 })
+            Err(LocalRefusal::FarAhead { asked: asked.position(), minutes: ahead / 60 })
         }
         _ => Ok(()),
     }

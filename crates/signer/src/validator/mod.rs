@@ -197,7 +197,7 @@ pub fn claim_of(last: &LastSigned, public_key: &[u8], chain_id: &str) -> Cometbf
         let message = claimed_message(&ChainId::parse(chain_id).ok()?, &kept.sign_bytes)?;
         (by_key && message.position == position).then_some(message)
     };
-    let signed = proven().unwrap_or(ClaimedMessage { position, content: None, block: None });
+    let signed = proven().unwrap_or(ClaimedMessage { position, content: None, block: None, pending: None });
     // All lower heights are excluded. If the file may be out of date, this height and the next one are excluded too.
     let floor_height = if last.may_be_late { position.height + 1 } else { position.height - 1 };
     CometbftClaim { floor_height, signed: Some(signed) }

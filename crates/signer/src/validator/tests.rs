@@ -74,7 +74,7 @@ fn the_last_message_may_repeat_exactly_when_the_key_itself_proves_it() {
     assert_eq!((claim.floor_height, signed.position, signed.block), (4710, intent.position, intent.block));
     assert_eq!(signed.content.map(|content| content.payload), Some(intent.payload));
 
-    let closed = Some(ClaimedMessage { position: last.position, content: None, block: None });
+    let closed = Some(ClaimedMessage { position: last.position, content: None, block: None, pending: None });
     assert_eq!(claim_of(&last, &[6; 32], CHAIN).signed, closed);
     assert_eq!(claim_of(&last, read.public_key.as_bytes(), "chain-2").signed, closed);
     let late = LastSigned { signature: None, may_be_late: true, ..last };
@@ -165,7 +165,7 @@ fn a_signature_proves_only_its_own_position_and_key() {
     {
         let position = interlock_core::cometbft::Position { height, round, step };
         let claim = claim_of(&LastSigned { position, ..last.clone() }, key.as_bytes(), CHAIN);
-        let signed = Some(ClaimedMessage { position, content: None, block: None });
+        let signed = Some(ClaimedMessage { position, content: None, block: None, pending: None });
         assert_eq!(claim, CometbftClaim { floor_height: height - 1, signed });
     }
     let late = claim_of(&LastSigned { may_be_late: true, ..last }, key.as_bytes(), CHAIN);

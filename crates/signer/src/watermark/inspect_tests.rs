@@ -92,7 +92,12 @@ fn root() -> &'static Path {
 }
 
 fn claim(floor_height: u64, height: Option<u64>) -> Claim {
-    let signed = |height| ClaimedMessage { position: mark(height, 1).position, content: None, block: None };
+    let signed = |height| ClaimedMessage {
+        position: mark(height, 1).position,
+        content: None,
+        block: None,
+        pending: None,
+    };
     Claim::Cometbft(CometbftClaim { floor_height, signed: height.map(signed) })
 }
 

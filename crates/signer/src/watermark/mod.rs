@@ -26,12 +26,13 @@ pub(crate) mod validators;
 pub(crate) use journal::JournalError;
 pub(crate) use renamed::{find_renamed, take_over};
 
+pub(crate) use inspect::read_state_dir;
 pub use inspect::{FoundWatermark, read_watermark, read_watermarks};
 
 use file::{Durable, FORMAT_NEWEST, Marks, RECORD_MAX_BYTES, Record, Votes};
 use interlock_core::cometbft::Position;
 use interlock_core::{ChainId, ClusterId, Digest, KeyId, KeyName, Position as AnyPosition, SignerId};
-use interlock_disk::{Disk, RecordError, RecordFile, read_record as read_record_file};
+use interlock_disk::{Disk, RecordError, RecordFile};
 use minicbor::{Decode, Encode};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -130,10 +131,10 @@ pub(crate) enum LocalRefusal {
     #[error("S7 local watermark: {asked} conflicts with {newest}, which this signer may have signed")]
     Slashable { newest: AnyPosition, asked: AnyPosition },
     #[error(
-        "S7 local watermark: {asked} lies {hours} hours ahead of this machine's clock; if it were signed, the key could not sign before then. Check \
+        "S7 local watermark: {asked} lies {minutes} minutes ahead of this machine's clock; if it were signed, the key could not sign before then. Check \
             the clocks of the beacon node and of this machine"
     )]
-    FarAhead { asked: AnyPosition, hours: u64 },
+    FarAhead { asked: AnyPosition, minutes: u64 },
     #[error(
         "S7 local watermark: cannot write it ({reason}); nothing is signed until you restart this signer"
     )]
@@ -277,7 +278,8 @@ impl Watermark {
     }
 
     /// Pins another cluster, because an operator said that the guard cluster was restored. What this signer signed, or
-    /// may have signed, stays. The record of the new cluster can only raise the watermark (S4).
+    /// may have signed, stays. It learns the newest signature from the new cluster (S4), but no floor: an operator has
+    /// stated that floor, and a new restore must be able to correct it.
     pub(crate) fn repin(
         &mut self,
         name: &KeyName,
@@ -289,8 +291,7 @@ impl Watermark {
         record.may_have_signed_height = Some(self.reach_height());
         record.cluster = new_watermark.cluster;
         record.signer = Some(new_watermark.signer);
-        record.floor_height = record.floor_height.max(new_watermark.floor_height);
-        if let Some(approved) = new_watermark.approved
+        if let Some(approved) = new_watermark.approved.filter(|mark| mark.payload != Mark::NO_PAYLOAD)
             && record.signed.is_none_or(|signed| approved.position > signed.position)
         {
             record.signed = Some(approved);
@@ -472,21 +473,14 @@ pub(crate) struct Summary {
     pub(crate) floor_height: u64,
     /// The newest mark that was signed or may have been signed.
     pub(crate) newest: Option<Mark>,
-    /// The signer that it belongs to. Files of older releases do not have it.
-    pub(crate) signer: Option<SignerId>,
-    /// See [`NewWatermark`].
-    pub(crate) by_kind: bool,
 }
 
 /// Reads a watermark file without writing to it.
 pub(crate) fn read_record(disk: &dyn Disk, path: &Path) -> Result<Summary, WatermarkError> {
-    let unreadable = |reason: String| WatermarkError::Unreadable { path: path.to_owned(), reason };
-    let content =
-        read_record_file(disk, path, FORMAT_NEWEST).map_err(|error| unreadable(error.to_string()))?;
-    let record = Record::decode(&content).map_err(unreadable)?;
+    let record = inspect::read_file(disk, path)?;
     let newest = record.all_marks().max_by_key(|mark| mark.position);
-    let Record { cluster, key, floor_height, signer, votes, .. } = record;
-    Ok(Summary { cluster, key, floor_height, newest, signer, by_kind: votes.is_some() })
+    let Record { cluster, key, floor_height, .. } = record;
+    Ok(Summary { cluster, key, floor_height, newest })
 }
 
 #[cfg(test)]

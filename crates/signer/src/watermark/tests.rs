@@ -448,11 +448,11 @@ fn a_window_that_cannot_be_written_lets_nothing_be_signed() {
 #[test]
 fn a_watermark_says_whose_it_is_once_that_signer_has_started() {
     let disk = enrolled(Some(mark(9, 1)));
-    let says = || read_record(&disk, &path_of(Path::new("/state"), &name())).unwrap();
+    let says = || read_watermark(&disk, &path_of(Path::new("/state"), &name())).unwrap();
     let (alpha, beta) = (SignerId::parse("alpha").unwrap(), SignerId::parse("beta").unwrap());
     assert_eq!(says().signer, Some(alpha));
     open(&disk).belong_to(&name(), &beta, &ChainId::parse("chain-1").unwrap()).unwrap();
-    assert_eq!((says().signer, says().newest), (Some(beta), Some(mark(9, 1))));
+    assert_eq!((says().signer, says().claim.reach_height()), (Some(beta), 9));
 }
 
 /// A baker signs the next block while it still votes for older ones.

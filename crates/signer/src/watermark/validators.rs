@@ -167,10 +167,10 @@ fn encoded<T: Encode<()>>(value: &T) -> Vec<u8> {
 }
 
 /// The content of a journal.
-struct JournalContent {
-    owner: Owner,
-    marks: Marks,
-    noted: KeyNotes,
+pub(crate) struct JournalContent {
+    pub(crate) owner: Owner,
+    pub(crate) marks: Marks,
+    pub(super) noted: KeyNotes,
 }
 
 fn decode(path: &Path, mut records: Records) -> Result<JournalContent, MarksError> {
@@ -198,13 +198,12 @@ fn decode(path: &Path, mut records: Records) -> Result<JournalContent, MarksErro
 
 /// Reads the marks in the state directory of a signer that is stopped, or in a copy of it.
 pub(crate) fn read(disk: &dyn Disk, state_dir: &Path) -> Result<Marks, MarksError> {
-    Ok(read_file(disk, &journal_path(state_dir))?.1)
+    Ok(read_file(disk, &journal_path(state_dir))?.marks)
 }
 
 /// Reads a journal that no signer writes to, or a copy of it. Returns its owner and its marks.
-pub(crate) fn read_file(disk: &dyn Disk, path: &Path) -> Result<(Owner, Marks), MarksError> {
-    let JournalContent { owner, marks, .. } = decode(path, journal::read(disk, path)?)?;
-    Ok((owner, marks))
+pub(crate) fn read_file(disk: &dyn Disk, path: &Path) -> Result<JournalContent, MarksError> {
+    decode(path, journal::read(disk, path)?)
 }
 
 /// The journal of a running signer. Many tasks can write to it at the same time.

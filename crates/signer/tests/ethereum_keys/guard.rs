@@ -116,6 +116,7 @@ impl Operators {
                 expected_version,
                 attestation: reason(),
                 never_in_old_cluster: false,
+                lost_signers: Vec::new(),
             });
         }
     }

@@ -109,7 +109,7 @@ async fn after_a_restore_each_key_is_enrolled_or_refused_by_itself() {
     let watermark = config.state_dir.join("val.watermark");
     assert_eq!(read_watermark(&RealDisk, &watermark).unwrap().cluster, CLUSTER, "it trusts the old one");
 
-    let signed = Some(ClaimedMessage { position: SIGNED, content: None, block: None });
+    let signed = Some(ClaimedMessage { position: SIGNED, content: None, block: None, pending: None });
     let claim = Claim::Cometbft(CometbftClaim { floor_height: 6, signed });
     let action = Action::Import { expected_version: 2, claim, jump_confirmed: false, reason };
     let verdict = rig.guard.shared.apply(&Command { cluster, key: rig.key_id, action });

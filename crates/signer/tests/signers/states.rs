@@ -22,6 +22,7 @@ pub(crate) fn lift_quarantine(guard: &FakeGuard, key: KeyId) {
         expected_version,
         attestation: reason(),
         never_in_old_cluster: false,
+        lost_signers: Vec::new(),
     });
 }
 

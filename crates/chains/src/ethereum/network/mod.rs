@@ -13,6 +13,10 @@ use interlock_core::Digest;
 use serde::Deserialize;
 use std::borrow::Cow;
 
+/// A signer refuses a message whose epoch starts later than this, in seconds: its signature would exclude all earlier
+/// duties. So a restore by the clock must exclude exactly this much. Clients ask at most one slot ahead.
+pub const AHEAD_MAX_S: u64 = 600;
+
 /// An epoch that never comes. In the specification, a fork with this epoch has no date.
 const NEVER: u64 = u64::MAX;
 

@@ -113,10 +113,16 @@ fn change(action: &Action) -> Option<Change> {
             reason,
             jump_confirmed.then(|| "a large jump was confirmed".to_owned()),
         ),
-        Action::LiftQuarantine { attestation, never_in_old_cluster, .. } => {
-            let detail = never_in_old_cluster.then(|| "never in the old cluster".to_owned());
-            signed("quarantine-lifted", attestation, detail)
+        Action::LiftQuarantine { attestation, never_in_old_cluster, lost_signers, .. } => {
+            let never = never_in_old_cluster.then(|| "never in the old cluster".to_owned());
+            let lost = lost_signers.iter().map(|signer| format!("signer {signer} is lost"));
+            let details: Vec<String> = never.into_iter().chain(lost).collect();
+            signed("quarantine-lifted", attestation, (!details.is_empty()).then(|| details.join(", ")))
         }
+        Action::Report { signer, claim: Some(claim) } => unsigned(
+            "history-reported",
+            Some(format!("signer {signer}: up to height {}", claim.reach_height())),
+        ),
         Action::SetPolicy { reason, .. } => signed("policy-set", reason, None),
         Action::SetSigners { reason, signers, .. } => signed("signers-set", reason, names(signers)),
         Action::SetAutomation { paused: Some(_), reason, .. } => signed("automation-paused", reason, None),
@@ -126,7 +132,8 @@ fn change(action: &Action) -> Option<Change> {
         | Action::Release { .. }
         | Action::Handover { .. }
         | Action::Approve { .. }
-        | Action::Reserve { .. } => return None,
+        | Action::Reserve { .. }
+        | Action::Report { claim: None, .. } => return None,
     })
 }
 

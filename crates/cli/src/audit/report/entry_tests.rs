@@ -50,6 +50,7 @@ fn every_change_is_listed_with_its_own_kind_and_author() {
         expected_version,
         attestation: why(),
         never_in_old_cluster,
+        lost_signers: Vec::new(),
     };
     let pause = |paused| Action::SetAutomation { expected_version, paused, reason: why() };
     let signers = ["alpha", "beta"].map(|name| SignerId::parse(name).unwrap()).into();

@@ -63,7 +63,7 @@ impl NetworkArgs {
 
 /// The result for all keys. Programs depend on the JSON names, so they must not change.
 #[derive(Debug, Default, Serialize)]
-struct AllView {
+pub(super) struct AllView {
     /// Number of keys that the command had to process.
     keys: usize,
     changed: usize,
@@ -82,7 +82,7 @@ struct RefusedView {
 }
 
 impl AllView {
-    fn add(&mut self, names: &[String], changes: Changes) {
+    pub(super) fn add(&mut self, names: &[String], changes: Changes) {
         self.keys += names.len();
         for (name, change) in names.iter().zip(changes) {
             match change {
@@ -102,7 +102,7 @@ impl AllView {
     }
 
     /// Shows the result. Returns an error if a key was refused.
-    fn show(self, format: OutputFormat, done: &str) -> Result<(), CliError> {
+    pub(super) fn show(self, format: OutputFormat, done: &str) -> Result<(), CliError> {
         let Self { keys, changed, already, refused, .. } = &self;
         output::note(&format!(
             "{keys} keys: {changed} {done}, {already} unchanged, {} refused",
@@ -135,6 +135,7 @@ pub(crate) async fn add_all(args: &KeyAddAllArgs) -> Result<(), CliError> {
     let history = args.eip3076.as_deref().map(|file| history(file, root)).transpose()?.unwrap_or_default();
     let mut new = claims(args, &history, root, &keys)?;
     let client = connect(&args.operator)?;
+    super::lift_quarantine::check_cluster(&client, args.old_cluster.cluster_id).await?;
     if let Some(network) = Network::of_chain(root) {
         check_clock(client.clock_ahead().await, &network)?;
     }
@@ -199,6 +200,7 @@ fn additions(
         claim: Some(claim_to_wire(&Claim::Ethereum(*claim))),
         never_in_old_cluster: args.old_cluster.never_in_old_cluster,
         covers_old_cluster: args.old_cluster.covers_old_cluster,
+        cluster_id: args.old_cluster.cluster_id.map(|cluster| cluster.0.to_vec()),
         ..v1::AddKeyRequest::default()
     };
     new.iter().map(request).collect()

@@ -6,12 +6,13 @@
 pub(super) mod recent_blocks;
 
 use crate::error::CliError;
+use crate::key::all::AllView;
 use crate::key::args::KeyLiftArgs;
 use crate::key::change::{changed, note_halted_chain, state_after};
 use crate::operator::{argument, connect, read_key, wrong_argument};
 use crate::output;
-use interlock_client::KeyState;
-use interlock_core::Reason;
+use interlock_client::{KeyState, OperatorClient};
+use interlock_core::{ClusterId, Reason, SignerId};
 use interlock_proto::v1;
 use interlock_signer::comet_rpc::CometNode;
 use recent_blocks::{CometAddress, Presence, check_absent};
@@ -20,7 +21,9 @@ use std::ops::RangeInclusive;
 pub(crate) async fn lift_quarantine(args: &KeyLiftArgs) -> Result<(), CliError> {
     let node = check(args)?;
     let client = connect(&args.operator)?;
-    let key = read_key(&client, &args.name).await?;
+    check_cluster(&client, args.cluster_id).await?;
+    let Some(name) = &args.name else { return lift_all(args, &client).await };
+    let key = read_key(&client, name).await?;
     let attestation = match (&node, &args.attestation) {
         (Some((url, node)), _) => {
             let heights = absence(&key, url, node, args.blocks).await?;
@@ -30,17 +33,48 @@ pub(crate) async fn lift_quarantine(args: &KeyLiftArgs) -> Result<(), CliError> 
         }
         (None, Some(attestation)) => attestation.clone(),
         (None, None) if args.never_in_old_cluster => NEVER_IN_OLD_CLUSTER.to_owned(),
-        (None, None) => return Err(wrong_argument("key lift-quarantine", &args.name, NO_PROOF)),
+        (None, None) => return Err(wrong_argument("key lift-quarantine", name, NO_PROOF)),
     };
-    let request = v1::LiftQuarantineRequest {
+    let change = client.lift_quarantine(request(args, &key, attestation)).await?;
+    note_halted_chain(&key);
+    changed(args.output, name, &state_after(&client, name).await, &change)
+}
+
+async fn lift_all(args: &KeyLiftArgs, client: &OperatorClient) -> Result<(), CliError> {
+    let attestation =
+        args.attestation.as_ref().ok_or_else(|| wrong_argument("--all", "", "give --attestation"))?;
+    let mut keys = client.list_keys().await?.keys;
+    keys.retain(|key| matches!(KeyState::of(key), KeyState::Quarantined { .. }));
+    let requests = keys.iter().map(|key| request(args, key, attestation.clone())).collect();
+    let names: Vec<String> = keys.into_iter().map(|key| key.name).collect();
+    let mut all = AllView::default();
+    all.add(&names, client.lift_quarantines(requests).await?);
+    all.show(args.output, "lifted")
+}
+
+fn request(args: &KeyLiftArgs, key: &v1::Key, attestation: String) -> v1::LiftQuarantineRequest {
+    v1::LiftQuarantineRequest {
         key_id: key.key_id.clone(),
         expected_version: key.version,
         attestation,
         never_in_old_cluster: args.never_in_old_cluster,
-    };
-    let change = client.lift_quarantine(request).await?;
-    note_halted_chain(&key);
-    changed(args.output, &args.name, &state_after(&client, &args.name).await, &change)
+        lost_signers: args.lost_signers.clone(),
+        cluster_id: args.cluster_id.map(|cluster| cluster.0.to_vec()),
+    }
+}
+
+/// Refuses a statement that is for another cluster. The approval rules check this too, but a guard node of an older
+/// release ignores the ID.
+pub(super) async fn check_cluster(client: &OperatorClient, named: Option<ClusterId>) -> Result<(), CliError> {
+    let Some(named) = named else { return Ok(()) };
+    let answered = interlock_proto::cluster_id(&client.members().await?.cluster_id)?;
+    if answered == named {
+        return Ok(());
+    }
+    let problem = format!(
+        "this is cluster {answered}. If it was restored since you wrote this command, check that its statements are still true"
+    );
+    Err(wrong_argument("--cluster-id", &named.to_string(), problem))
 }
 
 const NO_PROOF: &str = "give --attestation, --comet-rpc or --never-in-old-cluster";
@@ -51,6 +85,9 @@ const NEVER_IN_OLD_CLUSTER: &str = "it never was in the old cluster";
 fn check(args: &KeyLiftArgs) -> Result<Option<(&str, CometNode)>, CliError> {
     if let Some(text) = &args.attestation {
         argument("--attestation", text, Reason::parse(text))?;
+    }
+    for signer in &args.lost_signers {
+        argument("--lost-signer", signer, SignerId::parse(signer))?;
     }
     let Some(url) = args.comet_rpc.as_deref() else { return Ok(None) };
     let node = CometNode::at(url);

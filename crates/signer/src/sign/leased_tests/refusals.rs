@@ -41,7 +41,7 @@ fn a_refusal_of_the_local_watermark_is_final_unless_its_disk_failed() {
         (LocalRefusal::Below { newest: at, asked: at }, "Below"),
         (LocalRefusal::Conflict { at, recorded: payload, asked: payload }, "Conflict"),
         (LocalRefusal::Slashable { newest: slot, asked: slot }, "Conflict"),
-        (LocalRefusal::FarAhead { asked: slot, hours: 7 }, "FarAhead"),
+        (LocalRefusal::FarAhead { asked: slot, minutes: 7 }, "FarAhead"),
         (LocalRefusal::Failed { reason: String::new() }, "Failed"),
     ] {
         check(refusal.into(), name == "Failed", &["refused_here", name]);

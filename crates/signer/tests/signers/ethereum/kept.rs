@@ -86,8 +86,12 @@ async fn a_signer_that_trusts_a_restored_cluster_keeps_what_it_signed() {
     let epochs = Some(ClaimedEpochs { source_epoch: 399_999, target_epoch: 400_000 });
     let claim = Claim::Ethereum(EthereumClaim { slot: None, epochs });
     let import = Action::Import { expected_version: 2, claim, jump_confirmed: true, reason: reason.clone() };
-    let lift =
-        Action::LiftQuarantine { expected_version: 3, attestation: reason, never_in_old_cluster: false };
+    let lift = Action::LiftQuarantine {
+        expected_version: 3,
+        attestation: reason,
+        never_in_old_cluster: false,
+        lost_signers: Vec::new(),
+    };
     for action in [import, lift] {
         changed(&world.guard, &Command { cluster, key: world.key_id(0), action });
     }

@@ -3,6 +3,7 @@
 mod again;
 mod bakers;
 mod enrollment;
+mod report;
 mod restart;
 mod restore;
 mod start;
@@ -136,8 +137,8 @@ impl World {
         assert!(!verdict.is_denied(), "{verdict:?}");
     }
 
-    fn raise_floor(&self, name: &str, floor: u64) {
-        let (claim, reason) = (Claim::Cometbft(CometbftClaim::floor(floor)), reason());
+    fn raise_floor(&self, name: &str, height: u64) {
+        let (claim, reason) = (floor(height), reason());
         self.change(name, |expected_version| Action::Import {
             expected_version,
             claim,
@@ -169,6 +170,10 @@ fn section(name: &str, place: &str, node: &str) -> KeyConfig {
 
 fn share_of(signer: &str) -> String {
     format!("[store]\nkind = 'share'\nfile = '{signer}.share'\nthreshold = 2")
+}
+
+fn floor(height: u64) -> Claim {
+    Claim::Cometbft(CometbftClaim::floor(height))
 }
 
 fn reason() -> Reason {

@@ -7,7 +7,7 @@ use interlock_client::fake_guard::CLUSTER;
 use interlock_core::{Action, ClusterId, State};
 use interlock_disk::Operation;
 use interlock_disk::sim::{Fault, FaultKind};
-use interlock_signer::{EnrollError, Repinned, Signer, StartError, WatermarkError, repin_on};
+use interlock_signer::{EnrollError, Repinned, ReportError, Signer, StartError, WatermarkError, repin_on};
 use std::sync::Arc;
 
 impl World {
@@ -20,8 +20,9 @@ impl World {
     }
 }
 
+/// Bug: a mistyped height stayed in the signer, so that a new restore could not correct it.
 #[tokio::test]
-async fn every_key_is_pinned_once_and_learns_what_the_new_cluster_knows() {
+async fn every_key_is_pinned_once_and_keeps_its_own_floor() {
     let mut world = World::of_three().await;
     world.enroll().await;
     assert!(matches!(world.repin().await, Err(EnrollError::AlreadyPinned { cluster: CLUSTER })));
@@ -31,7 +32,7 @@ async fn every_key_is_pinned_once_and_learns_what_the_new_cluster_knows() {
     world.raise_floor("two", 25);
     let Repinned { enrolled, refused } = world.repin().await.unwrap();
     assert_eq!((names(&enrolled), refused.len()), (vec!["val", "two", "three"], 0));
-    assert_eq!((world.clusters(), world.durable("two.watermark").0), ([RESTORED; 3], 25));
+    assert_eq!((world.clusters(), world.durable("two.watermark").0), ([RESTORED; 3], 20));
     assert!(matches!(world.repin().await, Err(EnrollError::AlreadyPinned { cluster: RESTORED })));
     world.config.keys.truncate(1);
     assert!(matches!(world.repin().await, Err(EnrollError::Watermark(WatermarkError::Missing { .. }))));
@@ -100,7 +101,7 @@ async fn a_cluster_without_a_leader_is_an_error_of_the_whole_command() {
     world.enroll().await;
     world.rig.guard.set_leader(None);
     tokio::time::pause();
-    assert!(matches!(world.repin().await, Err(EnrollError::Guard { .. })));
+    assert!(matches!(world.repin().await, Err(EnrollError::Report(ReportError::Guard(_)))));
 }
 
 /// A key in any other state can sign again, and then other signers rely on what the cluster knows.

@@ -8,7 +8,7 @@ use crate::input_file::{read_text, wrong};
 use crate::operator::{argument, wrong_argument};
 use crate::signing_history::{CLAIMS_BYTES_MAX, KeyClaim};
 use interlock_chains::document;
-use interlock_chains::ethereum::Network;
+use interlock_chains::ethereum::{AHEAD_MAX_S, Network};
 use interlock_core::key::WINDOW_HEIGHTS_MAX;
 use interlock_core::{ChainIdentity, Digest, KeyName, State};
 use interlock_disk::RealDisk;
@@ -18,8 +18,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::SystemTime;
 
-/// How far the clock of this machine may be behind.
-const CLOCK_MARGIN_SECONDS: u64 = 600;
 /// What a restore adds to the height of a chain.
 const MARGIN_HEIGHTS: u64 = WINDOW_HEIGHTS_MAX + HEAD_MARGIN_HEIGHTS;
 /// Far above any network's configuration.
@@ -65,12 +63,12 @@ impl FloorFlags {
             let unknown = |problem| CliError::ChainHead { url: url.clone(), problem };
             let comet_rpc::Head { chain_id, height } = comet_rpc::head(url).await.map_err(unknown)?;
             let from = format!("{chain_id} is at height {height}, with a margin of {MARGIN_HEIGHTS}");
-            found.push(FloorSource::Head { chain_id, height }, from);
+            found.push(FloorSource::Head { chain_id, height, is_typed: false }, from);
         }
         for text in &self.chain_heights {
             let (chain_id, height) = parse_pair("--chain-height", text)?;
             let from = format!("{chain_id} was stated at height {height}, with a margin of {MARGIN_HEIGHTS}");
-            found.push(FloorSource::Head { chain_id: chain_id.to_owned(), height }, from);
+            found.push(FloorSource::Head { chain_id: chain_id.to_owned(), height, is_typed: true }, from);
         }
         for text in &self.chain_epochs {
             self.epoch(&mut found, text)?;
@@ -106,7 +104,10 @@ impl FloorFlags {
             Network::from_config(&config, genesis_validators_root).map_err(|error| wrong(file, &error))?;
         let slots_per_epoch = network.slots_per_epoch();
         let from = format!("{} is in epoch {epoch} ({FLAG})", network.name());
-        found.push(FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch }, from);
+        found.push(
+            FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch, is_typed: true },
+            from,
+        );
         Ok(())
     }
 }
@@ -118,7 +119,7 @@ fn parse_pair<'a>(flag: &'static str, text: &'a str) -> Result<(&'a str, u64), C
     Ok((name, number.parse().map_err(|_| wrong())?))
 }
 
-/// Adds the present epoch of each built-in network that has keys in this state.
+/// Adds the newest epoch that a signer accepts now, for each built-in network that has keys in this state.
 fn clock(found: &mut Evidence, state: &State, saved_at: Option<u64>, now: u64) -> Result<(), CliError> {
     let root = |chain: &ChainIdentity| match chain {
         ChainIdentity::Ethereum { genesis_validators_root } => Some(*genesis_validators_root),
@@ -135,26 +136,35 @@ fn clock(found: &mut Evidence, state: &State, saved_at: Option<u64>, now: u64) -
         return Err(wrong_argument("--clock", &now.to_string(), problem));
     }
     for network in roots.into_iter().filter_map(Network::of_chain) {
-        let Some(slot) = network.slot_at(now.saturating_add(CLOCK_MARGIN_SECONDS)) else {
+        let Some(slot) = network.slot_at(now.saturating_add(AHEAD_MAX_S)) else {
             let problem = format!("it is before the first slot of {}: set the clock", network.name());
             return Err(wrong_argument("--clock", &now.to_string(), problem));
         };
         let epoch = network.epoch_of(slot);
         let (genesis_validators_root, slots_per_epoch) =
             (network.genesis_validators_root(), network.slots_per_epoch());
-        let from = format!("{} will be in epoch {epoch} in 10 minutes, by the clock", network.name());
-        found.push(FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch }, from);
+        let from = format!(
+            "{} will be in epoch {epoch} in {} minutes, by the clock",
+            network.name(),
+            AHEAD_MAX_S / 60
+        );
+        found.push(
+            FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch, is_typed: false },
+            from,
+        );
     }
     Ok(())
 }
 
 fn add_watermarks(found: &mut Evidence, path: &Path) -> Result<(), CliError> {
     for watermark in read_watermarks(&RealDisk, path).map_err(|error| wrong(path, &error))? {
-        let FoundWatermark { file, key, signer, claim, .. } = watermark;
+        let FoundWatermark { file, key, signer, claim, chain, .. } = watermark;
         let whose = signer.as_ref().map_or_else(|| file.display().to_string(), ToString::to_string);
         let file = file.canonicalize().map_err(|error| wrong(path, &error))?;
-        found
-            .push(FloorSource::Watermark { key, claim, signer, file }, format!("local watermark of {whose}"));
+        found.push(
+            FloorSource::Watermark { key, claim, signer, file, chain },
+            format!("local watermark of {whose}"),
+        );
     }
     Ok(())
 }
@@ -179,5 +189,5 @@ fn add_claims(found: &mut Evidence, file: &Path) -> Result<(), CliError> {
 }
 
 #[cfg(test)]
-#[path = "floors_tests.rs"]
+#[path = "sources_tests.rs"]
 mod tests;

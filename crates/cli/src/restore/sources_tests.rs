@@ -71,7 +71,12 @@ fn a_clock_that_equals_the_backup_or_has_no_backup_to_compare_is_used() {
         let mut found = Evidence::default();
         clock(&mut found, &state(&["gnosis"]), saved_at, now).unwrap();
         let genesis_validators_root = Network::named("gnosis").unwrap().genesis_validators_root();
-        let expected = FloorSource::Epoch { genesis_validators_root, epoch: 1_714_695, slots_per_epoch: 16 };
+        let expected = FloorSource::Epoch {
+            genesis_validators_root,
+            epoch: 1_714_695,
+            slots_per_epoch: 16,
+            is_typed: true,
+        };
         assert_eq!(found.sources, [expected]);
     }
 }
@@ -114,7 +119,7 @@ fn each_flag_alone_is_a_source() {
 #[tokio::test]
 async fn every_stated_height_counts_and_the_clock_only_on_request() {
     assert_eq!(gathered("").await.unwrap(), []);
-    let head = |chain: &str, height| FloorSource::Head { chain_id: chain.to_owned(), height };
+    let head = |chain: &str, height| FloorSource::Head { chain_id: chain.to_owned(), height, is_typed: true };
     let heights = gathered("--chain-height a=7 --chain-height b=9 --chain-height a=8").await.unwrap();
     assert_eq!(heights, [head("a", 7), head("b", 9), head("a", 8)]);
     assert!(gathered("--chain-height a=7 --chain-height b").await.unwrap_err().contains("CHAIN=NUMBER"));
@@ -147,6 +152,7 @@ async fn a_stated_epoch_is_only_for_a_network_that_is_not_built_in() {
         genesis_validators_root: Digest([root; 32]),
         epoch,
         slots_per_epoch: 8,
+        is_typed: true,
     };
     let both = gathered(&line(&format!("{five}=70 --chain-epoch 0x{six}=90"))).await.unwrap();
     assert_eq!(both, [epoch(5, 70), epoch(6, 90)]);

@@ -1,0 +1,90 @@
+//! The state that a restore continues: a backup, or the data of a surviving guard node. All three commands that restore
+//! read it, gather their sources and create the cluster here.
+
+use super::sources::Evidence;
+use super::survey::Survey;
+use crate::backup::args::FloorFlags;
+use crate::error::CliError;
+use interlock_core::State;
+use interlock_disk::RealDisk;
+use interlock_node::{Backup, NodeConfig, RestoreError, Restored, Survivor};
+use serde::Serialize;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+pub(crate) struct Origin {
+    pub(super) state: State,
+    pub(super) view: OriginView,
+    /// When the state was written. `None`: unknown.
+    written_at: Option<SystemTime>,
+}
+
+/// Programs rely on the JSON names.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct OriginView {
+    /// `backup` or `survivor`.
+    pub(super) kind: &'static str,
+    pub(super) cluster_id: String,
+    /// The newest log entry that it contains.
+    pub(super) log_index: Option<u64>,
+    /// Only for a backup.
+    pub(super) saved_at_unix_seconds: Option<u64>,
+    /// Why the data of the survivor may be wrong.
+    pub(super) doubt: Option<String>,
+}
+
+impl Origin {
+    pub(crate) fn backup(file: &Path) -> Result<Self, CliError> {
+        let Backup { label, state } =
+            Backup::read(&RealDisk, file).map_err(|error| CliError::backup(file, error))?;
+        let view = OriginView {
+            kind: "backup",
+            cluster_id: label.cluster.to_string(),
+            log_index: label.applied.map(|at| at.log_index),
+            saved_at_unix_seconds: Some(label.saved_at_unix_seconds),
+            doubt: None,
+        };
+        let written_at = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(label.saved_at_unix_seconds));
+        Ok(Self { state, view, written_at })
+    }
+
+    /// `directory` is where the survivor was read.
+    pub(crate) fn survivor(survivor: Survivor, directory: &Path) -> Self {
+        let view = OriginView {
+            kind: "survivor",
+            cluster_id: survivor.identity.cluster_id.to_string(),
+            log_index: survivor.last.map(|last| last.index),
+            saved_at_unix_seconds: None,
+            doubt: survivor.doubt,
+        };
+        let files = std::fs::read_dir(directory.join("log")).into_iter().flatten();
+        let written_at = files.filter_map(|file| file.ok()?.metadata().ok()?.modified().ok()).max();
+        Self { state: survivor.state, view, written_at }
+    }
+
+    /// Reads the sources that the operator names, and says what they show. Creates nothing.
+    pub(super) async fn survey(&self, flags: &FloorFlags) -> Result<(Evidence, Survey), CliError> {
+        let evidence = flags.gather(&self.state, self.view.saved_at_unix_seconds).await?;
+        if !flags.confirm_jump {
+            let age = self.written_at.and_then(|written_at| written_at.elapsed().ok()).unwrap_or_default();
+            interlock_node::check_jumps(&self.state, &evidence.sources, age.as_secs())
+                .map_err(RestoreError::from)?;
+        }
+        let survey = Survey::of(&self.state, &evidence)?;
+        Ok((evidence, survey))
+    }
+
+    /// The restore for scripts: it asks no question, and shows one line for each key.
+    pub(crate) async fn restore(
+        &self,
+        config: &NodeConfig,
+        flags: &FloorFlags,
+        reason: &str,
+    ) -> Result<Restored, CliError> {
+        let (evidence, survey) = self.survey(flags).await?;
+        survey.require_covered()?;
+        let restored = interlock_node::restore(config, &self.state, &evidence.sources, reason)?;
+        super::report_restored(&restored, &survey);
+        Ok(restored)
+    }
+}

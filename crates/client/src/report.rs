@@ -1,0 +1,79 @@
+//! Tells a restored guard cluster what a signer may have signed in an old one.
+
+use crate::guard::GetKeyError;
+use crate::leader::{CallLimits, CallOutcome, LeaderClient, Repeat};
+use interlock_core::{Claim, ClusterId, KeyId};
+use interlock_proto::v1::guard_client::GuardClient as Rpc;
+use interlock_proto::{CHANGES_MAX, report_to_wire, v1};
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::Instant;
+use tonic::Code;
+
+/// Time limit of one call.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The ID of the guard cluster, if it was restored and takes reports. A cluster of an older release takes none.
+///
+/// # Errors
+/// If the guard cluster does not answer.
+pub async fn takes_reports(leader: &LeaderClient) -> Result<Option<ClusterId>, GetKeyError> {
+    let answer = call(leader, v1::ReportRequest::default(), Duration::from_secs(2)).await?;
+    Ok(answer.takes_reports.then(|| interlock_proto::cluster_id(&answer.cluster_id)).transpose()?)
+}
+
+/// Reports all watermarks that this signer has from old clusters. `None` says that it has none of that key. Returns
+/// the refusals. If there is one, the guard cluster continues to wait for this signer.
+///
+/// # Errors
+/// If some reports have no outcome. It is harmless to report them again.
+pub async fn report(
+    leader: &LeaderClient,
+    cluster: ClusterId,
+    watermarks: &BTreeMap<KeyId, Option<Claim>>,
+) -> Result<Vec<String>, GetKeyError> {
+    let send = async |keys: &[v1::KeyReport]| {
+        let request = v1::ReportRequest {
+            cluster_id: cluster.0.to_vec(),
+            keys: keys.to_vec(),
+            finished: keys.is_empty(),
+        };
+        let answer = call(leader, request, Duration::from_secs(6)).await?;
+        if answer.takes_reports {
+            return Ok(answer.refusals);
+        }
+        let message = format!("not all guard nodes are of cluster {cluster}: check the [[guard]] addresses");
+        Err(GetKeyError::Refused { message, is_key_missing: false })
+    };
+    let keys: Vec<_> = watermarks.iter().map(|(key, claim)| report_to_wire(*key, claim.as_ref())).collect();
+    let mut refusals = Vec::new();
+    for chunk in keys.chunks(CHANGES_MAX) {
+        refusals.extend(send(chunk).await?);
+    }
+    if refusals.is_empty() { send(&[]).await } else { Ok(refusals) }
+}
+
+async fn call(
+    leader: &LeaderClient,
+    request: v1::ReportRequest,
+    attempt_timeout: Duration,
+) -> Result<v1::ReportResponse, GetKeyError> {
+    let limits =
+        CallLimits { deadline: Instant::now() + CALL_TIMEOUT, attempt_timeout, repeat: Repeat::Always };
+    let call = |channel| {
+        let request = request.clone();
+        async move { Rpc::new(channel).report(request).await }
+    };
+    match leader.call(limits, call).await {
+        CallOutcome::Answered { answer, .. } => Ok(answer),
+        CallOutcome::NotCommitted { message } | CallOutcome::Unknown { message } => {
+            Err(GetKeyError::Unavailable { message })
+        }
+        CallOutcome::Rejected { status, .. } if status.code() == Code::Unimplemented => {
+            Ok(v1::ReportResponse::default())
+        }
+        CallOutcome::Rejected { status, .. } => {
+            Err(GetKeyError::Refused { message: status.message().to_owned(), is_key_missing: false })
+        }
+    }
+}

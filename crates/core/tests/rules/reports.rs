@@ -1,0 +1,212 @@
+//! R39 under rule version 7: what the report of a signer changes, and what a quarantine waits for. The property over
+//! whole sequences of restores is in `crates/node/src/restore`.
+
+use crate::build::{COMETBFT, GENERIC, Machine, add_key, holder, intent, key_id, reason, signer};
+use interlock_core::book::Findings;
+use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step, Timestamp};
+use interlock_core::command::{AddKey, OldCluster};
+use interlock_core::{
+    Action, Claim, ClusterId, Command, Denial, Intent, KeyId, KeyRecord, Policy, Rule, StateName, Verdict,
+};
+
+const RESTORED: ClusterId = ClusterId([8; 16]);
+const LATE: u8 = 4;
+const ALPHA: u8 = 0;
+const BETA: u8 = 1;
+const GAMMA: u8 = 2;
+
+/// A restored cluster with one key of alpha and beta. A CometBFT key has the floor 100.
+struct Restored {
+    machine: Machine,
+    key: u8,
+}
+
+impl Restored {
+    fn with(key: u8) -> Self {
+        let mut machine = Machine::new();
+        machine.apply(&add_key(key, Policy::default()).into_command(machine.state.cluster()));
+        machine.import(key, floor(100));
+        machine.state = machine.state.restored_with(RESTORED, &reason("lost"), Findings::default());
+        Self { machine, key }
+    }
+
+    fn record(&self) -> &KeyRecord {
+        self.machine.state.key(key_id(self.key)).unwrap()
+    }
+
+    fn act(&mut self, action: Action) -> Verdict {
+        self.machine.apply(&Command { cluster: RESTORED, key: key_id(self.key), action })
+    }
+
+    fn report(&mut self, by: u8, claim: Claim) -> Verdict {
+        self.act(Action::Report { signer: signer(by), claim: Some(claim) })
+    }
+
+    fn finish(&mut self, by: u8) {
+        let action = Action::Report { signer: signer(by), claim: None };
+        self.machine.apply(&Command { cluster: RESTORED, key: KeyId::of_cluster(RESTORED), action });
+    }
+
+    fn lift(&mut self, lost: &[u8]) -> Result<(), Denial> {
+        let (expected_version, attestation) = (self.record().version, reason("fenced"));
+        let lost_signers = lost.iter().copied().map(signer).collect();
+        match self.act(Action::LiftQuarantine {
+            expected_version,
+            attestation,
+            never_in_old_cluster: false,
+            lost_signers,
+        }) {
+            Verdict::Denied(denial) => Err(denial),
+            _ => Ok(()),
+        }
+    }
+
+    fn awaited(&mut self) -> Vec<String> {
+        let Err(Denial::ReportsMissing { signers, .. }) = self.lift(&[]) else {
+            panic!("it waits for no signer")
+        };
+        signers.iter().map(ToString::to_string).collect()
+    }
+
+    fn add_late(&mut self, stated: OldCluster) -> Verdict {
+        self.key = LATE;
+        self.act(Action::AddKey(AddKey { old_cluster: Some(stated), ..add_key(LATE, Policy::default()) }))
+    }
+
+    /// Asks for the prevote at height 120 for this block, at this time.
+    fn prevote(&mut self, block: u8, seconds: i64) -> Verdict {
+        self.act(Action::Acquire { holder: holder(BETA, 1), expected_epoch: self.record().epoch });
+        let intent = Intent::Cometbft(intent(PREVOTE, block, seconds, "node"));
+        self.act(Action::Approve { holder: holder(BETA, 1), epoch: self.record().epoch, intent })
+    }
+}
+
+const PREVOTE: Position = Position { height: 120, round: 0, step: Step::Prevote };
+
+fn floor(height: u64) -> Claim {
+    Claim::Cometbft(CometbftClaim::floor(height))
+}
+
+fn pending(block: u8) -> Claim {
+    let pending = Some(intent(PREVOTE, block, 0, "node").payload);
+    Claim::Cometbft(CometbftClaim {
+        floor_height: 0,
+        signed: Some(ClaimedMessage { pending, ..ClaimedMessage::at(PREVOTE) }),
+    })
+}
+
+#[test]
+fn a_quarantine_waits_for_each_signer_that_the_key_had_or_has() {
+    let mut world = Restored::with(COMETBFT);
+    let (expected_version, signers) = (world.record().version, vec![signer(ALPHA), signer(GAMMA)]);
+    world.act(Action::SetSigners { expected_version, signers, reason: reason("") });
+    assert_eq!(world.awaited(), ["alpha", "beta", "gamma"]);
+    world.report(ALPHA, floor(90));
+    world.finish(GAMMA);
+    assert_eq!(world.awaited(), ["beta"]);
+    world.lift(&[BETA]).unwrap();
+    assert_eq!(world.record().state.name(), StateName::Active);
+    Restored::with(GENERIC).lift(&[]).unwrap();
+}
+
+#[test]
+fn a_report_above_the_record_needs_all_watermarks_or_a_new_statement() {
+    for is_beta_lost in [false, true] {
+        let mut world = Restored::with(COMETBFT);
+        world.report(ALPHA, floor(200));
+        assert!(matches!(world.lift(&[BETA]), Err(Denial::OldHistoryMissing { above: 200, .. })));
+        if is_beta_lost {
+            // An enrollment with an empty directory shows no more than the word of the operator.
+            world.act(Action::Report { signer: signer(BETA), claim: None });
+            world.lift(&[]).unwrap_err();
+            let expected_version = world.record().version;
+            world.act(Action::Import {
+                expected_version,
+                claim: floor(300),
+                jump_confirmed: false,
+                reason: reason(""),
+            });
+        } else {
+            world.report(BETA, floor(150));
+        }
+        world.lift(&[]).unwrap();
+    }
+}
+
+#[test]
+fn a_lost_signer_that_returns_with_more_stops_the_key_again() {
+    let mut world = Restored::with(COMETBFT);
+    world.lift(&[ALPHA, BETA]).unwrap();
+    assert!(matches!(world.report(ALPHA, floor(100)), Verdict::AlreadyDone { .. }));
+    world.report(BETA, floor(101));
+    assert_eq!((world.record().state.name(), world.record().reach_height()), (StateName::Quarantined, 101));
+}
+
+#[test]
+fn a_signer_raises_only_its_own_keys_and_within_the_limit_of_a_jump() {
+    let mut world = Restored::with(COMETBFT);
+    assert_eq!(world.report(ALPHA, floor(10_101)).rule(), Rule::JumpBounded);
+    world.report(GAMMA, floor(500));
+    world.finish(GAMMA);
+    assert_eq!(world.record().reach_height(), 100);
+    assert_eq!(world.awaited(), ["alpha", "beta", "gamma"]);
+    world.lift(&[ALPHA, BETA, GAMMA]).unwrap();
+    world.report(GAMMA, floor(500));
+    assert_eq!((world.record().state.name(), world.record().reach_height()), (StateName::Active, 100));
+}
+
+#[test]
+fn the_pending_vote_is_approved_once_and_then_repeats_with_that_time() {
+    let mut world = Restored::with(COMETBFT);
+    world.report(ALPHA, pending(1));
+    world.report(BETA, pending(1));
+    world.lift(&[]).unwrap();
+    assert_eq!(world.prevote(2, 5).rule(), Rule::NoConflict);
+    assert_eq!(world.prevote(1, 6).rule(), Rule::Advance);
+    world.report(ALPHA, pending(1));
+    let Verdict::Approved(again) = world.prevote(1, 7) else {
+        panic!("a late copy of a report ended the repeat")
+    };
+    assert_eq!(again.timestamp, Some(Timestamp { seconds: 6, nanos: 0 }));
+}
+
+#[test]
+fn the_pending_vote_is_refused_if_another_source_may_have_signed_there() {
+    for other in [pending(2), floor(120)] {
+        let mut joined = pending(1);
+        joined.join(&other);
+        for reports in [[pending(1), other.clone()], [other.clone(), pending(1)], [joined, floor(0)]] {
+            let mut world = Restored::with(COMETBFT);
+            for (by, claim) in (0..).zip(reports) {
+                world.report(by, claim);
+            }
+            world.lift(&[]).unwrap();
+            assert!([1, 2].into_iter().all(|block| world.prevote(block, 5).rule() == Rule::AboveFloor));
+        }
+    }
+}
+
+#[test]
+fn a_key_is_new_if_the_statement_names_the_cluster_or_its_signers_confirm_it() {
+    let mut named = Restored::with(COMETBFT);
+    named.add_late(OldCluster::NeverNamed);
+    assert_eq!(named.record().state.name(), StateName::Active);
+
+    for (claim, state) in [(None, StateName::Active), (Some(floor(0)), StateName::Quarantined)] {
+        let mut world = Restored::with(COMETBFT);
+        world.finish(ALPHA);
+        world.add_late(OldCluster::Never);
+        assert!(matches!(world.add_late(OldCluster::Never), Verdict::AlreadyDone { .. }));
+        assert_eq!(world.record().state.name(), StateName::Quarantined);
+        world.act(Action::Report { signer: signer(BETA), claim });
+        assert_eq!(world.record().state.name(), state);
+    }
+
+    let mut seen = Restored::with(COMETBFT);
+    seen.key = LATE;
+    seen.report(ALPHA, floor(50));
+    assert!(matches!(
+        seen.add_late(OldCluster::NeverNamed),
+        Verdict::Denied(Denial::SeenInOldCluster { .. })
+    ));
+}

@@ -1,0 +1,78 @@
+//! Each statement is checked against all other sources.
+
+use super::tests::{cometbft, state};
+use super::*;
+use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step};
+use interlock_core::{ChainIdentity, Claim};
+
+fn head(height: u64, is_typed: bool) -> FloorSource {
+    FloorSource::Head { chain_id: "a".to_owned(), height, is_typed }
+}
+
+fn by_hand(height: u64) -> FloorSource {
+    let claim = Claim::Cometbft(CometbftClaim::floor(height));
+    FloorSource::Claim { key: "val".parse().unwrap(), claim, origin: ClaimOrigin::ByHand }
+}
+
+/// The watermark of alpha on chain `a`.
+fn watermark(key: KeyId, floor_height: u64, signed: Option<u64>) -> FloorSource {
+    let signed = signed.map(|height| ClaimedMessage::at(Position { height, round: 0, step: Step::Prevote }));
+    let (claim, chain) = (
+        Claim::Cometbft(CometbftClaim { floor_height, signed }),
+        "a".parse().ok().map(ChainIdentity::Cometbft),
+    );
+    FloorSource::Watermark { key, claim, signer: "alpha".parse().ok(), file: "file".into(), chain }
+}
+
+#[test]
+fn a_statement_below_any_signature_on_its_chain_covers_nothing() {
+    let add = cometbft("val", "a");
+    let (key, state) = (add.key, state(&[add]));
+    let restore = |sources: [FloorSource; 2]| restored_record(&state, ClusterId([2; 16]), &sources, "lost");
+    let signed = || watermark(key, 100, Some(500));
+    let error = restore([signed(), head(110, true)]).unwrap_err().to_string();
+    assert!(
+        error.contains("key val signed at height 500, according to the local watermark of alpha"),
+        "{error}"
+    );
+    restore([signed(), head(497, false)]).unwrap_err();
+    restore([signed(), head(498, false)]).unwrap();
+    restore([signed(), by_hand(499)]).unwrap_err();
+    restore([signed(), by_hand(500)]).unwrap();
+    // A key that the state does not have, and an open window, of which the file has only the end.
+    restore([watermark(KeyId([9; 32]), 0, Some(500)), head(110, true)]).unwrap_err();
+    restore([watermark(key, 508, None), head(110, true)]).unwrap_err();
+    restore([watermark(key, 508, None), head(500, true)]).unwrap();
+}
+
+#[test]
+fn a_typed_height_may_grow_with_the_age_of_the_state_and_with_other_sources() {
+    let add = cometbft("val", "a");
+    let (key, state) = (add.key, state(&[add]));
+    let is_accepted =
+        |sources: &[FloorSource], age_seconds| check_jumps(&state, sources, age_seconds).is_ok();
+    assert!(is_accepted(&[by_hand(10_700)], 60) && !is_accepted(&[by_hand(10_701)], 60));
+    assert!(is_accepted(&[head(900_000, true)], 90_000) && !is_accepted(&[head(900_000, true)], 60));
+    assert!(is_accepted(&[head(900_000, false)], 0));
+    assert!(is_accepted(&[head(900_000, true), watermark(key, 100, Some(899_000))], 0));
+}
+
+/// Bug: such a key could be lifted, although it signs elsewhere.
+#[test]
+fn a_key_that_a_newer_export_shows_as_stopped_is_stopped_again() {
+    let state = state(&[cometbft("val", "a")]);
+    let restored = |exported, log_index| {
+        let origin = ClaimOrigin::Export { cluster: state.cluster(), log_index, state: exported };
+        let export = FloorSource::Claim {
+            key: "val".parse().unwrap(),
+            claim: Claim::Cometbft(CometbftClaim::floor(150)),
+            origin,
+        };
+        let restored =
+            restored_record(&state, ClusterId([2; 16]), &[export, head(200, true)], "lost").unwrap();
+        restored.keys().map(|(_, record)| record.state.to_string()).collect::<String>()
+    };
+    assert_eq!(restored(StateName::Retired, 2), "retired (lost)");
+    assert_eq!(restored(StateName::Frozen, 2), "quarantined (lost) and frozen (lost)");
+    assert_eq!(restored(StateName::Frozen, 1), "quarantined (lost)");
+}

@@ -1,0 +1,122 @@
+//! The sources of a restore, and the reasons why one may not show how far a key signed.
+
+use interlock_core::{ChainIdentity, Claim, ClusterId, Digest, KeyId, KeyName, SignerId, StateName};
+use std::path::PathBuf;
+
+/// A floor from the newest height of a chain also excludes the largest reserved window, and this many heights more. The
+/// chain may grow by this much between the look at its height and the fencing of the last old signer.
+pub const HEAD_MARGIN_HEIGHTS: u64 = 16;
+/// The same margin for Ethereum, in epochs above the present one.
+pub const EPOCH_MARGIN: u64 = 1;
+
+/// A source that shows what keys may have signed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum FloorSource {
+    /// A signing history of one key.
+    Claim { key: KeyName, claim: Claim, origin: ClaimOrigin },
+    /// The local watermark of one signer.
+    Watermark {
+        key: KeyId,
+        claim: Claim,
+        /// The signer that wrote the watermark. Files of older releases do not contain it.
+        signer: Option<SignerId>,
+        /// The file, with all links resolved. So one file is never counted twice.
+        file: PathBuf,
+        /// The chain of the key, if the file names it.
+        chain: Option<ChainIdentity>,
+    },
+    /// The newest height of a chain other than Ethereum, looked up after the loss.
+    Head {
+        chain_id: String,
+        /// Its newest height or level. For generic chains: the first number of the position.
+        height: u64,
+        /// An operator typed the height. Otherwise, a node of the chain reported it.
+        is_typed: bool,
+    },
+    /// The present epoch of an Ethereum network.
+    Epoch {
+        /// The network.
+        genesis_validators_root: Digest,
+        epoch: u64,
+        slots_per_epoch: u64,
+        /// An operator typed the epoch. Otherwise, it is from the clock.
+        is_typed: bool,
+    },
+    /// An estimate for every key: it signed at most this many heights after the record was saved. It covers no key. If
+    /// a key was idle, its record is below the position of its chain, and the record does not show by how much.
+    Bump { heights: u64 },
+}
+
+/// Where a signing history comes from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ClaimOrigin {
+    /// An operator looked up the position after the loss.
+    ByHand,
+    /// `interlock key export`.
+    Export {
+        /// The cluster that exported it.
+        cluster: ClusterId,
+        /// The exported state is the one after this log entry.
+        log_index: u64,
+        /// State of the key in the export.
+        state: StateName,
+    },
+    /// Unknown. An export of an older release does not name its origin, and it was made before the loss.
+    Unknown,
+}
+
+/// Why a source does not cover a key.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum Doubt {
+    /// See [`FloorSource::Bump`].
+    #[error(
+        "--bump-heights counts from the record of the key, which can be far below the chain: it does not cover this key"
+    )]
+    FromRecord,
+    /// See [`ClaimOrigin::Unknown`].
+    #[error(
+        "the signing history does not say when it was written, and an export from before the loss misses later signatures. If you looked up \
+            the position after the loss, add \"by_hand\": true to its line"
+    )]
+    Undated,
+    /// The key could still sign after the export.
+    #[error(
+        "the signing history was exported at log index {log_index}, when the key was {state}, and nothing shows that it signed nothing later. \
+            If you looked up the position after the loss, add \"by_hand\": true to its line"
+    )]
+    MayHaveGoneOn { log_index: u64, state: StateName },
+    /// The export is from a cluster that this record does not continue.
+    #[error("the signing history is from cluster {0}, not from the cluster that is restored")]
+    OtherCluster(ClusterId),
+    /// The history is not above the record, so it proves nothing about later signatures.
+    #[error("the signing history is not above the known position, so it says nothing about later signatures")]
+    RaisesNothing,
+    /// A chain cannot be below what was signed on it, so the given position is wrong.
+    #[error(
+        "the key signed above this position of the chain: the chain node is behind, the height is too old, or the clock is slow"
+    )]
+    ChainBelow,
+    /// Another source knows of a higher signature, so this statement is wrong.
+    #[error(
+        "this is wrong: key {key} signed at {signed}, according to {witness}. Look up the position again"
+    )]
+    Disproved {
+        /// Its name. The ID, if the restored state does not have the key.
+        key: String,
+        signed: String,
+        witness: String,
+    },
+    /// Watermarks of some signers are missing. Those signers may have signed more.
+    #[error("the local watermarks of {found} of {signers} signers were given: it takes all")]
+    SignersMissing {
+        /// Number of signers whose watermarks were given.
+        found: usize,
+        /// Number of signers that may have signed with the key.
+        signers: usize,
+    },
+    /// The watermarks are older than the record. The cluster had approved more before the record was saved.
+    #[error(
+        "the local watermarks are older than this state: copy them again from the state directories of the stopped signers"
+    )]
+    OldWatermarks,
+}

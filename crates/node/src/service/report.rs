@@ -1,0 +1,34 @@
+//! Takes the reports of a signer after a restore. The approval rules decide what they change (R39).
+
+use crate::service::Shared;
+use crate::service::answer::{malformed, no_verdict};
+use interlock_core::{SignerId, Verdict};
+use interlock_proto::{CHANGES_MAX, reports_from_wire, v1};
+use tonic::Status;
+
+/// Answers only if every report has an outcome. Otherwise the signer repeats the call, which is harmless.
+pub(super) async fn serve(
+    shared: &Shared,
+    signer: &SignerId,
+    request: &v1::ReportRequest,
+) -> Result<v1::ReportResponse, Status> {
+    let count = request.keys.len();
+    if count > CHANGES_MAX || (count > 0 && request.finished) {
+        return Err(Status::invalid_argument(format!(
+            "{count} keys: give at most {CHANGES_MAX}, and set `finished` in a later call without keys"
+        )));
+    }
+    let commands = reports_from_wire(signer, request).map_err(|error| malformed(&error))?;
+    shared.linearizable().await?;
+    let takes_reports = shared.state.read(|applied| applied.state.book().takes_reports());
+    let mut refusals = Vec::new();
+    if takes_reports && !commands.is_empty() {
+        let keys: Vec<_> = commands.iter().map(|command| command.key).collect();
+        for (key, verdict) in keys.into_iter().zip(shared.proposer.propose_each(commands).await) {
+            if let Verdict::Denied(denial) = verdict.map_err(no_verdict)? {
+                refusals.push(format!("key {key}: {denial}"));
+            }
+        }
+    }
+    Ok(v1::ReportResponse { cluster_id: shared.local.cluster.0.to_vec(), takes_reports, refusals })
+}

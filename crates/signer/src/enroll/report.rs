@@ -1,0 +1,54 @@
+//! Each enrollment in a restored guard cluster reports all local watermarks from old clusters (R39).
+//!
+//! The report has the whole state directory, also keys that are no longer configured. So the guard cluster knows
+//! afterwards that this signer has nothing more.
+
+use crate::watermark::{WatermarkError, read_state_dir};
+use interlock_client::{GetKeyError, LeaderClient, takes_reports};
+use interlock_core::{Claim, ClusterId, KeyId};
+use interlock_disk::Disk;
+use std::collections::BTreeMap;
+use std::path::Path;
+
+/// Most refusals that the log shows.
+const REFUSALS_SHOWN: usize = 10;
+
+/// Why the guard cluster does not have the whole report.
+#[derive(Debug, thiserror::Error)]
+pub enum ReportError {
+    #[error(transparent)]
+    Guard(#[from] GetKeyError),
+    #[error("cannot report to the restored guard cluster: {0}; repair the file, or move it away")]
+    Unreadable(#[from] WatermarkError),
+}
+
+/// Reports, if the guard cluster takes reports. If `pinned` is given, only this cluster gets them. `enrolling` are the
+/// keys that get their first watermark here.
+pub(crate) async fn report(
+    disk: &dyn Disk,
+    state_dir: &Path,
+    leader: &LeaderClient,
+    pinned: Option<ClusterId>,
+    enrolling: Vec<KeyId>,
+) -> Result<(), ReportError> {
+    let cluster = takes_reports(leader).await?;
+    let Some(cluster) = cluster.filter(|cluster| pinned.is_none_or(|pinned| pinned == *cluster)) else {
+        return Ok(());
+    };
+    let mut watermarks: BTreeMap<KeyId, Option<Claim>> =
+        enrolling.into_iter().map(|key| (key, None)).collect();
+    for found in read_state_dir(disk, state_dir)? {
+        if found.cluster != cluster || found.is_left_out {
+            let known = watermarks.entry(found.key).or_default();
+            known.get_or_insert_with(|| found.claim.clone()).join(&found.claim);
+        }
+    }
+    let refusals = interlock_client::report(leader, cluster, &watermarks).await?;
+    for refusal in refusals.iter().take(REFUSALS_SHOWN) {
+        tracing::warn!(
+            of = refusals.len(),
+            "report refused; the guard cluster still waits for this signer: {refusal}"
+        );
+    }
+    Ok(())
+}

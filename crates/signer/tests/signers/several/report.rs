@@ -1,0 +1,102 @@
+//! An enrollment in a restored guard cluster reports the whole state directory.
+
+use super::{RESTORED, World, names, reason};
+use crate::rig::prevote;
+use interlock_core::book::Findings;
+use interlock_core::{Action, Command, Denial, State, Verdict};
+use interlock_signer::EnrollError;
+
+impl World {
+    fn restore_with_reports(&self, backup: &State) {
+        self.rig.guard.shared.inner().state = backup.restored_with(RESTORED, &reason(), Findings::default());
+    }
+
+    fn lift(&self, name: &str) -> Verdict {
+        let (key, attestation) = (self.id(name), reason());
+        let expected_version = self.backup().key(key).unwrap().version;
+        let action = Action::LiftQuarantine {
+            expected_version,
+            attestation,
+            never_in_old_cluster: false,
+            lost_signers: Vec::new(),
+        };
+        self.rig.guard.shared.apply(&Command { cluster: RESTORED, key, action })
+    }
+
+    fn reach_height(&self, name: &str) -> u64 {
+        let key = self.id(name);
+        self.backup().key(key).unwrap().reach_height()
+    }
+}
+
+/// Bug: the new cluster learned the position without its payload, so a chain that waited for this vote never continued.
+#[tokio::test]
+async fn the_newest_vote_can_be_signed_again_and_no_other_one() {
+    let mut world = World::new().await;
+    let (mut node, backup) = (world.node(0).await, world.backup());
+    world.enroll().await;
+    let signer = world.start(&["val"]).await;
+    node.accept().await;
+    node.vote(prevote(7, 1)).await.unwrap();
+    signer.shutdown().await;
+
+    world.restore_with_reports(&backup);
+    assert!(matches!(world.lift("val"), Verdict::Denied(Denial::ReportsMissing { .. })));
+    assert_eq!(names(&world.repin().await.unwrap().enrolled), ["val"]);
+    let action = Action::Report { signer: "beta".parse().unwrap(), claim: Some(super::floor(4)) };
+    world.rig.guard.shared.apply(&Command { cluster: RESTORED, key: world.id("val"), action });
+    assert!(!world.lift("val").is_denied());
+    let _signer = world.start(&["val"]).await;
+    node.accept().await;
+    node.vote(prevote(7, 2)).await.unwrap_err();
+    node.vote(prevote(7, 1)).await.unwrap();
+}
+
+/// Bug: the watermark of a share was neither read nor pinned.
+#[tokio::test]
+async fn shares_and_keys_without_a_section_are_reported_too() {
+    let mut world = World::of_three().await;
+    let three = world.config.keys.pop().unwrap();
+    world.enroll().await;
+    world.add_split();
+    let backup = world.backup();
+    world.raise_floor("three", 35);
+    world.config.keys.push(three);
+    world.enroll().await;
+    world.config.keys.pop();
+    interlock_disk::Disk::remove(&world.disk, std::path::Path::new("/state/hub.share-watermark")).unwrap();
+    world.raise_floor("hub", 40);
+    world.enroll().await;
+
+    world.restore_with_reports(&backup);
+    assert_eq!(names(&world.repin().await.unwrap().enrolled), ["val", "two", "hub"]);
+    assert_eq!((world.reach_height("three"), world.reach_height("hub")), (35, 40));
+    let share =
+        interlock_signer::read_watermark(&world.disk, std::path::Path::new("/state/hub.share-watermark"));
+    assert_eq!(share.unwrap().cluster, RESTORED);
+    assert!(!world.lift("three").is_denied());
+}
+
+#[tokio::test]
+async fn a_key_whose_report_is_refused_stays_quarantined_and_unpinned() {
+    let world = World::of_three().await;
+    let backup = world.backup();
+    world.raise_floor("two", 9_000);
+    world.raise_floor("two", 18_000);
+    world.enroll().await;
+    world.restore_with_reports(&backup);
+    let refused = world.repin().await.unwrap().refused;
+    assert!(matches!(&refused[..], [EnrollError::KnowsLess { .. }]), "{refused:?}");
+    assert!(matches!(world.lift("two"), Verdict::Denied(Denial::ReportsMissing { .. })));
+}
+
+#[tokio::test]
+async fn a_first_enrollment_reports_that_the_signer_has_nothing() {
+    let mut world = World::of_three().await;
+    world.config.keys.pop();
+    world.restore_with_reports(&world.backup());
+    world.repin().await.unwrap_err();
+    assert!(world.lift("two").is_denied(), "--repin in an empty directory is a mistake, and no report");
+    world.enroll().await;
+    assert!(!world.lift("two").is_denied() && !world.lift("three").is_denied());
+}
