@@ -20,7 +20,7 @@ pub use reply::{ERROR_TEXT_MAX_BYTES, ReplyError, RequestKind, error_reply};
 pub use sign_bytes::{ExtensionSignBytes, RawSignBytes, SignBytes};
 pub use signed_before::claimed_message;
 pub use state_file::{
-    KeptSignature, LastSigned, StateFileError, StateForm, StateWriter, end_of_height, read_last_signed,
+    KeptSignature, LastSigned, SignerState, StateFileError, StateForm, StateWriter, end_of_height,
     read_state_file, write_state_file,
 };
 pub use vote::{VoteToSign, parse_sign_vote};

@@ -6,11 +6,15 @@
 //! a number, and tmkms as a string. Horcrux also writes a string, but numbers the steps like CometBFT. Its files have
 //! fields that tmkms does not have, and are read with CometBFT's numbers. [`StateWriter::of`] recognizes a file only by
 //! features that no other signer writes.
+//!
+//! One key can sign on several chains. So only [`SignerState::of_chain`] gives the content of a file, and it refuses a
+//! file whose sign bytes name another chain. A file without sign bytes, as tmkms writes it, names no chain.
 
 use crate::document::{self, JsonError};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_core::cometbft::{Position, Step};
+use interlock_privval::{decode_canonical_proposal, decode_canonical_vote};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
@@ -109,6 +113,11 @@ pub enum StateFileError {
         "no signer writes height {height}, round {round}, step {step}: if you edited the file, use --at-height instead"
     )]
     Impossible { height: u64, round: u32, step: i64 },
+    #[error(
+        "its last signature is for chain {found:?}, but the key is for chain {ours:?}: use the state file of {ours:?}. If the chain has a \
+            new ID, use --at-height instead of a file"
+    )]
+    OtherChain { found: String, ours: String },
 }
 
 impl StateForm {
@@ -164,19 +173,34 @@ pub struct KeptSignature {
     pub sign_bytes: Vec<u8>,
 }
 
-/// Reads the last signed position; `None` if the file explicitly states that nothing was signed.
-///
-/// # Errors
-/// Like [`read_last_signed`].
-pub fn read_state_file(form: StateForm, text: &str) -> Result<Option<Position>, StateFileError> {
-    Ok(read_last_signed(form, text)?.map(|last| last.position))
+/// The content of a state file, before its chain is checked.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SignerState {
+    last: Option<LastSigned>,
+    /// The chain in the sign bytes. `None`: the file has no sign bytes of a vote or a proposal.
+    chain_id: Option<String>,
 }
 
-/// Reads what was signed last; `None` if the file explicitly states that nothing was signed.
+impl SignerState {
+    /// What was signed last on this chain; `None` if the file explicitly states that nothing was signed.
+    ///
+    /// # Errors
+    /// [`StateFileError::OtherChain`] if the file names another chain.
+    pub fn of_chain(&self, ours: &str) -> Result<Option<LastSigned>, StateFileError> {
+        match &self.chain_id {
+            Some(found) if found != ours => {
+                Err(StateFileError::OtherChain { found: found.clone(), ours: ours.to_owned() })
+            }
+            _ => Ok(self.last.clone()),
+        }
+    }
+}
+
+/// Reads a state file.
 ///
 /// # Errors
 /// See [`StateFileError`]. An empty or truncated file is an error, and never means "nothing signed".
-pub fn read_last_signed(form: StateForm, text: &str) -> Result<Option<LastSigned>, StateFileError> {
+pub fn read_state_file(form: StateForm, text: &str) -> Result<SignerState, StateFileError> {
     let malformed = |problem| StateFileError::Malformed { form: form.name(), problem };
     let fields: Fields = document::json(text).map_err(malformed)?;
     let horcrux = is_of_horcrux(&fields);
@@ -193,16 +217,25 @@ pub fn read_last_signed(form: StateForm, text: &str) -> Result<Option<LastSigned
         _ => {}
     }
     let position = position(form, parse_height(&fields.height)?, parse_round(&fields.round)?, fields.step)?;
-    let signature = match (fields.signature, fields.sign_bytes) {
+    let sign_bytes = fields.sign_bytes.map(|text| hex::decode(text).unwrap_or_default());
+    let chain_id = sign_bytes.as_deref().and_then(chain_in);
+    let signature = match (fields.signature, sign_bytes) {
         // A Horcrux cosigner stores only its part of a signature.
-        (Some(signature), Some(sign_bytes)) if !horcrux => Some(KeptSignature {
-            signature: BASE64.decode(signature).unwrap_or_default(),
-            sign_bytes: hex::decode(sign_bytes).unwrap_or_default(),
-        }),
+        (Some(signature), Some(sign_bytes)) if !horcrux => {
+            Some(KeptSignature { signature: BASE64.decode(signature).unwrap_or_default(), sign_bytes })
+        }
         _ => None,
     };
     let may_be_late = horcrux || form == StateForm::Tmkms;
-    Ok(position.map(|position| LastSigned { position, signature, may_be_late }))
+    Ok(SignerState {
+        last: position.map(|position| LastSigned { position, signature, may_be_late }),
+        chain_id,
+    })
+}
+
+fn chain_in(sign_bytes: &[u8]) -> Option<String> {
+    let of_vote = decode_canonical_vote(sign_bytes).map(|vote| vote.chain_id);
+    of_vote.or_else(|_| decode_canonical_proposal(sign_bytes).map(|proposal| proposal.chain_id)).ok()
 }
 
 /// tmkms also writes the round as a string, but stores no signature.

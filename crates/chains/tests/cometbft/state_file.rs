@@ -1,21 +1,30 @@
 //! State files of CometBFT and tmkms. Their steps differ by one, so the formats must never be confused.
 
 use interlock_chains::cometbft::{
-    KeptSignature, StateFileError, StateForm, StateWriter, end_of_height, read_last_signed, read_state_file,
+    KeptSignature, LastSigned, StateFileError, StateForm, StateWriter, end_of_height, read_state_file,
     write_state_file,
 };
 use interlock_core::cometbft::{Position, Step};
+use interlock_privval::{Proposal, SignedMsgType, Timestamp, Vote, proposal_sign_bytes, vote_sign_bytes};
+
+fn read_last_signed(form: StateForm, text: &str) -> Result<Option<LastSigned>, StateFileError> {
+    read_state_file(form, text)?.of_chain("chain-1")
+}
+
+fn read_position(form: StateForm, text: &str) -> Result<Option<Position>, StateFileError> {
+    Ok(read_last_signed(form, text)?.map(|last| last.position))
+}
 
 fn at(height: u64, round: u32, step: Step) -> Option<Position> {
     Some(Position { height, round, step })
 }
 
 fn cometbft(text: &str) -> Result<Option<Position>, StateFileError> {
-    read_state_file(StateForm::Cometbft, text)
+    read_position(StateForm::Cometbft, text)
 }
 
 fn tmkms(text: &str) -> Result<Option<Position>, StateFileError> {
-    read_state_file(StateForm::Tmkms, text)
+    read_position(StateForm::Tmkms, text)
 }
 
 #[test]
@@ -128,7 +137,7 @@ fn what_is_written_reads_back() {
     let first = Position { height: 7, round: 2, step: Step::Proposal };
     for position in [Some(end_of_height(9)), Some(first), None] {
         for form in [StateForm::Cometbft, StateForm::Tmkms] {
-            assert_eq!(read_state_file(form, &write_state_file(form, position)), Ok(position));
+            assert_eq!(read_position(form, &write_state_file(form, position)), Ok(position));
         }
     }
 }
@@ -190,4 +199,27 @@ fn only_three_zeros_mean_that_nothing_was_signed() {
         assert_eq!(tmkms(&text), Err(StateFileError::Round), "{round}");
     }
     assert_eq!(cometbft(r#"{"height":"36","round":4294967296,"step":1}"#), Err(StateFileError::Round));
+}
+
+/// Bug: Horcrux keeps the files of all chains in one directory, and the wrong one was accepted.
+#[test]
+fn sign_bytes_of_another_chain_are_refused_in_each_form() {
+    let timestamp = Some(Timestamp { seconds: 1_700_000_000, nanos: 0 });
+    let vote = Vote { msg_type: SignedMsgType::Prevote.into(), height: 36, timestamp, ..Vote::default() };
+    let msg_type = SignedMsgType::Proposal.into();
+    let proposal = Proposal { msg_type, height: 36, pol_round: -1, timestamp, ..Proposal::default() };
+    for sign_bytes in [vote_sign_bytes("provider-4", &vote), proposal_sign_bytes("provider-4", &proposal)] {
+        let sign_bytes = hex::encode_upper(sign_bytes);
+        for rest in [
+            r#""round":0,"signature":"AAAA""#,
+            r#""round":0"#,
+            r#""round":"0","signature":"AAAA","nonce_public":null"#,
+        ] {
+            let text = format!(r#"{{"height":"36","step":2,"signbytes":"{sign_bytes}",{rest}}}"#);
+            let state = read_state_file(StateForm::Cometbft, &text).unwrap();
+            assert_eq!(state.of_chain("provider-4").unwrap().unwrap().position.height, 36);
+            let (found, ours) = ("provider-4".to_owned(), "provider-41".to_owned());
+            assert_eq!(state.of_chain(&ours), Err(StateFileError::OtherChain { found, ours }), "{rest}");
+        }
+    }
 }

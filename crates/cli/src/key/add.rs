@@ -241,12 +241,12 @@ fn of_validator(args: &KeyAddArgs, validator: &Validator, path: &Path) -> Result
     Ok(Subject { chain_id, public_key: key, claim, read })
 }
 
-/// State files name neither the key nor the chain. So `read` is false, and the operator must confirm the height.
+/// Not all state files show their key and chain. So `read` is false, and the operator must confirm the height.
 fn of_state_files(args: &KeyAddArgs) -> Result<Subject, CliError> {
     let key = public_key(args.protocol, args.public_key.as_deref().unwrap_or_default())?;
     let chain_id = parse_chain(args)?;
     let files = args.state.iter().map(|path| StateFile::recognize(path)).collect::<Result<Vec<_>, _>>()?;
-    let last = newest(&files, &key)?;
+    let last = newest(&files, &key, &chain_id)?;
     let claim = combined_claim(args, last.as_ref(), &key, &chain_id, files[0].path())?;
     Ok(Subject { chain_id, public_key: key, claim, read: false })
 }

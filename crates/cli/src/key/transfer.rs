@@ -81,7 +81,7 @@ impl HistorySource<'_> {
     fn claim(self, key: &v1::Key) -> Result<Claim, CliError> {
         match (self, protocol(&key.protocol)?) {
             (Self::States(files), Protocol::Cometbft) => {
-                let last = newest(&files, &key.public_key)?;
+                let last = newest(&files, &key.public_key, &key.chain_id)?;
                 let claim = last.map(|last| claim_of(&last, &key.public_key, &key.chain_id));
                 Ok(Claim::Cometbft(claim.unwrap_or(CometbftClaim::floor(0))))
             }
@@ -193,7 +193,7 @@ fn interchange(key: &v1::Key) -> Result<String, CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use interlock_chains::cometbft::read_last_signed;
+    use interlock_chains::cometbft::read_state_file;
 
     #[test]
     fn a_state_file_covers_the_reach_of_a_key_that_stays_stopped() {
@@ -203,7 +203,8 @@ mod tests {
             for (state, reach, height) in
                 [("frozen", 0, None), ("frozen", 1, Some(1)), ("retired", 12, Some(12))]
             {
-                let last = read_last_signed(form, &state_file(form, &key(state, reach)).unwrap()).unwrap();
+                let text = state_file(form, &key(state, reach)).unwrap();
+                let last = read_state_file(form, &text).unwrap().of_chain("c").unwrap();
                 assert_eq!(last.map(|last| last.position), height.map(end_of_height));
             }
             for state in ["active", "quarantined", "of-a-newer-release"] {

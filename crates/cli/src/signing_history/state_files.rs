@@ -7,7 +7,7 @@
 use crate::error::CliError;
 use crate::input_file::{read_text, wrong};
 use crate::output;
-use interlock_chains::cometbft::{LastSigned, StateForm, StateWriter, read_last_signed};
+use interlock_chains::cometbft::{LastSigned, SignerState, StateForm, StateWriter, read_state_file};
 use interlock_signer::is_by;
 use std::path::{Path, PathBuf};
 
@@ -19,23 +19,23 @@ pub(crate) struct StateFile {
     path: PathBuf,
     /// `None`: the operator named the form of the file.
     writer: Option<StateWriter>,
-    last: Option<LastSigned>,
+    state: SignerState,
 }
 
 impl StateFile {
     /// Reads a file in the form that the operator named.
     pub(crate) fn read(form: StateForm, path: &Path) -> Result<Self, CliError> {
         let text = read_text(path, STATE_FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
-        let last = read_last_signed(form, &text).map_err(|error| wrong(path, &error))?;
-        Ok(Self { path: path.to_owned(), writer: None, last })
+        let state = read_state_file(form, &text).map_err(|error| wrong(path, &error))?;
+        Ok(Self { path: path.to_owned(), writer: None, state })
     }
 
     /// Reads a file, and recognizes which signer wrote it.
     pub(crate) fn recognize(path: &Path) -> Result<Self, CliError> {
         let text = read_text(path, STATE_FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
         let writer = StateWriter::of(&text).map_err(|error| wrong(path, &error))?;
-        let last = read_last_signed(writer.form(), &text).map_err(|error| wrong(path, &error))?;
-        Ok(Self { path: path.to_owned(), writer: Some(writer), last })
+        let state = read_state_file(writer.form(), &text).map_err(|error| wrong(path, &error))?;
+        Ok(Self { path: path.to_owned(), writer: Some(writer), state })
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -43,9 +43,9 @@ impl StateFile {
     }
 
     /// Text that names the writer, and the last signature of the key.
-    fn describe(&self) -> String {
+    fn describe(&self, last: Option<&LastSigned>) -> String {
         let writer = self.writer.map(|writer| format!("state of {writer}, ")).unwrap_or_default();
-        let signed = match &self.last {
+        let signed = match last {
             Some(last) => format!("last signature at {}", last.position),
             None => "never signed".to_owned(),
         };
@@ -55,9 +55,15 @@ impl StateFile {
 
 /// Returns the newest signature of this key in these files, and tells the operator what was found. `None`: all files
 /// say that nothing was signed.
-pub(crate) fn newest(files: &[StateFile], public_key: &[u8]) -> Result<Option<LastSigned>, CliError> {
+pub(crate) fn newest(
+    files: &[StateFile],
+    public_key: &[u8],
+    chain_id: &str,
+) -> Result<Option<LastSigned>, CliError> {
+    let mut signed = Vec::new();
     for file in files {
-        let kept = file.last.as_ref().and_then(|last| last.signature.as_ref());
+        let last = file.state.of_chain(chain_id).map_err(|error| wrong(&file.path, &error))?;
+        let kept = last.as_ref().and_then(|last| last.signature.as_ref());
         // If the operator named the form, a file of another key is accepted. It can only raise the height.
         if let Some(kept) = kept.filter(|_| file.writer.is_some())
             && !is_by(kept, public_key)
@@ -67,9 +73,10 @@ pub(crate) fn newest(files: &[StateFile], public_key: &[u8]) -> Result<Option<La
                 &"its last signature belongs to another key: give the state file of this key",
             ));
         }
+        signed.push(last);
     }
-    files.iter().for_each(|file| output::note(&file.describe()));
-    let found = || files.iter().filter_map(|file| file.last.as_ref());
+    files.iter().zip(&signed).for_each(|(file, last)| output::note(&file.describe(last.as_ref())));
+    let found = || signed.iter().flatten();
     let Some(newest) = found().max_by_key(|last| last.position) else { return Ok(None) };
     let mut newest = newest.clone();
     newest.may_be_late = found().any(|last| last.may_be_late);
@@ -92,7 +99,6 @@ pub(crate) fn newest(files: &[StateFile], public_key: &[u8]) -> Result<Option<La
 #[cfg(test)]
 mod tests {
     use super::*;
-    use interlock_chains::cometbft::KeptSignature;
     use interlock_core::cometbft::{Position, Step};
 
     fn state(height: u64, rest: &str) -> StateFile {
@@ -110,13 +116,13 @@ mod tests {
     #[test]
     fn the_newest_file_counts_and_the_margin_of_any() {
         let reach = |files: &[StateFile]| {
-            newest(files, &[5; 32]).unwrap().map(|last| (last.position.height, last.may_be_late))
+            newest(files, &[5; 32], "c").unwrap().map(|last| (last.position.height, last.may_be_late))
         };
         assert_eq!(reach(&[state(70, HORCRUX), state(90, HORCRUX), state(80, HORCRUX)]), Some((90, true)));
         assert_eq!(reach(&[state(70, TMKMS), state(70, COMETBFT)]), Some((70, true)));
         assert_eq!(reach(&[state(70, COMETBFT)]), Some((70, false)));
         assert_eq!(reach(&[state(0, r#""round":0,"step":0"#)]), None);
-        let last = newest(&[state(9, COMETBFT)], &[5; 32]).unwrap().unwrap();
+        let last = newest(&[state(9, COMETBFT)], &[5; 32], "c").unwrap().unwrap();
         assert_eq!(last.position, Position { height: 9, round: 0, step: Step::Precommit });
     }
 
@@ -124,12 +130,11 @@ mod tests {
     #[test]
     fn of_several_files_no_message_is_signed_again() {
         let signed = |height: u64| {
-            let mut file = StateFile { writer: None, ..state(height, COMETBFT) };
-            let kept = KeptSignature { signature: vec![1; 64], sign_bytes: vec![height as u8] };
-            file.last.as_mut().unwrap().signature = Some(kept);
-            file
+            let rest = format!(r#"{COMETBFT},"signature":"AAAA","signbytes":"{height:02x}""#);
+            StateFile { writer: None, ..state(height, &rest) }
         };
-        let repeats = |files: &[StateFile]| newest(files, &[5; 32]).unwrap().unwrap().signature.is_some();
+        let repeats =
+            |files: &[StateFile]| newest(files, &[5; 32], "c").unwrap().unwrap().signature.is_some();
         assert!(repeats(&[signed(9)]));
         assert!(!repeats(&[signed(9), signed(9)]) && !repeats(&[signed(8), signed(9)]));
     }
@@ -137,7 +142,7 @@ mod tests {
     #[test]
     fn the_state_of_another_key_is_refused() {
         let signed = state(9, r#""round":0,"step":3,"signature":"AAAA","signbytes":"00""#);
-        let error = newest(&[signed], &[5; 32]).unwrap_err().to_string();
+        let error = newest(&[signed], &[5; 32], "c").unwrap_err().to_string();
         assert!(error.contains("belongs to another key"), "{error}");
     }
 
@@ -145,7 +150,7 @@ mod tests {
     fn at_one_height_round_and_step_decide_in_any_order_of_the_files() {
         for [first, second] in [[0, 1], [1, 0]] {
             let pair =
-                |texts: [&str; 2]| newest(&[state(9, texts[first]), state(9, texts[second])], &[5; 32]);
+                |texts: [&str; 2]| newest(&[state(9, texts[first]), state(9, texts[second])], &[5; 32], "c");
             let last = pair([HORCRUX, r#""round":1,"step":1"#]).unwrap().unwrap();
             assert_eq!(last.position, Position { height: 9, round: 1, step: Step::Proposal });
             assert!(last.may_be_late, "the older file may have missed the next height");
@@ -155,6 +160,6 @@ mod tests {
             pair([COMETBFT, other_key]).unwrap_err();
         }
         let never = state(0, r#""round":0,"step":0"#);
-        assert_eq!(newest(&[never, state(9, COMETBFT)], &[5; 32]).unwrap().unwrap().position.height, 9);
+        assert_eq!(newest(&[never, state(9, COMETBFT)], &[5; 32], "c").unwrap().unwrap().position.height, 9);
     }
 }

@@ -301,6 +301,14 @@ fn state_files_of_other_signers_are_recognized() {
     let uncertain = guard.refused(&cometbft("val", "--state anyone.json"), 2, "IL-0007");
     assert!(uncertain.contains("--tmkms-state"), "{uncertain}");
     assert!(guard.refused(&cometbft("val", "--state never.json"), 2, "IL-0006").contains("--never-signed"));
+    let vote = interlock_privval::Vote { msg_type: 2, height: 90, ..Default::default() };
+    let sign_bytes = hex::encode(interlock_privval::vote_sign_bytes("provider-4", &vote));
+    scratch.write(
+        "other.json",
+        &format!(r#"{{"height":"90","round":"0","step":3,"signbytes":"{sign_bytes}"}}"#),
+    );
+    let other = guard.refused(&cometbft("val", "--state newest.json --state other.json"), 2, "IL-0007");
+    assert!(other.contains(r#"other.json: its last signature is for chain "provider-4""#), "{other}");
     assert_eq!(guard.json("key list"), json!([]), "nothing was added");
     let ended = scratch.run(&cometbft("val", "--state newest.json --state behind.json"));
     assert_eq!(ended.code, 0, "{ended:?}");
@@ -311,6 +319,9 @@ fn state_files_of_other_signers_are_recognized() {
 
     let import = "key import val --reason moved --config operator.toml --state";
     guard.refused(&format!("{import} anyone.json"), 2, "IL-0007");
+    for import in [import, &import.replace("--state", "--cometbft-state")] {
+        assert!(guard.refused(&format!("{import} other.json"), 2, "IL-0007").contains("provider-4"));
+    }
     done(&guard, &format!("{import} tmkms.json"));
     let key = guard.json("key show val");
     assert_eq!(key["approved"], json!({"height": 70, "round": 0, "step": "prevote"}));

@@ -86,10 +86,13 @@ fn read_state_files(input: &[u8]) -> String {
     let Ok(text) = std::str::from_utf8(input) else { return "no text".to_owned() };
     let mut answers = String::new();
     for form in [StateForm::Cometbft, StateForm::Tmkms] {
-        let read = read_state_file(form, text);
+        let position = |text: &str| {
+            let last = read_state_file(form, text).and_then(|state| state.of_chain("chain-1"));
+            last.map(|last| last.map(|last| last.position))
+        };
+        let read = position(text);
         if let Ok(last) = &read {
-            let again =
-                read_state_file(form, &write_state_file(form, *last)).expect("what is written is read");
+            let again = position(&write_state_file(form, *last)).expect("what is written is read");
             assert!(again == *last, "a state file changes what was signed: {last:?}, {again:?}");
         }
         answers += &said(read);

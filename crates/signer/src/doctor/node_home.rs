@@ -97,8 +97,8 @@ fn look_at_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding
         Err(KeyFileError::Read { source, .. }) if source.kind() == ErrorKind::NotFound => {
             findings.push(Finding::good(KEY_LEFT, about, "the node has no key file"));
             // The key file was moved away, but the record of what the node signed is still there.
-            for key in keys.iter().filter(|_| node.state_file.exists()) {
-                look_at_state(key, node, findings);
+            if !keys.is_empty() && node.state_file.exists() {
+                look_at_state(keys, node, findings);
             }
             return;
         }
@@ -110,12 +110,14 @@ fn look_at_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding
             return findings.push(Finding::warning(KEY_LEFT, about, error, fix));
         }
     };
-    match keys.iter().find(|key| key.public_key == Some(found)) {
+    // The same key may sign on several chains.
+    let same: Vec<OwnKey> = keys.iter().filter(|key| key.public_key == Some(found)).cloned().collect();
+    match same.first() {
         Some(key) => {
             let message = format!("the node still has the key {}: it could sign without Interlock", key.name);
             let fix = "copy the file to the signer and an offline backup, then remove it from this machine";
             findings.push(Finding::wrong(KEY_LEFT, about, message, fix));
-            look_at_state(key, node, findings);
+            look_at_state(&same, node, findings);
         }
         None => findings.push(Finding::good(KEY_LEFT, about, ANOTHER_KEY)),
     }
@@ -124,13 +126,10 @@ fn look_at_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding
 const ANOTHER_KEY: &str = "the node has its own new key, which CometBFT creates when no key file exists; its state file does not apply to the \
     keys of this signer";
 
-fn look_at_state(key: &OwnKey, node: &NodeHome, findings: &mut Vec<Finding>) {
-    match state_files::read(StateForm::Cometbft, &node.state_file) {
-        Ok(signed) => state_files::compare(key, signed.as_ref(), &node.state_file, findings),
-        Err(problem) => {
-            let fix = "find out what the node signed before this signer signs";
-            findings.push(Finding::warning("state-file", node.state_file.display(), problem, fix));
-        }
+fn look_at_state(keys: &[OwnKey], node: &NodeHome, findings: &mut Vec<Finding>) {
+    if let Err(problem) = state_files::compare_all(StateForm::Cometbft, &node.state_file, keys, findings) {
+        let fix = "find out what the node signed before this signer signs";
+        findings.push(Finding::warning("state-file", node.state_file.display(), problem, fix));
     }
 }
 

@@ -2,33 +2,43 @@
 
 use crate::doctor::{Finding, OwnKey};
 use crate::validator::read_text;
-use interlock_chains::cometbft::{LastSigned, StateForm, read_last_signed};
+use interlock_chains::cometbft::{LastSigned, StateFileError, StateForm, read_state_file};
 use std::path::Path;
 
 const STATE_FILE: &str = "state-file";
 
 /// A state file does not name its key, so it is compared with each key that it could belong to.
 pub(super) fn look(form: StateForm, path: &Path, keys: &[OwnKey], findings: &mut Vec<Finding>) {
-    match read(form, path) {
-        Ok(signed) => {
-            for key in keys {
-                compare(key, signed.as_ref(), path, findings);
-            }
-        }
-        Err(problem) => {
-            let fix = "give the file of the signer that wrote it: tmkms counts its steps from 0 to 2, CometBFT from 1 to 3";
-            findings.push(Finding::wrong(STATE_FILE, path.display(), problem, fix));
-        }
+    if let Err(problem) = compare_all(form, path, keys, findings) {
+        let fix = "give the file of this chain, with the option for the signer that wrote it: tmkms counts its steps from 0 to 2, \
+            CometBFT from 1 to 3";
+        findings.push(Finding::wrong(STATE_FILE, path.display(), problem, fix));
     }
 }
 
-/// Reads what was signed last; `None`: nothing.
-pub(super) fn read(form: StateForm, path: &Path) -> Result<Option<LastSigned>, String> {
+/// Compares a file with the keys of its chain. Fails if it cannot be read, or if all keys are for other chains.
+pub(super) fn compare_all(
+    form: StateForm,
+    path: &Path,
+    keys: &[OwnKey],
+    findings: &mut Vec<Finding>,
+) -> Result<(), String> {
     let text = read_text(path).map_err(|error| error.to_string())?;
-    read_last_signed(form, &text).map_err(|error| error.to_string())
+    let state = read_state_file(form, &text).map_err(|error| error.to_string())?;
+    let mut refusals: Vec<StateFileError> = Vec::new();
+    for key in keys {
+        match state.of_chain(&key.chain_id) {
+            Ok(signed) => compare(key, signed.as_ref(), path, findings),
+            Err(error) => refusals.push(error),
+        }
+    }
+    match refusals.first() {
+        Some(error) if refusals.len() == keys.len() => Err(error.to_string()),
+        _ => Ok(()),
+    }
 }
 
-pub(super) fn compare(key: &OwnKey, signed: Option<&LastSigned>, path: &Path, findings: &mut Vec<Finding>) {
+fn compare(key: &OwnKey, signed: Option<&LastSigned>, path: &Path, findings: &mut Vec<Finding>) {
     let path = path.display();
     let Some(signed) = signed else { return findings.push(height_zero(key, &path)) };
     if let (Some(kept), Some(public_key)) = (&signed.signature, &key.public_key)

@@ -332,3 +332,27 @@ async fn a_damaged_watermark_is_not_reported_as_missing() {
     let found = found.iter().find(|finding| finding.check == "watermark").unwrap();
     assert!(found.severity == Severity::Wrong && found.fix.starts_with("do not enroll again"), "{found:?}");
 }
+
+/// Bug: the doctor said that the watermark covers the file, or advised to import it.
+#[tokio::test]
+async fn a_state_file_of_another_chain_is_not_compared() {
+    let machine = Machine::new();
+    let state = |chain: &str| {
+        let msg_type = interlock_privval::SignedMsgType::Precommit.into();
+        let vote = interlock_privval::Vote { msg_type, height: 7, ..Default::default() };
+        let sign_bytes = hex::encode(interlock_privval::vote_sign_bytes(chain, &vote));
+        format!(r#"{{"height":"7","round":0,"step":3,"signbytes":"{sign_bytes}"}}"#)
+    };
+    let given = [(StateForm::Cometbft, "old.json")];
+    machine.write("old.json", &state("chain-1"), 0o600);
+    assert_eq!(machine.complaints(&given).await, []);
+    machine.write("old.json", &state("chain-2"), 0o600);
+    let (severity, _, message) = machine.only_complaint(&given).await;
+    assert!(
+        severity == Severity::Wrong && message.contains("chain-1") && message.contains("chain-2"),
+        "{message}"
+    );
+    machine.write("home/data/priv_validator_state.json", &state("chain-2"), 0o600);
+    let (severity, _, message) = machine.only_complaint(&[]).await;
+    assert!(severity == Severity::Warning && message.contains("chain-2"), "{message}");
+}

@@ -14,7 +14,7 @@ use crate::key::{KeyFileError, SchemeKey, public_half};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_chains::cometbft::{
-    KeptSignature, LastSigned, StateFileError, StateForm, claimed_message, read_last_signed,
+    KeptSignature, LastSigned, StateFileError, StateForm, claimed_message, read_state_file,
 };
 use interlock_chains::document::{self, JsonError};
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Step};
@@ -111,11 +111,12 @@ impl Validator {
         let path = || node.state_file.clone();
         let text =
             read_text(&node.state_file).map_err(|source| ValidatorError::Read { path: path(), source })?;
-        let last_signed = read_last_signed(StateForm::Cometbft, &text)
-            .map_err(|source| ValidatorError::State { path: path(), source })?;
+        let wrong_state = |source| ValidatorError::State { path: path(), source };
+        let state = read_state_file(StateForm::Cometbft, &text).map_err(wrong_state)?;
         let chain_id = node
             .chain_id()
             .map_err(|problem| ValidatorError::Genesis { path: node.genesis_file.clone(), problem })?;
+        let last_signed = state.of_chain(&chain_id).map_err(wrong_state)?;
         Self { public_key: public_key.to_core(), chain_id: chain(&chain_id)?, last_signed }.checked()
     }
 
@@ -124,7 +125,8 @@ impl Validator {
             document::json(text).map_err(ValidatorError::File)?;
         let last_signed = match last_signed {
             Value::Null => None,
-            state => read_last_signed(StateForm::Cometbft, &state.to_string())
+            state => read_state_file(StateForm::Cometbft, &state.to_string())
+                .and_then(|state| state.of_chain(&chain_id))
                 .map_err(ValidatorError::LastSigned)?,
         };
         let public_key = parse_public_key(&public_key).map_err(ValidatorError::PublicKey)?;

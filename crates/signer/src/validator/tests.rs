@@ -187,10 +187,10 @@ fn the_settings_of_cometbft_and_of_sei_say_where_the_files_are() {
         let (expected, path) = (Validator::read(moved.path()).unwrap(), |name: &str| home.path().join(name));
         fs::rename(moved.path().join("config/priv_validator_key.json"), path("k.json")).unwrap();
         fs::rename(moved.path().join("data/priv_validator_state.json"), path("s.json")).unwrap();
-        fs::write(path("g.json"), r#"{"chain_id":"chain-2"}"#).unwrap();
+        fs::rename(moved.path().join("config/genesis.json"), path("g.json")).unwrap();
+        fs::write(path("config/genesis.json"), r#"{"chain_id":"chain-2"}"#).unwrap();
         fs::write(path("config/config.toml"), format!("{common}{files}")).unwrap();
-        let chain_id = ChainId::parse("chain-2").unwrap();
-        assert_eq!(Validator::read(home.path()).unwrap(), Validator { chain_id, ..expected });
+        assert_eq!(Validator::read(home.path()).unwrap(), expected);
 
         let databases = ["a.db", "m.db", "z.db"].map(|name| path("databases").join(name));
         let locks = databases.map(|database| {
@@ -238,4 +238,16 @@ fn secp256k1_keys_are_read_and_lookalikes_are_not() {
     assert_eq!(parse_public_key(&private.to_string()), Err(PublicKeyError::Private));
     let longer = [&[1, 2][..], SigningKey::from_bytes(&[5; 32]).verifying_key().as_bytes()].concat();
     assert_eq!(parse_public_key(&BASE64.encode(longer)), Err(PublicKeyError::Length(34)));
+}
+
+#[test]
+fn state_and_chain_belong_together() {
+    let home = home(5, 5);
+    let file = home.path().join("validator.json");
+    fs::write(&file, Validator::read(home.path()).unwrap().to_json().replace(CHAIN, "chain-2")).unwrap();
+    fs::write(home.path().join("config/genesis.json"), r#"{"chain_id":"chain-2"}"#).unwrap();
+    for path in [home.path(), &file] {
+        let error = refused(path).to_string();
+        assert!(error.contains(r#"for chain "chain-1", but the key is for chain "chain-2""#), "{error}");
+    }
 }
