@@ -19,6 +19,7 @@ mod metrics;
 mod proposer;
 mod raft;
 mod restore;
+mod revocations;
 mod run;
 mod service;
 mod sessions;
@@ -41,6 +42,7 @@ pub use restore::{
     ClaimOrigin, Doubt, EPOCH_MARGIN, FloorError, FloorSource, HEAD_MARGIN_HEIGHTS, KeyFloor, Outlook,
     RestoreError, Restored, check_jumps, outlook, restore, restored_record, survivor,
 };
+pub use revocations::{RevocationCheck, RevocationError, check_revocations, inherit_revocations};
 pub use run::{RunningNode, StartError, StopError, check_data, check_start, start, start_on};
 pub use webhook::{TestWebhookError, test_webhook};
 
@@ -49,6 +51,9 @@ pub use interlock_store::{
     Backup, BackupError, BackupLabel, BackupOrigin, FormatError as DirectoryError, IdentityError,
     RestoreError as RestoreDirectoryError, StoreOpenError, Survivor, SurvivorError, write_backup,
 };
+
+/// The members and revocations in a backup, or in the data of a surviving node.
+pub use interlock_store::{RevocationList, Revocations, Roster, RosterMember};
 
 pub use data::{OpenAuditError, open_audit};
 /// Reads the audit trail of a data directory without a running node. The command line checks and exports it.

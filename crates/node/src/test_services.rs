@@ -92,6 +92,7 @@ impl LoneNode {
             proposer,
             findings: Arc::default(),
             tls,
+            revocations: store.revocations,
             settings: Failover { heartbeat_timeout_ms: HEARTBEAT_TIMEOUT_MS, ..Failover::default() },
             drains: Arc::default(),
             region: String::new(),

@@ -2376,6 +2376,21 @@ pub struct NodeStatusResponse {
     /// Registered signers without a session, as this node hears them.
     #[prost(message, repeated, tag = "43")]
     pub disconnected_signers: ::prost::alloc::vec::Vec<DisconnectedSigner>,
+    /// One for each CA that the node trusts, also if that CA revoked nothing. Empty: a release that does not say.
+    #[prost(message, repeated, tag = "50")]
+    pub revocation_lists: ::prost::alloc::vec::Vec<RevocationList>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RevocationList {
+    /// SHA-256 of the name and the public key of the CA, in hex.
+    #[prost(string, tag = "1")]
+    pub authority: ::prost::alloc::string::String,
+    /// Serial numbers of the certificates that the node refuses, in hex.
+    #[prost(string, repeated, tag = "2")]
+    pub serials: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Serial numbers that an earlier list revoked. The node accepts them again, because it started with an older list.
+    #[prost(string, repeated, tag = "3")]
+    pub missing_serials: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DisconnectedSigner {

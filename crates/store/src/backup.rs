@@ -11,6 +11,7 @@ use interlock_disk::{Disk, DiskError, checksummed, read_all, replace_file, verif
 use minicbor::{Decode, Encode};
 use thiserror::Error;
 
+use crate::roster::Roster;
 use crate::snapshot::SNAPSHOT_BYTES_MAX;
 
 /// First bytes of a backup.
@@ -44,6 +45,9 @@ pub struct BackupLabel {
     /// Version of the program that saved it.
     #[n(8)]
     pub program: String,
+    /// Members and revocations, as that node knew them. Older releases do not write this field, and skip it.
+    #[cbor(n(9), default)]
+    pub roster: Roster,
 }
 
 /// A verified backup.
@@ -101,6 +105,7 @@ impl Backup {
             saved_at_unix_seconds,
             saved_by,
             program,
+            roster: Roster::default(),
         };
         Backup { label, state }
     }
@@ -113,7 +118,7 @@ impl Backup {
         let mut bytes = Vec::with_capacity(MAGIC.len() + 8 + label.len() + state.len());
         bytes.extend_from_slice(&MAGIC);
         bytes.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
-        // A few hundred bytes, because its texts have a maximum length.
+        // Far below 4 GiB, because its texts and the CA files have a maximum length.
         bytes.extend_from_slice(&(label.len() as u32).to_le_bytes());
         bytes.extend_from_slice(&label);
         bytes.extend_from_slice(&state);
@@ -212,6 +217,28 @@ mod tests {
         assert_eq!(write_backup(&disk, path, &backup().encode()).unwrap(), backup());
         let again = write_backup(&disk, path, &backup().encode());
         assert!(matches!(again, Err(BackupError::Exists { .. })), "{again:?}");
+    }
+
+    /// Release 3159e506 saved this file.
+    #[test]
+    fn an_older_backup_has_unknown_members_and_revocations() {
+        let label = Backup::decode(include_bytes!("../tests/golden/without-roster.backup")).unwrap().label;
+        assert!(label.keys > 0 && label.roster == Roster { members: None, revocations: None }, "{label:?}");
+    }
+
+    #[test]
+    fn an_older_release_skips_members_and_revocations() {
+        #[derive(Decode)]
+        struct OlderLabel {
+            #[n(8)]
+            program: String,
+        }
+        let mut saved = backup();
+        saved.label.roster =
+            Roster { members: Some(Vec::new()), revocations: Some(crate::Revocations::default()) };
+        assert_eq!(Backup::decode(&saved.encode()).unwrap(), saved);
+        let older: OlderLabel = minicbor::decode(&minicbor::to_vec(&saved.label).unwrap()).unwrap();
+        assert_eq!(older.program, saved.label.program);
     }
 
     #[test]

@@ -24,6 +24,8 @@ use crate::identity::{
     LOG_DIRECTORY, SNAPSHOT_DIRECTORY,
 };
 use crate::log_store::LogStore;
+use crate::revocation_file::{RevocationFile, RevocationFileError};
+use crate::roster::Roster;
 use crate::snapshot::{self, SnapshotError, SnapshotFiles, SnapshotOpenError};
 use crate::types::{LeaderId, LogId, Membership, Payload, SnapshotMeta, StoredMembership};
 use crate::wal::{Owner, WalOpenError, WalOptions};
@@ -78,6 +80,8 @@ pub struct Survivor {
     pub last: Option<LogId>,
     /// Why its state is unconfirmed: nodes had different states, and no majority decided which was right.
     pub doubt: Option<String>,
+    /// The newest members in its log, and the revocations that it has loaded.
+    pub roster: Roster,
 }
 
 /// Why a dead node's directory was not read. Nothing in it changed.
@@ -92,6 +96,8 @@ pub enum SurvivorError {
     Snapshot(#[from] SnapshotOpenError),
     #[error(transparent)]
     Log(#[from] WalOpenError),
+    #[error(transparent)]
+    Revocations(#[from] RevocationFileError),
     #[error("cannot read the log: {0}")]
     Entry(std::io::Error),
     #[error(
@@ -126,14 +132,17 @@ pub async fn read_survivor(disk: Arc<dyn Disk>, path: &Path, copy: &Path) -> Res
         return Err(SurvivorError::Diverged { finding });
     }
     let doubt = DivergenceMark::doubted(disk.as_ref(), path)?;
+    let revocations = RevocationFile::open(Arc::clone(&disk), path)?.stored();
     copy_data(disk.as_ref(), path, copy)?;
     let (snapshots, state) =
         SnapshotFiles::open(Arc::clone(&disk), copy.join(SNAPSHOT_DIRECTORY), identity.cluster_id)?;
     let covered = snapshots.current().and_then(|current| current.meta.last_log_id);
+    let members = snapshots.current().map(|current| current.meta.last_membership.membership().clone());
+    let mut members = members.unwrap_or_default();
     let state = state.unwrap_or_else(|| State::genesis(identity.cluster_id));
     let mut log = open_log(disk, &identity, copy.join(LOG_DIRECTORY), lock)?;
-    let (state, last) = replay(&mut log, state, covered).await?;
-    Ok(Survivor { identity, state, last, doubt })
+    let (state, last) = replay(&mut log, state, &mut members, covered).await?;
+    Ok(Survivor { identity, state, last, doubt, roster: Roster::of(&members, revocations) })
 }
 
 fn copy_data(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), DiskError> {
@@ -165,6 +174,7 @@ fn open_log(
 async fn replay(
     log: &mut LogStore,
     mut state: State,
+    members: &mut Membership,
     covered: Option<LogId>,
 ) -> Result<(State, Option<LogId>), SurvivorError> {
     let held = log.get_log_state().await.map_err(SurvivorError::Entry)?;
@@ -179,6 +189,9 @@ async fn replay(
     let mut last = covered;
     for entry in entries {
         last = Some(entry.log_id);
+        if let Payload::Membership(changed) = &entry.payload {
+            members.clone_from(changed);
+        }
         let Payload::Normal(batch) = entry.payload else { continue };
         for (item, command) in (0_u32..).zip(batch.commands()) {
             state.book().understands(command)?;

@@ -15,6 +15,7 @@ use crate::identity::{
 };
 use crate::log_store::LogStore;
 use crate::peers::{PeerBook, PeerBookError};
+use crate::revocation_file::{RevocationFile, RevocationFileError};
 use crate::snapshot::{SnapshotFiles, SnapshotInbox, SnapshotOpenError};
 use crate::state_machine::{StateHandle, StateMachine};
 use crate::types::{LogId, reach_text};
@@ -51,6 +52,7 @@ pub struct Store {
     pub flushed: Flushed,
     pub inbox: SnapshotInbox,
     pub divergence: DivergenceMark,
+    pub revocations: Arc<RevocationFile>,
 }
 
 #[derive(Debug, Error)]
@@ -84,6 +86,8 @@ pub enum StoreOpenError {
     },
     #[error(transparent)]
     Peers(#[from] PeerBookError),
+    #[error(transparent)]
+    Revocations(#[from] RevocationFileError),
     #[error("cannot start a thread: {0}")]
     Thread(std::io::Error),
     /// The audit trail or the device failed.
@@ -114,6 +118,7 @@ impl Store {
             return Err(StoreOpenError::Diverged { path: path.to_owned(), finding });
         }
         let peers = PeerBook::open(Arc::clone(&disk), path)?;
+        let revocations = Arc::new(RevocationFile::open(Arc::clone(&disk), path)?);
         let fatal = Fatal::new(options.on_fatal.clone());
         let divergence = DivergenceMark::open(Arc::clone(&disk), path, fatal.clone())?;
         let (snapshots, state) =
@@ -147,6 +152,17 @@ impl Store {
             .map_err(StoreOpenError::Thread)?;
         machine.set_timing_hook(options.wal.timing.clone());
         let (flushed, state) = (log.flushed(), machine.handle());
-        Ok(Store { identity, log, state, machine, audit: reader, peers, flushed, inbox, divergence })
+        Ok(Store {
+            identity,
+            log,
+            state,
+            machine,
+            audit: reader,
+            peers,
+            flushed,
+            inbox,
+            divergence,
+            revocations,
+        })
     }
 }

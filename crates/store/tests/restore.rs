@@ -11,8 +11,8 @@ use common::{CLUSTER, Directory, directory, entry, files_below, log_id, options,
 use interlock_core::{ClusterId, State};
 use interlock_disk::{LockError, RealDisk};
 use interlock_store::{
-    Expected, FIRST_INDEX, FormatError, IdentityError, RestoreError, Store, Survivor, SurvivorError,
-    read_survivor, restore,
+    Entry, Expected, FIRST_INDEX, FormatError, GuardNode, IdentityError, Membership, Payload, RestoreError,
+    RevocationList, Revocations, Store, Survivor, SurvivorError, read_survivor, restore,
 };
 use openraft::StorageHelper;
 use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _, RaftSnapshotBuilder as _};
@@ -146,4 +146,46 @@ async fn a_survivor_whose_snapshot_is_gone_is_refused() {
     }
     let error = survivor(&data).await.unwrap_err();
     assert!(matches!(error, SurvivorError::Gap { first: 15, needed: None }), "{error}");
+}
+
+#[tokio::test]
+async fn a_survivor_has_the_newest_members_of_its_snapshot_and_its_log() {
+    let data = directory();
+    data.format();
+    assert_eq!(survivor(&data).await.unwrap().roster.members, None, "it never started");
+    let data = directory();
+    make(&data, &State::genesis(CLUSTER)).unwrap();
+    let members = async || {
+        let members = survivor(&data).await.unwrap().roster.members.unwrap();
+        members.into_iter().map(|member| (member.id, member.is_voter)).collect::<Vec<_>>()
+    };
+    assert_eq!(members().await, [(1, true)]);
+    let mut store = data.start().await;
+    let nodes = BTreeMap::from([1, 4].map(|id| (id, GuardNode::default())));
+    let payload = Payload::Membership(Membership::new(vec![[1].into()], nodes).unwrap());
+    store.log.blocking_append([Entry { log_id: log_id(FIRST_INDEX + 1), payload }]).await.unwrap();
+    drop(store);
+    assert_eq!(members().await, [(1, true), (4, false)]);
+}
+
+#[tokio::test]
+async fn missing_revocations_are_unknown_and_damaged_ones_are_refused() {
+    let data = directory();
+    data.format();
+    assert_eq!(survivor(&data).await.unwrap().roster.revocations, None);
+    data.open().unwrap().revocations.record(&Revocations::default()).unwrap();
+    assert_eq!(survivor(&data).await.unwrap().roster.revocations, Some(Revocations::default()));
+    let list = RevocationList { number: 3, serials: ["01".to_owned()].into() };
+    let revocations = Revocations([("a".to_owned(), list)].into());
+    data.open().unwrap().revocations.record(&revocations).unwrap();
+    assert_eq!(survivor(&data).await.unwrap().roster.revocations, Some(revocations));
+
+    let file = data.path.join("revocations");
+    let mut bytes = std::fs::read(&file).unwrap();
+    assert_eq!(bytes[..bytes.len() - 4], *b"\x01\0\0\0\x81\xa1\x61a\x82\x03\x81\x6201", "format 1");
+    bytes[9] ^= 1;
+    std::fs::write(&file, bytes).unwrap();
+    for error in [survivor(&data).await.unwrap_err().to_string(), data.open().unwrap_err().to_string()] {
+        assert!(error.contains("is damaged") && error.contains("then remove"), "{error}");
+    }
 }

@@ -2,6 +2,7 @@
 
 use crate::error::TlsError;
 use crate::material::TlsMaterial;
+use crate::trust::{AuthorityList, Trust};
 use interlock_host::credentials;
 use serde::Deserialize;
 use std::fs::File;
@@ -53,6 +54,11 @@ impl TlsFiles {
     /// Reads and checks the three files.
     pub fn load(&self) -> Result<TlsMaterial, TlsError> {
         TlsMaterial::load(self.clone())
+    }
+
+    /// Reads only the CA file, and returns what each CA in it has revoked.
+    pub fn revocation_lists(&self) -> Result<Vec<AuthorityList>, TlsError> {
+        Ok(Trust::parse(&self.ca, &self.read_ca()?)?.by_authority)
     }
 
     pub(crate) fn read_ca(&self) -> Result<Vec<u8>, TlsError> {

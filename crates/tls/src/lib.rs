@@ -35,7 +35,7 @@ pub use interlock_host::credentials;
 pub use material::{Look, Speaks, TlsMaterial, TlsStatus};
 pub use owner::{CertificateFacts, OwnerError, certificates_in, facts_of, is_issued_by, owner_of};
 pub use renew::LOOK_EVERY;
-pub use trust::{RevokedSerial, revoked_in};
+pub use trust::{AuthorityList, RevokedSerial, revoked_in};
 
 #[cfg(all(test, target_os = "linux"))]
 mod connector_tests;

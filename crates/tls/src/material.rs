@@ -12,7 +12,7 @@ use crate::files::{Contents, TlsFiles};
 use crate::guarded::{AllOpen, Guarded, Open};
 use crate::handshake::{self, Failure};
 use crate::owner::{facts_of, owner_of};
-use crate::trust::Trust;
+use crate::trust::{AuthorityList, Trust};
 use interlock_proto::Identity;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -21,6 +21,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::watch;
 use tokio_rustls::rustls::client::danger::ServerCertVerifier as _;
 use tokio_rustls::rustls::client::{Resumption, VerifierBuilderError, WebPkiServerVerifier};
 use tokio_rustls::rustls::crypto::ring::default_provider;
@@ -57,6 +58,7 @@ pub(crate) struct Current {
     /// The number of the newest revocation list of each CA, including CAs that are no longer trusted.
     numbers: BTreeMap<Vec<u8>, Vec<u8>>,
     revoked: usize,
+    lists: Vec<AuthorityList>,
     expiries: [Expiry; 2],
     generation: u64,
 }
@@ -65,6 +67,7 @@ struct Inner {
     files: TlsFiles,
     identity: Identity,
     current: RwLock<Arc<Current>>,
+    lists: watch::Sender<Vec<AuthorityList>>,
     open: AllOpen,
     renewals: AtomicU64,
     refused: AtomicU64,
@@ -132,6 +135,7 @@ impl TlsMaterial {
         let inner = Inner {
             files,
             identity,
+            lists: watch::Sender::new(current.lists.clone()),
             current: RwLock::new(Arc::new(current)),
             open: AllOpen::default(),
             renewals: AtomicU64::new(0),
@@ -161,6 +165,12 @@ impl TlsMaterial {
             problem_since: problem.as_ref().map(|(_, since)| *since),
             problem: problem.map(|(problem, _)| problem),
         }
+    }
+
+    /// What each trusted CA has revoked, now and after each reload.
+    #[must_use]
+    pub fn revocation_lists(&self) -> watch::Receiver<Vec<AuthorityList>> {
+        self.inner.lists.subscribe()
     }
 
     /// Connects to the server with this identity, always with the current certificates.
@@ -240,6 +250,7 @@ impl TlsMaterial {
     fn install(&self, current: Current) -> usize {
         let (inner, current) = (&self.inner, Arc::new(current));
         *inner.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&current);
+        inner.lists.send_replace(current.lists.clone());
         // Close only after the new set is in place: from then on, each handshake checks its own connection.
         inner.open.close_where(|open| current.refuses(open))
     }
@@ -384,6 +395,7 @@ impl Current {
             servers,
             numbers,
             revoked,
+            lists: trust.by_authority,
             expiries,
             generation,
         })

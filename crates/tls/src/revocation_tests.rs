@@ -80,3 +80,25 @@ async fn all_refused_connections_and_no_others_stop_reading_and_writing() {
         }
     }
 }
+
+#[test]
+fn each_ca_is_reported_with_its_own_newest_list() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = files(directory.path(), "alpha");
+    let (first, namesake, other) = (Authority::new(), Authority::new(), Authority::named("other"));
+    let stolen = first.issue("beta.signer.interlock", 8, YEAR);
+    place(&files, &first.issuer.pem(), &first.issue("alpha.signer.interlock", 7, YEAR));
+    let material = files.load().unwrap();
+    let (mut lists, before) = (material.revocation_lists(), files.revocation_lists().unwrap());
+    assert!(*lists.borrow() == before && before[0].number == 0 && before[0].serials.is_empty());
+
+    let authorities = [&first, &namesake, &other].map(|authority| authority.issuer.pem()).concat();
+    std::fs::write(&files.ca, authorities + &first.list(300, &[&stolen]) + &first.list(2, &[])).unwrap();
+    assert!(matches!(material.look(), Look::Renewed { .. }) && lists.has_changed().unwrap());
+    let after = lists.borrow_and_update().clone();
+    let summary = |list: &crate::AuthorityList| {
+        (list.authority == before[0].authority, list.number, list.serials.len())
+    };
+    assert_eq!(after.iter().map(summary).collect::<Vec<_>>(), [(true, 300, 1), (false, 0, 0), (false, 0, 0)]);
+    assert!(after[0].serials.contains("08"), "{after:?}");
+}

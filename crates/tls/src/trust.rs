@@ -4,7 +4,8 @@ use crate::damage::{self, RESTORE};
 use crate::error::TlsError;
 use crate::expiry::{Expiry, Of};
 use crate::owner::facts_of;
-use std::collections::BTreeMap;
+use sha2::{Digest as _, Sha256};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use tokio_rustls::rustls::RootCertStore;
@@ -21,6 +22,18 @@ pub struct RevokedSerial {
     pub at_unix_seconds: i64,
 }
 
+/// What one trusted CA has revoked. A CA without a list has number 0 and no serial numbers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AuthorityList {
+    /// SHA-256 of the CA's name and public key, in hex. These two decide which certificates it makes valid, so a
+    /// renewed certificate of the CA has the same value.
+    pub authority: String,
+    /// The number of the list, or `u64::MAX` if it is higher.
+    pub number: u64,
+    /// Lower-case hex.
+    pub serials: BTreeSet<String>,
+}
+
 /// The trusted CAs from one file.
 pub(crate) struct Trust {
     pub(crate) roots: Arc<RootCertStore>,
@@ -30,6 +43,8 @@ pub(crate) struct Trust {
     /// Names of the CAs, in DER.
     authorities: Vec<Vec<u8>>,
     pub(crate) revoked: usize,
+    /// One entry for each CA.
+    pub(crate) by_authority: Vec<AuthorityList>,
     pub(crate) expiry: Expiry,
 }
 
@@ -37,6 +52,7 @@ pub(crate) struct Trust {
 struct InForce {
     number: Vec<u8>,
     revoked: usize,
+    content: AuthorityList,
     list: CertificateRevocationListDer<'static>,
 }
 
@@ -65,26 +81,31 @@ impl Trust {
         for der in lists_in(pem).map_err(list)? {
             let parsed_list = parse_list(&der).map_err(list)?;
             let issuer = parsed_list.issuer().as_raw();
-            let signed = parsed.iter().any(|authority| {
+            let signer = parsed.iter().find(|authority| {
                 authority.subject().as_raw() == issuer
                     && parsed_list.verify_signature(authority.public_key()).is_ok()
             });
-            if !signed {
-                return Err(TlsError::ForeignList { path: path.to_owned() });
-            }
+            let Some(signer) = signer else { return Err(TlsError::ForeignList { path: path.to_owned() }) };
+            let content = AuthorityList::of(signer, Some(&parsed_list));
             let revoked = parsed_list.iter_revoked_certificates().count();
             let number = parsed_list.crl_number().map_or_else(Vec::new, |number| number.to_bytes_be());
             // Keep only one list per CA, because the verifier uses the first one that it finds.
             if newest.get(issuer).is_none_or(|known| is_newer(&number, &known.number)) {
-                newest.insert(issuer.to_vec(), InForce { number, revoked, list: der.clone() });
+                newest.insert(issuer.to_vec(), InForce { number, revoked, content, list: der.clone() });
             }
         }
         let revoked = newest.values().map(|list| list.revoked).sum();
         let lists = newest.values().map(|list| list.list.clone()).collect();
+        let in_force = |authority| {
+            let empty = AuthorityList::of(authority, None);
+            let mut contents = newest.values().map(|list| &list.content);
+            contents.find(|content| content.authority == empty.authority).cloned().unwrap_or(empty)
+        };
+        let by_authority = parsed.iter().map(in_force).collect();
         let numbers = newest.into_iter().map(|(issuer, list)| (issuer, list.number)).collect();
         let authorities = parsed.iter().map(|authority| authority.subject().as_raw().to_vec()).collect();
         let expiry = Expiry { of: Of::Authority, at_unix_seconds: first_expiry };
-        Ok(Self { roots: Arc::new(roots), lists, numbers, authorities, revoked, expiry })
+        Ok(Self { roots: Arc::new(roots), lists, numbers, authorities, revoked, by_authority, expiry })
     }
 
     /// Refuses a file whose revocation lists are older than the known ones, because it would trust revoked certificates
@@ -109,6 +130,20 @@ impl Trust {
             }
         }
         Ok(())
+    }
+}
+
+impl AuthorityList {
+    fn of(authority: &X509Certificate<'_>, list: Option<&CertificateRevocationList<'_>>) -> Self {
+        let key = &authority.public_key().subject_public_key.data;
+        let digest = Sha256::new().chain_update(authority.subject().as_raw()).chain_update(key).finalize();
+        let number = list.and_then(CertificateRevocationList::crl_number);
+        let entries = list.into_iter().flat_map(CertificateRevocationList::iter_revoked_certificates);
+        Self {
+            authority: hex::encode(digest),
+            number: number.map_or(0, |number| u64::try_from(number).unwrap_or(u64::MAX)),
+            serials: entries.map(|entry| hex::encode(entry.raw_serial())).collect(),
+        }
     }
 }
 

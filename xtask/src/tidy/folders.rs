@@ -18,7 +18,7 @@ const ORDERS: [Order; 2] = [
         source: "crates/node/src/",
         layers: &[
             &["audit_wire", "config", "membership", "metrics", "sessions", "stopping", "wall_clock"],
-            &["admission", "data", "leadership", "raft", "tls"],
+            &["admission", "data", "leadership", "raft", "revocations", "tls"],
             &["cluster", "proposer", "restore"],
             &["failover"],
             &["divergence", "leader_follows", "webhook"],

@@ -1,6 +1,7 @@
 //! `interlock backup`, and code that restore and recovery share.
 
 pub(crate) mod args;
+mod roster;
 mod series;
 
 use crate::error::CliError;
@@ -12,6 +13,7 @@ use args::{BackupCommand, BackupRestoreArgs, BackupSaveArgs, BackupVerifyArgs};
 use interlock_core::{ClusterId, KeyId, KeyRecord, State};
 use interlock_disk::RealDisk;
 use interlock_node::{Backup, BackupLabel, Restored, write_backup};
+use roster::RosterView;
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -37,6 +39,8 @@ struct BackupView {
     saved_at_unix_seconds: u64,
     saved_by: String,
     program: String,
+    #[serde(flatten)]
+    roster: RosterView,
     /// Only with `--dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<PathBuf>,
@@ -57,6 +61,7 @@ impl BackupView {
             saved_at_unix_seconds: label.saved_at_unix_seconds,
             saved_by: label.saved_by.clone(),
             program: label.program.clone(),
+            roster: RosterView::of(&label.roster),
             file: None,
             removed: None,
         }
@@ -74,7 +79,11 @@ fn draw(view: &BackupView) -> String {
         ("saved by", format!("{}, node {}, Interlock {}", view.saved_by, view.node_id, view.program)),
         ("saved at", format!("{}, by that node's clock", date(view.saved_at_unix_seconds))),
     ];
-    lines.iter().map(|(name, value)| format!("{name:<12}  {value}\n")).collect()
+    lines
+        .into_iter()
+        .chain(view.roster.lines())
+        .map(|(name, value)| format!("{name:<12}  {value}\n"))
+        .collect()
 }
 
 /// A time in UTC, such as `2026-11-24 05:38:07 UTC`.

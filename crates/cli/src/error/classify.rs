@@ -124,6 +124,7 @@ fn survivor_code(error: &SurvivorError) -> &'static Code {
         | SurvivorError::Lock(_)
         | SurvivorError::Snapshot(_)
         | SurvivorError::Log(_)
+        | SurvivorError::Revocations(_)
         | SurvivorError::Entry(_)
         | SurvivorError::Gap { .. }
         | SurvivorError::NotUnderstood(_)
@@ -158,6 +159,15 @@ pub(crate) fn node_code(error: &interlock_node::StartError) -> &'static Code {
         | StartError::Listen { .. }
         | StartError::Random(_)
         | StartError::Consensus(_) => &codes::NODE_FAILED,
+    }
+}
+
+pub(crate) fn revocation_code(error: &interlock_node::RevocationError) -> &'static Code {
+    use interlock_node::RevocationError;
+    match error {
+        RevocationError::Revived { .. } => &codes::REVOCATIONS_MISSING,
+        RevocationError::Tls(error) => tls_code(error),
+        RevocationError::NotStored { .. } => &codes::WRITE_FAILED,
     }
 }
 

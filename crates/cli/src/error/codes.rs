@@ -101,6 +101,7 @@ codes! {
     93 PRIVATE_KEY_OPEN Usage "run the chmod command above, and renew the certificate if another user may have read the key";
     94 CERTIFICATES_UNUSABLE Failed "install certificate, key and ca.pem from the same CA and the same `interlock pki` run";
     95 WRONG_KEY_FILE Usage "compare the public key of key_file with `interlock key show`, and install the right file";
+    96 REVOCATIONS_MISSING Usage "nothing was created; install the newest ca.pem, then run the same command again";
     97 WEBHOOK_WRONG Usage "correct [webhook], or remove it to start without a webhook";
     98 IDENTITY_MAY_RUN Refused "nothing was changed; stop the holder's agent, wait for the lease to end, or fence the holder and use --fenced";
     99 EXPORT_WRONG Usage "give the base address of an OTLP/HTTP collector, such as http://127.0.0.1:4318";

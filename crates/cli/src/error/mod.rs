@@ -15,7 +15,7 @@ use classify::{
 use codes::{Code, Exit};
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
 use interlock_client::{KeyState, OperatorError};
-use interlock_node::{BackupError, FormatError, RestoreError, StopError};
+use interlock_node::{BackupError, FormatError, RestoreError, RevocationError, StopError};
 use interlock_proto::ConversionError;
 use interlock_signer::{
     EnrollError, EthereumError, KeyError, SharesError, SplitKeyError, ValidatorError, WatermarkLost,
@@ -82,6 +82,8 @@ pub enum CliError {
     Argument { argument: &'static str, value: String, problem: String },
     #[error(transparent)]
     Operator(#[from] OperatorError),
+    #[error(transparent)]
+    Revocations(#[from] RevocationError),
     #[error("{message}")]
     NoSuchKey { message: String },
     #[error("{problem}")]
@@ -271,6 +273,7 @@ impl CliError {
             Self::SomeRefused { .. } => &codes::SOME_KEYS_REFUSED,
             Self::Backup { error, .. } => backup_code(error),
             Self::Restore(error) => restore_code(error),
+            Self::Revocations(error) => classify::revocation_code(error),
             Self::Operator(error) => operator_code(error),
             Self::Unconfirmed { .. } => &codes::UNCONFIRMED,
             Self::SplitCluster { .. } => &codes::SPLIT_CLUSTER,

@@ -62,6 +62,7 @@ fn of_node(node: &NodeView) -> Vec<Problem> {
         None => "InterlockCertificateExpires",
     };
     found.extend(certificate_warnings(node).into_iter().map(|warning| problem(&about, warning, page)));
+    found.extend(node.revocation_problem().map(|text| problem(&about, text, "IL-0096")));
     found
 }
 

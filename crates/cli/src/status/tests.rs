@@ -205,3 +205,31 @@ fn keys_that_are_not_shown_are_mentioned() {
         assert_eq!(draw(&StatusView::of(&view, None)).contains("there are more keys"), expected, "{count}");
     }
 }
+
+/// Bug: a restored node had no revocations, the others had two, and all was well.
+#[test]
+fn a_node_that_accepts_a_revoked_certificate_is_a_problem() {
+    let list = |authority: &str, serials: &[&str]| v1::RevocationList {
+        authority: authority.into(),
+        serials: serials.iter().map(|serial| (*serial).into()).collect(),
+        missing_serials: Vec::new(),
+    };
+    let reported = |lists: [Vec<v1::RevocationList>; 3]| {
+        let with_lists = |(node_id, lists)| {
+            let mut report = node(node_id);
+            report.status.as_mut().unwrap().revocation_lists = lists;
+            report
+        };
+        let problems = problems::find(&cluster((1..).zip(lists).map(with_lists).collect(), &[]), None);
+        problems.iter().map(|problem| problem.about.replace("guard node ", "")).collect::<Vec<_>>().join(" ")
+    };
+    let of_a = |serials: &[&str]| vec![list("a", serials)];
+    assert_eq!(reported([of_a(&["01"]), of_a(&["01"]), of_a(&["01"])]), "");
+    assert_eq!(reported([of_a(&[]), of_a(&[]), of_a(&["01"])]), "1 2");
+    assert_eq!(reported([of_a(&["01"]), of_a(&["02"]), of_a(&["01", "02"])]), "1 2");
+    assert_eq!(reported([of_a(&["01"]), Vec::new(), of_a(&["01"])]), "", "an older release is unknown");
+    let both = vec![list("a", &["01"]), list("b", &[])];
+    assert_eq!(reported([of_a(&["01"]), both, vec![list("b", &[])]]), "", "a change of the CA");
+    let restarted = vec![v1::RevocationList { missing_serials: vec!["01".into()], ..list("a", &[]) }];
+    assert_eq!(reported([restarted, of_a(&[]), Vec::new()]), "1 2");
+}

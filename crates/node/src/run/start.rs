@@ -18,6 +18,7 @@ use crate::raft::{
     JOINED_LATER, Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers, RegionAsker, RulesAsker,
     follow_members, founders_digest, join, run_ticks, save_marks,
 };
+use crate::revocations;
 use crate::run::RunningNode;
 use crate::run::serving::{Listeners, client_router, listen_everywhere, local_address, peer_router, serve};
 use crate::service::{PeerService, Shared, describe};
@@ -126,7 +127,7 @@ pub async fn start_on(
 ) -> Result<RunningNode, StartError> {
     let Files { tls, token, webhook } = open_files(&config)?;
     let metrics = Arc::new(Metrics::default());
-    let store = open_store(disk, options, &config, &metrics)?;
+    let store = open_store(disk, options, &config, &metrics, &tls)?;
     let founders = founding_members(&store);
     let local = local_node(&store, &founders)?;
     let Listeners { peers, clients, http, https } = listen_everywhere(&config.listen).await?;
@@ -158,6 +159,7 @@ pub async fn start_on(
         proposer: Proposer::start(raft.clone(), leadership, state.clone(), proposals),
         rules: RulesAsker::new(local.node_id, tls.clone(), Arc::clone(&known_peers)),
         tls: tls.clone(),
+        revocations: store.revocations,
         findings,
         settings: config.failover.clone(),
         drains: Arc::new(Drains::default()),
@@ -217,6 +219,8 @@ fn start_observers(
 ) {
     let stopping = &shared.stopping;
     tasks.spawn(until(stopping.clone(), keep_fresh(shared.tls.clone())));
+    let recording = revocations::keep_recorded(Arc::clone(&shared.revocations), shared.tls.clone());
+    tasks.spawn(until(stopping.clone(), recording));
     tasks.spawn(until(stopping.clone(), metrics::follow_leader(Arc::clone(metrics), shared.raft.clone())));
     tasks.spawn(until(stopping.clone(), divergence::run(comparison)));
     tasks.spawn(until(stopping.clone(), detect_failures(shared)));
@@ -335,11 +339,14 @@ fn open_store(
     mut options: StoreOptions,
     config: &NodeConfig,
     metrics: &Arc<Metrics>,
+    tls: &TlsMaterial,
 ) -> Result<Store, StartError> {
     let timing: Arc<dyn Timing> = Arc::clone(metrics) as _;
     options.wal.timing = TimingHook::new(timing);
     limit_audit_trail(&mut options, config.storage);
-    Ok(Store::open(disk, &config.data_dir, expected(config)?, &options)?)
+    let store = Store::open(disk, &config.data_dir, expected(config)?, &options)?;
+    revocations::record(&store.revocations, tls).map_err(StoreOpenError::Disk)?;
+    Ok(store)
 }
 
 fn limit_audit_trail(options: &mut StoreOptions, storage: Storage) {

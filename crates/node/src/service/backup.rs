@@ -1,9 +1,10 @@
 //! Saves a backup of a running cluster: its record at one linearizable point, in chunks.
 
-use crate::cluster::Cluster;
+use crate::revocations;
+use crate::service::Shared;
 use futures::{Stream, stream};
 use interlock_proto::{Identity, v1};
-use interlock_store::{Backup, BackupOrigin};
+use interlock_store::{Backup, BackupOrigin, Roster};
 use std::pin::Pin;
 use std::time::{SystemTime, UNIX_EPOCH};
 use tonic::Status;
@@ -14,7 +15,8 @@ const CHUNK_BYTES: usize = 256 * 1024;
 pub(super) type BackupStream = Pin<Box<dyn Stream<Item = Result<v1::BackupChunk, Status>> + Send>>;
 
 /// Takes a backup. It contains everything that was acknowledged before the call.
-pub(super) async fn save(cluster: &Cluster, who: &Identity) -> Result<BackupStream, Status> {
+pub(super) async fn save(shared: &Shared, who: &Identity) -> Result<BackupStream, Status> {
+    let cluster = &shared.cluster;
     cluster.linearizable().await?;
     let state = cluster.state.copy().await.map_err(|error| Status::internal(error.to_string()))?;
     let origin = BackupOrigin {
@@ -23,10 +25,16 @@ pub(super) async fn save(cluster: &Cluster, who: &Identity) -> Result<BackupStre
         saved_by: who.to_string(),
         program: env!("CARGO_PKG_VERSION").to_owned(),
     };
+    let members = cluster.state.read(|applied| applied.membership.membership().clone());
+    let roster = Roster::of(&members, Some(revocations::known(&shared.revocations, &shared.tls)));
+    let encode = move || {
+        let mut backup = Backup::of(state, origin);
+        backup.label.roster = roster;
+        backup.encode()
+    };
     // Digests and encoding of a large state take long, so they do not run on a thread of the runtime.
-    let bytes = interlock_host::blocking(move || Backup::of(state, origin).encode())
-        .await
-        .map_err(|error| Status::internal(error.to_string()))?;
+    let bytes =
+        interlock_host::blocking(encode).await.map_err(|error| Status::internal(error.to_string()))?;
     tracing::info!(bytes = bytes.len(), %who, "backup saved");
     Ok(Box::pin(stream::iter(pieces(bytes))))
 }

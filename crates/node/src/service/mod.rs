@@ -54,7 +54,7 @@ use crate::failover::{Findings, Hearing};
 use crate::proposer::Proposer;
 use crate::raft::{Peers, RulesAsker};
 use crate::sessions::Sessions;
-use interlock_store::AuditReader;
+use interlock_store::{AuditReader, RevocationFile};
 use interlock_tls::{TlsMaterial, unix_seconds};
 use std::ops::Deref;
 use std::sync::Arc;
@@ -71,6 +71,7 @@ pub(crate) struct Shared {
     pub(crate) findings: Arc<Findings>,
     pub(crate) rules: RulesAsker,
     pub(crate) tls: TlsMaterial,
+    pub(crate) revocations: Arc<RevocationFile>,
     pub(crate) settings: Failover,
     pub(crate) drains: Arc<Drains>,
     /// Region of this node. Empty: not configured.

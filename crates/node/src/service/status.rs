@@ -1,6 +1,7 @@
 //! The status of this node, and of the signers with a session.
 
 use crate::audit_wire::status_to_wire;
+use crate::revocations;
 use crate::service::Shared;
 use crate::service::disconnected::disconnected;
 use crate::sessions::{Session, Table, of_signer, side_by_side};
@@ -49,6 +50,7 @@ pub(super) fn status(shared: &Shared, leader: Option<u64>) -> v1::NodeStatusResp
         admitted: Some(shared.peers.admission.check().is_ok()),
         certificates: certificates.expiries.iter().map(certificate).collect(),
         certificate_problem: certificates.problem.unwrap_or_default(),
+        revocation_lists: revocations::to_wire(&shared.revocations, &shared.tls),
     }
 }
 

@@ -1,6 +1,7 @@
 //! `interlock cluster status`: combines the answers of all nodes, and shows whether a majority confirms them.
 
 pub(crate) mod keys;
+mod revocations;
 
 use crate::automation::{self, AutomationView};
 use crate::cluster::args::ClusterStatusArgs;
@@ -12,6 +13,7 @@ use interlock_client::{NodeReport, OperatorClient, OperatorError};
 use interlock_proto::v1;
 use interlock_tls::{Expiry, Of, unix_seconds};
 use keys::KeyStatus;
+use revocations::RevocationsView;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant, SystemTime};
@@ -77,6 +79,15 @@ pub(crate) struct NodeView {
     certificates: Vec<CertificateView>,
     /// Why the node does not use its certificate files. Null: it uses them.
     pub(crate) certificate_problem: Option<String>,
+    /// Null: the node does not report its revocation lists.
+    revocations: Option<RevocationsView>,
+}
+
+impl NodeView {
+    /// `None`: it accepts no revoked certificate, or that is unknown.
+    pub(crate) fn revocation_problem(&self) -> Option<String> {
+        self.revocations.as_ref()?.problem()
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -217,7 +228,7 @@ pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
         automation: AutomationView::read(newest.automation.as_ref()),
         signers: best_informed.signers.iter().map(read_signer).collect::<Result<_, _>>()?,
         disconnected_signers: best_informed.disconnected_signers.iter().map(read_disconnected).collect(),
-        nodes: reports.iter().map(read_node).collect(),
+        nodes: reports.iter().map(|report| read_node(report, &reports)).collect(),
         keys: None,
         more_keys: false,
         quorum,
@@ -289,7 +300,7 @@ fn no_answer_error(reports: Vec<NodeReport>) -> CliError {
     )
 }
 
-fn read_node(report: &NodeReport) -> NodeView {
+fn read_node(report: &NodeReport, all: &[NodeReport]) -> NodeView {
     let answer = report.status.as_ref().ok();
     NodeView {
         id: report.node_id,
@@ -306,6 +317,7 @@ fn read_node(report: &NodeReport) -> NodeView {
             .map(|answer| answer.certificates.iter().map(read_certificate).collect())
             .unwrap_or_default(),
         certificate_problem: answer.and_then(|answer| non_empty(&answer.certificate_problem)),
+        revocations: answer.and_then(|answer| RevocationsView::of(answer, all)),
     }
 }
 
@@ -415,6 +427,9 @@ fn draw(view: &ClusterView) -> String {
     text += &keys::draw(view.keys.as_deref(), view.more_keys);
     for warning in view.nodes.iter().flat_map(certificate_warnings) {
         text += &format!("\n{warning}\n");
+    }
+    for node in &view.nodes {
+        text.extend(node.revocation_problem().map(|problem| format!("\nnode {}: {problem}\n", node.id)));
     }
     for signer in &view.signers {
         if let Some(warning) = signer.certificate_warning() {
