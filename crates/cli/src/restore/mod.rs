@@ -16,7 +16,8 @@ use crate::node;
 use crate::operator::reason;
 use crate::output::{self, OutputFormat};
 use args::RestoreArgs;
-use interlock_node::NodeConfig;
+use interlock_node::config::Member;
+use interlock_node::{NodeConfig, Roster};
 use next_steps::{Step, next_steps};
 use origin::OriginView;
 use serde::Serialize;
@@ -40,11 +41,11 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     args.reason.as_deref().map_or(Ok(()), reason)?;
     let (_, config) = node::read(&args.config)?;
     let origin = read(args, &config).await?;
-    let (evidence, survey) = origin.survey(&args.floors).await?;
-    let Origin { state, view: before, .. } = origin;
+    let (evidence, survey) = origin.survey(&config, &args.floors).await?;
+    let before = &origin.view;
     let configuration = required_changes(&config);
     let view = |cluster_id, next_steps| RestoreView {
-        from: &before,
+        from: before,
         covered: survey.uncovered() == 0,
         keys: &survey.keys,
         unknown_keys: &survey.unknown,
@@ -54,7 +55,7 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     };
     let is_for_people = args.output == OutputFormat::Table;
     if is_for_people {
-        output::data(&draw(&before, &survey, &configuration))?;
+        output::data(&draw(before, &survey, &configuration))?;
     }
     let Some(reason) = args.reason.as_deref().filter(|_| survey.uncovered() == 0) else {
         if !is_for_people {
@@ -64,9 +65,10 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
         output::note("every key is covered; nothing was created. To create the cluster, add --reason TEXT");
         return Ok(());
     };
-    args.confirm.require_yes(&confirmation(&before, &survey))?;
-    let restored = interlock_node::restore(&config, &state, &evidence.sources, reason)?;
-    let steps = next_steps(restored.cluster, &args.config, &config, &survey);
+    args.confirm.require_yes(&confirmation(before, &survey))?;
+    let restored = origin.create(&config, &evidence, reason)?;
+    let steps =
+        next_steps(restored.cluster, &args.config, &with_old_members(config, &origin.roster), &survey);
     if is_for_people {
         output::note(&format!("created cluster {} with one node", restored.cluster));
         return output::data(&next_steps::draw(&steps));
@@ -82,6 +84,19 @@ async fn read(args: &RestoreArgs, config: &NodeConfig) -> Result<Origin, CliErro
         ));
     }
     Origin::backup(&args.from)
+}
+
+/// If the configuration names no other guard node, the steps add the other voters of the old cluster.
+fn with_old_members(mut config: NodeConfig, old: &Roster) -> NodeConfig {
+    if config.member.len() == 1 {
+        let others = old.members.iter().flatten().filter(|old| old.is_voter && old.id != config.node_id);
+        config.member.extend(others.cloned().map(|old| Member {
+            id: old.id,
+            peer_address: old.peer_address,
+            client_address: old.client_address,
+        }));
+    }
+    config
 }
 
 /// What the operator must change in the configuration of the new node. Otherwise the restore would refuse it.
@@ -103,7 +118,7 @@ fn draw(before: &OriginView, survey: &Survey, configuration: &[String]) -> Strin
     let log_index =
         before.log_index.map_or_else(|| "nothing".to_owned(), |index| format!("log index {index}"));
     let mut text = format!("{} of cluster {}, up to {log_index}\n", before.kind, before.cluster_id);
-    if let Some(doubt) = &before.doubt {
+    if let Some(doubt) = before.doubt {
         text += &format!("This data may be wrong. Use another node's data if possible: {doubt}\n");
     }
     text += &survey.draw();

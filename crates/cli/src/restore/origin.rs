@@ -5,15 +5,17 @@ use super::sources::Evidence;
 use super::survey::Survey;
 use crate::backup::args::FloorFlags;
 use crate::error::CliError;
+use crate::output;
 use interlock_core::State;
 use interlock_disk::RealDisk;
-use interlock_node::{Backup, NodeConfig, RestoreError, Restored, Survivor};
+use interlock_node::{Backup, NodeConfig, RestoreError, Restored, Roster, Survivor};
 use serde::Serialize;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 pub(crate) struct Origin {
-    pub(super) state: State,
+    state: State,
+    pub(super) roster: Roster,
     pub(super) view: OriginView,
     /// When the state was written. `None`: unknown.
     written_at: Option<SystemTime>,
@@ -45,7 +47,7 @@ impl Origin {
             doubt: None,
         };
         let written_at = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(label.saved_at_unix_seconds));
-        Ok(Self { state, view, written_at })
+        Ok(Self { state, roster: label.roster, view, written_at })
     }
 
     /// `directory` is where the survivor was read.
@@ -59,11 +61,16 @@ impl Origin {
         };
         let files = std::fs::read_dir(directory.join("log")).into_iter().flatten();
         let written_at = files.filter_map(|file| file.ok()?.metadata().ok()?.modified().ok()).max();
-        Self { state: survivor.state, view, written_at }
+        Self { state: survivor.state, roster: survivor.roster, view, written_at }
     }
 
     /// Reads the sources that the operator names, and says what they show. Creates nothing.
-    pub(super) async fn survey(&self, flags: &FloorFlags) -> Result<(Evidence, Survey), CliError> {
+    pub(super) async fn survey(
+        &self,
+        config: &NodeConfig,
+        flags: &FloorFlags,
+    ) -> Result<(Evidence, Survey), CliError> {
+        output::note(&interlock_node::check_revocations(&self.roster, config)?.to_string());
         let evidence = flags.gather(&self.state, self.view.saved_at_unix_seconds).await?;
         if !flags.confirm_jump {
             let age = self.written_at.and_then(|written_at| written_at.elapsed().ok()).unwrap_or_default();
@@ -74,6 +81,17 @@ impl Origin {
         Ok((evidence, survey))
     }
 
+    pub(super) fn create(
+        &self,
+        config: &NodeConfig,
+        evidence: &Evidence,
+        reason: &str,
+    ) -> Result<Restored, CliError> {
+        let restored = interlock_node::restore(config, &self.state, &evidence.sources, reason)?;
+        interlock_node::inherit_revocations(&self.roster, &config.data_dir)?;
+        Ok(restored)
+    }
+
     /// The restore for scripts: it asks no question, and shows one line for each key.
     pub(crate) async fn restore(
         &self,
@@ -81,9 +99,9 @@ impl Origin {
         flags: &FloorFlags,
         reason: &str,
     ) -> Result<Restored, CliError> {
-        let (evidence, survey) = self.survey(flags).await?;
+        let (evidence, survey) = self.survey(config, flags).await?;
         survey.require_covered()?;
-        let restored = interlock_node::restore(config, &self.state, &evidence.sources, reason)?;
+        let restored = self.create(config, &evidence, reason)?;
         super::report_restored(&restored, &survey);
         Ok(restored)
     }

@@ -71,6 +71,25 @@ fn nodes_are_added_with_rising_ids() {
 }
 
 #[test]
+fn the_old_voters_are_added_unless_the_configuration_names_others() {
+    let member = |id| interlock_node::RosterMember {
+        id,
+        peer_address: String::new(),
+        client_address: String::new(),
+        is_voter: id != 6,
+    };
+    let old = Roster { members: Some([3, 4, 5, 6].map(member).into()), revocations: None };
+    let ids = |members: &[u64]| -> Vec<u64> {
+        with_old_members(config(Path::new("/data"), members), &old)
+            .member
+            .iter()
+            .map(|member| member.id)
+            .collect()
+    };
+    assert_eq!((ids(&[3]), ids(&[3, 9])), (vec![3, 4, 5], vec![3, 9]));
+}
+
+#[test]
 fn the_service_of_the_package_starts_with_the_new_configuration() {
     let scratch = tempfile::tempdir().unwrap();
     let directory = scratch.path().canonicalize().unwrap().join("etc/interlock");

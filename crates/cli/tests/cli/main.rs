@@ -39,6 +39,7 @@ mod pki_changes;
 mod recovery;
 mod reload;
 mod restore;
+mod restore_revocations;
 mod restore_sources;
 mod second_cluster;
 mod secrets;
