@@ -2,8 +2,8 @@
 //!
 //! As `docs/operating/backup-and-restore.md` has it: the record is raised by the heads of the chains, each signer is
 //! pinned anew, quarantines are lifted, and other nodes join the first. In every second world, the operator states
-//! positions from the time of the backup, and lifts before the last signer is back. Then only the reports of the signers
-//! protect the keys.
+//! positions from the time of the backup, and lifts before the last signer is back. Then only the reports of the
+//! signers protect the keys.
 
 use crate::hosts::guard::member;
 use crate::hosts::operator::Order;

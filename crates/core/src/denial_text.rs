@@ -152,7 +152,7 @@ texts! {
         "it is not known what {name} signed before this cluster was restored. Import its last signature first: {}",
         ImportAbove(name, protocol, above);
     Self::WasInOldCluster { name } =>
-        "{name} was in the old cluster: it is in the state that was restored. Give --attestation instead of --never-in-old-cluster";
+        "{name} was in the old cluster: the restored state or a signer has it. Give --attestation instead of --never-in-old-cluster";
     Self::SeenInOldCluster { name } =>
         "{name} was in the old cluster: a signer has a local watermark from there. Leave out --never-in-old-cluster, and state what it signed \
             until the loss";

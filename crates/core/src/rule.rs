@@ -100,7 +100,7 @@ rules! {
     37 KeyChanged,
     /// R38 Only a key for which nothing was ever approved is removed.
     38 KeyUnused,
-    /// R39 After a restore, a key signs only after its history in the old cluster is stated, and its signers have reported.
+    /// R39 After a restore, a key signs only if its old history is known, and its signers have reported.
     39 HistoryStated,
     /// R40 The rule version rises one by one, from the version that the sender saw.
     40 RulesExpected,

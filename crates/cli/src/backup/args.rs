@@ -56,7 +56,7 @@ pub(crate) struct FloorFlags {
     /// Newest height of a chain, looked up after all signers stopped; repeat for every chain. Not for Ethereum
     #[arg(long = "chain-height", value_name = "CHAIN=HEIGHT")]
     pub(crate) chain_heights: Vec<String>,
-    /// For Ethereum keys: exclude everything until now, and the next 10 minutes. The clock of this machine must be right
+    /// For Ethereum keys: exclude everything that a signer accepts now. The clock of this machine must be right
     #[arg(long)]
     pub(crate) clock: bool,
     /// For an Ethereum network that is not built in: its present epoch, after its genesis validators root

@@ -118,7 +118,7 @@ fn draw(before: &OriginView, survey: &Survey, configuration: &[String]) -> Strin
     let log_index =
         before.log_index.map_or_else(|| "nothing".to_owned(), |index| format!("log index {index}"));
     let mut text = format!("{} of cluster {}, up to {log_index}\n", before.kind, before.cluster_id);
-    if let Some(doubt) = before.doubt {
+    if let Some(doubt) = &before.doubt {
         text += &format!("This data may be wrong. Use another node's data if possible: {doubt}\n");
     }
     text += &survey.draw();

@@ -56,8 +56,7 @@ fn one_command_leads_from_a_backup_to_a_new_cluster() {
     assert!(!scratch.path("data-restored").exists());
 
     let mistyped = format!("{restore} --clock --chain-height {CHAIN}=1000000");
-    let refused = scratch.run(&mistyped);
-    assert!(refused.code == 2 && refused.stderr.contains("add --confirm-jump"), "{refused:?}");
+    assert!(guard.refused(&mistyped, 2, "IL-0082").contains("add --confirm-jump"));
     assert_eq!(scratch.run(&format!("{mistyped} --confirm-jump")).code, 0);
 
     let all = format!("{restore} --clock --chain-height {CHAIN}=1000");

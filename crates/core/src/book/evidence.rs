@@ -184,7 +184,7 @@ impl Evidence {
         Ok(())
     }
 
-    /// Checks a change of a record, and follows it. Signers of generic keys are programs of others, which do not report.
+    /// Checks a change of a record, and follows it. Signers of generic keys are other programs, which do not report.
     pub(super) fn change(
         &mut self,
         key: KeyId,

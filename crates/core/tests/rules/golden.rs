@@ -322,11 +322,11 @@ fn what_this_release_did_not_write_is_refused() {
     assert_eq!(State::from_bytes(&newer), Err(StateError::NewerFormat { found: STATE_FORMAT + 1 }));
     // The sixteen bytes of the cluster ID, then the rule version.
     let rules = |version: u32| [&[7; 16][..], &[u8::try_from(version).unwrap()]].concat();
-    let newer = replaced(&bytes, &rules(RULES_NEWEST), &rules(RULES_NEWEST + 1));
+    let newer = replaced(&bytes, &rules(6), &rules(RULES_NEWEST + 1));
     assert_eq!(State::from_bytes(&newer), Err(StateError::NewerRules { found: RULES_NEWEST + 1 }));
     // The same number in two bytes instead of one. It decodes, but no release encodes it like this.
-    let longer = [&[7; 16][..], &[0x18, u8::try_from(RULES_NEWEST).unwrap()]].concat();
-    let long = replaced(&bytes, &rules(RULES_NEWEST), &longer);
+    let longer = [&[7; 16][..], &[0x18, 6]].concat();
+    let long = replaced(&bytes, &rules(6), &longer);
     assert_eq!(State::from_bytes(&long), Err(StateError::NotCanonical));
     for len in 0..bytes.len() {
         assert_eq!(State::from_bytes(&bytes[..len]), Err(StateError::Undecodable), "cut at {len}");

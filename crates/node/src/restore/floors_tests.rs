@@ -104,8 +104,8 @@ fn watermarks_count_only_when_every_signer_gave_one() {
     assert!(twice.is_err(), "one file twice is one signer");
     assert_eq!(restored(&state, &[watermark(&add, "alpha"), watermark(&add, "beta")]), Ok(vec![120]));
     assert_eq!(
-        restored(&state, &[watermark(&add, "alpha"), head("a", 90)]),
-        Ok(vec![120]),
+        restored(&state, &[watermark(&add, "alpha"), head("a", 119)]),
+        Ok(vec![143]),
         "the highest counts"
     );
 }

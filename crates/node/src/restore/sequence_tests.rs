@@ -207,7 +207,7 @@ impl World {
             Step::Sign(signer, heights) => self.sign(*signer, *heights),
             Step::Backup => self.backups.push((self.state.clone(), self.told.clone(), self.signers.clone())),
             Step::Restore(backup, given, stated) => {
-                drop(self.restore(backup.index(self.backups.len()), *given, *stated))
+                self.restore(backup.index(self.backups.len()), *given, *stated);
             }
             Step::LoseSigner(signer) => (self.signers[*signer], self.lost[*signer]) = (StateDir::new(), true),
             Step::Enroll(signer) => self.enroll(*signer),

@@ -67,15 +67,15 @@ fn a_restored_record_refuses_what_was_signed_after_the_backup() {
     let command = |action| Command { cluster: OLD, key, action };
     let backup = state(&[add, command(acquire), command(approve(101, 1))]);
 
-    // With the margin above the newest height, the floor is 111.
-    let sources = [FloorSource::Head { chain_id: "chain".into(), height: 87, is_typed: true }];
+    // With the margin above the newest height, the floor is 124.
+    let sources = [FloorSource::Head { chain_id: "chain".into(), height: 100, is_typed: true }];
     let reason: Reason = "restored".parse().unwrap();
     let mut restored = restored_record(&backup, NEW, &sources, "restored").unwrap();
 
     assert_eq!(restored.cluster(), NEW);
     let record = restored.key(key).unwrap();
     assert!(matches!(record.state, KeyState::Quarantined { .. }));
-    assert_eq!((record.holder.clone(), record.reach_height()), (None, 111));
+    assert_eq!((record.holder.clone(), record.reach_height()), (None, 124));
 
     let mut index = 10;
     let mut rule = |state: &mut State, action| {
@@ -90,7 +90,7 @@ fn a_restored_record_refuses_what_was_signed_after_the_backup() {
         expected_version,
         attestation: reason,
         never_in_old_cluster: false,
-        lost_signers: Vec::new(),
+        lost_signers: restored.key(key).unwrap().signers.to_vec(),
     };
     assert_eq!(rule(&mut restored, lift), Rule::KeyChanged);
     assert_eq!(rule(&mut restored, acquire()), Rule::LeaseGranted);
@@ -100,8 +100,8 @@ fn a_restored_record_refuses_what_was_signed_after_the_backup() {
         _ => unreachable!("it approves"),
     };
     assert_eq!(rule(&mut restored, other_block(106)), Rule::AboveFloor);
-    assert_eq!(rule(&mut restored, other_block(111)), Rule::AboveFloor);
-    assert_eq!(rule(&mut restored, other_block(112)), Rule::Advance);
+    assert_eq!(rule(&mut restored, other_block(124)), Rule::AboveFloor);
+    assert_eq!(rule(&mut restored, other_block(125)), Rule::Advance);
 }
 
 /// A floor below the record changes nothing, and is not an error.

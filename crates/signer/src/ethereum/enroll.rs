@@ -61,12 +61,10 @@ pub async fn enroll_ethereum_on(
 ) -> Result<EnrolledKeys, EthereumError> {
     let Enrolling { signer, genesis_validators_root, keys, failures, leader, disk, lock } =
         Enrolling::begin(disk, config).await?;
-    let known = match Journal::open(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&lock)) {
-        Ok(known) => Some(known),
-        Err(error) => match EthereumError::from(error) {
-            EthereumError::NotEnrolled { .. } if !repin => None,
-            error => return Err(error),
-        },
+    let opened = Journal::open(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&lock));
+    let known = match opened.map_err(EthereumError::from) {
+        Err(EthereumError::NotEnrolled { .. }) if !repin => None,
+        opened => Some(opened?),
     };
     if let Some(known) = &known {
         check_owner(&known.owner, &signer, genesis_validators_root)?;
@@ -82,8 +80,7 @@ pub async fn enroll_ethereum_on(
     if to_enroll.is_empty() {
         return Err(all_enrolled());
     }
-    let enrolling: Vec<KeyId> =
-        to_enroll.iter().filter(|key| !old_marks.contains_key(key)).copied().collect();
+    let enrolling: Vec<_> = keys.keys().filter(|key| !old_marks.contains_key(key)).copied().collect();
     let report = |pinned| report(&*disk, &config.state_dir, &leader, pinned, enrolling.clone());
     if known.is_some() {
         report(pinned.filter(|_| !repin)).await?;

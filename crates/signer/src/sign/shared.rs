@@ -320,21 +320,21 @@ mod tests {
         };
         let start = network.time_of(400_000).unwrap();
         let at =
-            |hours_before: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(start - hours_before * 3600);
-        assert_eq!(check_time(&network, &attestation(400_000), at(6)), Ok(()));
-        let refused = check_time(&network, &attestation(400_000), at(7)).unwrap_err().to_string();
-        assert!(refused.starts_with("S7 ") && refused.contains("7 hours ahead"), "{refused}");
-        check_time(&network, &attestation(400_000), at(6) - Duration::from_secs(1)).unwrap_err();
+            |minutes_before: u64| SystemTime::UNIX_EPOCH + Duration::from_secs(start - minutes_before * 60);
+        assert_eq!(check_time(&network, &attestation(400_000), at(10)), Ok(()));
+        let refused = check_time(&network, &attestation(400_000), at(11)).unwrap_err().to_string();
+        assert!(refused.starts_with("S7 ") && refused.contains("11 minutes ahead"), "{refused}");
+        check_time(&network, &attestation(400_000), at(10) - Duration::from_secs(1)).unwrap_err();
         let block =
             EthereumIntent::Block { slot: 400_000 * 32, signing_root: interlock_core::Digest([1; 32]) };
-        assert!(check_time(&network, &block, at(7)).is_err());
-        assert_eq!(check_time(&network, &block, at(6)), Ok(()));
-        assert_eq!(check_time(&network, &attestation(0), at(7)), Ok(()));
+        assert!(check_time(&network, &block, at(11)).is_err());
+        assert_eq!(check_time(&network, &block, at(10)), Ok(()));
+        assert_eq!(check_time(&network, &attestation(0), at(11)), Ok(()));
         assert_eq!(check_time(&network, &attestation(400_000), SystemTime::UNIX_EPOCH), Ok(()), "no clock");
         let config = "PRESET_BASE: minimal\nGENESIS_FORK_VERSION: '0x00000001'\nCAPELLA_FORK_VERSION: '0x03000001'\n\
                       SECONDS_PER_SLOT: 6\n";
         let other = Network::from_config(config, interlock_core::Digest([7; 32])).unwrap();
-        assert_eq!(check_time(&other, &attestation(u64::MAX), at(7)), Ok(()), "its time is unknown");
+        assert_eq!(check_time(&other, &attestation(u64::MAX), at(11)), Ok(()), "its time is unknown");
     }
 
     /// A slot has thousands of attestations, which are urgent, and tens of thousands of proofs, which are not. But one

@@ -96,7 +96,7 @@ fn claim(floor_height: u64, height: Option<u64>) -> Claim {
         position: mark(height, 1).position,
         content: None,
         block: None,
-        pending: None,
+        pending: Some(mark(height, 1).payload),
     };
     Claim::Cometbft(CometbftClaim { floor_height, signed: height.map(signed) })
 }
@@ -109,15 +109,21 @@ fn set_signer(disk: &SimDisk, file: &str, key: u8, signer: Option<&str>) {
 
 #[test]
 fn two_files_of_one_key_give_the_higher_of_each_value_in_any_order() {
-    for (one, other, floor_height, height, level) in [
-        ((5, Some(9)), (3, Some(12)), 5, Some(12), 12),
-        ((5, Some(12)), (3, Some(9)), 5, Some(12), 12),
-        ((14, None), (3, Some(9)), 14, Some(9), 14),
-        ((14, Some(9)), (3, None), 14, Some(9), 14),
-        ((5, None), (3, None), 5, None, 5),
+    for (one, other, floor_height, height) in [
+        ((5, Some(9)), (3, Some(12)), 5_u32, Some(12_u32)),
+        ((5, Some(12)), (3, Some(9)), 5, Some(12)),
+        ((14, None), (3, Some(19)), 14, Some(19)),
+        ((14, Some(19)), (3, None), 14, Some(19)),
+        ((5, None), (3, None), 5, None),
     ] {
-        let tezos = Claim::Tezos(TezosClaim { floor_level: Some(level), ..TezosClaim::default() });
-        for (by_kind, expected) in [(false, claim(floor_height, height)), (true, tezos)] {
+        let preattestation = height.map(|level| LevelRound { level, round: 0 });
+        let tezos = Claim::Tezos(TezosClaim {
+            floor_level: Some(floor_height),
+            preattestation,
+            ..TezosClaim::default()
+        });
+        for (by_kind, expected) in [(false, claim(floor_height.into(), height.map(u64::from))), (true, tezos)]
+        {
             for [first, second] in [[one, other], [other, one]] {
                 let disk = SimDisk::new();
                 write(&disk, "a.watermark", 1, first, by_kind);

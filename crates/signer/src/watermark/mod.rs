@@ -131,8 +131,8 @@ pub(crate) enum LocalRefusal {
     #[error("S7 local watermark: {asked} conflicts with {newest}, which this signer may have signed")]
     Slashable { newest: AnyPosition, asked: AnyPosition },
     #[error(
-        "S7 local watermark: {asked} lies {minutes} minutes ahead of this machine's clock; if it were signed, the key could not sign before then. Check \
-            the clocks of the beacon node and of this machine"
+        "S7 local watermark: {asked} lies {minutes} minutes ahead of this machine's clock; if it were signed, the key could not sign before then. \
+            Check the clocks of the beacon node and of this machine"
     )]
     FarAhead { asked: AnyPosition, minutes: u64 },
     #[error(

@@ -198,8 +198,8 @@ fn pinning_a_restored_guard_keeps_the_local_watermark_and_only_raises_it() {
     assert_eq!((says(&less, mark(21, 1)), says(&less, mark(22, 2))), (Says::Passes, Says::Passes));
     let more = repin(Some(mark(30, 1)), 25);
     assert_eq!((says(&more, mark(29, 1)), says(&more, mark(30, 2))), (Says::Below, Says::Conflict));
-    let floor = repin(None, 25);
-    assert_eq!((says(&floor, mark(25, 1)), says(&floor, mark(26, 1))), (Says::Floor, Says::Passes));
+    let stated = repin(Some(mark(30, 0)), 25);
+    assert_eq!(says(&stated, mark(22, 1)), Says::Passes, "a new restore can correct what an operator stated");
 
     let disk = enrolled(None);
     let low = new_watermark(2, FLOOR - 2, None);
@@ -245,10 +245,10 @@ fn a_key_that_begins_again_keeps_what_the_guard_before_the_restored_one_knew() {
     let disk = enrolled(None);
     let mut watermark = open(&disk);
     run(&mut watermark, mark(8, 1), Signed);
-    // The newest position of the new cluster replaces this signer's own signature.
-    watermark.repin(&name(), new_watermark(2, 3, Some(mark(30, 0)))).unwrap();
+    // The newest signature of the new cluster replaces this signer's own.
+    watermark.repin(&name(), new_watermark(2, 3, Some(mark(30, 1)))).unwrap();
     assert!(!begins_again(&disk, 2, 7, None));
-    assert!(begins_again(&disk, 2, 8, None));
+    assert!(begins_again(&disk, 2, 8, Some(mark(30, 1))));
 }
 
 /// Bug: a position that was imported without a payload counted as a signature of this signer.
@@ -489,7 +489,7 @@ fn kinds_of_a_tezos_key_advance_independently_and_survive_a_restart() {
     else {
         panic!("a restore would refuse it")
     };
-    assert_eq!(claim.floor_level, Some(9));
+    assert_eq!((claim.floor_level, Claim::Tezos(claim).reach_height()), (Some(5), 9));
 }
 
 /// The guard cluster may know only the first votes of the height of our floor.

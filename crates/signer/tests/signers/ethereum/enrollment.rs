@@ -144,13 +144,10 @@ async fn another_cluster_is_trusted_only_on_request_and_only_with_its_answer() {
         "{error}"
     );
     world.guard.set_leader(None);
-    for error in [hurry(enroll_ethereum(&config, true)).await, hurry(enroll_ethereum_again(&config)).await] {
-        let error = error.unwrap_err();
-        assert!(
-            matches!(error, EthereumError::NotGuarded { reason: NotGuarded::NoAnswer(_), .. }),
-            "{error}"
-        );
-    }
+    let error = hurry(enroll_ethereum(&config, true)).await.unwrap_err();
+    assert!(matches!(error, EthereumError::Report(_)), "{error}");
+    let error = hurry(enroll_ethereum_again(&config)).await.unwrap_err();
+    assert!(matches!(error, EthereumError::NotGuarded { reason: NotGuarded::NoAnswer(_), .. }), "{error}");
     assert!(journal(&config) == before);
     world.guard.set_leader(Some(1));
     let enrolled = enroll_ethereum(&config, true).await.unwrap();
@@ -244,7 +241,7 @@ async fn no_watermark_is_lowered_that_a_new_cluster_had_to_confirm() {
     assert_eq!(reload(&start(&config).await).await["lastError"], "1 keys not loaded");
     (0..3).for_each(|number| add_again(number, attested(20)));
     let again = enroll_ethereum_again(&config).await;
-    let expected = [EPOCH + 1, EPOCH + 1, EPOCH].map(|epoch| Some(attested(epoch)));
+    let expected = [EPOCH, EPOCH + 1, EPOCH].map(|epoch| Some(attested(epoch)));
     assert_eq!([0, 1, 2].map(|number| mark(&config, number)), expected);
     assert!(matches!(again, Err(EthereumError::NothingAgain)), "{again:?}");
 }

@@ -27,7 +27,7 @@ async fn an_epoch_in_the_far_future_is_not_signed() {
     enroll_ethereum(&world.config("alpha"), false).await.unwrap();
     let signer = world.start("alpha").await;
     let (status, refusal) = sign(&signer, world.key(0), &attestation(70_000_000, 1)).await;
-    assert!(status == 412 && refusal.contains("hours ahead of this machine's clock"), "{refusal}");
+    assert!(status == 412 && refusal.contains("minutes ahead of this machine's clock"), "{refusal}");
     assert_eq!(sign(&signer, world.key(0), &attestation(400_000, 1)).await.0, 200);
 }
 
