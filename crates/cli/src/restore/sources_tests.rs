@@ -75,7 +75,7 @@ fn a_clock_that_equals_the_backup_or_has_no_backup_to_compare_is_used() {
             genesis_validators_root,
             epoch: 1_714_695,
             slots_per_epoch: 16,
-            is_typed: true,
+            is_typed: false,
         };
         assert_eq!(found.sources, [expected]);
     }

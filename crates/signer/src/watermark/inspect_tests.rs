@@ -116,10 +116,10 @@ fn two_files_of_one_key_give_the_higher_of_each_value_in_any_order() {
         ((14, Some(19)), (3, None), 14, Some(19)),
         ((5, None), (3, None), 5, None),
     ] {
-        let preattestation = height.map(|level| LevelRound { level, round: 0 });
+        let block = height.map(|level| LevelRound { level, round: 0 });
         let tezos = Claim::Tezos(TezosClaim {
             floor_level: Some(floor_height),
-            preattestation,
+            block,
             ..TezosClaim::default()
         });
         for (by_kind, expected) in [(false, claim(floor_height.into(), height.map(u64::from))), (true, tezos)]

@@ -152,7 +152,7 @@ async fn another_cluster_is_trusted_only_on_request_and_only_with_its_answer() {
     world.guard.set_leader(Some(1));
     let enrolled = enroll_ethereum(&config, true).await.unwrap();
     assert_eq!((enrolled.cluster, counts(&enrolled)), (OTHER_CLUSTER, [1, KEYS, 0]));
-    assert_eq!(mark(&config, 0), Some(attested(EPOCH)));
+    assert_eq!(mark(&config, 0), Some(EthereumClaim::default()), "it does not keep what an operator stated");
     assert_eq!(status_of(&start(&config).await, KEYS, &attestation(EPOCH, 1)).await, 200);
 }
 
