@@ -37,6 +37,7 @@ pub(crate) async fn nodes(count: u64) -> (Vec<RunningNode>, NodeFiles) {
                 https: None,
             },
             member: members.clone(),
+            peer_override: Vec::new(),
             timing: TIMING,
             failover: Failover::default(),
             storage: Storage::default(),

@@ -69,15 +69,43 @@ pub struct PeerMark {
     #[prost(message, optional, tag = "4")]
     pub mark: ::core::option::Option<Mark>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct IntroduceRequest {
     #[prost(message, optional, tag = "1")]
     pub sender: ::core::option::Option<Sender>,
+    /// The asked node tries each of these over a new connection before it answers.
+    #[prost(message, repeated, tag = "2")]
+    pub probes: ::prost::alloc::vec::Vec<Probe>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct IntroduceResponse {
     #[prost(message, optional, tag = "1")]
     pub presence: ::core::option::Option<Presence>,
+    /// One for each probe, in the same order. A release that does not know probes sends none.
+    #[prost(message, repeated, tag = "2")]
+    pub results: ::prost::alloc::vec::Vec<ProbeResult>,
+}
+/// An address at which a node of this cluster must answer.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Probe {
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    #[prost(string, tag = "2")]
+    pub address: ::prost::alloc::string::String,
+    /// False: the peer address.
+    #[prost(bool, tag = "3")]
+    pub is_client_address: bool,
+    /// The address does not count yet.
+    #[prost(bool, tag = "4")]
+    pub is_new: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeResult {
+    #[prost(bool, tag = "1")]
+    pub answered: bool,
+    /// Why the node did not answer.
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Vote {
@@ -554,6 +582,7 @@ pub mod raft_client {
             self.inner.unary(req, path, codec).await
         }
         /// A node that has just started asks every peer whether its data are the newest that the peer knows of.
+        /// Before a membership change, the leader also asks each voter which addresses it reaches.
         pub async fn introduce(
             &mut self,
             request: impl tonic::IntoRequest<super::IntroduceRequest>,
@@ -712,6 +741,7 @@ pub mod raft_server {
             tonic::Status,
         >;
         /// A node that has just started asks every peer whether its data are the newest that the peer knows of.
+        /// Before a membership change, the leader also asks each voter which addresses it reaches.
         async fn introduce(
             &self,
             request: tonic::Request<super::IntroduceRequest>,

@@ -5064,7 +5064,7 @@ pub struct Replacement {
     #[prost(message, optional, tag = "2")]
     pub with: ::core::option::Option<NewMember>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ChangeMembersResponse {
     /// What is committed now.
     #[prost(enumeration = "ChangeStage", tag = "1")]
@@ -5072,6 +5072,16 @@ pub struct ChangeMembersResponse {
     /// While it catches up: entries that the new node lacks.
     #[prost(uint64, tag = "2")]
     pub behind_entries: u64,
+    /// Absent: the leader runs a release that does not check addresses and links.
+    #[prost(message, optional, tag = "3")]
+    pub link_check: ::core::option::Option<LinkCheck>,
+}
+/// Before a step changes the voters or their addresses, each voter tries to reach the others.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkCheck {
+    /// Voters whose release cannot try. The leader assumed that they reach the others.
+    #[prost(uint64, repeated, tag = "1")]
+    pub unchecked_node_ids: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -5249,7 +5259,8 @@ pub mod membership_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Answered by the leader; with `local`, by any node, from what it knows itself.
+        /// Answered by the leader; with `local`, by any node, from what it knows itself. A guard node may ask too: it
+        /// checks a new client address in this way.
         pub async fn members(
             &mut self,
             request: impl tonic::IntoRequest<super::MembersRequest>,
@@ -5340,7 +5351,8 @@ pub mod membership_server {
     /// Generated trait containing gRPC methods that should be implemented for use with MembershipServer.
     #[async_trait]
     pub trait Membership: std::marker::Send + std::marker::Sync + 'static {
-        /// Answered by the leader; with `local`, by any node, from what it knows itself.
+        /// Answered by the leader; with `local`, by any node, from what it knows itself. A guard node may ask too: it
+        /// checks a new client address in this way.
         async fn members(
             &self,
             request: tonic::Request<super::MembersRequest>,

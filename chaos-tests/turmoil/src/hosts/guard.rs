@@ -93,6 +93,7 @@ fn config(plan: &Plan, id: u64, authority: &Authority, member: Vec<Member>) -> N
             https: None,
         },
         member,
+        peer_override: Vec::new(),
         timing: Timing::default(),
         failover: Failover::default(),
         storage: Storage {

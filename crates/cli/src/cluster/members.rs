@@ -7,7 +7,7 @@ use crate::cluster::args::{
 use crate::error::CliError;
 use crate::operator::connect;
 use crate::output::{self, table};
-use interlock_client::OperatorClient;
+use interlock_client::{OperatorClient, OperatorError};
 use interlock_proto::v1;
 use interlock_proto::v1::change_members_request::Goal;
 use serde::Serialize;
@@ -74,8 +74,13 @@ fn new_member(node_id: u64, addresses: &AddressArgs) -> v1::NewMember {
 
 async fn change(goal: Goal, node_id: u64, args: &ChangeArgs) -> Result<(), CliError> {
     let client = connect(&args.operator)?;
-    let stage = steps(&client, &goal, node_id, args).await?;
-    let members = read(client.members().await?)?;
+    let mut has_committed = false;
+    let changed = async {
+        let stage = steps(&client, &goal, node_id, args, &mut has_committed).await?;
+        Ok((stage, read(client.members().await?)?))
+    };
+    let (stage, members) =
+        changed.await.map_err(|error| if has_committed { after_commit(error) } else { error })?;
     if let Some(text) = even_voters_warning(count_voters(&members)) {
         output::note(&text);
     }
@@ -84,18 +89,52 @@ async fn change(goal: Goal, node_id: u64, args: &ChangeArgs) -> Result<(), CliEr
     })
 }
 
+/// An error of the client describes one call. After a committed step, it must not say that nothing was changed.
+fn after_commit(error: CliError) -> CliError {
+    let CliError::Operator(failure) = &error else { return error };
+    let cause = match failure {
+        OperatorError::Unknown { .. } => return error,
+        OperatorError::Unavailable { message } => format!("guard cluster unavailable: {message}"),
+        other => other.to_string(),
+    };
+    CliError::ChangeUnfinished { cause }
+}
+
+/// Says what the leader could not check before a step.
+fn unchecked_warning(check: Option<&v1::LinkCheck>) -> Option<String> {
+    let Some(check) = check else {
+        return Some(
+            "not checked: the leader runs an older release, which tries no addresses or links".to_owned(),
+        );
+    };
+    let ids: Vec<String> = check.unchecked_node_ids.iter().map(ToString::to_string).collect();
+    let ids = ids.join(", ");
+    (!ids.is_empty())
+        .then(|| format!("not checked: whether voters {ids} reach the others; they run an older release"))
+}
+
 /// Takes all steps, or only the next one with `--one-step`. After an interruption, the same command continues.
 async fn steps(
     client: &OperatorClient,
     goal: &Goal,
     node_id: u64,
     args: &ChangeArgs,
+    has_committed: &mut bool,
 ) -> Result<&'static str, CliError> {
     let deadline = Instant::now() + Duration::from_secs(args.timeout);
     let mut last_noted: Option<Instant> = None;
+    let mut has_warned = false;
     loop {
         let response = client.change_members(goal).await?;
         let stage = response.stage();
+        if !matches!(stage, v1::ChangeStage::Done | v1::ChangeStage::CatchingUp) {
+            *has_committed = true;
+            let warning = unchecked_warning(response.link_check.as_ref());
+            if let Some(text) = warning.filter(|_| !has_warned) {
+                output::note(&text);
+                has_warned = true;
+            }
+        }
         if stage == v1::ChangeStage::Done || args.one_step {
             return Ok(stage_name(stage));
         }
@@ -240,6 +279,31 @@ mod tests {
         let expected = "1 voter p:1 c:2 - - 2 learner p:1 c:2 30 4 3 joining p:1 c:2 30 4 4 leaving p:1 c:2 30 4 \
                         5 unknown p:1 c:2 30 4 highest used ID 9";
         assert!(text.ends_with(expected), "{text}");
+    }
+
+    /// Bug: the command printed "committed", and then "nothing was changed".
+    #[test]
+    fn no_error_after_a_committed_step_says_that_nothing_was_changed() {
+        let message = || "cause".to_owned();
+        let refusal = interlock_proto::MembersRefusal::Address;
+        for failure in [
+            OperatorError::Unavailable { message: message() },
+            OperatorError::Unknown { message: message() },
+            OperatorError::Invalid { message: message() },
+            OperatorError::MembersRefused { refusal, message: message() },
+        ] {
+            let error = after_commit(failure.into());
+            let text = format!("{error}: {}", error.hint());
+            assert!(text.contains("cause") && !text.contains("nothing"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_check_that_did_not_happen_is_reported() {
+        let check = |unchecked_node_ids| unchecked_warning(Some(&v1::LinkCheck { unchecked_node_ids }));
+        assert_eq!(check(vec![]), None);
+        assert!(check(vec![2, 3]).unwrap().contains("voters 2, 3"));
+        assert!(unchecked_warning(None).unwrap().contains("the leader runs an older release"));
     }
 
     #[test]

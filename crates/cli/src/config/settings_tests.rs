@@ -78,7 +78,7 @@ fn every_setting_has_a_line() {
     for section in ["", "[tls]", "[listen]", "[[member]]", "[timing]", "[failover]", "[storage]"] {
         check("node.toml", section, known::<NodeConfig>(section));
     }
-    for section in ["[leader_follows]", "[metrics]", "[limits]", "[webhook]"] {
+    for section in ["[[peer_override]]", "[leader_follows]", "[metrics]", "[limits]", "[webhook]"] {
         check("node.toml", section, known::<NodeConfig>(section));
     }
     for section in [

@@ -89,6 +89,7 @@ codes! {
     72 QUORUM_AT_RISK Refused "nothing was changed; start the unreachable guard nodes or replace a dead one first";
     73 CHANGE_IN_PROGRESS Refused "nothing was changed; wait a few seconds, then retry";
     74 NOT_CAUGHT_UP Unavailable "check that the new node runs and that the others reach its peer address, then run the same command again";
+    75 CHANGE_UNFINISHED Unavailable "fix the cause above, then run the same command again; `interlock cluster members` shows the state";
     80 BACKUP_UNUSABLE Failed "nothing was created; try another backup and check each with `interlock backup verify`";
     81 BACKUP_EXISTS Usage "give another path with --out";
     82 FLOORS_MISSING Usage "add the option above, then run the same command again; `interlock restore` shows what each key needs";

@@ -111,6 +111,8 @@ pub enum CliError {
         crate::cluster::members::behind_text(*behind)
     )]
     NotCaughtUp { node_id: u64, behind: u64, seconds: u64 },
+    #[error("the steps above are committed, but the command could not finish: {cause}")]
+    ChangeUnfinished { cause: String },
     #[error(
         "the clock of this machine is {minutes} minutes ahead of the guard nodes, so the keys would not sign for {minutes} minutes: correct the clock"
     )]
@@ -282,6 +284,7 @@ impl CliError {
             Self::NoSuchKey { .. } => &codes::NO_SUCH_KEY,
             Self::JoinsNothing => &codes::BAD_ARGUMENT,
             Self::NotCaughtUp { .. } => &codes::NOT_CAUGHT_UP,
+            Self::ChangeUnfinished { .. } => &codes::CHANGE_UNFINISHED,
             Self::Answer { .. } => &codes::ANSWER_UNREADABLE,
             Self::Format(error) => format_code(error),
             Self::Node(error) => node_code(error),

@@ -4,6 +4,7 @@ use crate::audit_report::now;
 use crate::guard::{Guard, Running, write_node};
 use crate::recovery::three_nodes;
 use crate::support::Ended;
+use interlock_testkit::link::Link;
 use interlock_testkit::ports::free_port;
 use serde_json::{Value, json};
 use std::time::{Duration, Instant};
@@ -138,7 +139,16 @@ fn an_id_stays_used_after_every_member_has_moved() {
         format!("--peer-address {peers} --client-address {clients}")
     };
     let add = format!("cluster add 5 {} --one-step", addresses());
-    for line in [&add, "cluster remove 5", &format!("cluster set-address 1 {}", addresses())] {
+    let config = std::fs::read_to_string(guard.scratch.path("node.toml")).unwrap();
+    let config: toml::Table = toml::from_str(&config).unwrap();
+    let [peers, clients] = ["peers", "clients"]
+        .map(|port| Link::to(config["listen"][port].as_str().unwrap().parse().unwrap()).unwrap());
+    let moved = format!(
+        "cluster set-address 1 --peer-address {} --client-address {}",
+        peers.address(),
+        clients.address()
+    );
+    for line in [&add, "cluster remove 5", &moved] {
         assert_eq!(until(&guard, line, |ended, _| ended.code == 0).1["highest_id"], 5, "{line}");
     }
     until(&guard, &add, |ended, _| ended.code != 0 && ended.stderr.contains("above 5"));

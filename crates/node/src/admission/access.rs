@@ -7,6 +7,8 @@ const SIGNER: &[Role] = &[Role::Signer];
 const CHANGE: &[Role] = &[Role::Operator];
 const READ: &[Role] = &[Role::Operator, Role::Viewer];
 const KEY: &[Role] = &[Role::Signer, Role::Operator, Role::Viewer];
+/// A guard node reads the members to check a new client address.
+const MEMBERS: &[Role] = &[Role::Node, Role::Operator, Role::Viewer];
 const ALL: &[Role] = &Role::ALL;
 
 /// What a call costs this node.
@@ -59,7 +61,7 @@ pub(crate) const METHODS: [Method; 52] = [
     method("/interlock.v1.Guard/Reserve", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Session", SIGNER, Kind::Stream),
     method("/interlock.v1.Membership/ChangeMembers", CHANGE, Kind::Plain),
-    method("/interlock.v1.Membership/Members", READ, Kind::Plain),
+    method("/interlock.v1.Membership/Members", MEMBERS, Kind::Plain),
     method("/interlock.v1.Membership/TransferLeader", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/AddKey", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/AddKeys", CHANGE, Kind::Large),

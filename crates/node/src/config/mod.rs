@@ -3,6 +3,7 @@
 mod failover;
 mod leader_follows;
 mod limits;
+mod peer_override;
 mod webhook;
 
 pub(crate) use failover::REGION_BYTES_MAX;
@@ -11,6 +12,7 @@ pub use interlock_tls::TlsFiles;
 pub use leader_follows::LeaderFollows;
 pub(crate) use limits::CLIENT_MESSAGE_BYTES_MAX;
 pub use limits::Limits;
+pub use peer_override::PeerOverride;
 pub(crate) use webhook::Receiver;
 pub use webhook::{ChatId, Format, SecretUrl, Webhook, WebhookError};
 
@@ -40,6 +42,9 @@ pub struct NodeConfig {
     /// The founding members. Only `node format` reads them. Afterwards the Raft log has the members.
     #[serde(default)]
     pub member: Vec<Member>,
+    /// Replacements for wrong peer addresses, while there is no quorum to correct them.
+    #[serde(default)]
+    pub peer_override: Vec<PeerOverride>,
     #[serde(default)]
     pub timing: Timing,
     #[serde(default)]
@@ -182,6 +187,10 @@ pub enum ConfigError {
     /// Addresses of members are stored permanently, and a wrong one makes the node unreachable.
     #[error("member {id}: address {address:?} is not host:port or [IPv6]:port")]
     MemberAddress { id: u64, address: String },
+    #[error("peer_override of node {id}: {address:?} is not host:port or [IPv6]:port")]
+    OverrideAddress { id: u64, address: String },
+    #[error("peer_override of node {id} is repeated with the same instead_of: remove one section")]
+    OverrideTwice { id: u64 },
     /// A founding member cannot join. Without --join, it would found a second cluster with the same ID.
     #[error(
         "a node that joins gets the members from the cluster: remove all [[member]] sections, then format node {node_id} with --join again"
@@ -246,6 +255,7 @@ impl NodeConfig {
         }
         self.expected_cluster()?;
         self.listen.check()?;
+        peer_override::check(&self.peer_override)?;
         if self.storage.snapshot_every_entries == 0 {
             return Err(ConfigError::NoSnapshots);
         }
@@ -337,6 +347,7 @@ mod tests {
             tls: TlsFiles { ca: "ca".into(), cert: "cert".into(), key: "key".into() },
             listen: Listen { peers: loopback, clients: loopback, http: None, plain_http: false, https: None },
             member: ids.iter().map(member).collect(),
+            peer_override: Vec::new(),
             timing: Timing::default(),
             failover: Failover::default(),
             storage: Storage::default(),

@@ -52,7 +52,8 @@ impl ChainAsker {
         ours: AuditChain,
     ) -> Result<Option<AuditChain>, Status> {
         let lane = if self.by_log_lane.load(Ordering::Relaxed) { Lane::Log } else { Lane::Talk };
-        let mut client = self.lanes.client(lane, target, &node.peer_address)?;
+        let address = self.peers.addresses.resolve(target, &node.peer_address);
+        let mut client = self.lanes.client(lane, target, address)?;
         let sender = Some(self.peers.sender(target));
         let members = Some(codec::encode_stored_membership(members));
         let question = proto::ChainQuestion { sender, log_index, chain: ours.as_bytes().to_vec(), members };

@@ -81,6 +81,25 @@ pub(crate) enum Refused {
     OtherAddress { id: u64, known: String, asked: String },
     #[error("node {id} already has the address {address}")]
     AddressTaken { id: u64, address: String },
+    #[error(
+        "node {id} does not answer at the {port} address {address} ({cause}): start the node there, or give the \
+         right address to `cluster set-address`"
+    )]
+    NoAnswer { id: u64, port: &'static str, address: String, cause: String },
+    #[error(
+        "node {id} reaches no majority: it cannot connect to voters {}. Check that they run, and the firewalls",
+        listed(missing)
+    )]
+    ReachesNoMajority { id: u64, missing: Vec<u64> },
+    #[error(
+        "no majority reaches node {id}: voters {} cannot connect to it. Check that they run, and the firewalls",
+        listed(missing)
+    )]
+    NotReachedByMajority { id: u64, missing: Vec<u64> },
+    #[error("node {id} runs an older release, which cannot check its addresses and links: upgrade it first")]
+    OlderRelease { id: u64 },
+    #[error("the voters could not elect a leader after this change: {links}. Repair the missing links first")]
+    NoQuorum { links: String },
 }
 
 /// Formats IDs for messages.
@@ -269,10 +288,10 @@ fn address_step(membership: &Membership, id: u64, node: &GuardNode) -> Result<St
     Ok(Step::Nodes(ChangeMembers::SetNodes(BTreeMap::from([(id, node)])), Stage::NewVoters))
 }
 
-fn ids(set: &BTreeSet<u64>) -> Vec<u64> {
+pub(super) fn ids(set: &BTreeSet<u64>) -> Vec<u64> {
     set.iter().copied().collect()
 }
 
 #[cfg(test)]
 #[path = "plan_tests.rs"]
-mod tests;
+pub(super) mod tests;

@@ -6,7 +6,7 @@ fn node(id: u64) -> GuardNode {
     GuardNode { peer_address: format!("n{id}:7400"), client_address: format!("n{id}:7401"), ids_used_to: 0 }
 }
 
-fn members(configs: &[&[u64]], learners: &[u64], used: u64) -> Membership {
+pub(crate) fn members(configs: &[&[u64]], learners: &[u64], used: u64) -> Membership {
     let ids = configs.iter().flat_map(|ids| ids.iter()).chain(learners);
     let nodes: BTreeMap<u64, GuardNode> =
         ids.map(|id| (*id, GuardNode { ids_used_to: used, ..node(*id) })).collect();
@@ -23,7 +23,7 @@ fn voters(join: Option<u64>, leave: Option<u64>) -> Goal {
 }
 
 /// The membership after a step, as openraft would change it.
-fn after(membership: &Membership, step: &Step) -> Membership {
+pub(crate) fn after(membership: &Membership, step: &Step) -> Membership {
     match step {
         Step::Stay(_) => membership.clone(),
         Step::Voters(next, _) => next.clone(),

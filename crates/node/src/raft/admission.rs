@@ -155,7 +155,7 @@ pub(crate) async fn ask_peers(
 }
 
 /// A joint membership needs a majority in both of its halves.
-pub(super) fn is_majority(membership: &Membership, accepted: &BTreeSet<u64>) -> bool {
+pub(crate) fn is_majority(membership: &Membership, accepted: &BTreeSet<u64>) -> bool {
     membership
         .get_joint_config()
         .iter()

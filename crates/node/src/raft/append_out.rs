@@ -3,7 +3,7 @@
 //! Otherwise each approval would wait for the round trip of the request before it, even if that only announces a
 //! commit. Invariants: answers arrive in the order of their requests. An answer counts only if the peer's data is
 //! accepted, and only for the entries that are on the peer's disk. After anything but a complete success, the stream
-//! ends, and openraft starts another one at the peer's position.
+//! ends, and openraft starts another one at the peer's position. It also ends as soon as the peer has a new address.
 
 use crate::metrics::Appends;
 use crate::raft::lanes::Lane;
@@ -117,7 +117,14 @@ impl Peer {
             Err(_) => return Err(Status::deadline_exceeded("no stream of appends in time")),
         };
         let (peers, appends) = (Arc::clone(&self.peers), Arc::clone(&self.appends));
-        Ok(Answers { answers, peers, target: self.target, outstanding, appends })
+        Ok(Answers {
+            answers,
+            peers,
+            target: self.target,
+            address: self.address.clone(),
+            outstanding,
+            appends,
+        })
     }
 
     /// Sends a heartbeat, which openraft passes as a stream of one request. They all use one stream of the peer. A new
@@ -129,6 +136,7 @@ impl Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
     ) -> Result<AppendAnswers<'static>, Status> {
+        self.peers.quorum_loss.check()?;
         let used = self.heartbeats.take().filter(|open| open.requests.try_send(request.clone()).is_ok());
         let answered = match used {
             // If this stream has ended, the peer may have restarted.
@@ -186,6 +194,8 @@ struct Answers {
     answers: Streaming<proto::AppendResponse>,
     peers: Arc<Peers>,
     target: u64,
+    /// The address of the peer when this stream was opened.
+    address: String,
     outstanding: Outstanding,
     appends: Arc<Appends>,
 }
@@ -205,7 +215,14 @@ impl Answers {
     /// Returns the next result, and whether it is a complete success. `None`: the peer has ended the stream.
     async fn receive(&mut self) -> Result<Option<(StreamAppendResult<TypeConfig>, bool)>, Status> {
         let message = loop {
-            match tokio::time::timeout(STALL, self.answers.message()).await {
+            let received = tokio::select! {
+                biased;
+                () = self.peers.addresses.moved(self.target, &self.address) => {
+                    return Err(Status::unavailable("the peer has a new address"));
+                }
+                received = tokio::time::timeout(STALL, self.answers.message()) => received,
+            };
+            match received {
                 Ok(message) => break message.inspect_err(|status| self.peers.obey_answer(status))?,
                 Err(_) if self.outstanding.has_stalled() => {
                     return Err(Status::deadline_exceeded(format!(

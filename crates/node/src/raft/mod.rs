@@ -1,6 +1,7 @@
 //! Runs openraft over gRPC, with message types of our own. Each peer has one long-lived channel for each purpose, and
 //! every call has a time limit.
 
+mod addresses;
 mod admission;
 mod announce;
 pub(crate) mod append_in;
@@ -12,6 +13,8 @@ mod network;
 mod peers;
 #[cfg(test)]
 mod peers_tests;
+mod probe;
+mod quorum_loss;
 mod region;
 mod rules;
 pub(crate) mod snapshot_in;
@@ -20,10 +23,13 @@ mod tasks;
 mod ticks;
 pub(crate) mod wire;
 
+pub(crate) use addresses::Addresses;
+pub(crate) use admission::is_majority;
 pub(crate) use confirm::LeadershipAsker;
 pub(crate) use lanes::{Lane, Lanes};
 pub(crate) use network::PeerNetwork;
 pub(crate) use peers::Peers;
+pub(crate) use probe::Prober;
 pub(crate) use region::RegionAsker;
 pub(crate) use rules::RulesAsker;
 pub(crate) use tasks::{follow_members, join, save_marks};

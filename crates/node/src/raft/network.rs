@@ -68,37 +68,47 @@ impl RaftNetworkFactory<TypeConfig> for PeerNetwork {
     }
 }
 
-/// Creates a client that connects at first use, and again after an interruption. It uses the certificates that are
-/// current then.
-///
-/// `patience` limits the time to connect. If the peer's machine does not answer for three times as long, the connection
-/// is closed.
+/// Creates a client on a new [`lazy_channel`].
 pub(super) fn lazy_client(
     tls: &TlsMaterial,
     target: u64,
     address: &str,
     patience: Duration,
 ) -> Result<RaftClient<Channel>, String> {
+    Ok(RaftClient::new(lazy_channel(tls, target, address, patience)?)
+        .max_decoding_message_size(MESSAGE_BYTES_MAX)
+        .max_encoding_message_size(MESSAGE_BYTES_MAX))
+}
+
+/// Creates a channel that connects at first use, and again after an interruption. It uses the certificates that are
+/// current then.
+///
+/// `patience` limits the time to connect. If the peer's machine does not answer for three times as long, the connection
+/// is closed.
+pub(super) fn lazy_channel(
+    tls: &TlsMaterial,
+    target: u64,
+    address: &str,
+    patience: Duration,
+) -> Result<Channel, String> {
     // The connector does TLS, so the address of the channel is plain HTTP.
     let uri = format!("http://{address}");
     let endpoint = Endpoint::from_shared(uri)
-        .map_err(|error| format!("peer address {address:?} of node {target}: {error}"))?
+        .map_err(|error| format!("address {address:?} of node {target}: {error}"))?
         .connect_timeout(patience)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(if closes_unconfirmed() { IDLE_PING_EVERY } else { patience })
         .keep_alive_timeout(patience * 2)
         .keep_alive_while_idle(true);
     let connector = tls.connector(&Identity::node(target)).unconfirmed_max(patience * 3);
-    Ok(RaftClient::new(endpoint.connect_with_connector_lazy(connector))
-        .max_decoding_message_size(MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(MESSAGE_BYTES_MAX))
+    Ok(endpoint.connect_with_connector_lazy(connector))
 }
 
 /// Calls one peer. Openraft keeps its clients when an address changes, so each call checks the present address.
 pub(crate) struct Peer {
     lanes: Lanes,
     pub(super) target: u64,
-    address: String,
+    pub(super) address: String,
     pub(super) peers: Arc<Peers>,
     pub(super) appends: Arc<Appends>,
     pub(super) heartbeats: Option<Heartbeats>,
@@ -130,10 +140,14 @@ impl Peer {
     /// Returns the channel to the peer, if this node is admitted.
     pub(super) fn client(&mut self, lane: Lane) -> Result<RaftClient<Channel>, Status> {
         self.peers.admission.check()?;
-        if let Some(address) = self.peers.address(self.target) {
+        if let Some(address) = self.peers.addresses.of(self.target) {
             self.address = address;
         }
-        self.lanes.client(lane, self.target, &self.address)
+        self.lane(lane)
+    }
+
+    fn lane(&self, lane: Lane) -> Result<RaftClient<Channel>, Status> {
+        self.lanes.client(lane, self.target, self.peers.addresses.resolve(self.target, &self.address))
     }
 
     pub(super) fn sender(&self) -> proto::Sender {
@@ -161,12 +175,13 @@ impl Peer {
 
     /// Asks whether the peer accepts this node's data.
     pub(crate) async fn introduce(&mut self) -> Result<(), Status> {
-        let mut request = Request::new(proto::IntroduceRequest { sender: Some(self.sender()) });
+        let mut request =
+            Request::new(proto::IntroduceRequest { sender: Some(self.sender()), probes: Vec::new() });
         request.set_timeout(CONNECT_TIMEOUT);
         // `client` fails until this node is admitted. Then use the address from the caller, which may know newer
         // members than the log of this node.
         let client = match self.client(Lane::Talk) {
-            Err(_not_admitted) => self.lanes.client(Lane::Talk, self.target, &self.address),
+            Err(_not_admitted) => self.lane(Lane::Talk),
             client => client,
         };
         let answer = client?.introduce(request).await;
@@ -190,6 +205,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         _option: RPCOption,
     ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
         let call = async {
+            self.peers.quorum_loss.check()?;
             // Heartbeats also carry what this leader knows about the data of the other nodes.
             let marks = if rpc.entries.is_empty() { self.peers.marks() } else { Vec::new() };
             let lane = if rpc.entries.is_empty() { Lane::Talk } else { Lane::Log };

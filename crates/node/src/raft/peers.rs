@@ -3,10 +3,12 @@
 //! Invariant: no message of a peer reaches openraft before [`Peers::hear`] has accepted the peer's data. This node
 //! sends no message of openraft before its own data is admitted.
 
+use crate::config::PeerOverride;
 use crate::membership::{Steady, highest_id};
 use crate::raft::admission::Admission;
+use crate::raft::quorum_loss::QuorumLoss;
 use crate::raft::ticks::LeaderHeard;
-use crate::raft::{LocalNode, wire};
+use crate::raft::{Addresses, LocalNode, wire};
 use interlock_proto::raft as proto;
 use interlock_store::{DiskError, Flushed, Mark, Membership, PeerBook, PeerMark, PeerRefused};
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,10 +25,11 @@ pub(crate) struct Peers {
     pub(crate) admission: Admission,
     pub(crate) leader_heard: LeaderHeard,
     pub(crate) steady: Steady,
+    pub(crate) addresses: Addresses,
+    pub(super) quorum_loss: QuorumLoss,
     flushed: Flushed,
     book: PeerBook,
     refusals: Mutex<BTreeMap<u64, proto::Refusal>>,
-    addresses: Mutex<BTreeMap<u64, String>>,
     members: Mutex<Members>,
 }
 
@@ -44,9 +47,22 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Peers {
     pub(crate) fn new(local: LocalNode, flushed: Flushed, book: PeerBook, steady: Steady) -> Self {
-        let (refusals, addresses, members) = (Mutex::default(), Mutex::default(), Mutex::default());
-        let (admission, leader_heard) = (Admission::default(), LeaderHeard::default());
-        Self { local, admission, leader_heard, steady, flushed, book, refusals, addresses, members }
+        Self {
+            local,
+            admission: Admission::default(),
+            leader_heard: LeaderHeard::default(),
+            steady,
+            addresses: Addresses::default(),
+            quorum_loss: QuorumLoss::default(),
+            flushed,
+            book,
+            refusals: Mutex::default(),
+            members: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn with_overrides(self, overrides: &[PeerOverride]) -> Self {
+        Self { addresses: Addresses::new(overrides.to_vec()), ..self }
     }
 
     /// Describes the data of this process, and how far it is on disk.
@@ -74,6 +90,12 @@ impl Peers {
     /// refused peer are ignored.
     pub(crate) fn hear(&self, node_id: u64, presence: Option<&proto::Presence>) -> Result<(), Status> {
         let presence = wire::presence_from_wire(presence)?;
+        // This process probes its own address. It is not its own peer.
+        if (presence.run, presence.incarnation.to_be_bytes()) == (self.local.run, self.local.incarnation)
+            && node_id == self.local.node_id
+        {
+            return Ok(());
+        }
         let Err(refused) = self.book.hear(node_id, &presence) else {
             locked(&self.refusals).remove(&node_id);
             return Ok(());
@@ -162,15 +184,6 @@ impl Peers {
     pub(crate) fn set_members(&self, membership: &Membership, leader: Option<u64>) {
         let ids = membership.nodes().map(|(id, _)| *id).chain(leader).collect();
         *locked(&self.members) = Members { ids, highest_id: highest_id(membership) };
-    }
-
-    /// The peer's address in the newest membership.
-    pub(crate) fn address(&self, node_id: u64) -> Option<String> {
-        locked(&self.addresses).get(&node_id).cloned()
-    }
-
-    pub(crate) fn set_addresses(&self, addresses: BTreeMap<u64, String>) {
-        *locked(&self.addresses) = addresses;
     }
 }
 

@@ -42,8 +42,9 @@ impl RegionAsker {
     }
 
     async fn answer(&self, node_id: u64, node: &GuardNode) -> Result<proto::RegionResponse, Status> {
-        let mut client = lazy_client(&self.tls, node_id, &node.peer_address, CONNECT_TIMEOUT)
-            .map_err(Status::invalid_argument)?;
+        let address = self.peers.addresses.resolve(node_id, &node.peer_address);
+        let mut client =
+            lazy_client(&self.tls, node_id, address, CONNECT_TIMEOUT).map_err(Status::invalid_argument)?;
         let mut request = Request::new(proto::RegionRequest { sender: Some(self.peers.sender(node_id)) });
         request.set_timeout(ANSWER_TIMEOUT);
         let asked = tokio::time::timeout(ANSWER_TIMEOUT, client.region(request)).await;

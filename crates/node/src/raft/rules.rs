@@ -48,8 +48,9 @@ impl RulesAsker {
         if node_id == self.node_id {
             return Ok(RULES_NEWEST);
         }
-        let mut client = lazy_client(&self.tls, node_id, &node.peer_address, CONNECT_TIMEOUT)
-            .map_err(Status::invalid_argument)?;
+        let address = self.peers.addresses.resolve(node_id, &node.peer_address);
+        let mut client =
+            lazy_client(&self.tls, node_id, address, CONNECT_TIMEOUT).map_err(Status::invalid_argument)?;
         let sender = Some(self.peers.sender(node_id));
         let mut request = Request::new(proto::KnownRulesRequest { sender });
         request.set_timeout(ANSWER_TIMEOUT);

@@ -49,7 +49,7 @@ pub(crate) async fn follow_members(
     loop {
         let addresses = membership(&raft);
         let addresses = addresses.nodes().map(|(id, node)| (*id, node.peer_address.clone())).collect();
-        peers.set_addresses(addresses);
+        peers.addresses.set(addresses);
         // A removed leader still transfers its leadership. Until then it must stay accepted.
         let leader = metrics.borrow_watched().current_leader;
         peers.set_members(state.read(|applied| applied.membership.clone()).membership(), leader);

@@ -8,6 +8,7 @@
 //! A heartbeat as a single request instead of a stream was not better: it arrives in two parts, and wakes the follower
 //! twice.
 
+use crate::leadership::hears_majority;
 use crate::raft::Peers;
 use interlock_store::{StateMachine, TypeConfig, Vote};
 use openraft::ServerState;
@@ -71,6 +72,8 @@ pub(crate) async fn run(raft: Raft, peers: Arc<Peers>) -> String {
     let heartbeat = Duration::from_millis(config.heartbeat_interval);
     // A follower waits for the lease of its leader, which is the longest timeout, and then for its own timeout.
     let election = Duration::from_millis(config.election_timeout_max + config.election_timeout_min);
+    let lease = Duration::from_millis(config.election_timeout_max);
+    let mut without_quorum = Duration::ZERO;
     let mut heard = peers.leader_heard.last.subscribe();
     let mut consensus = raft.server_metrics();
     let mut next_heartbeat = Instant::now();
@@ -83,12 +86,18 @@ pub(crate) async fn run(raft: Raft, peers: Arc<Peers>) -> String {
         let due = if state == ServerState::Leader {
             if now >= next_heartbeat {
                 next_heartbeat = now + heartbeat;
+                // Count heartbeats instead of time: a leader that was paused must first try to reach its quorum.
+                let has_quorum = hears_majority(&raft.metrics().borrow_watched(), lease) == Some(true);
+                without_quorum = if has_quorum { Duration::ZERO } else { without_quorum + heartbeat };
+                peers.quorum_loss.record(without_quorum, lease);
                 if raft.trigger().heartbeat().await.is_err() {
                     break;
                 }
             }
             Some(next_heartbeat)
         } else {
+            without_quorum = Duration::ZERO;
+            peers.quorum_loss.record(without_quorum, lease);
             timer_off_until(*heard.borrow_and_update(), vote, election, now)
         };
         raft.runtime_config().tick(due.is_none());

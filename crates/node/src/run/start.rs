@@ -133,7 +133,8 @@ pub async fn start_on(
     let Listeners { peers, clients, http, https } = listen_everywhere(&config.listen).await?;
     let state = store.state.clone();
     let election_timeout = Duration::from_millis(config.timing.election_timeout_max_ms);
-    let known_peers = Arc::new(Peers::new(local, store.flushed, store.peers, Steady::new(election_timeout)));
+    let known_peers = Peers::new(local, store.flushed, store.peers, Steady::new(election_timeout));
+    let known_peers = Arc::new(known_peers.with_overrides(&config.peer_override));
     let lanes = Lanes::new(tls.clone(), election_timeout);
     let network = PeerNetwork::new(lanes.clone(), Arc::clone(&known_peers), Arc::clone(&metrics));
     let findings = Arc::new(Findings::default());

@@ -1,7 +1,9 @@
 //! Does one step of a membership change for an operator.
 
 use crate::cluster::Cluster;
-use crate::membership::{Goal, Refused, Stage, Steady, Step, commit, next_step, view};
+use crate::membership::{Goal, Proposal, Refused, Stage, Steady, Step, commit, next_step, view};
+use crate::raft::Prober;
+use futures::future::join_all;
 use interlock_proto::{MembersRefusal, NotCommitted, not_committed};
 use interlock_store::TypeConfig;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
@@ -11,8 +13,13 @@ use tonic::{Code, Status};
 /// Longest wait for the commit of a step. After that, its outcome is unknown. Repeating the request shows it.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Does one step towards the goal. Returns what is committed now.
-pub(super) async fn step(cluster: &Cluster, steady: &Steady, goal: &Goal) -> Result<Stage, Status> {
+/// Does one step towards the goal. Returns what is committed now, and the voters whose links could not be checked.
+pub(super) async fn step(
+    cluster: &Cluster,
+    steady: &Steady,
+    prober: &Prober,
+    goal: &Goal,
+) -> Result<(Stage, Vec<u64>), Status> {
     cluster.linearizable().await?;
     let own = cluster.local.node_id;
     let Some((view, seen)) = view(&cluster.raft, steady.members()) else {
@@ -20,11 +27,30 @@ pub(super) async fn step(cluster: &Cluster, steady: &Steady, goal: &Goal) -> Res
     };
     let step = next_step(&view, goal).map_err(|refused| refusal(&refused))?;
     let stage = match &step {
-        Step::Stay(stage) => return Ok(*stage),
+        Step::Stay(stage) => return Ok((*stage, Vec::new())),
         Step::Nodes(_, stage) | Step::Voters(_, stage) => *stage,
     };
+    let unchecked = match Proposal::of(&view.membership, &step) {
+        Some(proposal) => check_links(prober, &proposal).await.map_err(|refused| refusal(&refused))?,
+        None => Vec::new(),
+    };
     tracing::info!(?step, "membership change started");
-    in_time(own, commit(&cluster.raft, step, seen)).await.map(|()| stage)
+    in_time(own, commit(&cluster.raft, step, seen)).await.map(|()| (stage, unchecked))
+}
+
+/// Asks each future voter which addresses it reaches. Returns the voters that cannot report this.
+async fn check_links(prober: &Prober, proposal: &Proposal) -> Result<Vec<u64>, Refused> {
+    let reports = proposal
+        .voters()
+        .map(|(id, address)| async move { (id, prober.report_of(id, address, &proposal.probes).await) });
+    let reports = join_all(reports).await.into_iter().collect();
+    let unchecked = proposal.judge(&reports).inspect_err(|refused| {
+        tracing::warn!(%refused, probes = ?proposal.probes, ?reports, "membership change refused");
+    })?;
+    if !unchecked.is_empty() {
+        tracing::warn!(?unchecked, "these voters run an older release: assuming that they reach the others");
+    }
+    Ok(unchecked)
 }
 
 async fn in_time(
@@ -46,9 +72,16 @@ fn refusal(refused: &Refused) -> Status {
     let kind = match refused {
         Refused::IdUsed { .. } => MembersRefusal::IdUsed,
         Refused::UnknownMember { .. } => MembersRefusal::UnknownMember,
-        Refused::QuorumAtRisk { .. } | Refused::LastVoter { .. } => MembersRefusal::QuorumAtRisk,
+        Refused::QuorumAtRisk { .. } | Refused::LastVoter { .. } | Refused::NoQuorum { .. } => {
+            MembersRefusal::QuorumAtRisk
+        }
         Refused::ChangeInProgress { .. } => MembersRefusal::ChangeInProgress,
-        Refused::OtherAddress { .. } | Refused::AddressTaken { .. } => MembersRefusal::Address,
+        Refused::OtherAddress { .. }
+        | Refused::AddressTaken { .. }
+        | Refused::NoAnswer { .. }
+        | Refused::ReachesNoMajority { .. }
+        | Refused::NotReachedByMajority { .. }
+        | Refused::OlderRelease { .. } => MembersRefusal::Address,
     };
     kind.status(&refused.to_string())
 }

@@ -4,13 +4,13 @@ use crate::admission::caller::caller;
 use crate::cluster::Cluster;
 use crate::leadership::TransferError;
 use crate::membership::{Goal, Stage, highest_id, view};
-use crate::raft::Peers;
+use crate::raft::{Peers, Prober};
 use crate::service::change_members::step;
 use interlock_proto::v1::change_members_request::Goal as WireGoal;
 use interlock_proto::v1::membership_server::Membership;
 use interlock_proto::{NotCommitted, Role, not_committed, v1};
 use interlock_store::{GuardNode, Mark};
-use interlock_tls::host_and_port;
+use interlock_tls::{TlsMaterial, host_and_port};
 use openraft::async_runtime::WatchReceiver;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,11 +20,12 @@ use tonic::{Request, Response, Status};
 pub(crate) struct MembershipService {
     cluster: Arc<Cluster>,
     peers: Arc<Peers>,
+    prober: Prober,
 }
 
 impl MembershipService {
-    pub(crate) fn new(cluster: Arc<Cluster>, peers: Arc<Peers>) -> Self {
-        Self { cluster, peers }
+    pub(crate) fn new(cluster: Arc<Cluster>, peers: Arc<Peers>, tls: TlsMaterial) -> Self {
+        Self { cluster, prober: Prober::new(tls, Arc::clone(&peers)), peers }
     }
 
     fn members(&self) -> v1::MembersResponse {
@@ -116,7 +117,7 @@ fn parse_goal(request: &v1::ChangeMembersRequest) -> Result<Goal, Status> {
     })
 }
 
-fn stage_to_wire(stage: Stage) -> v1::ChangeMembersResponse {
+fn stage_to_wire(stage: Stage, unchecked_node_ids: Vec<u64>) -> v1::ChangeMembersResponse {
     let (stage, behind_entries) = match stage {
         Stage::Prepared => (v1::ChangeStage::Prepared, 0),
         Stage::Learner => (v1::ChangeStage::Learner, 0),
@@ -125,7 +126,8 @@ fn stage_to_wire(stage: Stage) -> v1::ChangeMembersResponse {
         Stage::NewVoters => (v1::ChangeStage::NewVoters, 0),
         Stage::Done => (v1::ChangeStage::Done, 0),
     };
-    v1::ChangeMembersResponse { stage: stage.into(), behind_entries }
+    let link_check = Some(v1::LinkCheck { unchecked_node_ids });
+    v1::ChangeMembersResponse { stage: stage.into(), behind_entries, link_check }
 }
 
 #[tonic::async_trait]
@@ -134,7 +136,10 @@ impl Membership for MembershipService {
         &self,
         request: Request<v1::MembersRequest>,
     ) -> Result<Response<v1::MembersResponse>, Status> {
-        caller(&request, &[Role::Operator, Role::Viewer])?;
+        let who = caller(&request, &[Role::Node, Role::Operator, Role::Viewer])?;
+        if who.node_id().is_some_and(|id| self.peers.is_removed(id)) {
+            return Err(Status::permission_denied(format!("{who} was removed from this cluster")));
+        }
         if !request.get_ref().local {
             self.cluster.linearizable().await?;
             if view(&self.cluster.raft, BTreeSet::new()).is_none() {
@@ -153,7 +158,8 @@ impl Membership for MembershipService {
         let who = caller(&request, &[Role::Operator])?;
         let goal = parse_goal(request.get_ref())?;
         tracing::info!(%who, ?goal, "membership change requested");
-        step(&self.cluster, &self.peers.steady, &goal).await.map(|stage| Response::new(stage_to_wire(stage)))
+        let (stage, unchecked) = step(&self.cluster, &self.peers.steady, &self.prober, &goal).await?;
+        Ok(Response::new(stage_to_wire(stage, unchecked)))
     }
 
     async fn transfer_leader(

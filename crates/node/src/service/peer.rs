@@ -6,7 +6,7 @@ use crate::admission::caller::caller;
 use crate::divergence::Heard;
 use crate::failover::{Findings, HeardAlarm, Hearing};
 use crate::leadership::Leadership;
-use crate::raft::{Peers, append_in, snapshot_in, wire};
+use crate::raft::{Peers, Prober, append_in, snapshot_in, wire};
 use crate::service::Shared;
 use interlock_core::book::RULES_NEWEST;
 use interlock_proto::Role;
@@ -23,6 +23,7 @@ pub(crate) struct PeerService {
     raft: openraft::Raft<TypeConfig, StateMachine>,
     leadership: Leadership,
     peers: Arc<Peers>,
+    prober: Prober,
     heard: Heard,
     inbox: SnapshotInbox,
     state: StateHandle,
@@ -38,6 +39,7 @@ impl PeerService {
             raft: shared.raft.clone(),
             leadership: shared.leadership.clone(),
             peers: Arc::clone(&shared.peers),
+            prober: Prober::new(shared.tls.clone(), Arc::clone(&shared.peers)),
             heard,
             inbox,
             state: shared.state.clone(),
@@ -174,7 +176,8 @@ impl Raft for PeerService {
         request: Request<proto::IntroduceRequest>,
     ) -> Result<Response<proto::IntroduceResponse>, Status> {
         self.peers.check_sender(calling_node(&request)?, request.get_ref().sender.as_ref())?;
-        Ok(Response::new(proto::IntroduceResponse { presence: Some(self.peers.presence()) }))
+        let results = self.prober.run(&request.get_ref().probes).await;
+        Ok(Response::new(proto::IntroduceResponse { presence: Some(self.peers.presence()), results }))
     }
 
     async fn compare_chain(

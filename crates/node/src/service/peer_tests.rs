@@ -4,7 +4,7 @@ use super::PeerService;
 use crate::admission::{Accounts, CallerInfo, PortListener};
 use crate::config::Limits;
 use crate::divergence::{ChainAsker, Heard};
-use crate::raft::{Peers, RegionAsker, RulesAsker, join, wire};
+use crate::raft::{Peers, Prober, RegionAsker, RulesAsker, join, wire};
 use crate::test_nodes::eventually;
 use crate::test_services::{LoneNode, store};
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -158,7 +158,10 @@ impl Raft for FakePeer {
     }
 
     async fn introduce(&self, _: Request<proto::IntroduceRequest>) -> Answer<proto::IntroduceResponse> {
-        Ok(Response::new(proto::IntroduceResponse { presence: self.presence(Call::Introduce)? }))
+        Ok(Response::new(proto::IntroduceResponse {
+            presence: self.presence(Call::Introduce)?,
+            results: Vec::new(),
+        }))
     }
 
     async fn compare_chain(&self, _: Request<proto::ChainQuestion>) -> Answer<proto::ChainAnswer> {
@@ -257,6 +260,25 @@ async fn a_node_stops_if_any_answer_rejects_its_data() {
 }
 
 #[tokio::test]
+async fn a_probe_checks_the_data_of_both_nodes() {
+    let node = admitted_node().await;
+    let prober = Prober::new(node.tls.clone(), Arc::clone(&node.peers));
+    let assert_error = async |answer, reason: &str| {
+        let address = FakePeer { call: Call::Introduce, answer }.serve(&node).await.peer_address;
+        let probes = [proto::Probe { node_id: 1, address, ..Default::default() }];
+        eventually(reason, async || {
+            let result = prober.run(&probes).await.remove(0);
+            assert!(!result.answered);
+            result.error.contains(reason).then_some(())
+        })
+        .await;
+    };
+    assert_error(Ok(older_disk()), OLDER_DISK).await;
+    assert_error(node.peers.hear(1, Some(&older_disk())).map(|()| known_disk()), OLDER_DISK).await;
+    assert!(is_rejected(&node.peers));
+}
+
+#[tokio::test]
 async fn a_node_that_is_not_admitted_sends_no_message_of_consensus() {
     let node = LoneNode::leader().await;
     let peer = FakePeer { call: Call::Append, answer: Ok(known_disk()) }.serve(&node).await;
@@ -318,7 +340,9 @@ async fn receive(node: &LoneNode, sender: proto::Sender, call: Call) -> Option<S
             let chunk = proto::SnapshotChunk { kind: Some(proto::snapshot_chunk::Kind::Header(header)) };
             error_text(client.install_snapshot(request(stream::iter([chunk]))).await)
         }
-        Call::Introduce => error_text(client.introduce(request(proto::IntroduceRequest { sender })).await),
+        Call::Introduce => error_text(
+            client.introduce(request(proto::IntroduceRequest { sender, probes: Vec::new() })).await,
+        ),
         Call::CompareChain => {
             let question = proto::ChainQuestion { sender, ..Default::default() };
             error_text(client.compare_chain(request(question)).await)

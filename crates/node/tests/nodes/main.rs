@@ -16,6 +16,7 @@ mod hung_disk;
 mod identity;
 mod leader_follows;
 mod limits;
+mod links;
 mod matrix;
 mod membership;
 mod metrics;

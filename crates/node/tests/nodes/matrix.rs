@@ -42,7 +42,7 @@ const MATRIX: &str = "
     interlock.v1.Guard/Reserve                                       s
     interlock.v1.Guard/Session                                       s
     interlock.v1.Membership/ChangeMembers                            o
-    interlock.v1.Membership/Members                                  ov
+    interlock.v1.Membership/Members                                  nov
     interlock.v1.Membership/TransferLeader                           o
     interlock.v1.Operator/AddKey                                     o
     interlock.v1.Operator/AddKeys                                    o

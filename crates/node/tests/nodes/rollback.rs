@@ -182,7 +182,8 @@ async fn consensus_answers(cluster: &Cluster) -> [Result<(), tonic::Status>; 4] 
         refusal: None,
     });
     let mut peer = RaftClient::new(cluster.peer_channel(0, &Identity::node(2)));
-    let introduced = peer.introduce(raft::IntroduceRequest { sender: sender.clone() }).await;
+    let introduced =
+        peer.introduce(raft::IntroduceRequest { sender: sender.clone(), probes: Vec::new() }).await;
     introduced.expect("its memory of others is as good as ever");
     let vote = Some(raft::Vote { term: 1_000_000, node_id: 2, committed: false });
     let vote_request =

@@ -58,6 +58,7 @@ fn config(dir: &Path, authority: &Authority, member: &Member, founders: Vec<Memb
             https: None,
         },
         member: founders,
+        peer_override: Vec::new(),
         timing: TIMING,
         failover: Failover::default(),
         storage: Storage::default(),
@@ -86,9 +87,13 @@ const TIMING: Timing =
 impl Cluster {
     /// Formats three nodes without starting them.
     pub(crate) fn formatted() -> Self {
+        Self::formatted_with(3)
+    }
+
+    pub(crate) fn formatted_with(count: u64) -> Self {
         let dir = NodeFiles::new().unwrap();
         let authority = Authority::new(&dir.path().join("pki"));
-        let members: Vec<Member> = (1..=3)
+        let members: Vec<Member> = (1..=count)
             .map(|id| Member {
                 id,
                 peer_address: free_address().to_string(),
@@ -101,7 +106,8 @@ impl Cluster {
         for config in &configs[1..] {
             assert_eq!(format(config, Some(id)).unwrap(), id);
         }
-        Self { id, authority, configs, nodes: vec![None, None, None], dir }
+        let nodes = configs.iter().map(|_| None).collect();
+        Self { id, authority, configs, nodes, dir }
     }
 
     /// Formats a further node that can join later. For every node, the index is the ID minus one.
