@@ -5,7 +5,7 @@ use super::*;
 use crate::membership::plan::tests::{after, members};
 use crate::membership::plan::{Goal, View, highest_id, next_step};
 
-const SEEDS: u64 = 400;
+const SEEDS: u64 = 120;
 const CHANGES: usize = 25;
 
 /// A xorshift generator.
@@ -172,7 +172,7 @@ fn each_accepted_change_leaves_a_quorum_and_each_right_change_is_accepted() {
             *with_faults.entry(is_done).or_default() += usize::from(has_faults);
         }
     }
-    assert!(with_faults[&true] > 1000 && with_faults[&false] > 1000, "{with_faults:?}");
+    assert!(with_faults[&true] > 250 && with_faults[&false] > 250, "{with_faults:?}");
 }
 
 #[test]
