@@ -4,6 +4,10 @@
 //! openraft's `quorum_loss_probe_interval` is not used: it does not pause the questions of `confirm`, and it pauses as
 //! soon as the lease ends. Then each short stall would cost an election.
 
+use crate::leadership::hears_majority;
+use crate::membership::silence;
+use interlock_store::TypeConfig;
+use openraft::RaftMetrics;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tonic::Status;
@@ -18,8 +22,17 @@ pub(super) struct QuorumLoss {
 }
 
 impl QuorumLoss {
-    /// Records how long ago the lease of this leader ended. The leader sends for the time of one lease, pauses, and
-    /// repeats that. So it still notices a quorum that returns.
+    /// Whether this leader has no quorum, but keeps a voter from voting. If no voter answers in time, as on an
+    /// overloaded machine, an election would not help. During a pause, no voter can answer.
+    pub(super) fn needs_pause(&self, metrics: &RaftMetrics<TypeConfig>, lease: Duration) -> bool {
+        let silence = silence(metrics);
+        let mut others = metrics.membership_config.voter_ids().filter(|id| *id != metrics.id);
+        let holds_voter = others.any(|id| silence.get(&id).is_some_and(|silent| *silent <= lease));
+        hears_majority(metrics, lease) != Some(true) && (holds_voter || self.check().is_err())
+    }
+
+    /// Records how long this leader has needed a pause. It sends for the time of one lease, pauses, and repeats that.
+    /// So it still notices a quorum that returns.
     pub(super) fn record(&self, without_quorum: Duration, lease: Duration) {
         let leases = without_quorum.as_millis().checked_div(lease.as_millis()).unwrap_or(0);
         self.is_paused.store(!leases.is_multiple_of(1 + PAUSE_LEASES), Ordering::Relaxed);

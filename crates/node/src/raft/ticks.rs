@@ -8,7 +8,6 @@
 //! A heartbeat as a single request instead of a stream was not better: it arrives in two parts, and wakes the follower
 //! twice.
 
-use crate::leadership::hears_majority;
 use crate::raft::Peers;
 use interlock_store::{StateMachine, TypeConfig, Vote};
 use openraft::ServerState;
@@ -87,8 +86,8 @@ pub(crate) async fn run(raft: Raft, peers: Arc<Peers>) -> String {
             if now >= next_heartbeat {
                 next_heartbeat = now + heartbeat;
                 // Count heartbeats instead of time: a leader that was paused must first try to reach its quorum.
-                let has_quorum = hears_majority(&raft.metrics().borrow_watched(), lease) == Some(true);
-                without_quorum = if has_quorum { Duration::ZERO } else { without_quorum + heartbeat };
+                let counts = peers.quorum_loss.needs_pause(&raft.metrics().borrow_watched(), lease);
+                without_quorum = if counts { without_quorum + heartbeat } else { Duration::ZERO };
                 peers.quorum_loss.record(without_quorum, lease);
                 if raft.trigger().heartbeat().await.is_err() {
                     break;

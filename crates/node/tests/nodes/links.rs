@@ -2,7 +2,7 @@
 
 use crate::support::members::{change, client, members, new_member, replace, step, until_stage, voters};
 use crate::support::signer::add_generic_key;
-use crate::support::{Cluster, eventually, free_address};
+use crate::support::{Cluster, DEADLINE, eventually, free_address};
 use interlock_node::config::PeerOverride;
 use interlock_proto::v1::change_members_request::Goal;
 use interlock_proto::{Identity, MembersRefusal, Role, v1};
@@ -156,6 +156,6 @@ async fn a_leader_without_a_quorum_lets_a_connected_majority_elect() {
     });
     tokio::select! {
         () = reads => {}
-        _ = elected => {}
+        elected = tokio::time::timeout(DEADLINE, elected) => drop(elected.expect("a new leader in time")),
     }
 }
