@@ -5,7 +5,6 @@
 //! It reaches a majority, and a majority reaches it. The resulting voters could elect a leader even after a restart.
 
 use crate::membership::plan::{Refused, Step, end_of_joint, ids, listed};
-use crate::raft::is_majority;
 use interlock_proto::raft::Probe;
 use interlock_store::{GuardNode, Membership};
 use openraft::ChangeMembers;
@@ -148,6 +147,14 @@ fn check_answer(index: usize, probe: &Probe, reports: &BTreeMap<u64, Report>) ->
     };
     let port = if probe.is_client_address { "client" } else { "peer" };
     Err(Refused::NoAnswer { id, port, address: probe.address.clone(), cause: cause.unwrap_or_default() })
+}
+
+/// A joint membership needs a majority in both of its halves.
+pub(crate) fn is_majority(membership: &Membership, accepted: &BTreeSet<u64>) -> bool {
+    membership
+        .get_joint_config()
+        .iter()
+        .all(|voters| voters.intersection(accepted).count() > voters.len() / 2)
 }
 
 /// Whether the voters could elect a leader after all of them restarted. A node is admitted only if it reaches a

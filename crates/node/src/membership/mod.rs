@@ -14,6 +14,6 @@ mod steady;
 
 pub(crate) use change::{behind, commit, reachable, silence, view};
 pub(crate) use finish::finish_changes;
-pub(crate) use links::{Proposal, Report};
+pub(crate) use links::{Proposal, Report, is_majority};
 pub(crate) use plan::{Goal, Refused, Stage, Step, highest_id, listed, next_step};
 pub(crate) use steady::Steady;

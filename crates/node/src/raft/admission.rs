@@ -5,6 +5,7 @@
 //! vote. After a refusal it never does again. This costs no availability, because the node could commit nothing without
 //! a majority anyway.
 
+use crate::membership::is_majority;
 use crate::raft::network::Peer;
 use crate::raft::peers::Peers;
 use futures::StreamExt;
@@ -152,14 +153,6 @@ pub(crate) async fn ask_peers(
     peers.admission.admit();
     // Keep asking the other peers: they may still reject the data.
     while answers.next().await.is_some() {}
-}
-
-/// A joint membership needs a majority in both of its halves.
-pub(crate) fn is_majority(membership: &Membership, accepted: &BTreeSet<u64>) -> bool {
-    membership
-        .get_joint_config()
-        .iter()
-        .all(|voters| voters.intersection(accepted).count() > voters.len() / 2)
 }
 
 /// Asks one peer until it accepts. If it refuses, this node stops.

@@ -5,7 +5,7 @@
 //! still leads while another node does. Here each answer belongs to its question, and the question was sent after the
 //! call started. Invariant: a confirmed leadership was valid at some moment after that.
 
-use crate::raft::admission::is_majority;
+use crate::membership::is_majority;
 use crate::raft::network::PeerNetwork;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;

@@ -24,7 +24,6 @@ mod ticks;
 pub(crate) mod wire;
 
 pub(crate) use addresses::Addresses;
-pub(crate) use admission::is_majority;
 pub(crate) use confirm::LeadershipAsker;
 pub(crate) use lanes::{Lane, Lanes};
 pub(crate) use network::PeerNetwork;

@@ -4,10 +4,9 @@
 //! openraft's `quorum_loss_probe_interval` is not used: it does not pause the questions of `confirm`, and it pauses as
 //! soon as the lease ends. Then each short stall would cost an election.
 
-use crate::leadership::hears_majority;
 use crate::membership::silence;
 use interlock_store::TypeConfig;
-use openraft::RaftMetrics;
+use openraft::{Instant as _, RaftMetrics};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tonic::Status;
@@ -28,7 +27,8 @@ impl QuorumLoss {
         let silence = silence(metrics);
         let mut others = metrics.membership_config.voter_ids().filter(|id| *id != metrics.id);
         let holds_voter = others.any(|id| silence.get(&id).is_some_and(|silent| *silent <= lease));
-        hears_majority(metrics, lease) != Some(true) && (holds_voter || self.check().is_err())
+        let has_quorum = metrics.last_quorum_acked.is_some_and(|at| at.elapsed() <= lease);
+        !has_quorum && (holds_voter || self.check().is_err())
     }
 
     /// Records how long this leader has needed a pause. It sends for the time of one lease, pauses, and repeats that.
