@@ -329,16 +329,9 @@ fn an_ethereum_position_is_its_target_epoch_and_its_slot() {
 }
 
 #[test]
-fn a_baker_needs_a_level_and_an_agent_has_no_watermark() {
-    let state = state(&[
-        ("baker", ChainIdentity::Tezos("NetXdQprcVkpaWU".parse().unwrap())),
-        ("agent", ChainIdentity::Generic("other-1".parse().unwrap())),
-    ]);
-    let record = |name: &str| state.key(id_of(&state, name)).unwrap().clone();
-    let silent = ["beta".parse().unwrap()];
+fn a_baker_needs_a_level() {
+    let state = state(&[("baker", ChainIdentity::Tezos("NetXdQprcVkpaWU".parse().unwrap()))]);
+    let record = state.key(id_of(&state, "baker")).unwrap();
     let expected = ["--chain-height NetXdQprcVkpaWU=LEVEL", "--watermark STATE_DIR of beta"];
-    assert_eq!(missing(&record("baker"), &silent), expected);
-    let mut agent = record("agent");
-    agent.policy.lease_ttl_ms = Some(5_000);
-    assert_eq!(missing(&agent, &silent), ["--chain-height other-1=HEIGHT"]);
+    assert_eq!(missing(record, &["beta".parse().unwrap()]), expected);
 }

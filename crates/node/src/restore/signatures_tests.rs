@@ -1,6 +1,6 @@
 //! Each statement is checked against all other sources.
 
-use super::tests::{cometbft, state};
+use super::tests::{OLD, add, cometbft, state};
 use super::*;
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step};
 use interlock_core::{ChainIdentity, Claim};
@@ -55,6 +55,23 @@ fn a_typed_height_may_grow_with_the_age_of_the_state_and_with_other_sources() {
     assert!(is_accepted(&[head(900_000, true)], 90_000) && !is_accepted(&[head(900_000, true)], 60));
     assert!(is_accepted(&[head(900_000, false)], 0));
     assert!(is_accepted(&[head(900_000, true), watermark(key, 100, Some(899_000))], 0));
+}
+
+#[test]
+fn a_key_with_an_identity_lease_needs_no_source_and_accepts_any_height() {
+    let raise = |rules| Command {
+        cluster: OLD,
+        key: KeyId::of_cluster(OLD),
+        action: Action::RaiseRules { expected_rules: rules - 1, rules },
+    };
+    let chain = ChainIdentity::Generic("a".parse().unwrap());
+    let mut agent =
+        add("agent", chain, Claim::Generic(interlock_core::generic::GenericClaim::default()), &["alpha"]);
+    let Action::AddKey(key) = &mut agent.action else { panic!("{agent:?}") };
+    key.policy.lease_ttl_ms = Some(5_000);
+    let state = state(&[raise(2), raise(3), agent]);
+    restored_record(&state, ClusterId([2; 16]), &[], "lost").unwrap();
+    check_jumps(&state, &[head(900_000, true)], 0).unwrap();
 }
 
 /// Bug: such a key could be lifted, although it signs elsewhere.

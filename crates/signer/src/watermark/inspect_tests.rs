@@ -117,11 +117,8 @@ fn two_files_of_one_key_give_the_higher_of_each_value_in_any_order() {
         ((5, None), (3, None), 5, None),
     ] {
         let block = height.map(|level| LevelRound { level, round: 0 });
-        let tezos = Claim::Tezos(TezosClaim {
-            floor_level: Some(floor_height),
-            block,
-            ..TezosClaim::default()
-        });
+        let tezos =
+            Claim::Tezos(TezosClaim { floor_level: Some(floor_height), block, ..TezosClaim::default() });
         for (by_kind, expected) in [(false, claim(floor_height.into(), height.map(u64::from))), (true, tezos)]
         {
             for [first, second] in [[one, other], [other, one]] {
