@@ -3,10 +3,12 @@
 use crate::calls::{Caller, serve};
 use crate::config::{AgentConfig, ConfigError};
 use crate::control::{Control, ControlError, Note};
+use crate::fence::{remove_record, write_record};
 use crate::lock::{Lock, LockError};
 use crate::machine::{Input, Mode};
-use crate::message::Plan;
+use crate::message::{Plan, Target};
 use crate::timeline::Timeline;
+use crate::verify::verify_hooks;
 use crate::watchdog::{UnitError, state_of_unit};
 use interlock_client::{
     CallLimits, Channels, ChannelsError, GetKeyError, Guard, KeySelector, LOOK_EVERY, LeaderClient, Repeat,
@@ -95,6 +97,10 @@ impl Agent {
     pub async fn start(config: &AgentConfig) -> Result<Self, AgentError> {
         let timeline = config.check()?;
         let (tls, signer) = open_certificate(config)?;
+        verify_hooks(config)?;
+        for warning in config.warnings() {
+            tracing::warn!("{warning}");
+        }
         let lock = Lock::take(&config.state_dir)?;
         check_unit(config)?;
         let channels = Channels::new(&config.guards, &tls)?;
@@ -160,6 +166,7 @@ impl Agent {
 pub async fn check_start(config: &AgentConfig, ask_guard: bool) -> Result<(), AgentError> {
     config.check()?;
     let (tls, signer) = open_certificate(config)?;
+    verify_hooks(config)?;
     check_unit(config)?;
     let leader = LeaderClient::new(Channels::new(&config.guards, &tls)?);
     if ask_guard {
@@ -185,6 +192,9 @@ fn start_control(
     caller: Caller,
 ) -> Result<(Sender<Note>, Ended), AgentError> {
     let target = config.target().ok_or(ConfigError::Target { count: 0 })?;
+    if let Target::Unit(unit) = &target {
+        write_record(unit)?;
+    }
     let (key, signer) = (config.key.to_string(), me.signer.to_string());
     let cluster = config.cluster_id.to_string();
     let plan = Plan { target, hooks: config.hooks.commands(), key, signer, cluster };
@@ -197,6 +207,9 @@ fn start_control(
     let run = move || {
         let result = Control::start(settings, plan, calls, (to_self, notes))
             .and_then(|(control, effects)| control.run(effects));
+        if result.is_ok() {
+            remove_record();
+        }
         let _nobody_waits = done.send(result);
     };
     std::thread::Builder::new().name("control".to_owned()).spawn(run).map_err(AgentError::Thread)?;

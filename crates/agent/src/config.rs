@@ -2,7 +2,8 @@
 //!
 //! The file has no signer name. The name comes only from the certificate, so a file cannot use another signer's name.
 
-use crate::machine::{Hook, Limits, Mode, Owner, Settings};
+use crate::fence::runtime_directory;
+use crate::machine::{HealthLimits, Hook, Limits, Mode, Owner, Settings};
 use crate::message::{Target, UnitTarget};
 use crate::timeline::{LeaseConfig, Timeline, TimelineError};
 use interlock_client::{GuardEndpoint, TlsFiles};
@@ -13,6 +14,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const LIMIT_MS_MAX: u64 = 600_000;
+/// In mode `run`, a node may need minutes to open its database.
+const START_MS: u64 = 600_000;
 /// Longest attempt to give the lease back. After that, the lease simply expires.
 const RELEASE_LIMIT: Duration = Duration::from_millis(5_000);
 /// Longest pause after failures. The first pause is at least one lease long, so that other hosts get a chance.
@@ -81,9 +84,16 @@ pub struct HooksConfig {
     pub on_lose: Option<HookConfig>,
     /// Runs when this host becomes a standby.
     pub on_standby: Option<HookConfig>,
-    /// Exit code 0 means that this host is ready to take the lease.
+    /// Exit code 0 means that a standby is ready to take the lease, or that the holder's validator works.
     pub check: Option<HookConfig>,
     pub check_every_ms: Option<u64>,
+    /// The holder gives the lease back after this time without a successful check. There is no default, because a
+    /// check that was written for standbys can fail on a healthy holder.
+    pub unhealthy_after_ms: Option<u64>,
+    /// The same for the first successful check under a lease.
+    pub start_ms: Option<u64>,
+    /// Checks the settings of the other hooks, before the agent starts.
+    pub verify: Option<HookConfig>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -104,7 +114,7 @@ fn hook_limit_ms() -> u64 {
     2_000
 }
 
-fn systemctl() -> PathBuf {
+pub(crate) fn systemctl() -> PathBuf {
     PathBuf::from("systemctl")
 }
 
@@ -119,6 +129,12 @@ pub enum ConfigError {
     /// Mode `identity` needs this hook.
     #[error("mode \"identity\" needs hooks.{field}: without it the validator cannot be made {purpose}")]
     HookMissing { field: &'static str, purpose: &'static str },
+    /// A hook cannot work.
+    #[error("{field}: {problem}")]
+    Hook { field: &'static str, problem: String },
+    /// One failed check would move the lease.
+    #[error("hooks.{field} is {value}: it needs hooks.check, and at least {min} for two runs of this hook")]
+    Health { field: &'static str, value: u64, min: u64 },
     /// A time limit is out of range.
     #[error("{field} is {value}: use 1 to {LIMIT_MS_MAX}")]
     Limit { field: &'static str, value: u64 },
@@ -154,6 +170,8 @@ impl AgentConfig {
         }
         in_range("stop_ms", self.stop_ms())?;
         in_range("hooks.check_every_ms", self.check_every_ms())?;
+        self.hooks.verify.as_ref().map_or(Ok(()), |hook| in_range("hooks.verify.limit_ms", hook.limit_ms))?;
+        self.check_health_limits()?;
         if self.mode == Mode::Identity {
             for (field, purpose, hook) in
                 [("on_gain", "active", &self.hooks.on_gain), ("on_lose", "passive", &self.hooks.on_lose)]
@@ -164,6 +182,38 @@ impl AgentConfig {
             }
         }
         Ok(self.lease.timeline(self.demotion())?)
+    }
+
+    fn check_health_limits(&self) -> Result<(), ConfigError> {
+        let HooksConfig { check, unhealthy_after_ms, start_ms, .. } = &self.hooks;
+        let min = 2 * (self.check_every_ms() + check.as_ref().map_or(0, |check| check.limit_ms));
+        for (field, value) in [("unhealthy_after_ms", *unhealthy_after_ms), ("start_ms", *start_ms)] {
+            if let Some(value) = value.filter(|value| check.is_none() || *value < min) {
+                return Err(ConfigError::Health { field, value, min });
+            }
+        }
+        Ok(())
+    }
+
+    /// The protections that this configuration lacks, each with its remedy.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<&'static str> {
+        let hooks = &self.hooks;
+        let unverified = (hooks.verify.is_none() && hooks.all().next().is_some()).then_some(
+            "the settings of the hooks are not checked: install the current hooks, and set hooks.verify",
+        );
+        let unwatched = (hooks.unhealthy_after_ms.is_none() && hooks.check.is_some()).then_some(
+            "a validator that hangs keeps the lease: install the current hooks, and set hooks.unhealthy_after_ms",
+        );
+        unverified.into_iter().chain(unwatched).collect()
+    }
+
+    fn health_limits(&self) -> Option<HealthLimits> {
+        let unhealthy_after_ms = self.hooks.unhealthy_after_ms?;
+        let default_start_ms = if self.mode == Mode::Run { START_MS } else { 0 };
+        let start_ms = self.hooks.start_ms.unwrap_or(default_start_ms.max(unhealthy_after_ms));
+        let [start, unhealthy_after] = [start_ms, unhealthy_after_ms].map(Duration::from_millis);
+        Some(HealthLimits { start, unhealthy_after })
     }
 
     fn stop_ms(&self) -> u64 {
@@ -196,6 +246,7 @@ impl AgentConfig {
                 check: limit(&self.hooks.check),
                 stop: Duration::from_millis(self.stop_ms()),
                 release: RELEASE_LIMIT,
+                health: self.health_limits(),
             },
             check_every: Duration::from_millis(self.check_every_ms()),
             pause_min: timeline.ttl,
@@ -216,12 +267,13 @@ impl AgentConfig {
             systemctl: unit.systemctl.clone(),
             unit: unit.name.clone(),
             comes_up_passive: self.mode == Mode::Identity,
+            start_permit: runtime_directory().map(|directory| directory.join(format!("{}.start", unit.name))),
         })
     }
 }
 
 impl HooksConfig {
-    fn all(&self) -> impl Iterator<Item = (Hook, &HookConfig)> {
+    pub(crate) fn all(&self) -> impl Iterator<Item = (Hook, &HookConfig)> {
         let hooks = [
             (Hook::OnGain, &self.on_gain),
             (Hook::OnLose, &self.on_lose),
@@ -237,7 +289,7 @@ impl HooksConfig {
 }
 
 impl Hook {
-    fn field(self) -> &'static str {
+    pub(crate) fn field(self) -> &'static str {
         match self {
             Self::OnGain => "hooks.on_gain.command",
             Self::OnLose => "hooks.on_lose.command",
@@ -352,6 +404,11 @@ mod tests {
             refused("limit_ms = 3000", "limit_ms = 6000"),
             ConfigError::Timeline(TimelineError::DemotionDoesNotFit { demotion_ms: 6_000, .. })
         ));
+        for (hooks, min) in [("", 4_000), ("check = { command = [\"check\"] }\n", 8_000)] {
+            let hooks = format!("[hooks]\nunhealthy_after_ms = 7999\n{hooks}[hooks.on_gain]");
+            let expected = ConfigError::Health { field: "unhealthy_after_ms", value: 7_999, min };
+            assert_eq!(refused("[hooks.on_gain]", &hooks), expected);
+        }
         // In mode `run`, the normal stop adds its limits: 3000 and the default of 2000.
         let run = GOOD.replace("\"identity\"", "\"run\"").replace("15000", "11000");
         assert!(matches!(

@@ -140,6 +140,11 @@ impl Control {
         match report {
             Report::Holds(_) => {}
             Report::Started => self.step_machine(Input::Started),
+            Report::Unleased => {
+                let (key, alarm) = (&self.plan.key, "active_without_lease");
+                tracing::error!(%key, alarm, "the validator was activated outside of the agent: stopping it; find the cause");
+                self.step_machine(Input::Unleased);
+            }
             Report::Hook { hook, worked, how } => {
                 self.log_hook(hook, worked, &how);
                 self.step_machine(Input::HookEnded { hook, worked });

@@ -1,9 +1,12 @@
 //! The step between the watchdog and each program that it starts. It ensures that the program dies with the watchdog.
 //!
 //! Invariant: the program dies with the watchdog, whatever kills the watchdog. The death signal survives `exec`, except
-//! if the program's file changes its user or gives it capabilities.
+//! if the program's file changes its user or gives it capabilities. The program adopts the orphans of its descendants. So
+//! while the validator lives, the watchdog can take every other orphan for a descendant of a hook.
 
-use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal, setsid};
+use rustix::process::{
+    Pid, Signal, getpid, getppid, set_child_subreaper, set_parent_process_death_signal, setsid,
+};
 use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
@@ -42,6 +45,7 @@ fn prepare(parent: u32, command: &[String]) -> Result<Command, GuardChildError> 
     let refused =
         |action| move |source: rustix::io::Errno| GuardChildError::System { action, source: source.into() };
     setsid().map_err(refused("begin a session"))?;
+    set_child_subreaper(Some(getpid())).map_err(refused("adopt orphans"))?;
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(refused("ask for a death signal"))?;
     // Check this last: after this point, the parent's death kills this process.
     let present = getppid().map(Pid::as_raw_nonzero).and_then(|id| u32::try_from(id.get()).ok());

@@ -23,14 +23,16 @@ mod message;
 mod moment;
 mod processes;
 mod timeline;
+mod verify;
 mod watchdog;
 
 pub use agent::{Agent, AgentError, check_start};
 pub use config::{AgentConfig, ConfigError, HookConfig, HooksConfig, ProcessConfig, UnitConfig};
 pub use control::ControlError;
-pub use fence::fence;
+pub use fence::{FenceConfig, FencedUnit, fence, fence_recorded};
 pub use guard_child::{GuardChildError, guard_child};
 pub use lock::LockError;
 pub use moment::Moment;
 pub use timeline::{LeaseConfig, TTL_MS_MAX, TTL_MS_MIN, Timeline, TimelineError};
+pub use verify::verify_hooks;
 pub use watchdog::{UnitError, WatchdogError, run_watchdog};

@@ -29,6 +29,8 @@ pub(crate) struct UnitTarget {
     pub(crate) unit: String,
     /// Whether the unit starts passive. Then it may run without a lease and without an agent. Otherwise, it must not.
     pub(crate) comes_up_passive: bool,
+    /// A file that exists only while the watchdog starts the unit. The unit can make it a condition of each start.
+    pub(crate) start_permit: Option<PathBuf>,
 }
 
 /// The first message to the watchdog.
@@ -76,7 +78,9 @@ pub(crate) enum Report {
     Holds(Moment),
     /// The validator runs.
     Started,
-    /// A hook ended.
+    /// The validator is active, but the agent did not activate it.
+    Unleased,
+    /// A hook ended. It has worked only if all its descendants are gone.
     Hook { hook: Hook, worked: bool, how: String },
     /// No process is alive any more, without an order.
     Ended { how: String },

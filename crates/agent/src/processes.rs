@@ -8,6 +8,20 @@ use std::io;
 /// # Errors
 /// If `/proc` cannot be listed. It is then unknown which processes are alive.
 pub(crate) fn children() -> io::Result<Vec<i32>> {
+    listed_children().or_else(|_| scan_for_children())
+}
+
+/// Cheap enough for the end of each hook, but not every kernel has these lists.
+fn listed_children() -> io::Result<Vec<i32>> {
+    let mut found = Vec::new();
+    for thread in std::fs::read_dir("/proc/self/task")? {
+        let list = std::fs::read_to_string(thread?.path().join("children"))?;
+        found.extend(list.split_whitespace().filter_map(|id| id.parse::<i32>().ok()));
+    }
+    Ok(found)
+}
+
+fn scan_for_children() -> io::Result<Vec<i32>> {
     let own = getpid().as_raw_nonzero().get();
     let mut found = Vec::new();
     for entry in std::fs::read_dir("/proc")? {
@@ -28,17 +42,8 @@ fn parent(stat: &str) -> Option<i32> {
 /// Signals a process, and its group if it leads one. It is no error if the process is already gone: callers check which
 /// processes are alive.
 pub(crate) fn signal(id: i32, signal: Signal) {
-    signal_group(id, signal);
     if let Some(pid) = signallable(id) {
-        let _gone = kill_process(pid, signal);
-    }
-}
-
-/// Like [`signal()`], but only the group. The process itself was collected, and its ID may belong to another process
-/// now.
-pub(crate) fn signal_group(id: i32, signal: Signal) {
-    if let Some(pid) = signallable(id) {
-        let _gone = kill_process_group(pid, signal);
+        let _gone = (kill_process_group(pid, signal), kill_process(pid, signal));
     }
 }
 
@@ -60,9 +65,11 @@ mod tests {
     #[test]
     fn a_child_is_found() {
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
-        let found = children().unwrap();
+        let lists = [children().unwrap(), scan_for_children().unwrap()];
         child.kill().unwrap();
         child.wait().unwrap();
-        assert!(found.contains(&i32::try_from(child.id()).unwrap()), "{found:?}");
+        for found in lists {
+            assert!(found.contains(&i32::try_from(child.id()).unwrap()), "{found:?}");
+        }
     }
 }

@@ -41,6 +41,18 @@ impl Machine {
         };
     }
 
+    /// Makes a validator passive that the agent did not activate. This also applies if the lease has arrived meanwhile,
+    /// because the validator did not wait for `on_gain`.
+    pub(super) fn end_unleased(&mut self, now: Moment, effects: &mut Vec<Effect>) {
+        match (self.settings.mode, self.state) {
+            (_, State::Fencing { .. } | State::Closing { .. } | State::Finished)
+            | (Mode::Identity, State::Demoting { .. }) => return,
+            (Mode::Identity, _) => self.demote(now, Why::Unleased, effects),
+            (Mode::Run, _) => self.fence(Why::Unleased, effects),
+        }
+        self.exposed = true;
+    }
+
     pub(super) fn hook_ended(&mut self, now: Moment, hook: Hook, worked: bool, effects: &mut Vec<Effect>) {
         match (hook, self.state) {
             (Hook::Check, _) => self.checked(now, worked),
@@ -149,7 +161,8 @@ impl Machine {
     /// After each loss, other hosts get the first chance. After a failure here, the pause doubles. If the validator was
     /// active for long, the pause starts again from the shortest.
     fn pause_before_gain(&mut self, now: Moment, why: Why) {
-        let failed = matches!(why, Why::GainFailed | Why::Ended | Why::WatchdogLost | Why::Deadline);
+        let failed =
+            matches!(why, Why::GainFailed | Why::Ended | Why::WatchdogLost | Why::Deadline | Why::Unhealthy);
         let proven = self.active_since.is_some_and(|since| now.since(since) >= self.settings.pause_max);
         if proven || !failed {
             self.pause = Duration::ZERO;

@@ -9,6 +9,8 @@
 //!   immediately if the lease is lost. An answer after the deadline changes nothing.
 //! - **Released when passive.** A lease is given back only after the validator was demoted or is confirmed dead. A sent
 //!   release may arrive at any later time, so the validator never becomes active again under that epoch.
+//! - **What is counts, not what was ordered.** A validator that is seen active without the lease is made passive. A
+//!   holder whose check does not succeed in time gives the lease back.
 //!
 //! This module has no clocks, processes, calls or logs.
 
@@ -16,7 +18,9 @@ mod demotion;
 mod standby;
 mod types;
 
-pub use types::{Effect, Hook, Input, Limits, Mode, Owner, Seen, SeenHolder, Settings, State, Step, Why};
+pub use types::{
+    Effect, HealthLimits, Hook, Input, Limits, Mode, Owner, Seen, SeenHolder, Settings, State, Step, Why,
+};
 
 use crate::moment::Moment;
 use interlock_core::Epoch;
@@ -63,6 +67,8 @@ pub struct Machine {
     /// The last result of the check hook in this standby period.
     fit: bool,
     check_at: Moment,
+    /// When an active validator is demoted, unless a check succeeds before.
+    unhealthy_at: Moment,
     /// `on_standby` has ended, or does not exist.
     on_standby_ended: bool,
     /// The number of the call whose answer the machine waits for.
@@ -99,6 +105,7 @@ impl Machine {
             process_not_before: now,
             fit: false,
             check_at: now,
+            unhealthy_at: Moment::NEVER,
             on_standby_ended: false,
             call: None,
             calls: 0,
@@ -171,6 +178,7 @@ impl Machine {
             State::Demoting { until, .. } | State::Releasing { until } | State::Closing { until, .. } => {
                 consider(until);
             }
+            State::Active => consider(self.unhealthy_at),
             _ => {}
         }
         if self.may_renew() {
@@ -196,6 +204,7 @@ impl Machine {
             {
                 self.demote(now, Why::Silence, effects);
             }
+            (State::Active, _) if now >= self.unhealthy_at => self.demote(now, Why::Unhealthy, effects),
             (State::Demoting { until, why, .. }, _) if now >= until => self.fence(why, effects),
             (State::Closing { until, killed: false, .. }, _) if now >= until => self.close_hard(effects),
             (State::Releasing { until }, _) if now >= until => self.stand_by(now, Why::Released, effects),
@@ -254,6 +263,7 @@ impl Machine {
                 }
                 self.process = Process::Up;
             }
+            Input::Unleased => self.end_unleased(now, effects),
             Input::Ended => self.ended(now, effects),
             Input::Gone { order } => {
                 if order == self.order {

@@ -96,6 +96,9 @@ impl Machine {
     pub(super) fn activate(&mut self, epoch: Epoch, now: Moment, effects: &mut Vec<Effect>) {
         self.state = State::Active;
         self.active_since = Some(now);
+        self.check_at = now;
+        self.unhealthy_at =
+            self.settings.limits.health.map_or(Moment::NEVER, |limits| now.plus(limits.start));
         if self.settings.mode == Mode::Run {
             self.process = Process::Starting;
             effects.push(Effect::Start { epoch });
@@ -112,24 +115,29 @@ impl Machine {
     }
 
     pub(super) fn check_due_at(&self) -> Option<Moment> {
-        let wanted = self.settings.limits.check.is_some()
-            && self.on_standby_ended
-            && self.can_run()
-            && self.state == State::Standby
-            && !self.stopping;
-        wanted.then_some(self.check_at)
+        let is_standby = self.state == State::Standby && self.on_standby_ended && self.can_run();
+        let wanted = self.settings.limits.check.is_some() && (is_standby || self.runs_as_holder());
+        (wanted && !self.stopping).then_some(self.check_at)
+    }
+
+    fn runs_as_holder(&self) -> bool {
+        self.state == State::Active && self.process == Process::Up
     }
 
     pub(super) fn check(&mut self, now: Moment, effects: &mut Vec<Effect>) {
         let Some(limit) = self.settings.limits.check else { return };
         // The end of the hook replaces this time. Until then, no other check is due.
         self.check_at = now.plus(limit).plus(self.settings.check_every);
-        effects.push(Effect::RunHook { hook: Hook::Check, limit, epoch: Epoch(0), why: Why::Started });
+        let epoch = self.epoch().unwrap_or(Epoch(0));
+        effects.push(Effect::RunHook { hook: Hook::Check, limit, epoch, why: Why::Started });
     }
 
     pub(super) fn checked(&mut self, now: Moment, worked: bool) {
         self.fit = worked;
         self.check_at = now.plus(self.settings.check_every);
+        if let Some(limits) = self.settings.limits.health.filter(|_| worked && self.runs_as_holder()) {
+            self.unhealthy_at = now.plus(limits.unhealthy_after);
+        }
     }
 
     pub(super) fn finish_if_stopping(&mut self, now: Moment, effects: &mut Vec<Effect>) {

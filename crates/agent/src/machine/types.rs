@@ -39,6 +39,17 @@ pub struct Limits {
     pub stop: Duration,
     /// Limit of the call that gives the lease back.
     pub release: Duration,
+    /// Without these limits, a failed check of the holder does not move the lease.
+    pub health: Option<HealthLimits>,
+}
+
+/// How long the holder keeps the lease without a successful check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HealthLimits {
+    /// Until the first success under a lease.
+    pub start: Duration,
+    /// After each success.
+    pub unhealthy_after: Duration,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,7 +74,7 @@ pub enum Hook {
     OnLose,
     /// Runs when this host becomes a standby.
     OnStandby,
-    /// Checks whether this host is ready to take the lease.
+    /// Checks whether a standby is ready to take the lease, and whether the holder's validator works.
     Check,
 }
 
@@ -105,6 +116,10 @@ pub enum Why {
     Stop,
     /// The lease was given back.
     Released,
+    /// The validator is active, but the agent did not activate it.
+    Unleased,
+    /// The holder's check has not succeeded for too long.
+    Unhealthy,
 }
 
 impl fmt::Display for Why {
@@ -121,6 +136,8 @@ impl fmt::Display for Why {
             Self::StepDown => "step_down",
             Self::Stop => "stop",
             Self::Released => "released",
+            Self::Unleased => "unleased",
+            Self::Unhealthy => "unhealthy",
         })
     }
 }
@@ -182,6 +199,8 @@ pub enum Input {
     },
     /// The validator runs.
     Started,
+    /// The validator was seen active, but the agent did not activate it.
+    Unleased,
     /// No process of the validator is alive any more, without an order.
     Ended,
     /// No process of the validator or the hooks is alive any more, as ordered.
@@ -219,7 +238,7 @@ pub enum Effect {
         /// Epoch of the lease that it runs under; zero without one.
         epoch: Epoch,
     },
-    /// Run a hook. If another one is running, it is killed first.
+    /// Run a hook. If another one is running, it is killed first, with all its descendants.
     RunHook {
         hook: Hook,
         limit: Duration,

@@ -7,24 +7,26 @@
 //!   dead. If the agent's end of the pipe closes, it kills everything immediately.
 //! - It reports "gone" only if the kernel confirms that no descendant is left. Orphans of descendants become children
 //!   of this process, and `wait` reports when there are none. A started kill is never canceled.
+//! - A hook has worked, and the next hook starts, only when all descendants of the hook are gone.
+//! - It kills a unit that is active without its order, and does not wait for the agent.
 //! - It never blocks on a pipe or a child.
 //!
 //! It has a single thread, the main thread of the process. The kernel sends the death signal to children when the
 //! thread that started them ends.
 
+mod input;
 mod spawn;
 mod unit;
 #[cfg(test)]
 mod unit_tests;
 
 use crate::machine::{Hook, Why};
-use crate::message::{Lines, Order, Plan, Report, Target, line};
+use crate::message::{Order, Plan, Report, Target, line};
 use crate::moment::Moment;
 use crate::processes;
-use rustix::event::{PollFd, PollFlags, poll};
+use input::Input;
 use rustix::io::Errno;
 use rustix::process::{Signal, WaitOptions, WaitStatus};
-use rustix::time::Timespec;
 use std::io;
 use std::os::fd::AsFd as _;
 use std::time::Duration;
@@ -41,6 +43,8 @@ const TURN_KILLING: Duration = Duration::from_millis(4);
 /// After this time, a kill that is not confirmed uses the longer turns. If a unit's manager does not answer, it may
 /// never be known to be gone, and the watchdog continues to run.
 const KILLING_IS_SHORT: Duration = Duration::from_secs(2);
+/// With this exit code, `check` reports that the validator is active on a standby. Common tools do not use the code.
+const CHECK_FOUND_ACTIVE: i32 = 110;
 
 #[derive(Debug, thiserror::Error)]
 pub enum WatchdogError {
@@ -76,6 +80,12 @@ struct Watchdog {
     until: Moment,
     child: Option<Running>,
     hook: Option<Running>,
+    /// Since when the descendants of the last hook are being killed.
+    clearing_since: Option<Moment>,
+    /// How the last hook ended. Its report waits for the end of its descendants.
+    hook_exit: Option<(Hook, WaitStatus)>,
+    /// An order to run a hook, which waits for the same.
+    next_hook: Option<Order>,
     ending: Option<Ending>,
     /// The deadline has passed and everything was killed. Nothing starts before there is a new deadline.
     spent: bool,
@@ -118,46 +128,25 @@ pub fn run_watchdog() -> Result<(), WatchdogError> {
     }
 }
 
-/// Orders as they arrive.
-#[derive(Default)]
-struct Input {
-    lines: Lines,
-    orders: Vec<Order>,
-    closed: bool,
-}
-
-impl Input {
-    fn wait(&mut self, turn: Duration) -> Result<(), WatchdogError> {
-        if self.closed {
-            std::thread::sleep(turn);
-            return Ok(());
-        }
-        let stdin = io::stdin();
-        let mut waits = [PollFd::new(&stdin, PollFlags::IN)];
-        let limit = Timespec { tv_sec: 0, tv_nsec: i64::from(turn.subsec_nanos()) };
-        match poll(&mut waits, Some(&limit)) {
-            Ok(0) | Err(Errno::INTR) => return Ok(()),
-            Ok(_) => {}
-            Err(error) => return Err(WatchdogError::System { action: "wait", source: error.into() }),
-        }
-        let mut bytes = [0; 4096];
-        match rustix::io::read(stdin.as_fd(), &mut bytes) {
-            // An error also closes the input.
-            Ok(0) | Err(_) => self.closed = true,
-            Ok(count) => self.orders.extend(self.lines.take(&bytes[..count])?),
-        }
-        Ok(())
-    }
-}
-
 impl Watchdog {
     fn new(plan: Plan) -> Self {
         let unit = match &plan.target {
             Target::Unit(target) => Some(Unit::new(target.clone())),
             Target::Child { .. } => None,
         };
-        let (child, hook, ending) = (None, None, None);
-        Self { plan, unit, until: Moment::NEVER, child, hook, ending, spent: false, orphaned: false }
+        Self {
+            plan,
+            unit,
+            until: Moment::NEVER,
+            child: None,
+            hook: None,
+            clearing_since: None,
+            hook_exit: None,
+            next_hook: None,
+            ending: None,
+            spent: false,
+            orphaned: false,
+        }
     }
 
     /// How long the main loop may wait for orders before it must check the deadlines and the children.
@@ -165,6 +154,9 @@ impl Watchdog {
         if let Some(ending) = self.ending.as_ref().filter(|ending| now >= ending.kill_at) {
             let short = now.since(ending.kill_at) < KILLING_IS_SHORT;
             return if short { TURN_KILLING } else { TURN_MAX };
+        }
+        if self.clearing_since.is_some_and(|since| now.since(since) < KILLING_IS_SHORT) {
+            return TURN_KILLING;
         }
         let hook = self.hook.and_then(|running| running.hook).map_or(Moment::NEVER, |(_, until)| until);
         // The last check has already processed a past deadline, so there is no need to wake up for it.
@@ -185,6 +177,10 @@ impl Watchdog {
             Order::Start { epoch } => self.start(epoch),
             Order::Hook { hook, .. } if self.ending.is_some() || now >= self.until => {
                 report(&Report::Hook { hook, worked: false, how: "shutting down".to_owned() });
+            }
+            Order::Hook { .. } if self.hook.is_some() || self.clearing_since.is_some() => {
+                self.kill_hook();
+                self.next_hook = Some(order);
             }
             Order::Hook { hook, limit_ms, epoch, why } => {
                 self.run_hook(hook, now.plus(Duration::from_millis(limit_ms)), epoch, why);
@@ -213,7 +209,6 @@ impl Watchdog {
     }
 
     fn run_hook(&mut self, hook: Hook, until: Moment, epoch: u64, why: Why) {
-        self.kill_hook();
         let Some(command) = self.plan.hooks.get(&hook) else {
             return report(&Report::Hook { hook, worked: false, how: "no such hook".to_owned() });
         };
@@ -241,7 +236,39 @@ impl Watchdog {
     fn kill_hook(&mut self) {
         if let Some(hook) = self.hook.take() {
             processes::signal(hook.id, Signal::KILL);
+            self.clearing_since = Some(Moment::now());
         }
+    }
+
+    /// Kills the descendants of the last hook. Then it reports that hook, and runs the next one. If a descendant
+    /// outlives SIGKILL, both hooks fail, so that the agent does not wait with the lease forever.
+    fn clear_hook(&mut self, now: Moment) -> Result<(), WatchdogError> {
+        let Some(since) = self.clearing_since else { return Ok(()) };
+        let is_clear = self.kill_children(self.child.map(|validator| validator.id))? == 0;
+        if !is_clear && now.since(since) < KILLING_IS_SHORT {
+            return Ok(());
+        }
+        self.clearing_since = Some(since).filter(|_| !is_clear);
+        let blocked =
+            |hook| Report::Hook { hook, worked: false, how: "a hook process outlives SIGKILL".to_owned() };
+        if let Some((hook, status)) = self.hook_exit.take() {
+            let code = status.exit_status();
+            if hook == Hook::Check && code == Some(CHECK_FOUND_ACTIVE) && self.until == Moment::NEVER {
+                report(&Report::Unleased);
+            }
+            let worked = code == Some(0) && self.ending.is_none();
+            report(&if is_clear {
+                Report::Hook { hook, worked, how: describe(status) }
+            } else {
+                blocked(hook)
+            });
+        }
+        match self.next_hook.take() {
+            Some(Order::Hook { hook, .. }) if !is_clear => report(&blocked(hook)),
+            Some(order) => self.obey(order, now),
+            None => {}
+        }
+        Ok(())
     }
 
     /// Starts to end everything, or speeds up a running end. It never slows one down.
@@ -294,11 +321,14 @@ impl Watchdog {
         }
         let none_left = self.reap()?;
         let unit_down = self.look_at_unit(now);
+        // After all steps that can begin an end: a hook that starts here is missing in `none_left`.
+        self.clear_hook(now)?;
         if none_left
             && unit_down
             && let Some(ending) = self.ending.take()
         {
             (self.child, self.hook) = (None, None);
+            self.unit.iter_mut().for_each(Unit::watch);
             self.spent = now >= self.until;
             report(&match ending.order {
                 Some(order) => Report::Gone { order },
@@ -321,13 +351,19 @@ impl Watchdog {
         if let Some(unit) = &mut self.unit {
             unit.kill();
         }
-        let children = processes::children()
+        self.kill_children(None).map(drop)
+    }
+
+    /// Kills all children but `spared` and the running `systemctl`. Returns their number.
+    fn kill_children(&self, spared: Option<i32>) -> Result<usize, WatchdogError> {
+        let mut children = processes::children()
             .map_err(|source| WatchdogError::System { action: "see what lives", source })?;
-        let spared = self.unit.as_ref().and_then(Unit::job);
-        for child in children.into_iter().filter(|child| Some(*child) != spared) {
-            processes::signal(child, Signal::KILL);
+        let spared = [spared, self.unit.as_ref().and_then(Unit::job)];
+        children.retain(|child| !spared.contains(&Some(*child)));
+        for child in &children {
+            processes::signal(*child, Signal::KILL);
         }
-        Ok(())
+        Ok(children.len())
     }
 
     /// Collects ended processes. Returns whether none is left.
@@ -357,10 +393,8 @@ impl Watchdog {
             return;
         };
         self.hook = None;
-        // Its remaining child processes could act later than expected.
-        processes::signal_group(id, Signal::KILL);
-        let worked = status.exit_status() == Some(0) && self.ending.is_none();
-        report(&Report::Hook { hook, worked, how: describe(status) });
+        self.hook_exit = Some((hook, status));
+        self.clearing_since = Some(Moment::now());
     }
 
     /// Whether the unit is down, or there is none.
@@ -370,9 +404,13 @@ impl Watchdog {
             None => {}
             Some(UnitEvent::Up) => report(&Report::Started),
             Some(UnitEvent::Down) => self.end(None, "the unit is stopped", now),
+            Some(UnitEvent::Unleased) => {
+                report(&Report::Unleased);
+                self.end(None, "the unit was started outside of the agent", now);
+            }
             // The active validator is gone. Without this report, the agent would wait for its end forever.
             Some(UnitEvent::Restarted) if self.until != Moment::NEVER => {
-                self.end(None, "the unit was restarted, and is passive", now);
+                self.end(None, "the unit was restarted", now);
             }
             Some(UnitEvent::Restarted) => {}
         }

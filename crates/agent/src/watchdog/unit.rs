@@ -3,7 +3,7 @@
 //! Every query and order is a short run of `systemctl`, one at a time. Invariants: a unit is down only if `ActiveState`
 //! is `inactive` or `failed`. A restarted unit is not the one that was up before. To kill a unit, the watchdog sends
 //! SIGKILL to all its processes, then runs `stop`, so that the manager does not restart it. It repeats this until the
-//! unit is down.
+//! unit is down. A unit that does not start passive may run only from the watchdog's start until its first end.
 
 use crate::message::UnitTarget;
 use crate::moment::Moment;
@@ -11,6 +11,7 @@ use crate::processes;
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use rustix::process::Signal;
 use std::io::{self, Read as _};
+use std::path::Path;
 use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
@@ -20,6 +21,10 @@ const JOB_LIMIT: Duration = Duration::from_millis(1_000);
 const START_LIMIT: Duration = Duration::from_millis(60_000);
 /// Pause between two checks of a unit in the right state.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// The same while the link of the unit in [`RUN_LINKS`] agrees with the last check. `systemctl` is expensive.
+const LOOK_EVERY_WITH_LINK: Duration = Duration::from_millis(3_000);
+/// Here systemd links each running unit to its `InvocationID`. This is no stable interface, so it only prompts a check.
+const RUN_LINKS: &str = "/run/systemd/units";
 /// Longest answer that is read, in bytes.
 const ANSWER_BYTES: usize = 256;
 
@@ -34,7 +39,7 @@ enum Verb {
 /// The target state of the unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Goal {
-    /// Leave the unit as it is, and watch it.
+    /// The watchdog has not started the unit. It may run only if it starts passive.
     Watch,
     Start,
     Stop,
@@ -44,8 +49,10 @@ enum Goal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum UnitEvent {
     Up,
-    /// It is up, but in another run than before: it was restarted outside the agent, and started passive.
+    /// It is up, but in another run than before: it crashed or was restarted outside the agent.
     Restarted,
+    /// It is up and active, but the watchdog did not start it.
+    Unleased,
     Down,
 }
 
@@ -76,12 +83,23 @@ pub(super) struct Unit {
     state: Option<State>,
     /// The state at the last [`UnitEvent`].
     last_event: Option<State>,
+    /// The last result of [`run_link`].
+    link: Option<String>,
 }
 
 impl Unit {
     pub(super) fn new(target: UnitTarget) -> Self {
         let look_at = Moment::now();
-        Self { target, goal: Goal::Watch, job: None, next: None, look_at, state: None, last_event: None }
+        Self {
+            target,
+            goal: Goal::Watch,
+            job: None,
+            next: None,
+            look_at,
+            state: None,
+            last_event: None,
+            link: None,
+        }
     }
 
     /// The running `systemctl` process.
@@ -92,6 +110,12 @@ impl Unit {
     pub(super) fn start(&mut self) {
         self.set_goal(Goal::Start, Verb::Start);
         self.last_event = None;
+    }
+
+    /// Call this when the unit is down after an end. From now on, each start is an event.
+    pub(super) fn watch(&mut self) {
+        self.goal = Goal::Watch;
+        self.last_event.clone_from(&self.state);
     }
 
     pub(super) fn stop(&mut self) {
@@ -125,6 +149,10 @@ impl Unit {
 
     /// Finishes or starts a run of `systemctl`. Returns an event if the state of the unit has changed.
     pub(super) fn look(&mut self, now: Moment) -> Option<UnitEvent> {
+        let link = run_link(&self.target);
+        if link != self.link {
+            (self.link, self.look_at) = (link, now);
+        }
         match &self.job {
             Some(Job { ended: None, until, id, .. }) if now >= *until => {
                 processes::signal(*id, Signal::KILL);
@@ -160,7 +188,8 @@ impl Unit {
             Verb::Show => {
                 let works = job.ended == Some(Some(0));
                 self.state = job.answer.filter(|_| works).and_then(read_state);
-                self.look_at = now.plus(LOOK_EVERY);
+                self.look_at =
+                    now.plus(if self.link_shows_changes() { LOOK_EVERY_WITH_LINK } else { LOOK_EVERY });
                 if self.goal == Goal::Kill && !self.is_down() {
                     self.next = Some(Verb::Kill);
                 }
@@ -168,13 +197,20 @@ impl Unit {
         }
     }
 
+    fn link_shows_changes(&self) -> bool {
+        let run = self.state.as_ref().map(|state| if state.active { state.run.as_str() } else { "" });
+        matches!(self.goal, Goal::Watch | Goal::Start) && run.is_some() && run == self.link.as_deref()
+    }
+
+    /// Compares the state of the unit with its goal, and with the state at the last event.
     fn take_event(&mut self) -> Option<UnitEvent> {
         let now = self.state.as_ref().filter(|_| matches!(self.goal, Goal::Watch | Goal::Start))?;
         let event = match (now.active, &self.last_event) {
             (false, Some(last)) if !last.active => return None,
             (false, _) => UnitEvent::Down,
             (true, Some(last)) if last == now => return None,
-            (true, Some(last)) if last.active && self.target.comes_up_passive => UnitEvent::Restarted,
+            (true, _) if self.goal == Goal::Watch && !self.target.comes_up_passive => UnitEvent::Unleased,
+            (true, Some(last)) if last.active => UnitEvent::Restarted,
             (true, _) => UnitEvent::Up,
         };
         self.last_event = Some(now.clone());
@@ -192,7 +228,22 @@ impl Unit {
     }
 }
 
+/// The `InvocationID` in the link of the unit, or an empty text without a link. `None` if there are no links to trust:
+/// another program than `systemctl` may control another manager.
+fn run_link(target: &UnitTarget) -> Option<String> {
+    let links = Some(Path::new(RUN_LINKS))
+        .filter(|links| target.systemctl == Path::new("systemctl") && links.is_dir())?;
+    let run = std::fs::read_link(links.join(format!("invocation:{}", target.unit))).unwrap_or_default();
+    Some(run.to_string_lossy().into_owned())
+}
+
+/// Prepares a run of `systemctl`. The start permit exists from a start until the next run.
 fn command(target: &UnitTarget, verb: Verb) -> Command {
+    if let Some(permit) = &target.start_permit {
+        // Without the permit, the start fails. With an old one, the watchdog still kills the unit.
+        let _tried =
+            if verb == Verb::Start { std::fs::write(permit, "") } else { std::fs::remove_file(permit) };
+    }
     let mut command = Command::new(&target.systemctl);
     match verb {
         Verb::Show => command.args(["show", "--property=ActiveState,InvocationID"]),
@@ -237,6 +288,10 @@ fn is_active(state: &str) -> Option<bool> {
 pub enum UnitError {
     #[error("cannot run {program}: {source}")]
     Start { program: String, source: io::Error },
+    #[error(
+        "cannot write {path} for `interlock agent fence`: {source}; make its directory writable for the agent"
+    )]
+    Record { path: String, source: io::Error },
     /// The answer is not a state.
     #[error("{program} did not report the state of unit {unit}, but {answer:?}")]
     Answer {

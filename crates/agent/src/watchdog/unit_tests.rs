@@ -42,7 +42,11 @@ fn systemctl(body: &str, comes_up_passive: bool) -> (TempDir, UnitTarget) {
     let text = format!("#!/bin/sh\ncd '{}' || exit 1\n{body}\n", directory.path().display());
     let write = r#"printf %s "$0" > "$1" && chmod +x "$1""#;
     assert!(Command::new("sh").args(["-c", write, &text]).arg(&systemctl).status().unwrap().success());
-    (directory, UnitTarget { systemctl, unit: "validator.service".to_owned(), comes_up_passive })
+    let start_permit = Some(directory.path().join("permit"));
+    (
+        directory,
+        UnitTarget { systemctl, unit: "validator.service".to_owned(), comes_up_passive, start_permit },
+    )
 }
 
 fn wait_for(id: i32) -> WaitStatus {
@@ -171,14 +175,16 @@ fn an_order_is_kept_while_systemctl_cannot_be_run() {
 #[test]
 fn each_change_of_a_unit_is_reported_once() {
     use UnitEvent::{Down, Restarted, Up};
-    for (passive, other_run) in [(true, Restarted), (false, Up)] {
+    for passive in [true, false] {
         let mut managed = Managed::new(passive);
+        managed.unit.start();
+        managed.answer(START, "true");
         for (name, run, event) in [
             ("active", "1", Some(Up)),
             ("active", "1", None),
             ("unheard-of", "1", None),
             ("reloading", "1", None),
-            ("activating", "2", Some(other_run)),
+            ("activating", "2", Some(Restarted)),
             ("active", "2", None),
             ("failed", "2", Some(Down)),
             ("inactive", "", None),
@@ -193,6 +199,32 @@ fn each_change_of_a_unit_is_reported_once() {
             assert_eq!(managed.answer(SHOW, &state(name, "4")), Some(event));
         }
     }
+}
+
+/// Bug: after a stop, the watchdog ignored a unit that an operator started.
+#[test]
+fn a_unit_that_the_watchdog_did_not_start_may_only_be_passive() {
+    for (passive, event) in [(true, UnitEvent::Up), (false, UnitEvent::Unleased)] {
+        let mut managed = Managed::new(passive);
+        managed.unit.stop();
+        managed.answer(STOP, "true");
+        managed.answer(SHOW, &state("inactive", ""));
+        managed.unit.watch();
+        assert_eq!(managed.answer(SHOW, &state("inactive", "")), None);
+        assert_eq!(managed.answer(SHOW, &state("activating", "1")), Some(event));
+    }
+}
+
+#[test]
+fn the_start_permit_exists_only_during_a_start() {
+    let mut managed = Managed::new(false);
+    let permit = managed.directory.path().join("permit");
+    managed.unit.start();
+    managed.call();
+    assert!(permit.exists());
+    managed.answer(START, "true");
+    assert!(!permit.exists());
+    managed.answer(SHOW, "true");
 }
 
 #[test]

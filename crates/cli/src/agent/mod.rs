@@ -10,7 +10,7 @@ use crate::error::start::at_start;
 use crate::shutdown::{survive_hangup, wait_for_shutdown};
 use crate::{logging, operator, output};
 use args::{AgentCheckArgs, AgentCommand, AgentFenceArgs, AgentStartArgs, GuardChildArgs};
-use interlock_agent::{Agent, AgentConfig, AgentError, ConfigError, Timeline};
+use interlock_agent::{Agent, AgentConfig, AgentError, ConfigError, FenceConfig, Timeline};
 use interlock_proto::Role;
 use serde::Serialize;
 use std::io;
@@ -73,6 +73,10 @@ fn check(args: &AgentCheckArgs) -> Result<(), CliError> {
     let path = ConfigKind::Agent.path(args.config.as_deref())?;
     let (config, timeline) = read(&path)?;
     operator::check_identity(&path, &config.tls, &[Role::Signer])?;
+    interlock_agent::verify_hooks(&config).map_err(AgentError::Config)?;
+    for warning in config.warnings() {
+        output::note(&format!("warning: {warning}"));
+    }
     let Timeline { renew_every, demote_after, fence_after, kill_margin, ttl } = timeline;
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let view = TimelineView {
@@ -99,16 +103,18 @@ fn draw(view: &TimelineView) -> String {
     )
 }
 
-/// Stops the validator's unit if the agent was killed. systemd reports in `EXIT_CODE` and `EXIT_STATUS` how the agent
-/// ended. An agent that exited has already dealt with its validator, unless its exit status says that this failed. Only
-/// the section `[unit]` of the configuration must be valid.
+/// Stops the validator's unit, unless the agent ended in order. The record of the agent decides.
+///
+/// An older agent, or one without a directory from systemd, leaves no record. Then `EXIT_CODE` and `EXIT_STATUS` of
+/// systemd decide, and the section `[unit]` of the configuration names the unit.
 fn fence(args: &AgentFenceArgs) -> Result<(), CliError> {
-    let (_, config) = ConfigFile::read::<AgentConfig>(&ConfigKind::Agent.path(args.config.as_deref())?)?;
     let [code, status] = ["EXIT_CODE", "EXIT_STATUS"].map(|name| std::env::var(name).unwrap_or_default());
-    if has_dealt_with_validator(&code, &status) {
-        return Ok(());
+    let mut is_fenced = interlock_agent::fence_recorded()?;
+    if !is_fenced && !has_dealt_with_validator(&code, &status) {
+        let (_, config) = ConfigFile::read::<FenceConfig>(&ConfigKind::Agent.path(args.config.as_deref())?)?;
+        is_fenced = interlock_agent::fence(config)?;
     }
-    if interlock_agent::fence(&config)? {
+    if is_fenced {
         output::note("the agent was killed: its validator's unit is stopped now");
     }
     Ok(())

@@ -120,6 +120,14 @@ fn read_signer(path: &Path) -> Result<SignerConfig, CliError> {
 async fn check_agent(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
     const AGENT: &str = "agent";
     let about = part.file.display();
+    // The checks run programs that the file names, and any user can start a process that looks like an agent.
+    if args.agent.is_empty() && part.process.as_ref().is_some_and(|process| !is_trusted(process.id)) {
+        let skipped = Finding::good(AGENT, CONFIGURATION, about, "not checked: another user runs this agent");
+        return vec![
+            skipped
+                .warning("if you trust the file, name it with --agent", "docs/operating/identity-lease.md"),
+        ];
+    }
     let config = match agent::read(&part.file) {
         Ok((config, _)) => config,
         Err(error) => return vec![Finding::error(AGENT, CONFIGURATION, about, &error)],
@@ -129,9 +137,23 @@ async fn check_agent(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
         Ok(()) => Finding::good(AGENT, CONFIGURATION, about, format!("key {}{asked}", config.key)),
         Err(error) => Finding::error(AGENT, CONFIGURATION, about, &error.into()),
     }];
+    findings.extend(config.warnings().into_iter().map(|warning| {
+        let fix = "compare the file with the example of your chain in deploy/agent";
+        Finding::good(AGENT, "hooks", part.file.display(), warning)
+            .warning(fix, "docs/operating/identity-lease.md")
+    }));
     findings.extend(expiries(AGENT, &config.tls));
     findings.extend(check_process(AGENT, part.process.as_ref(), &[], None).await);
     findings
+}
+
+/// Whether root or this user started the process.
+fn is_trusted(process: u32) -> bool {
+    let user = |process: &str| {
+        let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
+        Some(status.lines().find_map(|line| line.strip_prefix("Uid:"))?.split_whitespace().next()?.to_owned())
+    };
+    user(&process.to_string()).is_some_and(|id| id == "0" || Some(id) == user("self"))
 }
 
 async fn check_operator(part: &Part, args: &DoctorArgs) -> Vec<Finding> {

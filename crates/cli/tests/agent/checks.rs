@@ -13,6 +13,7 @@ fn a_running_agent_is_checked_as_its_start_would_be_and_its_hooks_know_the_clust
         "echo \"$INTERLOCK_CLUSTER $INTERLOCK_KEY $INTERLOCK_SIGNER\" > DIR/told\n".to_owned(),
     ));
     setup.files.push(("systemctl", "#!/bin/sh\necho not-found\n".to_owned()));
+    setup.files.push(("crlf", "#!/bin/sh\r\n".to_owned()));
     let alpha = world.host("alpha", &setup);
     let told = || std::fs::read_to_string(alpha.directory.join("told")).unwrap_or_default();
     world.wait("the hook", |_| told().ends_with('\n'));
@@ -39,6 +40,9 @@ fn a_running_agent_is_checked_as_its_start_would_be_and_its_hooks_know_the_clust
         "{before_process}[unit]\nname = \"none\"\nsystemctl = {:?}\n",
         alpha.directory.join("systemctl").to_str().unwrap()
     );
+    let verify = |script: &str, limit_ms: u32| {
+        format!("{good}[hooks.verify]\ncommand = [\"sh\", \"-c\", {script:?}]\nlimit_ms = {limit_ms}\n")
+    };
     world.run("pki issue --dir pki --role signer --name gamma");
     for (text, problem, is_found_offline) in [
         (good.replace(&format!("ttl_ms = {TTL_MS}"), "ttl_ms = 9000"), "must be equal", false),
@@ -47,6 +51,10 @@ fn a_running_agent_is_checked_as_its_start_would_be_and_its_hooks_know_the_clust
         (good.replace("signer-alpha", "operator-ops"), "needs a signer certificate", true),
         (good.replace("stop_ms = 500", "stop_ms = 0"), "stop_ms is 0", true),
         (unit, "does not exist", true),
+        (good.replace("[\"sh\", ", "[\"no-such-shell\", "), "no-such-shell is missing", true),
+        (good.replace("[\"sh\", ", &format!("[{:?}, ", alpha.directory.join("crlf"))), "CRLF", true),
+        (verify("echo wrong key; exit 1", 30_000), "wrong key", true),
+        (verify("sleep 600", 1), "no result after 1 ms", true),
     ] {
         let (is_good, found) = finding(&text, &[]);
         assert!(!is_good && found.contains(problem), "{problem}: {found}");

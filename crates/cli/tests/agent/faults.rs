@@ -64,6 +64,21 @@ fn a_host_whose_check_fails_takes_nothing() {
     world.moved_to("alpha");
 }
 
+/// Bug: `check` ran only on a standby.
+#[test]
+fn a_holder_whose_check_fails_gives_the_lease_to_the_other() {
+    let world = World::start(1);
+    let mut setup = run_mode();
+    setup.sections += "[hooks]\ncheck_every_ms = 200\nunhealthy_after_ms = 2400\n\
+                       check = { command = [\"test\", \"!\", \"-e\", \"DIR/hangs\"], limit_ms = 1000 }\n";
+    let (alpha, _beta) = world.pair(&setup);
+    let checks = alpha.log().matches("check succeeded").count();
+    world.wait("a check of the holder", |_| alpha.log().matches("check succeeded").count() > checks);
+    world.write("alpha/hangs", "");
+    world.moved_to("beta");
+    assert!(alpha.log().contains("unhealthy"), "{}", alpha.log());
+}
+
 #[test]
 fn the_loss_of_the_guards_leader_moves_nothing() {
     // Even on a busy machine, an election must fit between the last renewal and the demotion.

@@ -1,7 +1,7 @@
 //! A validator that runs as a unit of a service manager. Stand-ins replace `systemctl` and the manager.
 
 use crate::host::{Host, lives, signal};
-use crate::world::{Setup, World, identity_mode, run_mode};
+use crate::world::{Setup, World, identity_mode, interlock, run_mode};
 use interlock_testkit::process::{Process, ProcessSpec};
 use rustix::process::{Pid, Signal, kill_process_group};
 use std::path::PathBuf;
@@ -139,8 +139,48 @@ fn a_unit_whose_agent_and_watchdog_were_killed_is_fenced_by_the_service() {
         world.run_with(&[("EXIT_CODE", "exited"), ("EXIT_STATUS", status)], FENCE).unwrap();
         assert!(runs(), "an agent that ended by itself has seen to its validator");
     }
+    // Bug: a mistake in another section stopped the fence.
+    let config = std::fs::read_to_string(world.path("alpha/agent.toml")).unwrap();
+    world.write("alpha/agent.toml", &format!("{config}[[guard]]\nadress = 4\n"));
     world.run_with(&[("EXIT_CODE", "killed"), ("EXIT_STATUS", "KILL")], FENCE).unwrap();
     assert!(!runs());
+}
+
+/// An agent that crashes has an exit code too. So only its record tells whether it ended in order.
+#[test]
+fn a_fence_under_systemd_needs_no_configuration() {
+    let world = World::start(1);
+    let _manager = manager(&world, "alpha", &run_unit("alpha"));
+    let (runtime, config) = (world.path("alpha/state"), world.path("alpha/agent.toml"));
+    let service =
+        [("RUNTIME_DIRECTORY", runtime.to_str().unwrap()), ("INVOCATION_ID", "7"), ("EXIT_CODE", "exited")];
+    let spec = ProcessSpec::new("alpha", interlock(), world.path("alpha.log"));
+    let spec = service.iter().fold(spec, |spec, (name, value)| spec.environment(name, value));
+    let agent =
+        spec.argument("agent").argument("start").argument("--config").argument(config).start().unwrap();
+    let mut alpha = Host { directory: world.path("alpha"), agent, links: Vec::new() };
+    world.wait_until_signs("alpha");
+    world.write("alpha/agent.toml", "[[");
+    alpha.agent.pause().unwrap();
+    signal(alpha.watchdog(), Signal::KILL);
+    alpha.agent.kill().unwrap();
+    world.run_with(&service, FENCE).unwrap();
+    assert!(!lives(alpha.directory.join("validator.sh").to_str().unwrap()));
+}
+
+/// Bug: the agent of a standby saw the unit run, and did nothing.
+#[test]
+fn a_unit_that_an_operator_starts_on_a_standby_is_killed() {
+    let world = World::start(1);
+    let mut setup = run_unit("alpha");
+    setup.files[0].1 = "sleep 600\n".to_owned();
+    setup.sections += "[hooks.check]\ncommand = [\"false\"]\n";
+    let _manager = manager(&world, "alpha", &setup);
+    let alpha = world.host("alpha", &setup);
+    world.wait("a standby", |_| alpha.log().contains("check failed"));
+    world.write("alpha/wanted", "");
+    world.wait("the alarm", |_| alpha.log().contains("active_without_lease"));
+    world.wait("the end of the unit", |_| !lives(alpha.directory.join("validator.sh").to_str().unwrap()));
 }
 
 /// The manager never reports that the unit is down. After its restart, the validator has the identity that does not

@@ -138,6 +138,27 @@ fn nothing_of_a_hook_outlives_its_end_or_the_next_order() {
     }
 }
 
+/// Bug: only the process group of a hook was killed. `timeout`, `su` and `setsid` leave that group.
+#[test]
+fn a_hook_has_ended_only_when_its_descendants_are_gone_and_the_validator_keeps_its_own() {
+    let escapes = "(setsid sh -c 'echo $$ > pid; exec sleep 600' &)";
+    for (end, is_replaced) in [("until [ -e end ]; do sleep 0.01; done", false), ("sleep 600", true)] {
+        let script = format!("{escapes}; [ -n \"$INTERLOCK_HOOK\" ] || exec sleep 600; {end}");
+        let mut watchdog = Watchdog::start(&script);
+        assert_eq!(watchdog.ask(&start()), json!("Started"));
+        let of_validator = watchdog.line("pid");
+        watchdog.send(&hook("on_gain", LONG_MS));
+        let of_hook = watchdog.line("pid");
+        if is_replaced {
+            watchdog.send(&hook("on_lose", LONG_MS));
+        }
+        std::fs::write(watchdog.directory.path().join("end"), "").unwrap();
+        let name = if is_replaced { "on_lose" } else { "on_gain" };
+        assert_eq!(watchdog.report(), hook_ended(name, true, "exit code 0"));
+        assert!(!exists(&of_hook) && exists(&of_validator));
+    }
+}
+
 #[test]
 fn each_deadline_kills_a_validator_or_a_hook_and_nothing_starts_after_it() {
     let mut watchdog = Watchdog::start(LINGERS);

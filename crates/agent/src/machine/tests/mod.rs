@@ -4,6 +4,7 @@
 //! is over. Its watchdog kills at the given deadline. The test fails if a validator may be active while another agent
 //! may hold the lease.
 
+mod enforcement;
 mod guard;
 mod steps;
 mod world;

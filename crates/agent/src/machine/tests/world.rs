@@ -111,6 +111,7 @@ pub(crate) fn settings(mode: Mode, owner: Owner) -> Settings {
         check: Some(Duration::from_millis(500)),
         stop: Duration::from_millis(1_000),
         release: Duration::from_millis(2_000),
+        health: None,
     };
     Settings {
         mode,

@@ -26,6 +26,7 @@ pub(super) fn settings() -> Settings {
         check: None,
         stop: ms(200),
         release: ms(600),
+        health: None,
     };
     let (check_every, pause_min, pause_max) = (ms(1_000), timeline.ttl, 2 * timeline.ttl);
     Settings {

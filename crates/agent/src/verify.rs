@@ -1,0 +1,91 @@
+//! Checks the hooks before an agent relies on them: their programs exist, and the hook `verify` accepts their settings.
+//!
+//! Only the hooks know what their settings mean. This module changes nothing, so it can run beside an agent.
+
+use crate::config::{AgentConfig, ConfigError, HookConfig};
+use crate::processes;
+use rustix::fs::{Access, OFlags, access, fcntl_setfl};
+use rustix::process::Signal;
+use std::io::{self, Read as _};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// Longest first line of a script, and longest message of `verify`, in bytes.
+const READ_BYTES: u64 = 4_096;
+const VERIFY: &str = "hooks.verify.command";
+
+/// Checks the programs of all hooks, and runs `hooks.verify`.
+///
+/// # Errors
+/// With the first hook that cannot work.
+pub fn verify_hooks(config: &AgentConfig) -> Result<(), ConfigError> {
+    let hooks = config.hooks.all().map(|(hook, config)| (hook.field(), config));
+    for (field, hook) in hooks.chain(config.hooks.verify.iter().map(|hook| (VERIFY, hook))) {
+        let program = hook.command.first().ok_or(ConfigError::NoProgram { field })?;
+        check_program(program).map_err(|problem| ConfigError::Hook { field, problem })?;
+    }
+    let Some(verify) = &config.hooks.verify else { return Ok(()) };
+    let problem = run(verify, config).unwrap_or_else(|error| Some(format!("cannot run it: {error}")));
+    problem.map_or(Ok(()), |problem| Err(ConfigError::Hook { field: VERIFY, problem }))
+}
+
+fn check_program(program: &str) -> Result<(), String> {
+    let places: Vec<PathBuf> = if program.contains('/') {
+        vec![program.into()]
+    } else {
+        let search_path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+        std::env::split_paths(&search_path).map(|directory| directory.join(program)).collect()
+    };
+    let found = places.iter().find(|path| path.is_file() && access(*path, Access::EXEC_OK).is_ok());
+    match found {
+        None => Err(format!("{program} is missing or not executable: install it, or correct the path")),
+        Some(path) if is_script_with_crlf(path) => {
+            Err(format!("{program} has CRLF line ends: convert it with dos2unix"))
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+fn is_script_with_crlf(path: &Path) -> bool {
+    let mut start = Vec::new();
+    // A program can be executable, but not readable.
+    let _unreadable =
+        std::fs::File::open(path).and_then(|file| file.take(READ_BYTES).read_to_end(&mut start));
+    start.starts_with(b"#!")
+        && start.split(|byte| *byte == b'\n').next().is_some_and(|line| line.ends_with(b"\r"))
+}
+
+/// Returns the problem that the hook has found.
+fn run(hook: &HookConfig, config: &AgentConfig) -> io::Result<Option<String>> {
+    let (output, writer) = io::pipe()?;
+    let mut command = Command::new(&hook.command[0]);
+    command
+        .args(&hook.command[1..])
+        .env("INTERLOCK_KEY", config.key.to_string())
+        .env("INTERLOCK_HOOK", "verify");
+    command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer).process_group(0);
+    let mut child = command.spawn()?;
+    let until = Instant::now() + Duration::from_millis(hook.limit_ms);
+    let status = loop {
+        if let Some(status) = child.try_wait()? {
+            break status;
+        }
+        if Instant::now() >= until {
+            processes::signal(i32::try_from(child.id()).map_err(io::Error::other)?, Signal::KILL);
+            return Ok(Some(format!(
+                "no result after {} ms: run it by hand, or increase limit_ms",
+                hook.limit_ms
+            )));
+        }
+        std::thread::sleep(LOOK_EVERY);
+    };
+    // A descendant may keep the pipe open, so take only what is there.
+    fcntl_setfl(&output, OFlags::NONBLOCK)?;
+    let mut message = Vec::new();
+    let _would_block = output.take(READ_BYTES).read_to_end(&mut message);
+    let message = String::from_utf8_lossy(&message).trim().replace('\n', "; ");
+    Ok((!status.success()).then(|| format!("{message} ({status})")))
+}
