@@ -9,7 +9,48 @@
 
 # Under which lease this host votes, as "BOOT CLUSTER.EPOCH.SLOT". After a reboot, the last votes are perhaps not on the disk.
 mark=${MARK:-/run/interlock-$IDENTITY.lease}
-boot=$(cat /proc/sys/kernel/random/boot_id)
+# shellcheck source=common/rules.sh
+. "${0%/*}/../common/rules.sh"
+
+# The public key of a key file, in base58. The file is a list of bytes: 32 of the secret key, then the public key.
+public_key() {
+  awk '
+    { gsub(/[^0-9]+/, " "); text = text " " $0 }
+    END {
+      count = split(text, bytes, " ")
+      for (i = 33; i <= count; i++) {
+        carry = bytes[i] + 0
+        if (!carry && !size) printf "1"
+        for (j = 0; j < size || carry; j++) {
+          carry += digits[j] * 256
+          digits[j] = carry % 58
+          carry = int(carry / 58)
+        }
+        size = j
+      }
+      while (size--) printf "%s", substr("123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz", digits[size] + 1, 1)
+    }' "$1"
+}
+
+# The only identity that counts as passive.
+passive_identity() {
+  key=$(public_key "$UNSTAKED") || true
+  case $key in
+    "" | "$IDENTITY" | "$(public_key "$STAKED")") fail "UNSTAKED must be a key file of an identity without stake: $UNSTAKED" ;;
+  esac
+  echo "$key"
+}
+
+# In check: compares the identity $1 of the validator with the lease.
+check_identity() {
+  [ -n "$1" ] || fail "the validator does not tell its identity"
+  if is_holder; then
+    [ "$1" = "$IDENTITY" ] || fail "the validator has the identity $1, but IDENTITY is $IDENTITY"
+  else
+    passive=$(public_key "$UNSTAKED") || true
+    if [ "$1" = "$IDENTITY" ] || [ "$1" != "${passive:-$1}" ]; then found_active "the validator has the identity $1"; fi
+  fi
+}
 
 slot() {
   curl --silent --fail --max-time 1 --header 'Content-Type: application/json' "$RPC_URL" \
@@ -24,6 +65,7 @@ is_final() { finalized=$(slot finalized) && [ "${finalized:-0}" -ge "$1" ]; }
 has_voted() {
   lease=
   [ -s "$mark" ] || return 1
+  # shellcheck disable=SC2034 # for the caller
   read -r since lease < "$mark"
   [ "$since" = "$boot" ]
 }

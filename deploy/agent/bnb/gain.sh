@@ -4,16 +4,17 @@ set -eu
 . "${1:?give the path of bnb.conf}"
 . "${0%/*}/../common/chain.sh"
 
+start_mining() {
+  console 'miner.start()' > /dev/null || return 1
+  # geth starts a moment later.
+  tenths=50
+  until [ "$(console eth.mining)" = true ]; do
+    [ "$tenths" -gt 0 ] || fail "geth does not produce blocks; is the account of --miner.etherbase unlocked?"
+    sleep 0.2
+    tenths=$((tenths - 2))
+  done
+}
+
 pass_other_host
 leave_mark
-console 'miner.start()' > /dev/null
-# geth starts a moment later.
-tenths=50
-until [ "$(console eth.mining)" = true ]; do
-  if [ "$tenths" -le 0 ]; then
-    echo "gain: failed: geth does not produce blocks; is the account of --miner.etherbase unlocked?" >&2
-    exit 1
-  fi
-  sleep 0.2
-  tenths=$((tenths - 2))
-done
+activate start_mining

@@ -7,6 +7,7 @@ set -eu
 . "${1:?give the path of bnb.conf}"
 . "${0%/*}/../common/chain.sh"
 
+require_no_pending_activation
 if console 'miner.stop()' > /dev/null; then
   # geth stops a moment later.
   for _ in 1 2 3 4 5 6 7 8; do
@@ -16,9 +17,7 @@ if console 'miner.stop()' > /dev/null; then
     fi
     sleep 0.2
   done
-elif ! may_be_active; then
-  # It has never produced blocks. It still starts, and it starts passively.
+elif may_still_start; then
   exit 0
 fi
-echo "lose: failed: geth does not confirm that it stopped" >&2
-exit 1
+fail "geth does not confirm that it stopped"

@@ -5,9 +5,8 @@
 # Present while a hook may have made this host active. It counts only since the last boot.
 mark=${MARK:-/run/interlock-$INTERLOCK_KEY.active}
 
-boot=$(cat /proc/sys/kernel/random/boot_id)
+. "${0%/*}/../common/rules.sh"
 leave_mark() { echo "$boot" > "$mark"; }
-may_be_active() { [ -e "$mark" ] && [ "$(cat "$mark")" = "$boot" ]; }
 
 ask() {
   curl --silent --fail --max-time 1 --header 'Content-Type: application/json' "$1" --data "$2"

@@ -4,6 +4,13 @@ set -eu
 . "${1:?give the path of firedancer.conf}"
 . "${0%/*}/../solana.sh"
 
+switch_to_staked() {
+  # shellcheck disable=SC2086 # a command with arguments
+  activate $FIREDANCER set-identity "$STAKED" "$@"
+  identity=$($FIREDANCER get-identity) || true
+  [ "$identity" = "$IDENTITY" ] || echo "gain: the validator has the identity '$identity', but IDENTITY is $IDENTITY" >&2
+}
+
 record=vote_history-$IDENTITY.bin
 mkdir -p "$TAKEN"
 # The record that the validator kept of its own votes: .bak after a switch, or without it after a crash.
@@ -15,7 +22,7 @@ done
 
 if [ "$WITHOUT_FILES" = yes ]; then
   take_over "" ""
-  $FIREDANCER set-identity "$STAKED"
+  switch_to_staked
   exit 0
 fi
 # Without the file, Firedancer would vote as if it had never voted.
@@ -24,4 +31,4 @@ if [ ! -s "$TAKEN/$record" ] && ! is_shared "$record"; then
   exit 1
 fi
 take_over "$record" "$TAKEN/$record"
-$FIREDANCER set-identity "$STAKED" --vote-history-file "$TAKEN/$record"
+switch_to_staked --vote-history-file "$TAKEN/$record"

@@ -6,19 +6,19 @@ set -eu
 . "${1:?give the path of firedancer.conf}"
 . "${0%/*}/../solana.sh"
 
+require_no_pending_activation
+passive=$(passive_identity)
 if ! identity=$($FIREDANCER get-identity); then
-  # gain.sh leaves its mark before it switches the identity. Without the mark, the validator has the one it started with.
-  if has_voted; then
-    echo "lose: failed: the validator does not tell its identity" >&2
-    exit 1
-  fi
+  may_still_start || fail "the validator does not tell its identity"
   exit 0
 fi
 # Firedancer refuses a change to the identity that it has. This host did not vote. If it did before its validator was
 # restarted, standby.sh hands on the record.
-[ "$identity" = "$IDENTITY" ] || exit 0
+[ "$identity" != "$passive" ] || exit 0
 
 # Returns when the last vote as the old identity is in the record.
 $FIREDANCER set-identity "$UNSTAKED"
+[ "$($FIREDANCER get-identity)" = "$passive" ] || fail "the validator does not confirm the identity $passive of $UNSTAKED"
+[ "$identity" = "$IDENTITY" ] || exit 0
 has_voted || lease=${INTERLOCK_CLUSTER:-}.$INTERLOCK_EPOCH.0
 hand_on "$HISTORY/vote_history-$IDENTITY.bin.bak" "vote_history-$IDENTITY.bin" "$lease"

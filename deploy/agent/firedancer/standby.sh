@@ -11,7 +11,7 @@ if has_voted; then
   # clock of the other host may be ahead. After a switch that could not be handed on, the record is .bak.
   newest=$TAKEN/$record
   for file in "$HISTORY/$record" "$HISTORY/$record.bak"; do
-    [ -s "$file" ] && [ ! "$mark" -nt "$file" ] || continue
+    if [ ! -s "$file" ] || [ "$mark" -nt "$file" ]; then continue; fi
     if [ "$newest" = "$TAKEN/$record" ] || [ "$file" -nt "$newest" ]; then newest=$file; fi
   done
   [ ! -s "$newest" ] || hand_on "$newest" "$record" "$lease"

@@ -6,9 +6,14 @@ set -eu
 . "${1:?give the path of near.conf}"
 . "${0%/*}/../common/chain.sh"
 
-rm -f "$PLACE"
-# Without the mark, the node has never had the key. It may still start.
-may_be_active || exit 0
-"$SYSTEMCTL" kill --signal=HUP --kill-whom=main "$UNIT"
-until status | grep -q '"validator_account_id":null'; do sleep 0.1; done
+remove_key "$KEY" "$PLACE"
+require_no_pending_activation
+case $(status) in
+  *'"validator_account_id":null'*) ;;
+  *'"validator_account_id":"'*)
+    "$SYSTEMCTL" kill --signal=HUP --kill-whom=main "$UNIT"
+    until status | grep -q '"validator_account_id":null'; do sleep 0.1; done
+    ;;
+  *) may_still_start || fail "$RPC_URL does not answer" ;;
+esac
 rm -f "$mark"

@@ -101,7 +101,9 @@ impl World {
         let (_, hooks) = example.split_once("[hooks]").ok_or("agent.toml has no [hooks]")?;
         let hooks = hooks
             .replace("/etc/interlock/agave/agave.conf", &self.path(host, "agave.conf").to_string_lossy());
-        let hooks = hooks.replace("/etc/interlock/agave", &shipped.to_string_lossy());
+        let hooks = hooks.replace("/etc/interlock", &workspace_root().join("deploy/agent").to_string_lossy());
+        // Without optimization, a validator can be behind for minutes. That is none of the faults of this test.
+        let hooks = hooks.replace("unhealthy_after_ms = 30000", "unhealthy_after_ms = 600000");
         let Certificate { ca, cert, key } = self.files.certificate("signer", host)?;
         let (state, command) = (self.files.state_dir(host), self.validator(host)?);
         fs::create_dir_all(&state)?;

@@ -22,7 +22,7 @@ const START_LIMIT: Duration = Duration::from_millis(60_000);
 /// Pause between two checks of a unit in the right state.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The same while the link of the unit in [`RUN_LINKS`] agrees with the last check. `systemctl` is expensive.
-const LOOK_EVERY_WITH_LINK: Duration = Duration::from_millis(3_000);
+const LOOK_EVERY_WITH_LINK: Duration = Duration::from_millis(4_000);
 /// Here systemd links each running unit to its `InvocationID`. This is no stable interface, so it only prompts a check.
 const RUN_LINKS: &str = "/run/systemd/units";
 /// Longest answer that is read, in bytes.

@@ -112,6 +112,7 @@ fn prepare(world: &World, chain: &str, name: &str) -> std::path::PathBuf {
     for (file, text) in [
         ("hooks.conf", conf.as_str()),
         ("key.json", "{}"),
+        ("id-secp", "{}"),
         (".env", "KEYSTORE_PASSWORD='secret'\n"),
         ("node.toml", node),
     ] {
@@ -137,11 +138,13 @@ fn agent_toml(world: &World, chain: &str, name: &str, directory: &Path) -> Table
         let unit = agent["unit"]["name"].as_str().unwrap();
         std::fs::write(directory.join("units").join(unit), "0\n").unwrap();
     }
-    for (hook, settings) in agent["hooks"].as_table_mut().unwrap() {
+    for (hook, settings) in
+        agent["hooks"].as_table_mut().unwrap().iter_mut().filter(|(_, hook)| hook.is_table())
+    {
         let command = settings["command"].as_array_mut().unwrap();
         let script = command[0].as_str().unwrap().strip_prefix("/etc/interlock/").unwrap();
         assert_eq!(command[1].as_str().unwrap(), format!("/etc/interlock/{chain}/{chain}.conf"));
-        *command = vec![text(&example(script)), text(&directory.join("hooks.conf"))];
+        (command[0], command[1]) = (text(&example(script)), text(&directory.join("hooks.conf")));
         if hook == "on_lose" {
             settings.as_table_mut().unwrap().insert("limit_ms".to_owned(), 3_500.into());
         }
@@ -220,11 +223,13 @@ fn each_chain_has_one_validator_and_a_standby_that_follows() {
         );
     }
     let record = std::fs::read_to_string(world.path("monad-beta/node.toml")).unwrap();
-    assert!(record.starts_with("self_address = \"192.0.2.7:8000\"\nself_record_seq_num = 1"), "{record}");
+    let address =
+        "self_address = \"192.0.2.7\"\nself_tcp_port = 8000\nself_udp_port = 8000\nself_record_seq_num = 1";
+    assert!(record.starts_with(address), "{record}");
     assert!(record.ends_with("self_name_record_sig = \"15e06d24\"\n[statesync]\n"), "{record}");
 }
 
-/// A node that does not answer is passive only if no hook has made it active since the boot.
+/// A node that does not answer may continue only at the start of the agent, if no hook has made it active since the boot.
 #[test]
 fn a_node_that_does_not_answer_is_passive_only_if_it_was_never_active() {
     let directory = tempfile::tempdir().unwrap();
@@ -232,15 +237,16 @@ fn a_node_that_does_not_answer_is_passive_only_if_it_was_never_active() {
     let conf = adapted("bnb/bnb.conf", "GETH=false\nMARK=DIR/mark\n")
         .replace("DIR", directory.path().to_str().unwrap());
     std::fs::write(path("bnb.conf"), conf).unwrap();
-    let stopped = || {
+    let stopped = |reason: &str| {
         let mut command = std::process::Command::new(example("bnb/lose.sh"));
+        command.env("INTERLOCK_REASON", reason);
         command.arg(path("bnb.conf")).env("INTERLOCK_KEY", "bnb").output().unwrap().status.success()
     };
-    assert!(stopped());
+    assert!(stopped("started") && !stopped("step_down"));
     std::fs::write(path("mark"), "an-earlier-boot\n").unwrap();
-    assert!(stopped());
+    assert!(stopped("started"));
     std::fs::copy("/proc/sys/kernel/random/boot_id", path("mark")).unwrap();
-    assert!(!stopped());
+    assert!(!stopped("started"));
 }
 
 /// Bugs: at a reboot, systemd stopped Agave before the agent could hand on its record. With the opposite order, a

@@ -11,6 +11,7 @@ mod guard_child;
 mod host;
 mod killed;
 mod planned;
+mod settings;
 mod signed;
 mod solana;
 mod takeover;

@@ -19,13 +19,14 @@ votes() {
   [ -e DIR/mute ] || echo first >> DIR/ledger/vote_history-PUB.bin
 }
 case "$*" in
+  --version) ;;
   "set-identity --help") echo "    --do-not-require-vote-history" ;;
   "--ledger DIR/ledger contact-info")
     if [ -e DIR/starting ]; then
       echo "Validator command failed: admin rpc error: Invalid params: Retry once validator start up is complete"
       exit 1
     fi
-    case "$(cat DIR/identity)" in voting*) echo "Identity: PUB" ;; *) echo "Identity: OTHER" ;; esac ;;
+    case "$(cat DIR/identity)" in voting*) echo "Identity: PUB" ;; *) echo "Identity: REST" ;; esac ;;
   "--ledger DIR/ledger set-identity DIR/unstaked.json") echo "unvoting 0" > DIR/identity ;;
   "--ledger DIR/ledger set-identity DIR/staked.json")
     [ -s DIR/ledger/vote_history-PUB.bin ] || exit 1
@@ -50,8 +51,8 @@ while :; do
     late=$((late + 1))
   elif [ "$used" = voting ]; then
     used=unvoting
-    echo "[2026-12-01T00:00:00.0Z WARN  agave_core::replay_stage] Identity changed from PUB to OTHER" >> validator.log
-    echo "[2026-12-01T00:00:00.0Z WARN  agave_votor::event_handler] set-identity: from PUB to OTHER" >> validator.log
+    echo "[2026-12-01T00:00:00.0Z WARN  agave_core::replay_stage] Identity changed from PUB to REST" >> validator.log
+    echo "[2026-12-01T00:00:00.0Z WARN  agave_votor::event_handler] set-identity: from PUB to REST" >> validator.log
     sleep 0.1
     echo "$INTERLOCK_SIGNER last" >> ledger/vote_history-PUB.bin
   fi
@@ -73,6 +74,8 @@ slot=${up%.*}${up#*.}
 case "$*" in
   *getSlot*processed*) echo "{\"jsonrpc\":\"2.0\",\"result\":$slot,\"id\":1}" ;;
   *getSlot*finalized*) echo "{\"jsonrpc\":\"2.0\",\"result\":$((slot - 10)),\"id\":1}" ;;
+  */nothing*) exit 7 ;;
+  *getIdentity*) grep -q ^voting DIR/identity && echo '{"identity":"PUB"}' || echo '{"identity":"REST"}' ;;
   *getHealth*) echo '{"jsonrpc":"2.0","result":"ok","id":1}' ;;
   */health) cat DIR/health ;;
   *) exit 2 ;;
@@ -102,7 +105,17 @@ fn with_hooks(folder: &str) -> Setup {
         + &hook("on_lose", "lose", 3_700)
         + &hook("on_standby", "standby", 5_000)
         + &hook("check", "check", 2_000);
+    let verify = example("common/verify.sh");
+    setup.sections += &format!(
+        "[hooks.verify]\ncommand = [{verify:?}, \"DIR/{folder}.conf\", \"{folder}\"]\nlimit_ms = 30000\n"
+    );
     setup
+}
+
+/// Their public keys are short: `PUB` and `REST` in base58.
+fn key_files() -> [(&'static str, String); 2] {
+    let secret = "7,".repeat(32);
+    [("staked.json", format!("[{secret}1,39,64]")), ("unstaked.json", format!("[{secret}72,36,88]"))]
 }
 
 fn agave() -> Setup {
@@ -123,6 +136,7 @@ fn agave() -> Setup {
         ("health", "ok".to_owned()),
         ("ledger/genesis", String::new()),
     ];
+    setup.files.extend(key_files());
     setup
 }
 
@@ -133,7 +147,7 @@ echo "$*" >> DIR/calls
 record=DIR/history/vote_history-PUB.bin
 read -r identity _ < DIR/identity
 case "$*" in
-  get-identity) if [ "$identity" = voting ]; then echo PUB; else echo OTHER; fi ;;
+  get-identity) if [ "$identity" = voting ]; then echo PUB; else echo REST; fi ;;
   "set-identity DIR/unstaked.json")
     [ "$identity" = voting ] || exit 1
     echo "unvoting 0" > DIR/identity
@@ -177,6 +191,7 @@ fn firedancer() -> Setup {
         ("bin/cp", NFS_CP.to_owned()),
         ("history/genesis", String::new()),
     ];
+    setup.files.extend(key_files());
     setup
 }
 
@@ -317,8 +332,10 @@ fn agave_waits_after_a_restore() {
 fn agave_that_still_starts_is_passive() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("starting"), "").unwrap();
-    let (stopped, said) = run_agave(directory.path(), "lose", "");
-    assert!(stopped, "{said}");
+    for (reason, is_passive) in [("started", true), ("step_down", false)] {
+        let (stopped, said) = run_agave(directory.path(), "lose", &format!("INTERLOCK_REASON={reason}\n"));
+        assert_eq!(stopped, is_passive, "{said}");
+    }
 }
 
 #[test]

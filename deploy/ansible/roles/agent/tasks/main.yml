@@ -71,11 +71,6 @@
     group: root
     mode: "0700"
 
-- name: Check the configuration
-  ansible.builtin.command:
-    argv: [interlock, agent, check, --config, /etc/interlock/agent.toml]
-  changed_when: false
-
 - name: Look for the files that the hooks need
   ansible.builtin.shell:
     cmd: |
@@ -90,6 +85,11 @@
       agent.toml names files that are not there: {{ interlock_agent_missing.stdout_lines | join(', ') }}. Put them into
       {{ interlock_agent_files }} on the machine that runs Ansible. deploy/agent/{{ interlock_agent_chain }} has a .conf to adapt.
   when: interlock_agent_missing.stdout | length > 0
+
+- name: Check the configuration
+  ansible.builtin.command:
+    argv: [interlock, agent, check, --config, /etc/interlock/agent.toml]
+  changed_when: false
 
 - name: Restart now what has changed
   ansible.builtin.meta: flush_handlers

@@ -1,0 +1,134 @@
+//! The shipped hooks with wrong settings: `verify` names the mistake, no hook calls an active node passive, and no hook
+//! deletes the only copy of a key.
+
+use crate::examples::{adapted, example};
+use std::os::unix::fs::symlink;
+use std::process::Command;
+use tempfile::TempDir;
+
+/// The public key in `staked`: a zero byte, then the bytes 1 to 31.
+const STAKED: &str = "1thX6LZfHDZZKUs92febYZhYRcXddmzfzF2NvTkPNE";
+/// Has the identity in the file `identity`, and confirms each switch without making it.
+const DEAF_NODE: &str = "node() { case $* in get-identity) cat identity ;; *contact-info) echo \"Identity: $(cat identity)\" ;; esac; }\n";
+
+fn host() -> TempDir {
+    let directory = tempfile::tempdir().unwrap();
+    let path = |name: &str| directory.path().join(name);
+    for folder in ["keys", "keystore", "history"] {
+        std::fs::create_dir(path(folder)).unwrap();
+    }
+    let key_file = |public: Vec<u8>| format!("{:?}", [vec![7; 32], public].concat());
+    for (file, text) in [
+        ("staked", key_file((0..32).collect())),
+        ("unstaked", key_file(vec![9; 32])),
+        ("identity", STAKED.to_owned()),
+        ("log", String::new()),
+        ("keys/session", "secret".to_owned()),
+        ("keystore/rotated", "new secret".to_owned()),
+    ] {
+        std::fs::write(path(file), text).unwrap();
+    }
+    symlink(path("keys"), path("link")).unwrap();
+    directory
+}
+
+/// Runs a hook with correct settings, followed by `mistake`. Returns its exit code and its message.
+fn run(host: &TempDir, chain: &str, script: &str, mistake: &str) -> (Option<i32>, String) {
+    let values = format!(
+        "{DEAF_NODE}curl() {{ :; }}\nIDENTITY={STAKED} STAKED=staked UNSTAKED=unstaked FIREDANCER=node VALIDATOR=node LOG=log\n\
+         FILES=record HISTORY=history LEDGER=history MARK=mark SYSTEMCTL=true GETH=true KEY=keys/session PLACE=place KEYS=keys \
+         KEYSTORE=keystore SLOT_S=0 ROUNDS=0\n{mistake}\n"
+    );
+    std::fs::write(host.path().join("hooks.conf"), adapted(&format!("{chain}/{chain}.conf"), &values))
+        .unwrap();
+    let mut command = Command::new(example(script));
+    let output = command.args(["./hooks.conf", chain]).current_dir(host.path()).output().unwrap();
+    (output.status.code(), String::from_utf8(output.stderr).unwrap())
+}
+
+#[test]
+fn verify_names_each_mistake() {
+    let host = host();
+    for chain in
+        ["agave", "firedancer", "bnb", "near", "substrate", "sui", "aptos", "avalanche", "hyperliquid"]
+    {
+        assert_eq!(run(&host, chain, "common/verify.sh", ""), (Some(0), String::new()), "{chain}");
+    }
+    for (chain, mistake, message) in [
+        ("agave", "IDENTITY=CHANGE_ME", "IDENTITY still has the placeholder"),
+        ("agave", "IDENTITY=VoteAccount111", "has the public key '1thX"),
+        ("agave", "UNSTAKED=staked", "an identity without stake"),
+        ("agave", "VALIDATOR=no-such-program", "cannot run"),
+        ("agave", "SHARED=./history/", "the same place"),
+        ("firedancer", "STAKED=nowhere", "cannot read nowhere"),
+        ("firedancer", "unset TAKEN", "TAKEN is missing"),
+        ("bnb", "GETH=/no/geth", "/no/geth is missing"),
+        ("bnb", "GETH=true\r", "CRLF"),
+        ("near", "PLACE=link/session", "the same file"),
+        ("substrate", "KEYSTORE=link", "the same file"),
+        ("sui", "FOLLOWER=sui@validator.service", "the unit of the validator"),
+        ("monad", "", "ADDRESS still has the placeholder"),
+    ] {
+        let (code, text) = run(&host, chain, "common/verify.sh", mistake);
+        assert!(code == Some(1) && text.contains(message), "{mistake}: {text}");
+    }
+}
+
+/// Bug: a hook took each identity but `IDENTITY` for passive.
+#[test]
+fn a_node_with_the_staked_identity_is_never_called_passive() {
+    let host = host();
+    for mistake in
+        ["", "IDENTITY=VoteAccount111", "IDENTITY=VoteAccount111 UNSTAKED=staked", "UNSTAKED=nowhere"]
+    {
+        for chain in ["agave", "firedancer"] {
+            let (code, text) = run(&host, chain, &format!("{chain}/lose.sh"), mistake);
+            assert_eq!(code, Some(1), "{chain}, {mistake}: {text}");
+        }
+    }
+    for mistake in ["", "IDENTITY=VoteAccount111"] {
+        assert_eq!(run(&host, "firedancer", "firedancer/check.sh", mistake).0, Some(110), "{mistake}");
+    }
+}
+
+#[test]
+fn after_an_interrupted_activation_no_answer_proves_the_passive_state() {
+    let host = host();
+    let geth = "CLOCK_S=0\nblock_time() { date +%s; }\nconsole() { [ $1 != 'miner.start()' ] || kill -9 $$; echo false; }";
+    assert_eq!(run(&host, "bnb", "bnb/gain.sh", geth).0, None);
+    assert_eq!(run(&host, "bnb", "bnb/lose.sh", geth).0, Some(1));
+    assert_eq!(run(&host, "bnb", "bnb/lose.sh", geth).0, Some(0), "the agent has killed the node since");
+}
+
+#[test]
+fn a_halted_chain_makes_a_standby_unready_but_leaves_the_holder_healthy() {
+    let host = host();
+    for (values, code) in [
+        ("block_time() { echo 100; }", 1),
+        ("INTERLOCK_EPOCH=3\nblock_time() { echo 100; }", 0),
+        ("INTERLOCK_EPOCH=3\nblock_time() { :; }", 1),
+        ("INTERLOCK_EPOCH=3\nblock_time() { echo 100; }\nreference_time() { echo 200; }", 1),
+    ] {
+        assert_eq!(run(&host, "sui", "common/check.sh", values).0, Some(code), "{values}");
+    }
+}
+
+#[test]
+fn no_hook_deletes_or_replaces_the_only_copy_of_a_key() {
+    let host = host();
+    let now = "CLOCK_S=0\nblock_time() { date +%s; }\n";
+    for (chain, script, mistake) in [
+        ("near", "lose", "PLACE=link/session"),
+        ("near", "lose", "PLACE=keystore/rotated"),
+        ("near", "before-start", "PLACE=keys/session KEY=nowhere"),
+        ("near", "gain", "PLACE=keystore/rotated"),
+        ("substrate", "standby", "KEYSTORE=link"),
+        ("substrate", "standby", ""),
+    ] {
+        let (code, text) = run(&host, chain, &format!("{chain}/{script}.sh"), &format!("{now}{mistake}"));
+        assert!(code == Some(1) && text.contains("so it is kept"), "{script}, {mistake}: {text}");
+        let keys = ["keys/session", "keystore/rotated"]
+            .map(|key| std::fs::read_to_string(host.path().join(key)).unwrap());
+        assert_eq!(keys, ["secret", "new secret"]);
+    }
+}
