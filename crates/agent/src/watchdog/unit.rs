@@ -21,8 +21,10 @@ const JOB_LIMIT: Duration = Duration::from_millis(1_000);
 const START_LIMIT: Duration = Duration::from_millis(60_000);
 /// Pause between two checks of a unit in the right state.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
-/// The same while the link of the unit in [`RUN_LINKS`] agrees with the last check. `systemctl` is expensive.
-const LOOK_EVERY_WITH_LINK: Duration = Duration::from_millis(4_000);
+/// The same while the unit runs and has its link in [`RUN_LINKS`], which shows each change. `systemctl` is expensive.
+const LOOK_EVERY_WITH_LINK: Duration = Duration::from_secs(20);
+/// The same while the unit is down and has no link. That does not prove that its start would create one.
+const LOOK_EVERY_WITHOUT_LINK: Duration = Duration::from_secs(4);
 /// Here systemd links each running unit to its `InvocationID`. This is no stable interface, so it only prompts a check.
 const RUN_LINKS: &str = "/run/systemd/units";
 /// Longest answer that is read, in bytes.
@@ -188,8 +190,7 @@ impl Unit {
             Verb::Show => {
                 let works = job.ended == Some(Some(0));
                 self.state = job.answer.filter(|_| works).and_then(read_state);
-                self.look_at =
-                    now.plus(if self.link_shows_changes() { LOOK_EVERY_WITH_LINK } else { LOOK_EVERY });
+                self.look_at = now.plus(self.look_pause());
                 if self.goal == Goal::Kill && !self.is_down() {
                     self.next = Some(Verb::Kill);
                 }
@@ -197,9 +198,15 @@ impl Unit {
         }
     }
 
-    fn link_shows_changes(&self) -> bool {
-        let run = self.state.as_ref().map(|state| if state.active { state.run.as_str() } else { "" });
-        matches!(self.goal, Goal::Watch | Goal::Start) && run.is_some() && run == self.link.as_deref()
+    fn look_pause(&self) -> Duration {
+        match (self.goal, &self.state, self.link.as_deref()) {
+            (Goal::Stop | Goal::Kill, ..) => LOOK_EVERY,
+            (_, Some(State { active: false, .. }), Some("")) => LOOK_EVERY_WITHOUT_LINK,
+            (_, Some(State { active: true, run }), Some(link)) if !link.is_empty() && link == run => {
+                LOOK_EVERY_WITH_LINK
+            }
+            _ => LOOK_EVERY,
+        }
     }
 
     /// Compares the state of the unit with its goal, and with the state at the last event.
