@@ -28,6 +28,9 @@ const MACHINE: usize = 6;
 const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/docs a_validator_signs_again", Tier::Full, MACHINE),
     ("testkit/plain_network ", Tier::Full, MACHINE),
+    ("cli/agent systemd::each_shipped", Tier::Quick, LIGHT),
+    ("cli/agent systemd::an_idle", Tier::Full, MACHINE),
+    ("cli/agent systemd::", Tier::Full, CLUSTER),
     ("chaos-tests/docs the_installation", Tier::Ci, MACHINE),
     ("chaos-tests/docs three_machines::", Tier::Ci, MACHINE),
     ("turmoil/seeds seeds_are_safe_and_live", Tier::Quick, BUSY),

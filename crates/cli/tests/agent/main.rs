@@ -14,6 +14,7 @@ mod planned;
 mod settings;
 mod signed;
 mod solana;
+mod systemd;
 mod takeover;
 mod units;
 mod watchdog;
