@@ -1,8 +1,10 @@
 //! The step between the watchdog and each program that it starts. It ensures that the program dies with the watchdog.
 //!
 //! Invariant: the program dies with the watchdog, whatever kills the watchdog. The death signal survives `exec`, except
-//! if the program's file changes its user or gives it capabilities. The program adopts the orphans of its descendants. So
-//! while the validator lives, the watchdog can take every other orphan for a descendant of a hook.
+//! if the program's file changes its user or gives it capabilities.
+//!
+//! The program adopts the orphans of its descendants. So while the validator lives, the watchdog can take every other
+//! orphan for a descendant of a hook.
 
 use rustix::process::{
     Pid, Signal, getpid, getppid, set_child_subreaper, set_parent_process_death_signal, setsid,

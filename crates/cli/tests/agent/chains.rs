@@ -229,7 +229,7 @@ fn each_chain_has_one_validator_and_a_standby_that_follows() {
     assert!(record.ends_with("self_name_record_sig = \"15e06d24\"\n[statesync]\n"), "{record}");
 }
 
-/// A node that does not answer may continue only at the start of the agent, if no hook has made it active since the boot.
+/// A node that does not answer may continue only at the start of the agent, and if no hook has activated it.
 #[test]
 fn a_node_that_does_not_answer_is_passive_only_if_it_was_never_active() {
     let directory = tempfile::tempdir().unwrap();

@@ -35,7 +35,8 @@ fn host() -> TempDir {
 /// Runs a hook with correct settings, followed by `mistake`. Returns its exit code and its message.
 fn run(host: &TempDir, chain: &str, script: &str, mistake: &str) -> (Option<i32>, String) {
     let values = format!(
-        "{DEAF_NODE}curl() {{ :; }}\nIDENTITY={STAKED} STAKED=staked UNSTAKED=unstaked FIREDANCER=node VALIDATOR=node LOG=log\n\
+        "{DEAF_NODE}curl() {{ :; }}\nIDENTITY={STAKED} STAKED=staked UNSTAKED=unstaked \
+         FIREDANCER=node VALIDATOR=node LOG=log\n\
          FILES=record HISTORY=history LEDGER=history MARK=mark SYSTEMCTL=true GETH=true KEY=keys/session PLACE=place KEYS=keys \
          KEYSTORE=keystore SLOT_S=0 ROUNDS=0\n{mistake}\n"
     );

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 const PATIENCE: Duration = Duration::from_secs(30);
 const LONG_MS: u64 = 600_000;
 const LINGERS: &str = "echo $$ > pid; exec sleep 600";
+const ALONE: &str = "[ ! -e earlier ] || [ ! -e /proc/$(cat earlier) ]";
 
 struct Watchdog {
     process: Child,
@@ -18,7 +19,8 @@ struct Watchdog {
 }
 
 impl Watchdog {
-    /// `script` is the validator and the hook `on_gain`. The hook `on_lose` succeeds.
+    /// `script` is the validator and the hook `on_gain`. The hook `on_lose` fails only while the process in the file
+    /// `earlier` exists.
     fn start(script: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_interlock"));
@@ -33,7 +35,7 @@ impl Watchdog {
         let mut watchdog = Self { process, reports, directory };
         watchdog.send(&json!({"Plan": {
             "target": {"Child": {"command": ["sh", "-c", script]}},
-            "hooks": {"on_gain": ["sh", "-c", script], "on_lose": ["true"]},
+            "hooks": {"on_gain": ["sh", "-c", script], "on_lose": ["sh", "-c", ALONE]},
             "key": "identity", "signer": "alpha", "cluster": "c1",
         }}));
         watchdog
@@ -149,6 +151,7 @@ fn a_hook_has_ended_only_when_its_descendants_are_gone_and_the_validator_keeps_i
         let of_validator = watchdog.line("pid");
         watchdog.send(&hook("on_gain", LONG_MS));
         let of_hook = watchdog.line("pid");
+        std::fs::write(watchdog.directory.path().join("earlier"), &of_hook).unwrap();
         if is_replaced {
             watchdog.send(&hook("on_lose", LONG_MS));
         }

@@ -30,12 +30,14 @@ place 666 /var/lib/solana/agave-validator.log < /dev/null
 secret=$(seq -s , 32)
 echo "[$secret,1,39,64]" | place 644 /etc/solana/staked-identity.json
 echo "[$secret,72,36,88]" | place 644 /etc/solana/unstaked-identity.json
+# shellcheck source=/dev/null
+. /world/agent/monad/monad.conf
 for key in /etc/near/validator_key.json /etc/polkadot/session-keys/6772616e /etc/hyperliquid/validator.json \
-  /etc/hyperliquid/non-validator.json /home/monad/monad-bft/config/validator/id-secp; do
+  /etc/hyperliquid/non-validator.json "$CONFIG/id-secp"; do
   echo secret | place 644 "$key"
 done
-echo KEYSTORE_PASSWORD=secret | place 644 /home/monad/.env
-echo 'self_address = ""' | place 644 /home/monad/monad-bft/config/validator/node.toml
+echo KEYSTORE_PASSWORD=secret | place 644 "$ENVIRONMENT"
+echo 'self_address = ""' | place 644 "$CONFIG/node.toml"
 printf '[Service]\nExecStart=/usr/bin/polkadot\n' > /etc/systemd/system/polkadot-sync.service
 
 systemctl daemon-reload
