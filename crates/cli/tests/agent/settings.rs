@@ -37,7 +37,8 @@ fn run(host: &TempDir, chain: &str, script: &str, mistake: &str) -> (Option<i32>
     let values = format!(
         "{DEAF_NODE}curl() {{ :; }}\nIDENTITY={STAKED} STAKED=staked UNSTAKED=unstaked \
          FIREDANCER=node VALIDATOR=node LOG=log\n\
-         FILES=record HISTORY=history LEDGER=history MARK=mark SYSTEMCTL=true GETH=true KEY=keys/session PLACE=place KEYS=keys \
+         FILES=record HISTORY=history LEDGER=history MARK=mark SYSTEMCTL=true GETH=true \
+         KEY=keys/session PLACE=place KEYS=keys \
          KEYSTORE=keystore SLOT_S=0 ROUNDS=0\n{mistake}\n"
     );
     std::fs::write(host.path().join("hooks.conf"), adapted(&format!("{chain}/{chain}.conf"), &values))
