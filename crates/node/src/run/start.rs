@@ -143,7 +143,6 @@ pub async fn start_on(
     let raft = consensus(&config, network.clone(), store.log, store.machine).await?;
     let (stop, stopping) = watch::channel(false);
     let leadership = Leadership::new(raft.clone());
-    let proposals = Arc::clone(&metrics.proposals);
     let cluster = Arc::new(Cluster {
         local,
         raft: raft.clone(),
@@ -157,7 +156,7 @@ pub async fn start_on(
         audit: store.audit.clone(),
         sessions: Arc::new(Sessions::default()),
         peers: Arc::clone(&known_peers),
-        proposer: Proposer::start(raft.clone(), leadership, state.clone(), proposals),
+        proposer: Proposer::start(raft.clone(), leadership, state, Arc::clone(&metrics.proposals)),
         rules: RulesAsker::new(local.node_id, tls.clone(), Arc::clone(&known_peers)),
         tls: tls.clone(),
         revocations: store.revocations,
