@@ -149,7 +149,8 @@ texts! {
             lift-quarantine {name} --never-in-old-cluster`. Otherwise, import its last signature there first: {}",
         ImportAbove(name, protocol, above);
     Self::OldHistoryMissing { name, protocol, above, was_there: true } =>
-        "it is not known what {name} signed before this cluster was restored. Import its last signature first: {}",
+        "it is not known what {name} signed before this cluster was restored. Run `interlock signer enroll --repin` on all its signers. If that \
+            is not enough, import its last signature: {}",
         ImportAbove(name, protocol, above);
     Self::WasInOldCluster { name } =>
         "{name} was in the old cluster: the restored state or a signer has it. Give --attestation instead of --never-in-old-cluster";

@@ -14,6 +14,8 @@ use tokio::task::JoinSet;
 /// The signature scheme of Ethereum.
 const SUITE: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_POP_";
 const SLOTS_PER_EPOCH: u64 = 32;
+/// The demo starts in the past. Its epochs are short, and a signer refuses those that are ahead of its clock.
+const EPOCHS_AGO: u64 = 100;
 /// The longest timeout of a known validator client.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -86,7 +88,7 @@ impl Clients {
             client.map(Arc::new).map_err(|error| cannot(error.to_string()))
         };
         Ok(Self {
-            epoch: network.epoch_of(slot),
+            epoch: network.epoch_of(slot).saturating_sub(EPOCHS_AGO),
             network,
             keys: (0..validators).map(key).collect::<Result<_, DemoError>>()?,
             signers: ports.iter().map(signer).collect::<Result<_, _>>()?,

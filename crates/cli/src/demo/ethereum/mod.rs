@@ -141,8 +141,9 @@ impl Story {
             }
         }
         self.files.write("keys.txt", &self.clients.public_keys())?;
+        let epoch = self.clients.epoch().to_string();
         let mut arguments = vec!["key", "add-all", "--config", "operator.toml", "--network", NETWORK];
-        arguments.extend(["--public-keys", "keys.txt", "--never-signed"]);
+        arguments.extend(["--public-keys", "keys.txt", "--never-signed", "--epoch", &epoch]);
         arguments.extend(PAIR.iter().flat_map(|name| ["--signer", name]));
         Children::run(&self.files, "key add-all", &arguments).await?;
         Ok(leader)

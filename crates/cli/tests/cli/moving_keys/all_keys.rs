@@ -203,7 +203,11 @@ fn after_a_restore_new_keys_sign_only_as_the_operator_stated() {
     let claim = json!({"name": name(1), "protocol": "ethereum", "at_slot": "3300", "at_epochs": "102/103", "by_hand": true});
     guard.scratch.write("claims", &format!("{claim}\n"));
     restore(&mut guard, "--claims claims");
-    for (key, statement) in [(2, ""), (3, "--covers-old-cluster"), (4, "--never-in-old-cluster")] {
+    let never = format!(
+        "--never-in-old-cluster --cluster-id {}",
+        guard.json("cluster status")["cluster_id"].as_str().unwrap()
+    );
+    for (key, statement) in [(2, ""), (3, "--covers-old-cluster"), (4, &never)] {
         write_list(&guard, &[key]);
         let add = format!("add-all --public-keys keys --signer alpha --never-signed --epoch 100 {statement}");
         expect(&guard, &add, [1, 0], &[]);
@@ -221,8 +225,12 @@ fn after_a_restore_new_keys_sign_only_as_the_operator_stated() {
 
     // A freeze outlasts the quarantine.
     done(&guard, &format!("key freeze {} --reason alarm", name(1)));
+    let lost = guard.lost_signers();
     let lift = |key: u8, proof: &str| {
-        guard.scratch.run(&format!("key lift-quarantine {} {proof} --config operator.toml", name(key))).code
+        guard
+            .scratch
+            .run(&format!("key lift-quarantine {} {proof} {lost} --config operator.toml", name(key)))
+            .code
     };
     assert_eq!(lift(1, "--never-in-old-cluster"), 1, "it is in the backup");
     assert_eq!([1, 2, 3, 5, 6].map(|key| lift(key, "--attestation fenced")), [0, 1, 0, 1, 0]);

@@ -236,7 +236,8 @@ fn a_quarantine_stays_if_the_key_changes_during_the_check() {
     assert_eq!(guard.json("key show val")["state"], "quarantined");
 
     // The path of the address may be a secret of the provider.
-    let lifted = Chain::of(&key, &[10]).serve(|node| lift(&format!("{node}/sEcReT --blocks 10")));
+    let lifted = Chain::of(&key, &[10])
+        .serve(|node| lift(&format!("{node}/sEcReT --blocks 10 {}", guard.lost_signers())));
     assert_eq!(lifted.code, 0, "{lifted:?}");
     let trail = done(&guard, "audit export").stdout;
     assert!(trail.contains("heights 1 to 10") && !trail.contains("sEcReT"), "{trail}");

@@ -65,7 +65,10 @@ impl Validators {
         let target = self.epoch + epochs;
         done(
             &self.guard,
-            &format!("key import {} --at-slot none --at-epochs 5/{target} --reason r", name(number)),
+            &format!(
+                "key import {} --at-slot none --at-epochs 5/{target} --confirm-jump --reason r",
+                name(number)
+            ),
         );
     }
 
@@ -83,8 +86,9 @@ impl Validators {
 fn the_advice_after_a_restore_says_what_its_import_reports_and_leads_to_all_keys() {
     let mut validators = Validators::add();
     validators.guard.json("backup save --out backup");
-    validators.raise(1, 500);
-    validators.raise(3, 700);
+    // Too far for a report.
+    validators.raise(1, 50_000);
+    validators.raise(3, 70_000);
     assert_eq!(validators.enroll("").1, json!([3, 0, 0]));
     restore(&mut validators.guard, "--bump-heights 100");
     validators.write_signer();
@@ -96,7 +100,7 @@ fn the_advice_after_a_restore_says_what_its_import_reports_and_leads_to_all_keys
     let (command, _reason) = command.strip_prefix("interlock ").unwrap().split_once(" --reason").unwrap();
     let (scratch, file) = (&validators.guard.scratch, "signed-before-restore.json");
     std::fs::copy(scratch.path("state-alpha").join(file), scratch.path(file)).unwrap();
-    let reported = done(&validators.guard, &format!("{command} --reason r")).stderr;
+    let reported = done(&validators.guard, &format!("{command} --confirm-jump --reason r")).stderr;
     assert!(reported.contains("2 raised") && reported.contains("not in the file"), "{reported}");
     assert!(advice.contains("not in the file"), "{advice}");
 
@@ -179,7 +183,7 @@ fn an_ethereum_signer_that_cannot_write_its_watermarks_ends_with_5() {
 }
 
 #[test]
-fn a_repin_fails_until_the_restored_cluster_knows_what_the_signer_knows() {
+fn a_repin_fails_until_an_operator_confirms_what_is_too_far_for_a_report() {
     let mut guard = Guard::start();
     let key = write_key(&guard.scratch, "key.json", 1);
     done(
@@ -187,7 +191,7 @@ fn a_repin_fails_until_the_restored_cluster_knows_what_the_signer_knows() {
         &format!("key add --name val --chain-id {CHAIN} --public-key {key} --signer alpha --at-height 7"),
     );
     guard.json("backup save --out backup");
-    let import = "key import val --at-height 900 --reason r";
+    let import = "key import val --at-height 90000 --confirm-jump --reason r";
     done(&guard, import);
     let validator = Validator::bind();
     write_signer(&guard.scratch, "alpha", &guard.guards(), &validator);
@@ -200,5 +204,5 @@ fn a_repin_fails_until_the_restored_cluster_knows_what_the_signer_knows() {
     done(&guard, import);
     let pinned = guard.scratch.run(&format!("{repin} --output json"));
     let view: Value = serde_json::from_str(&pinned.stdout).unwrap();
-    assert_eq!((pinned.code, &view[0]["floor_height"]), (0, &json!(900)), "{pinned:?}");
+    assert_eq!((pinned.code, &view[0]["floor_height"]), (0, &json!(90_000)), "{pinned:?}");
 }
