@@ -402,7 +402,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         // An old script runs before anything else.
         2 => (restore, add.clone()).prop_map(|(restore, add)| vec![restore, add]),
         // The late key starts to sign.
-        1 => (add, 0..2_usize).prop_map(|(add, signer)| vec![add, Step::Enroll(0), Step::Enroll(1), Step::Sign(signer, 60)]),
+        1 => (add, 0..2_usize)
+            .prop_map(|(add, signer)| vec![add, Step::Enroll(0), Step::Enroll(1), Step::Sign(signer, 60)]),
     ]
 }
 
