@@ -69,6 +69,8 @@ async fn written(entries: u64) -> (Directory, Vec<AuditRecord>) {
     let mut store = data.start().await;
     write(&mut store, 0..entries).await;
     let records = settled(&store).await;
+    // A close abandons an index whose first build has not finished.
+    assert_eq!(index_status(&store.audit).await, rebuilt("there was none"));
     drop(store);
     (data, records)
 }
