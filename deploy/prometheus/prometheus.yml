@@ -6,8 +6,8 @@
 # The alerts judge each name alone. Only a label of the target also marks `up`, the one series that is left when all nodes of
 # a cluster are down. For another cluster, add its jobs with other job names and another `cluster`.
 global:
-  scrape_interval: 15s
-  evaluation_interval: 15s
+  scrape_interval: 5s
+  evaluation_interval: 5s
 rule_files:
   - rules.yml
   - alerts.yml

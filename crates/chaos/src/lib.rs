@@ -15,6 +15,7 @@ mod disk;
 mod engine;
 mod error;
 mod fault;
+mod health;
 mod load;
 mod outcome;
 mod random;
@@ -28,8 +29,8 @@ mod world;
 pub use engine::{NodeTrail, RunOptions, read_trail, run};
 pub use error::ChaosError;
 pub use outcome::{
-    Duties, FaultRecord, Gap, KeyOutcome, LeaderSpan, LeaseSpan, NotPossible, Outcome, ProcessEnd, Promise,
-    RoundTrip, SignaturePoint, Totals, Verdict, Violation, WorldSize,
+    Duties, FaultRecord, Gap, HealthRecord, KeyOutcome, LeaderSpan, LeaseSpan, NotPossible, Outcome,
+    ProcessEnd, Promise, RoundTrip, SignaturePoint, Totals, Verdict, Violation, WorldSize,
 };
 pub use scenario::{
     ClusterPlan, DiskTrouble, Fault, FixedFault, Floors, LinkTrouble, LoadPlan, PRESETS, Preset,

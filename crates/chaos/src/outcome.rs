@@ -32,6 +32,9 @@ pub struct Outcome {
     pub rtt: RoundTrip,
     /// Every fault, in the order of their start.
     pub faults: Vec<FaultRecord>,
+    /// What the product said about each fault that happened.
+    #[serde(default)]
+    pub health: Vec<HealthRecord>,
     /// Kinds of faults that are impossible on this machine or for this user, each with the reason.
     pub not_possible: Vec<NotPossible>,
     /// Processes that ended without an order, or with an error after one, if no fault explains it.
@@ -88,6 +91,19 @@ pub struct FaultRecord {
     pub failed: bool,
 }
 
+/// How `interlock status`, the status page and the metrics reported a fault.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HealthRecord {
+    /// The number of the fault.
+    pub fault: u32,
+    /// From its start until all three showed it. `None`: they did not, while it lasted.
+    pub reported_after_ms: Option<u64>,
+    /// The line of `interlock status`.
+    pub text: Option<String>,
+    /// From its end until all was well. `None`: not before the next fault.
+    pub well_after_ms: Option<u64>,
+}
+
 /// A kind of fault that is impossible here.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct NotPossible {
@@ -118,7 +134,7 @@ pub struct LeaderSpan {
     pub to_ms: u64,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct KeyOutcome {
     pub name: String,
     /// Its public key: base64, or for an Ethereum key hex with 0x.
@@ -209,7 +225,7 @@ pub struct Totals {
 pub enum Promise {
     /// Something happened that must never happen.
     Safety,
-    /// Something did not happen in time after healing.
+    /// Something did not happen in time after healing, or health was reported wrongly.
     Liveness,
     /// The run proves nothing: too little happened, or its effects could not be observed.
     Evidence,

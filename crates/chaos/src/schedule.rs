@@ -113,7 +113,8 @@ mod tests {
             all.iter().filter(|scheduled| scheduled.fault.kind() == kind).count()
         };
         assert!(kinds("kill") > 3 * kinds("members"), "{} {}", kinds("kill"), kinds("members"));
-        for kind in Fault::KINDS.into_iter().filter(|kind| !["failing-disk", "lose-guard"].contains(kind)) {
+        let elsewhere = ["failing-disk", "lose-guard", "halt", "old-requests"];
+        for kind in Fault::KINDS.into_iter().filter(|kind| !elsewhere.contains(kind)) {
             assert!(kinds(kind) > 0, "{kind}");
         }
     }

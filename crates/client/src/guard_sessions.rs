@@ -1,21 +1,30 @@
-//! Records which sessions with guard nodes are open. This is only for display. No decision depends on it.
+//! Records which sessions with guard nodes are open, and when the leader last answered. This is only for health. No
+//! decision about a signature depends on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// Whether the session with each guard node is open. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub struct GuardSessions(Arc<Mutex<BTreeMap<u64, bool>>>);
+pub struct GuardSessions(Arc<Mutex<Inner>>);
+
+#[derive(Debug, Default)]
+struct Inner {
+    open: BTreeMap<u64, bool>,
+    leader_answered_at: Option<Instant>,
+}
 
 impl GuardSessions {
-    fn all(&self) -> MutexGuard<'_, BTreeMap<u64, bool>> {
+    fn inner(&self) -> MutexGuard<'_, Inner> {
         // Each statement leaves the table consistent, so it can be used after a panic.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Replaces the list of configured nodes.
     pub(crate) fn follow(&self, node_ids: &BTreeSet<u64>) {
-        let mut all = self.all();
+        let all = &mut self.inner().open;
         all.retain(|node_id, _| node_ids.contains(node_id));
         for node_id in node_ids {
             all.entry(*node_id).or_default();
@@ -23,13 +32,23 @@ impl GuardSessions {
     }
 
     pub(crate) fn set(&self, node_id: u64, open: bool) {
-        self.all().entry(node_id).and_modify(|session| *session = open);
+        self.inner().open.entry(node_id).and_modify(|session| *session = open);
+    }
+
+    pub(crate) fn record_leader(&self, at: Instant) {
+        self.inner().leader_answered_at = Some(at);
     }
 
     /// Each configured node, and whether its session is open.
     #[must_use]
     pub fn read(&self) -> Vec<(u64, bool)> {
-        self.all().iter().map(|(node_id, open)| (*node_id, *open)).collect()
+        self.inner().open.iter().map(|(node_id, open)| (*node_id, *open)).collect()
+    }
+
+    /// Time since a leader with a quorum last answered a heartbeat. `None`: none has yet.
+    #[must_use]
+    pub fn leader_silent_for(&self) -> Option<Duration> {
+        self.inner().leader_answered_at.map(|at| at.elapsed())
     }
 }
 

@@ -230,10 +230,15 @@ impl OperatorClient {
 
     /// The status of each configured node. All nodes are asked at the same time. The next call goes to the leader.
     pub async fn node_status(&self) -> Vec<NodeReport> {
+        self.node_status_with(v1::NodeStatusRequest::default()).await
+    }
+
+    /// Like [`Self::node_status`], with the options of the request.
+    pub async fn node_status_with(&self, request: v1::NodeStatusRequest) -> Vec<NodeReport> {
         let channels = self.leader.channels();
         let reports = channels.node_ids().map(|node_id| async move {
             let address = channels.address(node_id).unwrap_or_default();
-            NodeReport { node_id, address, status: status_of(channels, node_id).await }
+            NodeReport { node_id, address, status: status_of(channels, node_id, request).await }
         });
         let reports = futures::future::join_all(reports).await;
         let answers = reports.iter().filter_map(|report| report.status.as_ref().ok());
@@ -250,7 +255,9 @@ impl OperatorClient {
         for node_id in self.leader.channels().node_ids() {
             let (channels, sender) = (self.leader.channels().clone(), sender.clone());
             tokio::spawn(async move {
-                let leader = status_of(&channels, node_id).await.ok().and_then(|status| status.leader);
+                let request = v1::NodeStatusRequest { brief: true, with_health: false };
+                let leader =
+                    status_of(&channels, node_id, request).await.ok().and_then(|status| status.leader);
                 if let Some(leader) = leader {
                     // One hint is enough. The other tasks only open their connections.
                     let _enough = sender.try_send(leader);
@@ -287,13 +294,17 @@ pub(crate) async fn within<T>(
     }
 }
 
-async fn status_of(channels: &Channels, node_id: u64) -> Result<v1::NodeStatusResponse, OperatorError> {
+async fn status_of(
+    channels: &Channels,
+    node_id: u64,
+    request: v1::NodeStatusRequest,
+) -> Result<v1::NodeStatusResponse, OperatorError> {
     let channel = channels
         .channel(node_id)
         .ok_or_else(|| OperatorError::Invalid { message: format!("node {node_id} is not configured") })?;
     let call = async move {
         let mut rpc = Rpc::new(channel).max_decoding_message_size(STATUS_BYTES_MAX);
-        rpc.node_status(v1::NodeStatusRequest {}).await
+        rpc.node_status(request).await
     };
     within(STATUS_TIMEOUT, call).await.map_err(|status| read_failure(node_id, &status))
 }

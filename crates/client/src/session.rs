@@ -9,6 +9,7 @@ use crate::key_health::{KeyHealth, first_token_end};
 use crate::leader::LeaderClient;
 use crate::view::{KeyView, Merged};
 use interlock_core::{ClusterId, Epoch, Incarnation, KeyId};
+use interlock_health::SignerReport;
 use interlock_proto::ConversionError;
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
 use interlock_proto::v1::{self, session_event, session_request};
@@ -33,6 +34,8 @@ const OUTBOX_MESSAGES: usize = 16;
 const MENTION_ALL_EVERY: Duration = Duration::from_secs(10);
 /// Shortest time between two heartbeats. Changes of health are sent immediately, within this limit.
 const SEND_SPACING: Duration = Duration::from_millis(10);
+/// Shortest time between two reports. A report is sent whole, and changes with each refusal.
+const REPORT_SPACING: Duration = Duration::from_millis(500);
 /// Longest time that an order to drain is obeyed. So a wrong value cannot stop a signer.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
 
@@ -80,6 +83,7 @@ struct Shared {
     views: BTreeMap<KeyId, watch::Sender<Option<KeyView>>>,
     drains: BTreeMap<KeyId, watch::Sender<Option<DrainOrder>>>,
     open: GuardSessions,
+    report: watch::Sender<SignerReport>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -116,12 +120,25 @@ impl Sessions {
         settings: SessionSettings,
         health: watch::Receiver<Vec<KeyHealth>>,
     ) -> Self {
+        Self::start_reporting(leader, identity, settings, health, watch::Sender::default())
+    }
+
+    /// Like [`Self::start`]. Heartbeats also contain `report`, which tells operators why a key does not sign.
+    #[must_use]
+    pub fn start_reporting(
+        leader: LeaderClient,
+        identity: SessionIdentity,
+        settings: SessionSettings,
+        health: watch::Receiver<Vec<KeyHealth>>,
+        report: watch::Sender<SignerReport>,
+    ) -> Self {
         let views: BTreeMap<_, _> = identity.keys.iter().map(|key| (*key, watch::channel(None).0)).collect();
         let receivers = views.iter().map(|(key, view)| (*key, view.subscribe())).collect();
         let drains: BTreeMap<_, _> = identity.keys.iter().map(|key| (*key, watch::channel(None).0)).collect();
         let orders = drains.iter().map(|(key, drain)| (*key, drain.subscribe())).collect();
         let open = GuardSessions::default();
-        let shared = Arc::new(Shared { leader, identity, settings, views, drains, open: open.clone() });
+        let shared =
+            Arc::new(Shared { leader, identity, settings, views, drains, open: open.clone(), report });
         let mut tasks = JoinSet::new();
         tasks.spawn(keep_sessions(shared, health));
         Self { views: receivers, drains: orders, open, _tasks: tasks }
@@ -230,6 +247,9 @@ struct Session<'a> {
     all_reported_at: Instant,
     /// Earliest end of a token among all keys.
     token_expires_at: Option<i64>,
+    report: watch::Receiver<SignerReport>,
+    /// `None`: this session has sent no report yet.
+    report_sent_at: Option<Instant>,
 }
 
 impl<'a> Session<'a> {
@@ -246,6 +266,8 @@ impl<'a> Session<'a> {
             reported,
             all_reported_at: now,
             token_expires_at: None,
+            report: shared.report.subscribe(),
+            report_sent_at: None,
         }
     }
 
@@ -313,9 +335,18 @@ impl<'a> Session<'a> {
             keys,
             certificate_expires_at,
             key_store_token_expires_at: self.token_expires_at,
+            report: self.new_report(now),
         };
         slot.send(v1::SessionRequest { kind: Some(session_request::Kind::Heartbeat(heartbeat)) });
         Ok(())
+    }
+
+    fn new_report(&mut self, now: Instant) -> Option<v1::SignerReport> {
+        let is_due = |sent_at| now - sent_at >= REPORT_SPACING && self.report.has_changed().unwrap_or(false);
+        self.report_sent_at.is_none_or(is_due).then(|| {
+            self.report_sent_at = Some(now);
+            interlock_proto::signer_report_to_wire(&self.report.borrow_and_update())
+        })
     }
 
     async fn welcome(&mut self, events: &mut Streaming<v1::SessionEvent>) -> Result<(), SessionEnd> {
@@ -387,6 +418,7 @@ impl<'a> Session<'a> {
                 // Only the leader's own message counts, because followers may repeat an old state.
                 if ack.leader == Some(self.node_id) {
                     self.shared.leader.remember(self.node_id);
+                    self.shared.open.record_leader(self.last_ack);
                 }
             }
             Some(session_event::Kind::KeyUpdate(update)) => self.update(&update)?,
@@ -446,24 +478,5 @@ fn ended_by(status: &tonic::Status) -> SessionEnd {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_session_that_lasted_is_opened_again_without_a_pause() {
-        let after_ms = |before, end: &SessionEnd, lasted: Option<u64>| {
-            redial_pause(Duration::from_millis(before), end, lasted.map(Duration::from_millis)).as_millis()
-        };
-        let failing = [0, 50, 400, 800, 1_000].map(|before| after_ms(before, &SessionEnd::Closed, None));
-        assert_eq!(failing, [50, 100, 800, 1_000, 1_000]);
-        assert_eq!([1_000, 1_001].map(|lasted| after_ms(800, &SessionEnd::Closed, Some(lasted))), [50, 0]);
-        for end in [
-            SessionEnd::Displaced(String::new()),
-            SessionEnd::Refused(String::new()),
-            SessionEnd::WrongNode { configured: 1, answered: 2 },
-            SessionEnd::WrongCluster { pinned: ClusterId([1; 16]), answered: ClusterId([2; 16]) },
-        ] {
-            assert_eq!([None, Some(5_000)].map(|lasted| after_ms(0, &end, lasted)), [1_000; 2], "{end}");
-        }
-    }
-}
+#[path = "session_tests.rs"]
+mod tests;

@@ -1,6 +1,6 @@
 //! What this node knows of its cluster: members, leader and state, and whether that is still current.
 
-use crate::leadership::{Leadership, present_leader};
+use crate::leadership::{Leadership, hears_majority, present_leader};
 use crate::membership::listed;
 use crate::raft::{LeadershipAsker, LocalNode};
 use interlock_proto::{NotCommitted, automation_to_wire, not_committed, v1};
@@ -31,6 +31,13 @@ impl Cluster {
     pub(crate) fn leader(&self) -> Option<u64> {
         let leader = self.raft.metrics().borrow_watched().current_leader;
         leader.filter(|leader| *leader != self.local.node_id || !self.leadership.is_given_away())
+    }
+
+    /// Like [`Self::leader`], but this node names itself only while a majority answers it.
+    pub(crate) fn leader_with_quorum(&self) -> Option<u64> {
+        // Before the first answers, the election has shown the quorum.
+        let has_quorum = || hears_majority(&self.raft.metrics().borrow_watched(), self.leader_patience);
+        self.leader().filter(|leader| *leader != self.local.node_id || has_quorum() != Some(false))
     }
 
     /// The leader, if one of its messages arrived recently. Raft alone would also name a dead leader.

@@ -11,6 +11,7 @@ pub mod config;
 mod data;
 mod divergence;
 mod failover;
+mod health;
 mod http;
 mod leader_follows;
 mod leadership;
@@ -36,6 +37,7 @@ mod webhook;
 pub use audit_wire::{audit_record_to_wire, stored_record_from_wire};
 pub use config::NodeConfig;
 pub use data::{FormatError, format, format_on, format_to_join, format_to_join_on};
+pub use health::certificate as certificate_to_renew;
 pub use interlock_telemetry::http::TokenError;
 pub use raft::founders_digest;
 pub use restore::{

@@ -5,10 +5,10 @@ use crate::admission::CallerInfo;
 use crate::cluster::Cluster;
 use crate::config::Failover;
 use crate::failover::testing::{CLUSTER, add_key, command, raise_rules, reason};
+use crate::health::{DiskProbe, Memory, Monitor};
 use crate::leadership::Leadership;
 use crate::membership::Steady;
-use crate::proposer::Proposer;
-use crate::raft::{Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers, RulesAsker};
+use crate::raft::{Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers};
 use crate::service::Shared;
 use crate::sessions::KeyReport;
 use crate::test_nodes::eventually;
@@ -80,25 +80,21 @@ impl LoneNode {
         let config = Arc::new(openraft::Config::default().validate().unwrap());
         let raft = openraft::Raft::new(1, config, network.clone(), store.log, store.machine).await.unwrap();
         let (leadership, (stop, stopping)) = (Leadership::new(raft.clone()), watch::channel(false));
-        let proposer = Proposer::start(raft.clone(), leadership.clone(), state.clone(), Arc::default());
         let leadership_asker = LeadershipAsker::new(raft.clone(), network);
         let cluster = Cluster { local, raft, state, leadership, leadership_asker, leader_patience: patience };
-        let shared = Shared {
+        let health = Monitor {
             cluster: Arc::new(cluster),
-            audit: store.audit,
             sessions: Arc::default(),
-            rules: RulesAsker::new(1, tls.clone(), Arc::clone(&peers)),
-            peers,
-            proposer,
-            findings: Arc::default(),
-            tls,
-            revocations: store.revocations,
             settings: Failover { heartbeat_timeout_ms: HEARTBEAT_TIMEOUT_MS, ..Failover::default() },
-            drains: Arc::default(),
-            region: String::new(),
-            started_at: Instant::now(),
-            stopping,
+            findings: Arc::default(),
+            peers,
+            tls,
+            metrics: Arc::default(),
+            trusted: watch::channel(true).1,
+            disk: DiskProbe::new(Arc::new(SimDisk::new()), Path::new("/")),
+            memory: Memory::default(),
         };
+        let shared = Shared::new(health, store.audit, store.revocations, String::new(), stopping);
         Self { shared: Arc::new(shared), _stop: stop }
     }
 

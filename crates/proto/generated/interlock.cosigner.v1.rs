@@ -55,6 +55,8 @@ pub struct Failure {
     /// For people.
     #[prost(string, tag = "3")]
     pub reason: ::prost::alloc::string::String,
+    #[prost(enumeration = "Cause", tag = "4")]
+    pub cause: i32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Parts {
@@ -82,6 +84,42 @@ pub struct Letter {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Delivered {}
+/// Refusals that say something else about the health of a cosigner than others do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Cause {
+    Unspecified = 0,
+    /// A later position is approved: the other signers were faster.
+    Late = 1,
+    /// No guard node told the signer of the approval in time.
+    NoApproval = 2,
+    /// Another signer of the set has the same share.
+    SameShare = 3,
+}
+impl Cause {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "CAUSE_UNSPECIFIED",
+            Self::Late => "CAUSE_LATE",
+            Self::NoApproval => "CAUSE_NO_APPROVAL",
+            Self::SameShare => "CAUSE_SAME_SHARE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "CAUSE_UNSPECIFIED" => Some(Self::Unspecified),
+            "CAUSE_LATE" => Some(Self::Late),
+            "CAUSE_NO_APPROVAL" => Some(Self::NoApproval),
+            "CAUSE_SAME_SHARE" => Some(Self::SameShare),
+            _ => None,
+        }
+    }
+}
 /// Generated client implementations.
 pub mod cosigner_client {
     #![allow(

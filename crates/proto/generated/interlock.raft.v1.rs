@@ -265,6 +265,9 @@ pub struct ChainAnswer {
     /// Absent when the answering node does not lead. Whoever leads next finds out which of them are over.
     #[prost(message, optional, tag = "3")]
     pub alarms: ::core::option::Option<LeaderAlarms>,
+    /// Why the disk probe of the answering node fails.
+    #[prost(string, optional, tag = "4")]
+    pub disk_error: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaderAlarms {

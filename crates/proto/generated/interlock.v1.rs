@@ -256,6 +256,32 @@ pub struct KeyCondition {
     /// What is wrong, the worst first; empty: nothing.
     #[prost(message, repeated, tag = "1")]
     pub troubles: ::prost::alloc::vec::Vec<KeyTrouble>,
+    /// Absent: a release that does not say.
+    #[prost(message, optional, tag = "2")]
+    pub activity: ::core::option::Option<KeyActivity>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct KeyActivity {
+    /// The signers that would get the lease now.
+    #[prost(string, repeated, tag = "1")]
+    pub standbys: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The signers report their signatures. Otherwise only the approvals are known.
+    #[prost(bool, tag = "2")]
+    pub reports_signatures: bool,
+    /// The newest signature that a signer reported.
+    #[prost(message, optional, tag = "3")]
+    pub signed: ::core::option::Option<CometbftPosition>,
+    /// Absent: the node has not seen the key sign.
+    #[prost(uint64, optional, tag = "4")]
+    pub signed_ms_ago: ::core::option::Option<u64>,
+    /// Nothing stops the key, but it has not signed lately.
+    #[prost(bool, tag = "5")]
+    pub idle: bool,
+    /// For a split key: the shares that answer, and all shares.
+    #[prost(uint32, optional, tag = "6")]
+    pub shares_answering: ::core::option::Option<u32>,
+    #[prost(uint32, optional, tag = "7")]
+    pub shares: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyTrouble {
@@ -692,6 +718,62 @@ pub struct Heartbeat {
     /// When the first token for a key store ends that an operator must replace, in seconds since 1970. Absent: there is none.
     #[prost(int64, optional, tag = "4")]
     pub key_store_token_expires_at: ::core::option::Option<i64>,
+    /// Replaces the last report of this process. Absent: it has not changed.
+    #[prost(message, optional, tag = "5")]
+    pub report: ::core::option::Option<SignerReport>,
+}
+/// Why a signer does not sign. It is only shown to operators: no failover depends on it.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SignerReport {
+    /// The disk probe fails or hangs.
+    #[prost(bool, tag = "1")]
+    pub disk_failed: bool,
+    /// Why keys were not loaded at the last start or reload.
+    #[prost(string, optional, tag = "2")]
+    pub load_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Only keys with something to report, at most 1000.
+    #[prost(message, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<KeyDetails>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeyDetails {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key_id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(enumeration = "KeyFault", tag = "2")]
+    pub fault: i32,
+    #[prost(message, optional, tag = "3")]
+    pub refusals: ::core::option::Option<Refusals>,
+    /// For a split key: how many signers sign together. Zero for any other key.
+    #[prost(uint32, tag = "4")]
+    pub threshold: u32,
+    /// The other signers of a split key, at most 6.
+    #[prost(message, repeated, tag = "5")]
+    pub cosigners: ::prost::alloc::vec::Vec<CosignerStatus>,
+    /// The signer has no validator node on purpose. It only gives its share.
+    #[prost(bool, tag = "6")]
+    pub cosigner_only: bool,
+}
+/// The requests that were refused since the signer last signed a new height.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Refusals {
+    #[prost(uint32, tag = "1")]
+    pub count: u32,
+    /// Of these, the requests for a position that the key had not reached.
+    #[prost(uint32, tag = "2")]
+    pub lost: u32,
+    /// Of the newest request; absent if it was malformed.
+    #[prost(message, optional, tag = "3")]
+    pub position: ::core::option::Option<Position>,
+    /// One line for people.
+    #[prost(string, tag = "4")]
+    pub text: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CosignerStatus {
+    #[prost(string, tag = "1")]
+    pub signer: ::prost::alloc::string::String,
+    #[prost(enumeration = "ShareAnswer", tag = "2")]
+    pub answer: i32,
 }
 /// What a signer knows of its ability to sign for one key.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -773,7 +855,7 @@ pub struct Welcome {
 pub struct HeartbeatAck {
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
-    /// The leader as this node sees it; absent when it sees none.
+    /// The leader as this node sees it; absent when it sees none. A leader names itself only while a majority answers it.
     #[prost(uint64, optional, tag = "2")]
     pub leader: ::core::option::Option<u64>,
 }
@@ -1151,6 +1233,79 @@ pub struct ReportResponse {
     /// One line for each report that the approval rules refused.
     #[prost(string, repeated, tag = "3")]
     pub refusals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum KeyFault {
+    Unspecified = 0,
+    Watermark = 1,
+    KeyStore = 2,
+    NoPrivateKey = 3,
+}
+impl KeyFault {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "KEY_FAULT_UNSPECIFIED",
+            Self::Watermark => "KEY_FAULT_WATERMARK",
+            Self::KeyStore => "KEY_FAULT_KEY_STORE",
+            Self::NoPrivateKey => "KEY_FAULT_NO_PRIVATE_KEY",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "KEY_FAULT_UNSPECIFIED" => Some(Self::Unspecified),
+            "KEY_FAULT_WATERMARK" => Some(Self::Watermark),
+            "KEY_FAULT_KEY_STORE" => Some(Self::KeyStore),
+            "KEY_FAULT_NO_PRIVATE_KEY" => Some(Self::NoPrivateKey),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum ShareAnswer {
+    /// It was not asked yet.
+    Unspecified = 0,
+    Valid = 1,
+    Missing = 2,
+    Refused = 3,
+    /// Other signers gave a valid signature without it.
+    Invalid = 4,
+    /// No valid signature came about, so the wrong share may be that of the reporting signer.
+    Mismatch = 5,
+}
+impl ShareAnswer {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "SHARE_ANSWER_UNSPECIFIED",
+            Self::Valid => "SHARE_ANSWER_VALID",
+            Self::Missing => "SHARE_ANSWER_MISSING",
+            Self::Refused => "SHARE_ANSWER_REFUSED",
+            Self::Invalid => "SHARE_ANSWER_INVALID",
+            Self::Mismatch => "SHARE_ANSWER_MISMATCH",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SHARE_ANSWER_UNSPECIFIED" => Some(Self::Unspecified),
+            "SHARE_ANSWER_VALID" => Some(Self::Valid),
+            "SHARE_ANSWER_MISSING" => Some(Self::Missing),
+            "SHARE_ANSWER_REFUSED" => Some(Self::Refused),
+            "SHARE_ANSWER_INVALID" => Some(Self::Invalid),
+            "SHARE_ANSWER_MISMATCH" => Some(Self::Mismatch),
+            _ => None,
+        }
+    }
 }
 /// Generated client implementations.
 pub mod guard_client {
@@ -2328,7 +2483,48 @@ pub struct NotRunOut {
     pub left_ms: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NodeStatusRequest {}
+pub struct NodeStatusRequest {
+    /// Also find the problems of the cluster.
+    #[prost(bool, tag = "1")]
+    pub with_health: bool,
+    /// Leave out the keys and problems in `signers`, and `disconnected_signers`. They take long with many keys.
+    #[prost(bool, tag = "2")]
+    pub brief: bool,
+}
+/// What the answering node knows. Only the leader knows all.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Health {
+    /// The most serious one first. Of each kind, at most 200 keys are listed.
+    #[prost(message, repeated, tag = "1")]
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// How many more voters may fail. Absent: there is no leader.
+    #[prost(uint32, optional, tag = "2")]
+    pub failures_survivable: ::core::option::Option<u32>,
+    /// Keys that nothing stops, but that have not signed lately.
+    #[prost(uint64, tag = "3")]
+    pub idle_keys: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Problem {
+    /// For programs, such as "holder_silent". docs/operating/on-call.md lists all.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// As in KeyTrouble.
+    #[prost(string, tag = "2")]
+    pub severity: ::prost::alloc::string::String,
+    /// Such as "key val", "signer alpha", "guard node 3" or "guard cluster".
+    #[prost(string, tag = "3")]
+    pub about: ::prost::alloc::string::String,
+    /// The cause, for people.
+    #[prost(string, tag = "4")]
+    pub text: ::prost::alloc::string::String,
+    /// It has existed for at least this long. Absent: unknown.
+    #[prost(uint64, optional, tag = "5")]
+    pub lasted_ms: ::core::option::Option<u64>,
+    /// An alert, an error code, or a file of the manual.
+    #[prost(string, tag = "6")]
+    pub page: ::prost::alloc::string::String,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatusResponse {
     #[prost(bytes = "vec", tag = "1")]
@@ -2379,6 +2575,9 @@ pub struct NodeStatusResponse {
     /// One for each CA that the node trusts, also if that CA revoked nothing. Empty: a release that does not say.
     #[prost(message, repeated, tag = "50")]
     pub revocation_lists: ::prost::alloc::vec::Vec<RevocationList>,
+    /// Only on request. Absent then: a release that does not say.
+    #[prost(message, optional, tag = "51")]
+    pub health: ::core::option::Option<Health>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevocationList {

@@ -4,6 +4,7 @@
 //! Invariant: a message from a signer is decoded only if it has no more parts than a valid message can have.
 
 use crate::{APPROVE_BATCH_MAX, HOLDER_SIGNATURES_MAX, SESSION_KEYS_MAX, cosigner, v1};
+use interlock_health::{COSIGNERS_MAX, REPORT_KEYS_MAX};
 use prost::Message;
 use prost::bytes::Buf as _;
 use std::any::TypeId;
@@ -29,7 +30,13 @@ fn bounds(message: TypeId) -> &'static [Bound] {
     if message == TypeId::of::<v1::ApproveBatchRequest>() {
         &[(&[3], APPROVE_BATCH_MAX)]
     } else if message == TypeId::of::<v1::SessionRequest>() {
-        &[(&[1, 3], SESSION_KEYS_MAX), (&[2, 2], SESSION_KEYS_MAX), (&[2, 2, 20], HEARTBEAT_SIGNATURES_MAX)]
+        &[
+            (&[1, 3], SESSION_KEYS_MAX),
+            (&[2, 2], SESSION_KEYS_MAX),
+            (&[2, 2, 20], HEARTBEAT_SIGNATURES_MAX),
+            (&[2, 5, 3], REPORT_KEYS_MAX),
+            (&[2, 5, 3, 5], REPORT_KEYS_MAX * COSIGNERS_MAX),
+        ]
     } else if message == TypeId::of::<v1::ReleaseRequest>() {
         &[(&[5, 2, 3], TEZOS_APPROVALS_MAX)]
     } else if message == TypeId::of::<v1::RenewRequest>() {
@@ -143,6 +150,7 @@ mod tests {
                 keys,
                 certificate_expires_at: Some(-1),
                 key_store_token_expires_at: Some(-1),
+                report: None,
             };
             assert_eq!(refused(&v1::SessionRequest { kind: Some(Kind::Heartbeat(heartbeat)) }), expected);
 

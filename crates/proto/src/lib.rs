@@ -7,6 +7,7 @@
 mod claims;
 mod convert;
 mod counted;
+mod health;
 mod holder_signature;
 mod identity;
 mod methods;
@@ -49,6 +50,7 @@ pub use convert::{
     timestamp_from_wire, timestamp_to_wire,
 };
 pub use counted::{CountingCodec, CountingDecoder};
+pub use health::{millis, problem_to_wire, signer_report_from_wire, signer_report_to_wire};
 pub use holder_signature::{HOLDER_SIGNATURES_MAX, HolderSignature, HolderSignatures};
 pub use identity::{Identity, IdentityError, Role};
 pub use methods::methods_in;

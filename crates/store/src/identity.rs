@@ -24,6 +24,8 @@ pub const MEMBERS_MAX: usize = 64;
 const IDENTITY_BYTES_MAX: u64 = 64 * 1024;
 
 const LOCK_FILE: &str = "lock";
+/// A running node writes to this file to see whether its disk works. The content means nothing.
+pub const PROBE_FILE: &str = "probe";
 /// A new file system has this directory, for files that a repair finds.
 const REPAIR_DIRECTORY: &str = "lost+found";
 const IDENTITY_FILE: &str = "identity";
@@ -227,7 +229,7 @@ pub(crate) fn format_with(
 /// most users may not read it.
 fn may_be_node_data(disk: &dyn Disk, path: &Path, name: &str) -> bool {
     match name {
-        LOCK_FILE => false,
+        LOCK_FILE | PROBE_FILE => false,
         REPAIR_DIRECTORY => disk.list(&path.join(name)).is_ok_and(|found| !found.is_empty()),
         _ => true,
     }

@@ -58,7 +58,7 @@ tests:
         alertname: InterlockMajorityAtRisk
         exp_alerts:
           - exp_labels: { severity: critical }
-            exp_annotations: { summary: "Only 2 guard nodes run: one more failure stops all keys", runbook_url: docs/operating/alerts/InterlockMajorityAtRisk.md }
+            exp_annotations: { summary: "One more failure stops all keys. Guard nodes that work: 2", runbook_url: docs/operating/alerts/InterlockMajorityAtRisk.md }
       - eval_time: 20m
         alertname: InterlockLeaderChangesOften
         exp_alerts:
@@ -114,28 +114,28 @@ tests:
         alertname: InterlockAlarm
         exp_alerts:
           - exp_labels: { severity: critical }
-            exp_annotations: { summary: "2 keys need an operator", runbook_url: docs/operating/alerts/InterlockAlarm.md }
+            exp_annotations: { summary: "Keys that need an operator: 2", runbook_url: docs/operating/alerts/InterlockAlarm.md }
       - eval_time: 8m
         alertname: InterlockHolderInTrouble
         exp_alerts:
           - exp_labels: { severity: critical, trouble: holder_gone }
-            exp_annotations: { summary: "3 keys cannot sign: holder_gone", runbook_url: docs/operating/alerts/InterlockHolderInTrouble.md }
+            exp_annotations: { summary: "Keys that cannot sign (holder_gone): 3", runbook_url: docs/operating/alerts/InterlockHolderInTrouble.md }
       - eval_time: 8m
         alertname: InterlockNoStandby
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "4 keys have no ready standby", runbook_url: docs/operating/alerts/InterlockNoStandby.md }
+            exp_annotations: { summary: "Keys without a ready standby: 4", runbook_url: docs/operating/alerts/InterlockNoStandby.md }
       - { eval_time: 30m, alertname: InterlockAutomationPaused, exp_alerts: [] }
       - eval_time: 70m
         alertname: InterlockAutomationPaused
         exp_alerts:
           - exp_labels: { severity: warning }
-            exp_annotations: { summary: "Automatic failover is paused for 5 keys", runbook_url: docs/operating/alerts/InterlockAutomationPaused.md }
+            exp_annotations: { summary: "Keys whose automatic failover is paused: 5", runbook_url: docs/operating/alerts/InterlockAutomationPaused.md }
       - eval_time: 8m
         alertname: InterlockKeyStopped
         exp_alerts:
           - exp_labels: { severity: critical, state: frozen }
-            exp_annotations: { summary: "1 keys are frozen and do not sign", runbook_url: docs/operating/alerts/InterlockKeyStopped.md }
+            exp_annotations: { summary: "Keys that are frozen and do not sign: 1", runbook_url: docs/operating/alerts/InterlockKeyStopped.md }
       - eval_time: 40m
         alertname: InterlockHeightStands
         exp_alerts:
@@ -361,3 +361,49 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: s }
             exp_annotations: { summary: "fsync on s is slow: p99 is 199ms", runbook_url: docs/operating/alerts/InterlockSyncSlow.md }
+  - name: problems that the guard nodes report
+    interval: 15s
+    input_series:
+      - { series: 'interlock_problem{kind="node_stalled",severity="warning",about="guard node 3",instance="a"}', values: '_x20 1x20' }
+      - { series: 'interlock_problem{kind="too_few_voters",severity="warning",about="guard cluster",instance="a"}', values: '_x20 1x20' }
+      - { series: 'interlock_problem{kind="silent",severity="critical",about="key val",instance="a"}', values: '_x20 1x20' }
+      - { series: 'interlock_problem{kind="refused",severity="critical",about="key val",instance="a"}', values: '_x20 1x20' }
+      - { series: 'interlock_problem{kind="too_few_shares",severity="critical",about="key val",instance="a"}', values: '_x20 1x20' }
+      - { series: 'interlock_problem{kind="signer_unfit",severity="warning",about="signer beta",instance="a"}', values: '_x20 1x20' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: InterlockNodeStalled, exp_alerts: [] }
+      - eval_time: 5m15s
+        alertname: InterlockNodeStalled
+        exp_alerts:
+          - exp_labels: { severity: warning, about: guard node 3 }
+            exp_annotations: { summary: "guard node 3: it answers, but does not sync its log", runbook_url: docs/operating/alerts/InterlockNodeStalled.md }
+      - { eval_time: 4m, alertname: InterlockTooFewVoters, exp_alerts: [] }
+      - eval_time: 5m15s
+        alertname: InterlockTooFewVoters
+        exp_alerts:
+          - exp_labels: { severity: warning, about: guard cluster }
+            exp_annotations: { summary: "guard cluster: it has too few voters to survive a failure", runbook_url: docs/operating/alerts/InterlockTooFewVoters.md }
+      - { eval_time: 4m, alertname: InterlockKeySilent, exp_alerts: [] }
+      - eval_time: 5m15s
+        alertname: InterlockKeySilent
+        exp_alerts:
+          - exp_labels: { severity: critical, about: key val }
+            exp_annotations: { summary: "key val: no signature for many of its usual intervals", runbook_url: docs/operating/alerts/InterlockKeySilent.md }
+      - { eval_time: 4m, alertname: InterlockVotesRefused, exp_alerts: [] }
+      - eval_time: 5m15s
+        alertname: InterlockVotesRefused
+        exp_alerts:
+          - exp_labels: { severity: critical, about: key val }
+            exp_annotations: { summary: "key val: its requests are refused", runbook_url: docs/operating/alerts/InterlockVotesRefused.md }
+      - { eval_time: 4m, alertname: InterlockSharesMissing, exp_alerts: [] }
+      - eval_time: 5m15s
+        alertname: InterlockSharesMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, about: key val }
+            exp_annotations: { summary: "key val: not all of its shares answer", runbook_url: docs/operating/alerts/InterlockSharesMissing.md }
+      - { eval_time: 4m, alertname: InterlockSignerInTrouble, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: InterlockSignerInTrouble
+        exp_alerts:
+          - exp_labels: { severity: warning, about: signer beta, kind: signer_unfit }
+            exp_annotations: { summary: "signer beta: signer_unfit", runbook_url: docs/operating/alerts/InterlockSignerInTrouble.md }

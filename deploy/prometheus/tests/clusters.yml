@@ -56,7 +56,7 @@ tests:
         alertname: InterlockMajorityAtRisk
         exp_alerts:
           - exp_labels: { severity: critical, cluster: mainnet }
-            exp_annotations: { summary: "Only 2 guard nodes run: one more failure stops all keys", runbook_url: docs/operating/alerts/InterlockMajorityAtRisk.md }
+            exp_annotations: { summary: "One more failure stops all keys. Guard nodes that work: 2", runbook_url: docs/operating/alerts/InterlockMajorityAtRisk.md }
   # A node without `listen.https`: Prometheus cannot read it, but the leader hears it.
   - name: a node that only Prometheus does not reach
     interval: 15s
@@ -73,7 +73,7 @@ tests:
         alertname: InterlockMajorityAtRisk
         exp_alerts:
           - exp_labels: { severity: critical }
-            exp_annotations: { summary: "Only 2 guard nodes run: one more failure stops all keys", runbook_url: docs/operating/alerts/InterlockMajorityAtRisk.md }
+            exp_annotations: { summary: "One more failure stops all keys. Guard nodes that work: 2", runbook_url: docs/operating/alerts/InterlockMajorityAtRisk.md }
   - name: a young cluster beside an old one
     interval: 15s
     input_series:

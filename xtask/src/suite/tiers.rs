@@ -27,6 +27,7 @@ const MACHINE: usize = 6;
 /// this order, so that no long one runs alone at the end.
 const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/docs a_validator_signs_again", Tier::Full, MACHINE),
+    ("chaos/run each_lasting_fault", Tier::Full, MACHINE),
     ("testkit/plain_network ", Tier::Full, MACHINE),
     ("cli/agent systemd::each_shipped", Tier::Quick, LIGHT),
     ("cli/agent systemd::an_idle", Tier::Full, MACHINE),

@@ -30,6 +30,7 @@ const CORE: &str = "interlock-core";
 const CHAINS: &str = "interlock-chains";
 const PRIVVAL: &str = "interlock-privval";
 const DISK: &str = "interlock-disk";
+const HEALTH: &str = "interlock-health";
 const HOST: &str = "interlock-host";
 const SHARES: &str = "interlock-shares";
 const PROTO: &str = "interlock-proto";
@@ -53,7 +54,7 @@ const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 const STAND_IN: &str = "base2histogram";
 
-const ARROWS: [Arrow; 29] = [
+const ARROWS: [Arrow; 30] = [
     // Replaces an external crate, only for openraft.
     arrow(STAND_IN, &[], &[]),
     arrow(CORE, &[], &[]),
@@ -62,16 +63,17 @@ const ARROWS: [Arrow; 29] = [
     arrow(DISK, &[], &[TESTKIT]),
     arrow(HOST, &[], &[TESTKIT]),
     arrow(SHARES, &[], &[]),
-    arrow(PROTO, &[CORE], &[]),
+    arrow(HEALTH, &[CORE], &[]),
+    arrow(PROTO, &[CORE, HEALTH], &[]),
     arrow(STORE, &[CORE, DISK, HOST], &[TESTKIT]),
     arrow(HTTP, &[HOST], &[TLS]),
     arrow(TELEMETRY, &[HTTP], &[TESTKIT]),
     arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
-    arrow(NODE, &[CORE, DISK, HOST, PROTO, STORE, TELEMETRY, TLS], &[AGENT, CLIENT, TESTKIT]),
-    arrow(CLIENT, &[CORE, PROTO, TLS], &[NODE, DISK, STORE, TESTKIT]),
+    arrow(NODE, &[CORE, DISK, HEALTH, HOST, PROTO, STORE, TELEMETRY, TLS], &[AGENT, CLIENT, TESTKIT]),
+    arrow(CLIENT, &[CORE, HEALTH, PROTO, TLS], &[NODE, DISK, STORE, TESTKIT]),
     arrow(
         SIGNER,
-        &[CORE, CHAINS, PRIVVAL, DISK, HOST, HTTP, CLIENT, PROTO, TELEMETRY, SHARES, TLS],
+        &[CORE, CHAINS, PRIVVAL, DISK, HEALTH, HOST, HTTP, CLIENT, PROTO, TELEMETRY, SHARES, TLS],
         &[NODE, STORE, TOYCHAIN, TESTKIT, CHECKER],
     ),
     arrow(AGENT, &[CORE, CLIENT, PROTO], &[TESTKIT]),
@@ -86,7 +88,7 @@ const ARROWS: [Arrow; 29] = [
         CLI,
         &[
             CORE, CHAINS, DISK, PROTO, NODE, CLIENT, SIGNER, AGENT, TOYCHAIN, BENCH, CHAOS, CHECKER,
-            TELEMETRY, TLS, HTTP,
+            TELEMETRY, TLS, HTTP, HEALTH,
         ],
         &[PRIVVAL, STORE, TESTKIT],
     ),

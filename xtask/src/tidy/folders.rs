@@ -21,7 +21,7 @@ const ORDERS: [Order; 2] = [
             &["admission", "data", "leadership", "raft", "revocations", "tls"],
             &["cluster", "proposer", "restore"],
             &["failover"],
-            &["divergence", "leader_follows", "webhook"],
+            &["divergence", "health", "leader_follows", "webhook"],
             &["service"],
             &["status_page"],
             &["http"],

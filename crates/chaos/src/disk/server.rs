@@ -2,7 +2,7 @@
 //! requests fail because of an injected fault.
 
 use std::ffi::OsStr;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use fuser::{
     FileAttr, FileType, Filesystem, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
@@ -45,9 +45,15 @@ impl Server {
     }
 
     fn sync(&self, number: u64) -> Result<(), Errno> {
+        // This thread serves only this disk. While it sleeps, the whole disk is busy with the sync. It wakes up
+        // regularly, because the fault may end.
+        let began = Instant::now();
+        while let Some(left) =
+            self.control.trouble().sync_takes.checked_sub(began.elapsed()).filter(|left| !left.is_zero())
+        {
+            std::thread::sleep(left.min(Duration::from_millis(100)));
+        }
         let trouble = self.control.trouble();
-        // This thread serves only this disk. While it sleeps, the whole disk is busy with the sync.
-        std::thread::sleep(trouble.sync_takes);
         if trouble.syncs_fail || trouble.writes_fail {
             self.control.tree().fail_sync(number);
             return Err(libc::EIO);

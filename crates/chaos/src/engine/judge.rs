@@ -9,6 +9,7 @@ use super::run::{Observed, RunOptions};
 use super::taps::Tapped;
 use super::trail::NodeTrail;
 use super::{duties, history};
+use crate::health;
 use crate::load::Reply;
 use crate::outcome::{Outcome, Promise, Verdict, Violation};
 use crate::scenario::Scenario;
@@ -34,6 +35,14 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     trails(seen, &mut violations);
     ends(outcome, &mut violations);
     life(outcome, seen, &mut violations);
+    let facts = health::Facts {
+        looks: &seen.observed.looks,
+        planned: &seen.observed.planned,
+        faults: &outcome.faults,
+        keys: &outcome.keys,
+        promised_ms: u64::try_from(health::promised(&seen.scenario.load).as_millis()).unwrap_or(u64::MAX),
+    };
+    outcome.health = health::judge(&facts, &mut violations);
     evidence(outcome, seen, &mut violations);
     outcome.verdict = Verdict::of(&violations);
     outcome.violations = violations;

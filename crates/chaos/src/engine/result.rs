@@ -53,6 +53,7 @@ pub(super) fn outcome(
         rtt: RoundTrip { asked_ms: ms(scenario.cluster.rtt), measured_ms: observed.rtt.map(ms) },
         totals: totals(&keys, &observed.faults, taps, trails),
         faults: observed.faults.clone(),
+        health: Vec::new(),
         not_possible: observed.not_possible.clone(),
         unexpected_ends: [observed.supervisor.ends(), bad_ends(world)].concat(),
         leaders: observed.supervisor.leaders(),

@@ -8,9 +8,10 @@ use super::faults::strike_all;
 use super::{history, judge, life, result, taps, trail};
 use crate::error::ChaosError;
 use crate::fault::{copy, not_possible};
+use crate::health::{self, Look};
 use crate::outcome::{FaultRecord, NotPossible, Outcome, Verdict};
 use crate::scenario::Scenario;
-use crate::schedule::schedule;
+use crate::schedule::{Scheduled, schedule};
 use crate::world::{Supervisor, World};
 
 /// Number of round trips that are measured after healing.
@@ -35,7 +36,9 @@ pub struct RunOptions {
 
 /// All observations before the verdict.
 pub(super) struct Observed {
+    pub(super) planned: Vec<Scheduled>,
     pub(super) faults: Vec<FaultRecord>,
+    pub(super) looks: Vec<Look>,
     pub(super) healed: Instant,
     pub(super) life: life::Life,
     pub(super) rtt: Option<Duration>,
@@ -121,18 +124,23 @@ fn observe(
     let planned = schedule(scenario, options.seed, options.duration);
     let supervisor = Supervisor::default();
     let not_possible = not_possible(world, &planned);
-    let (faults, healed, life, rtt) = std::thread::scope(|scope| {
-        let _stop = Stop(&supervisor);
+    let (faults, looks, healed, life, rtt) = std::thread::scope(|scope| {
+        let stop = Stop(&supervisor);
         scope.spawn(|| supervisor.watch(world));
         scope.spawn(|| supervisor.follow_leader(world));
+        let watching = scope.spawn(|| health::watch(world, &supervisor));
         let faults = strike_all(world, &planned, options.duration, say);
         let healed = Instant::now();
         say("faults ended; waiting until every key signs");
         let life = life::look(world, scenario, healed);
         let rtt = world.lab.measure_tcp(world.nodes[0].host(), world.nodes[1].host(), RTT_SAMPLES);
-        (faults, healed, life, rtt.ok().map(|rtt| rtt.median()))
+        let last = health::wait_until_well(world, healed + health::promised(&scenario.load));
+        drop(stop);
+        let mut looks = watching.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        looks.push(last);
+        (faults, looks, healed, life, rtt.ok().map(|rtt| rtt.median()))
     });
-    Observed { faults, healed, life, rtt, not_possible, program, supervisor }
+    Observed { planned, faults, looks, healed, life, rtt, not_possible, program, supervisor }
 }
 
 /// Stops the supervisor at the end of its scope, which waits for it. This also works if code in the scope panics.

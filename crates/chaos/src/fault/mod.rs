@@ -2,6 +2,7 @@
 //!
 //! This module does not decide when a fault happens (`schedule`) or what its effects mean (`engine`).
 
+mod chain;
 mod clock;
 mod clone;
 mod disk;
@@ -19,6 +20,7 @@ mod target;
 use std::path::Path;
 
 use crate::error::ChaosError;
+use crate::load::Requests;
 use crate::outcome::NotPossible;
 use crate::scenario::{DiskTrouble, Fault};
 use crate::schedule::Scheduled;
@@ -90,6 +92,8 @@ pub(crate) fn strike(world: &World, scheduled: &Scheduled) -> Result<Struck, NoS
         Fault::Failover { operators, force } => operator::failover(world, *operators, *force, draw),
         Fault::TransferLeader => operator::transfer(world, draw),
         Fault::Clone { with_state } => clone::strike(world, *with_state, draw),
+        Fault::Halt => chain::strike(world, Requests::None, "all chains halt"),
+        Fault::OldRequests => chain::strike(world, Requests::Old, "validator nodes request old heights"),
         Fault::LoseGuard => lose_guard::strike(world, draw),
     }
 }

@@ -14,6 +14,7 @@ use tokio::time::timeout;
 
 use super::answers::{Answers, Open, Place, Reply};
 use super::chain::is_chance;
+use super::clock::Requests;
 use super::duties::{Duty, Network};
 use super::validator::Life;
 use crate::random::mix;
@@ -64,7 +65,7 @@ impl Life for ValidatorClient {
         loop {
             tokio::time::sleep_until(network.begin_of(slot).into()).await;
             let now = network.slot_at(Instant::now());
-            if now < slot {
+            if now < slot || network.clock.requests() == Requests::None {
                 // The clock may have been set back.
                 slot = now + 1;
                 continue;

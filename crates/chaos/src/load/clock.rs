@@ -8,6 +8,18 @@ use std::time::{Duration, Instant};
 pub(crate) struct ChainClock {
     pub(super) began: Instant,
     back: Arc<Mutex<Back>>,
+    requests: Arc<Mutex<Requests>>,
+}
+
+/// What the validators of a chain request.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Requests {
+    #[default]
+    Usual,
+    /// Nothing, as on a halted chain, or without peers.
+    None,
+    /// The first heights, like a node whose data was reset. Ethereum clients ignore this.
+    Old,
 }
 
 /// How the clock was set back.
@@ -22,7 +34,15 @@ struct Back {
 
 impl ChainClock {
     pub(super) fn begin() -> Self {
-        Self { began: Instant::now(), back: Arc::default() }
+        Self { began: Instant::now(), back: Arc::default(), requests: Arc::default() }
+    }
+
+    pub(super) fn requests(&self) -> Requests {
+        *self.requests.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_requests(&self, requests: Requests) {
+        *self.requests.lock().unwrap_or_else(PoisonError::into_inner) = requests;
     }
 
     pub(crate) fn age(&self, at: Instant) -> Duration {

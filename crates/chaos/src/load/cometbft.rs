@@ -6,11 +6,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use interlock_privval::{Address, Connection, Listener, Message, SignProposalRequest, SignVoteRequest};
+use interlock_privval::{
+    Address, Connection, Listener, Message, PingRequest, SignProposalRequest, SignVoteRequest,
+};
 use interlock_toychain::SigningKey;
 
 use super::answers::{Answers, Open, Reply};
 use super::chain::{Chain, Number, Payload, Step, is_chance};
+use super::clock::Requests;
 use super::validator::Life;
 use crate::random::mix;
 
@@ -21,6 +24,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 const LISTEN_PAUSE: Duration = Duration::from_millis(5);
 /// A block that no validator requests normally.
 const PROVOKING_FLAVOUR: u64 = 1 << 40;
+
+/// A node that was reset repeats this many heights.
+const OLD_HEIGHTS: i64 = 3;
 
 /// A validator node of one key.
 #[derive(Debug, Clone)]
@@ -72,7 +78,19 @@ impl CometbftNode {
                 continue;
             }
             asked = Some(number);
-            let step = self.chain.step(number);
+            let mut step = self.chain.step(number);
+            match self.chain.clock.requests() {
+                Requests::Usual => {}
+                Requests::Old => step.height = step.height % OLD_HEIGHTS + 1,
+                // An idle CometBFT node sends pings.
+                Requests::None => {
+                    let ping = Message::PingRequest(PingRequest {});
+                    if connection.send(ping).await.is_err() || connection.recv().await.is_err() {
+                        return;
+                    }
+                    continue;
+                }
+            }
             let flavour = self.chain.flavour(step, validator);
             let Some(is_signed) = self.ask_one(&mut connection, step, flavour).await else { return };
             let draw =

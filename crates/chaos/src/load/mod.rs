@@ -14,7 +14,7 @@ mod validator;
 pub(crate) use answers::{Answer, Answers, Reply};
 pub(crate) use chain::{Chain, ChainPlan};
 pub(crate) use client::{ClientKey, ValidatorClient};
-pub(crate) use clock::ChainClock;
+pub(crate) use clock::{ChainClock, Requests};
 pub(crate) use cometbft::CometbftNode;
 pub(crate) use duties::{FIRST_EPOCH, GENESIS_VALIDATORS_ROOT, Network, NetworkPlan};
 pub(crate) use validator::Validator;

@@ -15,7 +15,7 @@ fn verdict(verdict: Verdict) -> (&'static str, &'static str, &'static str) {
         Verdict::NotLive => (
             "not-live",
             "NOT LIVE",
-            "No safety violation was found, but a key or process did not recover in time.",
+            "No safety violation was found, but a key or process did not recover in time, or health was reported wrongly.",
         ),
         Verdict::Unproven => (
             "unproven",
@@ -55,6 +55,7 @@ pub fn page(outcome: &Outcome) -> String {
     html += &figures::latencies(outcome);
     html += &tables::keys(outcome);
     html += &tables::faults(outcome);
+    html += &tables::health(outcome);
     html += &tables::not_possible(outcome);
     html += &again(outcome);
     html += &format!("<footer>{}</footer>\n</body></html>\n", escape(&outcome.program));

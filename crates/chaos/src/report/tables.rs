@@ -113,6 +113,33 @@ pub(crate) fn faults(outcome: &Outcome) -> String {
     html
 }
 
+/// What the product said about each fault.
+pub(crate) fn health(outcome: &Outcome) -> String {
+    if outcome.health.is_empty() {
+        return String::new();
+    }
+    let mut html = String::from(
+        "<section><h2>Health</h2><p class=\"soft\">A short fault may end before it is reported.</p><div class=\"scroll\">\
+         <table><thead><tr><th class=\"n\">no.</th><th>fault</th><th class=\"n\">reported after</th><th>text shown</th>\
+         <th class=\"n\">well again after</th></tr></thead><tbody>",
+    );
+    for record in &outcome.health {
+        let fault = outcome.faults.iter().find(|fault| fault.number == record.fault);
+        let _infallible = write!(
+            html,
+            "<tr><td class=\"n\">{}</td><td class=\"wide\">{}</td><td class=\"n\">{}</td><td class=\"wide\">{}</td><td \
+             class=\"n\">{}</td></tr>",
+            record.fault,
+            escape(fault.map_or("", |fault| &fault.what)),
+            record.reported_after_ms.map_or_else(|| "not reported".to_owned(), span),
+            escape(record.text.as_deref().unwrap_or_default()),
+            record.well_after_ms.map_or_else(String::new, span)
+        );
+    }
+    html.push_str("</tbody></table></div></section>\n");
+    html
+}
+
 /// What this machine or user could not do, so that readers do not assume that it was tested.
 pub(crate) fn not_possible(outcome: &Outcome) -> String {
     if outcome.not_possible.is_empty() {

@@ -100,6 +100,10 @@ pub enum Fault {
     TransferLeader,
     /// All guard nodes are lost permanently, and operators restore a new cluster from a backup.
     LoseGuard,
+    /// The validators stay connected, but request nothing.
+    Halt,
+    /// The validator nodes request heights that were signed long ago.
+    OldRequests,
     /// A second process with a signer's certificate and key file. It has a copy of the local state, or is freshly
     /// enrolled.
     Clone {
@@ -165,7 +169,7 @@ impl Shape {
 }
 
 impl Fault {
-    pub(crate) const KINDS: [&'static str; 16] = [
+    pub(crate) const KINDS: [&'static str; 18] = [
         "kill",
         "pause",
         "partition",
@@ -182,6 +186,8 @@ impl Fault {
         "transfer-leader",
         "clone",
         "lose-guard",
+        "halt",
+        "old-requests",
     ];
 
     /// Its kind, with the name from scenario files.
@@ -204,6 +210,8 @@ impl Fault {
             Self::TransferLeader => "transfer-leader",
             Self::Clone { .. } => "clone",
             Self::LoseGuard => "lose-guard",
+            Self::Halt => "halt",
+            Self::OldRequests => "old-requests",
         }
     }
 }

@@ -277,7 +277,7 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
         "link" => &["delay", "jitter", "loss", "duplicate", "reorder", "everywhere"],
         "failover" => &["operators", "force"],
         "clone" => &["with_state"],
-        "rolling-restart" | "members" | "transfer-leader" | "lose-guard" => &[],
+        "rolling-restart" | "members" | "transfer-leader" | "lose-guard" | "halt" | "old-requests" => &[],
         _ => return Err(unknown(place, "kind of fault", kind, &Fault::KINDS)),
     };
     let given = [
@@ -314,6 +314,8 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
         },
         "transfer-leader" => Fault::TransferLeader,
         "lose-guard" => Fault::LoseGuard,
+        "halt" => Fault::Halt,
+        "old-requests" => Fault::OldRequests,
         _ => Fault::Clone { with_state: file.with_state.unwrap_or(false) },
     })
 }
@@ -345,7 +347,7 @@ fn shape(place: &str, file: &FaultOfFile) -> Result<Shape, ScenarioError> {
 
 fn slow(place: &str, file: &FaultOfFile) -> Result<Duration, ScenarioError> {
     let delay = file.delay.unwrap_or(Span(Duration::from_millis(100)));
-    time(&format!("{place}: delay"), delay, 1..=10_000)
+    time(&format!("{place}: delay"), delay, 1..=600_000)
 }
 
 fn link(place: &str, file: &FaultOfFile) -> Result<LinkTrouble, ScenarioError> {

@@ -31,6 +31,7 @@ pub const PRESETS: &[Preset] = presets![
     "reserve-ahead",
     "ethereum",
     "restore",
+    "health",
     "everything",
 ];
 

@@ -17,6 +17,7 @@ pub(crate) enum Role {
     /// A host for a clone, by index.
     CloneHost(usize),
     Members,
+    Chains,
 }
 
 /// What is taken.

@@ -24,7 +24,7 @@ use std::time::{Duration, Instant};
 use interlock_testkit::lab::{Lab, LineSettings};
 
 use crate::error::ChaosError;
-use crate::load::{Answers, Chain, Validator};
+use crate::load::{Answers, Chain, ChainClock, Validator};
 use crate::scenario::Scenario;
 
 pub(crate) use claims::{Claim, Role};
@@ -167,7 +167,7 @@ impl World {
             Role::Node(index) => self.nodes.get(index),
             Role::Signer(index) => self.signers.get(index),
             Role::EthereumSigner(index) => self.ethereum.signers.get(index),
-            Role::Validator(_) | Role::CloneHost(_) | Role::Members => None,
+            Role::Validator(_) | Role::CloneHost(_) | Role::Members | Role::Chains => None,
         }
     }
 
@@ -193,6 +193,11 @@ impl World {
 
     pub(crate) fn signer_names(&self) -> impl Iterator<Item = &'static str> {
         SIGNER_NAMES.into_iter().take(self.plan.signers)
+    }
+
+    /// The clocks of all chains, including that of Ethereum.
+    pub(crate) fn clocks(&self) -> impl Iterator<Item = &ChainClock> {
+        self.chains.iter().map(|chain| &chain.clock).chain([&self.ethereum.network.clock])
     }
 
     pub(crate) fn height_at(&self, key: &GuardedKey, at: Instant) -> i64 {

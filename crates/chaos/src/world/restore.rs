@@ -119,7 +119,7 @@ impl World {
 
     /// Makes the validators repeat all requests since this time with other blocks, as soon as the signers answer.
     pub(crate) fn ask_again(&self, since: Instant) -> Result<(), ChaosError> {
-        let clocks = self.chains.iter().map(|chain| &chain.clock).chain([&self.ethereum.network.clock]);
+        let clocks = self.clocks();
         let clocks: Vec<(&ChainClock, Duration)> = clocks.map(|clock| (clock, clock.age(since))).collect();
         let branch = self.successors().len() as u64;
         let set_back = || clocks.iter().for_each(|(clock, age)| clock.set_back(*age, branch));

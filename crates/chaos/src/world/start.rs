@@ -84,10 +84,14 @@ pub(super) fn start(
     Ok(world)
 }
 
+/// The port of the status page, on the loopback of each host.
+const HTTP_PORT: u16 = 7402;
+
 fn members(lab: &Lab, count: usize) -> Result<Vec<Member>, ChaosError> {
     let member = |index: usize| {
         let address = lab.host(&node_host(index))?.address();
-        Ok(Member::on_host(index as u64 + 1, address))
+        let http = Some((std::net::Ipv4Addr::LOCALHOST, HTTP_PORT).into());
+        Ok(Member { http, ..Member::on_host(index as u64 + 1, address) })
     };
     (0..count).map(member).collect()
 }

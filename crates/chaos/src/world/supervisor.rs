@@ -35,7 +35,7 @@ impl Supervisor {
     /// Watches all processes until [`Supervisor::stop`].
     pub(crate) fn watch(&self, world: &World) {
         let mut waiting: Vec<(usize, Instant)> = Vec::new();
-        while !self.is_over.load(Ordering::Acquire) {
+        while !self.is_over() {
             for (index, station) in world.stations().enumerate() {
                 match station.take_end() {
                     Ok(None) => {}
@@ -66,7 +66,7 @@ impl Supervisor {
     /// Queries the leader repeatedly until [`Supervisor::stop`].
     pub(crate) fn follow_leader(&self, world: &World) {
         let mut next = Instant::now();
-        while !self.is_over.load(Ordering::Acquire) {
+        while !self.is_over() {
             if Instant::now() < next {
                 std::thread::sleep(LOOK_EVERY);
                 continue;
@@ -78,6 +78,10 @@ impl Supervisor {
                 self.led(leader as u64 + 1, asked_ms, world.now_ms());
             }
         }
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
+        self.is_over.load(Ordering::Acquire)
     }
 
     pub(crate) fn stop(&self) {

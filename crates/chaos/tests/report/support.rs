@@ -4,8 +4,8 @@
 #![allow(dead_code)]
 
 use interlock_chaos::{
-    Duties, FaultRecord, Gap, KeyOutcome, LeaderSpan, LeaseSpan, NotPossible, Outcome, ProcessEnd, Promise,
-    RoundTrip, SignaturePoint, Totals, Verdict, Violation, WorldSize,
+    Duties, FaultRecord, Gap, HealthRecord, KeyOutcome, LeaderSpan, LeaseSpan, NotPossible, Outcome,
+    ProcessEnd, Promise, RoundTrip, SignaturePoint, Totals, Verdict, Violation, WorldSize,
 };
 
 const END_MS: u64 = 90_000;
@@ -123,6 +123,7 @@ pub(crate) fn good() -> Outcome {
             faults: vec![("kill".to_owned(), 2), ("partition".to_owned(), 2)],
         },
         faults,
+        health: vec![HealthRecord { fault: 1, reported_after_ms: Some(5_200), text: Some("guard node 1: it does not answer".to_owned()), well_after_ms: Some(900) }],
         not_possible: vec![NotPossible {
             kind: "clock".to_owned(),
             reason: "the wall clock belongs to the whole machine; nothing but a virtual machine of its own has one".to_owned(),

@@ -34,6 +34,17 @@ fn no_promise_breaks_under_faults_of_ethereum_signers() {
     });
 }
 
+/// The run itself checks the reports. This test also checks that every fault happened.
+#[test]
+#[ignore = "needs 11 minutes"]
+fn each_lasting_fault_is_named_in_time() {
+    in_own_namespaces(|| {
+        let outcome = good_run("health", 645, 1);
+        let reported = outcome.health.iter().filter(|record| record.reported_after_ms.is_some()).count();
+        assert!(reported == outcome.faults.len() || !outcome.not_possible.is_empty(), "{:?}", outcome.health);
+    });
+}
+
 /// Runs the calling test again, as the only one of a new process.
 fn in_own_namespaces(test: impl FnOnce()) {
     if !interlock_testkit::software::has_or_skip(&["ip"]) {
@@ -59,7 +70,10 @@ fn slow_down(scenario: &mut Scenario) {
 
 fn good_run(name: &str, seconds: u64, seed: u64) -> Outcome {
     let mut scenario = preset(name).unwrap().scenario();
-    slow_down(&mut scenario);
+    // With longer heights, the promised time would be longer than the faults of `health`.
+    if name != "health" {
+        slow_down(&mut scenario);
+    }
     let program = std::path::absolute(interlock()).unwrap();
     // Bug: every run failed if the directory of the report was a relative path.
     std::env::set_current_dir(env!("CARGO_TARGET_TMPDIR")).unwrap();

@@ -1,5 +1,6 @@
 //! One line of the doctor, and the page that explains it.
 
+use crate::cluster::status::problems::Problem;
 use crate::error::CliError;
 use crate::explain::shown_by;
 use interlock_signer::Severity;
@@ -75,6 +76,13 @@ impl Finding {
         error: &CliError,
     ) -> Self {
         Self::good(part, check, about, error).wrong(&error.hint(), &error.code().to_string())
+    }
+
+    /// A problem of the cluster, as `interlock status` shows it.
+    pub(super) fn of_problem(part: &'static str, found: Problem) -> Self {
+        let result = if found.is_critical() { WRONG } else { WARNING };
+        let (fix, page) = ("follow its page".to_owned(), Some(found.page));
+        Self { result, part, check: "health", about: found.about, message: found.problem, fix, page }
     }
 
     /// A finding of the signer's own doctor.

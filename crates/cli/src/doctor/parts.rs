@@ -3,7 +3,7 @@
 use super::DoctorArgs;
 use super::finding::Finding;
 use super::machine::{Part, Process};
-use crate::cluster::status::confirmed_summary;
+use crate::cluster::status;
 use crate::config::ConfigFile;
 use crate::config::location::ConfigKind;
 use crate::error::CliError;
@@ -169,11 +169,18 @@ async fn check_operator(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
     let mut findings = vec![Finding::good(OPERATOR, CONFIGURATION, &about, summary)];
     findings.extend(expiries(OPERATOR, &config.tls));
     if !args.offline {
-        let asked = async { confirmed_summary(&operator::connect(&named)?).await };
-        findings.push(match asked.await {
-            Ok(summary) => Finding::good(OPERATOR, GUARD, about, summary),
-            Err(error) => Finding::error(OPERATOR, GUARD, about, &error),
-        });
+        let asked = async {
+            let cluster = status::ask(&operator::connect(&named)?, Duration::ZERO, true).await?;
+            cluster.confirm().map(|()| cluster)
+        };
+        match asked.await {
+            Ok(cluster) => {
+                findings.push(Finding::good(OPERATOR, GUARD, about, cluster.summary()));
+                findings
+                    .extend(cluster.problems.into_iter().map(|found| Finding::of_problem(OPERATOR, found)));
+            }
+            Err(error) => findings.push(Finding::error(OPERATOR, GUARD, about, &error)),
+        }
     }
     findings
 }
@@ -221,7 +228,7 @@ async fn check_process(
         findings.push(match check_health(address).await {
             Ok(()) => Finding::good(part, HEALTH, address, "ready"),
             Err(problem) => {
-                let fix = "see the log of the service, and `interlock cluster status`";
+                let fix = "see the log of the service, and `interlock status`";
                 Finding::good(part, HEALTH, address, problem).wrong(fix, "docs/operating/on-call.md")
             }
         });
@@ -247,11 +254,10 @@ async fn check_health(address: SocketAddr) -> Result<(), String> {
     let client =
         target.and_then(|target| Client::new(target, &settings)).map_err(|error| error.to_string())?;
     let answer = client.send(Request::get("/readyz")).await.map_err(|error| error.to_string())?;
-    if answer.status == StatusCode::OK {
-        return Ok(());
-    }
     let text = answer.body.map(|body| String::from_utf8_lossy(&body).trim().replace('\n', "; "));
-    Err(text.unwrap_or_else(|_| answer.status.to_string()))
+    let text = text.unwrap_or_else(|_| answer.status.to_string());
+    // A process is ready although some of its keys cannot sign. The answer marks their checks.
+    if answer.status == StatusCode::OK && !text.contains("[!]") { Ok(()) } else { Err(text) }
 }
 
 #[cfg(test)]
@@ -278,6 +284,7 @@ mod tests {
         for (answer, expected) in [
             ("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", "good"),
             ("HTTP/1.1 503 Service Unavailable\r\nContent-Length: 9\r\n\r\nno leader", "WRONG"),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n[!] disk:", "WRONG"),
             ("", "WRONG"),
         ] {
             let server = Server::start(|_| answer.to_owned());

@@ -2,19 +2,18 @@
 //!
 //! It sees what the guard cluster sees. `interlock doctor` checks the files and processes of a machine.
 
-mod problems;
-
 use crate::cluster::status::keys::KeyStatus;
+use crate::cluster::status::problems::{self, Problem, age};
 use crate::cluster::status::{self, ClusterView};
 use crate::config::ConfigFile;
 use crate::config::location::ConfigKind;
 use crate::error::CliError;
+use crate::key::view::ActivityView;
 use crate::operator::{self, OperatorArgs};
 use crate::output::{self, OutputFormat, table};
 use clap::Args;
 use interlock_proto::Role;
 use interlock_signer::SignerConfig;
-use problems::Problem;
 use serde::Serialize;
 use std::path::Path;
 use std::time::Duration;
@@ -51,6 +50,10 @@ struct StatusView {
     keys: Option<Vec<KeyView>>,
     /// There are more keys than could be read in a second.
     more_keys: bool,
+    /// How many more voters may fail. Null: the leader does not say.
+    failures_survivable: Option<u32>,
+    /// Keys that nothing stops, but that have not signed lately. Null: the leader does not say.
+    idle_keys: Option<u64>,
     /// Null: no signer is configured on this machine.
     signer: Option<SignerView>,
     problems: Vec<Problem>,
@@ -74,6 +77,7 @@ struct KeyView {
     standbys: Vec<String>,
     /// As `height/round/step`, or in the form of the protocol.
     last_signature: String,
+    activity: Option<ActivityView>,
     #[serde(skip)]
     cells: [String; 2],
 }
@@ -91,7 +95,12 @@ struct SignerView {
 pub(crate) async fn run(args: &StatusArgs) -> Result<(), CliError> {
     let path = ConfigKind::Operator.path(args.operator.config.as_deref())?;
     let signer = signer_beside(&path)?;
-    let cluster = status::ask(&operator::connect(&args.operator)?, WAIT).await?;
+    let cluster = status::ask(&operator::connect(&args.operator)?, WAIT, true).await?;
+    if cluster.keys.is_some() && cluster.idle_keys.is_none() {
+        output::note(
+            "signatures and refusals are not judged: the leader runs an older release, or does not answer",
+        );
+    }
     let view = StatusView::of(&cluster, signer);
     output::show(args.output, &view, draw)?;
     cluster.confirm()?;
@@ -138,6 +147,8 @@ impl StatusView {
                 .collect(),
             keys: keys.map(|keys| keys.iter().map(|key| KeyView::of(key, cluster)).collect()),
             more_keys: cluster.more_keys,
+            failures_survivable: cluster.failures_survivable,
+            idle_keys: cluster.idle_keys,
             signer,
             problems,
             summary: cluster.summary(),
@@ -147,25 +158,42 @@ impl StatusView {
 
 impl KeyView {
     fn of(KeyStatus { key, standbys }: &KeyStatus, cluster: &ClusterView) -> Self {
+        // An older leader reports signatures only with each signer.
         let holder = cluster.signers.iter().find(|signer| Some(&signer.signer) == key.holder.as_ref());
-        let signed =
-            holder.and_then(|signer| signer.keys.iter().find(|served| served.key_id == key.key_id)?.signed);
+        let of_older = holder.filter(|_| key.activity.is_none()).map(|signer| &signer.keys);
+        let signed = of_older.and_then(|keys| keys.iter().find(|served| served.key_id == key.key_id)?.signed);
         Self {
             key_name: key.name.clone(),
             key_id: key.key_id.clone(),
             state: key.state.clone(),
             holder_signer: key.holder.clone(),
             standbys: standbys.clone(),
-            // A new holder has signed nothing yet. Then the approval of its predecessor is the newest.
-            last_signature: signed.map_or_else(|| key.approved_text(), |position| position.to_string()),
+            last_signature: signed.map_or_else(|| key.signed_text(), |position| position.to_string()),
+            activity: key.activity.clone(),
             cells: [key.state_short(), key.holder_text()],
         }
+    }
+
+    fn row(&self) -> [String; 5] {
+        let [mut state, holder] = self.cells.clone();
+        let mut signature = self.last_signature.clone();
+        if let Some(activity) = &self.activity {
+            state.extend(activity.idle.then_some(", idle"));
+            state.extend(activity.shares_text().map(|shares| format!(", {shares}")));
+            signature.extend(activity.signed_ms_ago.map(|ms| format!(", {} ago", age(ms))));
+        }
+        let standbys = if self.standbys.is_empty() { "none".to_owned() } else { self.standbys.join(", ") };
+        [self.key_name.clone(), state, holder, standbys, signature]
     }
 }
 
 fn draw(view: &StatusView) -> String {
     let mut text = match view.problems.len() {
-        0 => "All is well.\n\n".to_owned(),
+        0 => match view.idle_keys.unwrap_or(0) {
+            0 => "All is well.\n\n".to_owned(),
+            1 => "All is well, but 1 key is idle.\n\n".to_owned(),
+            idle => format!("All is well, but {idle} keys are idle.\n\n"),
+        },
         1 => "There is 1 problem.\n\n".to_owned(),
         count => format!("There are {count} problems.\n\n"),
     };
@@ -180,21 +208,13 @@ fn draw(view: &StatusView) -> String {
         text += &format!("signer {signer} on this machine: {state}\n");
     }
     if let Some(keys) = view.keys.as_ref().filter(|keys| !keys.is_empty()) {
-        let row = |key: &KeyView| {
-            let [state, holder] = key.cells.clone();
-            let standbys = if key.standbys.is_empty() { "none".to_owned() } else { key.standbys.join(", ") };
-            [key.key_name.clone(), state, holder, standbys, key.last_signature.clone()]
-        };
         let head = ["KEY NAME", "STATE", "HOLDER", "READY STANDBYS", "LAST SIGNATURE"];
-        text += &format!("\n{}", table(head, keys.iter().take(ROWS_MAX).map(row)));
+        text += &format!("\n{}", table(head, keys.iter().take(ROWS_MAX).map(KeyView::row)));
         if keys.len() > ROWS_MAX || view.more_keys {
             text += "there are more keys: run `interlock key list`\n";
         }
     }
-    for Problem { about, problem, page } in &view.problems {
-        text += &format!("\n{about}: {problem}\n    {page}\n");
-    }
-    text
+    text + &problems::draw(&view.problems)
 }
 
 #[cfg(test)]

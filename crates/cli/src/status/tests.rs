@@ -56,7 +56,10 @@ fn cluster(nodes: Vec<NodeReport>, troubles: &[(&str, &str)]) -> ClusterView {
             holder: Some(v1::Holder { signer: "alpha".into(), incarnation: vec![3; 16] }),
             epoch: 4,
         }),
-        condition: Some(v1::KeyCondition { troubles: troubles.iter().map(trouble).collect() }),
+        condition: Some(v1::KeyCondition {
+            troubles: troubles.iter().map(trouble).collect(),
+            activity: None,
+        }),
         ..v1::Key::default()
     };
     view.keys = Some(vec![KeyStatus::of(&key, &view.signers).unwrap()]);
@@ -86,7 +89,6 @@ fn a_lost_machine_is_reported_with_pages() {
     for report in &mut nodes[..2] {
         let answer = report.status.as_mut().unwrap();
         answer.signers.truncate(2);
-        answer.signers[1].keys[0].node_connected = false;
         let lost = v1::DisconnectedSigner { signer: "gamma".into(), ..Default::default() };
         answer.disconnected_signers = vec![lost];
     }
@@ -94,12 +96,11 @@ fn a_lost_machine_is_reported_with_pages() {
     let expected = [
         "guard node 3: interlock explain InterlockNodeDown",
         "key val: interlock explain InterlockNoStandby",
-        "signer beta: interlock explain InterlockSignerWithoutNode",
         "signer gamma: interlock explain InterlockSignerWithoutGuard",
     ];
     assert_eq!(pages(&lost, Some("gamma")), expected);
     let text = draw(&StatusView::of(&lost, Some("gamma".to_owned())));
-    assert!(text.starts_with("There are 4 problems.\n"), "{text}");
+    assert!(text.starts_with("There are 3 problems.\n"), "{text}");
     assert!(text.contains("\nsigner gamma on this machine: not connected\n"), "{text}");
 }
 
@@ -131,10 +132,6 @@ fn changed(change: impl FnOnce(&mut v1::NodeStatusResponse)) -> ClusterView {
 
 #[test]
 fn each_fault_of_a_node_or_a_signer_is_a_problem_on_its_own() {
-    fn second_key(leader: &mut v1::NodeStatusResponse, fit: bool, node_connected: bool) {
-        let key = v1::KeyHealth { key_id: vec![2; 32], fit, node_connected, ..Default::default() };
-        leader.signers[2].keys.push(key);
-    }
     let check = |change: fn(&mut v1::NodeStatusResponse), about: &str, page: &str| {
         let found = pages(&changed(change), None);
         assert!(
@@ -151,9 +148,34 @@ fn each_fault_of_a_node_or_a_signer_is_a_problem_on_its_own() {
         "InterlockCertificateExpires",
     );
     check(|leader| leader.signers[2].certificate_expires_at = Some(5), gamma, "InterlockCertificateExpires");
-    check(|leader| leader.signers[2].problems.push("another cluster".into()), gamma, "on-call.md");
-    check(|leader| second_key(leader, false, true), gamma, "InterlockHolderInTrouble");
-    check(|leader| second_key(leader, true, false), gamma, "InterlockSignerWithoutNode");
+    check(
+        |leader| leader.signers[2].problems.push("another cluster".into()),
+        gamma,
+        "InterlockSignerInTrouble",
+    );
+}
+
+#[test]
+fn the_leader_judges_the_cluster_and_each_node_itself() {
+    let says = |node_id, about: &[&str]| {
+        let problem = |about: &&str| v1::Problem {
+            kind: "node_stalled".into(),
+            about: (*about).into(),
+            page: "InterlockNodeStalled".into(),
+            ..v1::Problem::default()
+        };
+        let mut report = node(node_id);
+        let health = v1::Health { problems: about.iter().map(problem).collect(), ..Default::default() };
+        report.status.as_mut().unwrap().health = Some(health);
+        report
+    };
+    let nodes = vec![
+        says(1, &["guard node 2"]),
+        says(2, &["guard node 1", "guard node 2"]),
+        says(3, &["guard node 3"]),
+    ];
+    let expected = [2, 3].map(|id| format!("guard node {id}: interlock explain InterlockNodeStalled"));
+    assert_eq!(pages(&cluster(nodes, &[]), None), expected);
 }
 
 #[test]
@@ -161,14 +183,18 @@ fn every_trouble_of_a_key_is_a_problem_with_its_own_page() {
     let expected = [
         ("frozen", "interlock explain InterlockKeyStopped"),
         ("quarantined", "interlock explain InterlockKeyStopped"),
-        ("paused", "interlock explain InterlockAutomationPaused"),
         ("future_watermark", "docs/operating/on-call.md"),
         ("holder_gone", "interlock explain InterlockHolderInTrouble"),
+        ("paused", "interlock explain InterlockAutomationPaused"),
     ];
     let mut view = cluster(vec![node(1), node(2), node(3)], &expected.map(|(kind, _)| (kind, kind)));
     assert_eq!(pages(&view, None), expected.map(|(_, page)| format!("key val: {page}")));
     view.keys.as_mut().unwrap()[0].key.troubles = None;
-    assert_eq!(pages(&view, None), ["key val: docs/operating/upgrading.md"], "an older node reports nothing");
+    assert_eq!(
+        pages(&view, None),
+        ["guard cluster: docs/operating/upgrading.md"],
+        "an older node reports nothing"
+    );
 }
 
 #[test]

@@ -1,5 +1,5 @@
 // The keys, a page at a time. Many that stand alike come as groups.
-import { ago, chip, el, fill, known, lasting, plain, table } from "./dom.js";
+import { chip, el, fill, known, lasting, plain, table } from "./dom.js";
 
 const at = (id) => document.getElementById(id);
 const HEARD = { now: "well", silent: "critical", closed: "critical", never: "unknown" };
@@ -28,7 +28,7 @@ export function listenToFilter(askAgain) {
   });
 }
 
-export function showKeys(found, nowMs, askAgain) {
+export function showKeys(found, askAgain) {
   if (found.groups.length > 0) {
     showGroups(found.groups, askAgain);
     showPages(found, askAgain);
@@ -41,7 +41,7 @@ export function showKeys(found, nowMs, askAgain) {
     ["Other signers", standbys, ""],
     ["Height", height, "number"],
     ["Lease epoch", (key) => plain(key.epoch), "number"],
-    ["Last approval", (key) => known(ago(key.approved_at_ms, nowMs)), "number"],
+    ["Last signature", (key) => known(key.signed_ms_ago, (ms) => `${lasting(ms)} ago`), "number"],
   ];
   const gone = wanted.group === "" ? "no matching key" : "the keys of this group have changed and are in other groups";
   const nothing = found.total === 0 ? "this cluster has no keys" : gone;
@@ -83,7 +83,11 @@ function button(text, act) {
 }
 
 function state(key) {
-  if (key.severity === "well") return chip(key.state.startsWith("retired") ? "unknown" : "well", key.state);
+  if (key.severity === "well") {
+    const shares = key.shares ? el("span", "line small soft", `${key.shares[0]} of ${key.shares[1]} shares answer`) : null;
+    const isResting = key.idle || key.state.startsWith("retired");
+    return el("span", "", chip(isResting ? "unknown" : "well", key.idle ? "idle" : key.state), shares);
+  }
   const lines = key.troubles.map((trouble) => el("span", "line", chip(key.severity, trouble)));
   if (key.state !== "active") lines.push(el("span", "line small", key.state));
   return el("span", "", ...lines);
@@ -99,7 +103,7 @@ function holder(key) {
 }
 
 function standbys(key) {
-  const others = key.signers.filter((signer) => key.holder === null || !key.holder.name.startsWith(`${signer.name}/`));
+  const others = key.signers;
   if (others.length === 0) return el("span", "soft", "none registered");
   return el("span", "", ...others.map((signer) => el("span", "line", signer.name, " ", signer.ready ? chip("well", "ready") : chip("unknown", "not ready"))));
 }

@@ -41,7 +41,7 @@ async function look() {
     const keys = await ask(keysPath());
     if (keys.page > 0 && keys.page >= keys.pages) wanted.page = Math.max(0, keys.pages - 1);
     showOverview(overview);
-    showKeys(keys, overview.node.now_ms, look);
+    showKeys(keys, look);
     at("token").hidden = true;
     at("all").hidden = false;
     answeredAt = Date.now();

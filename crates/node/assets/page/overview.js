@@ -25,14 +25,23 @@ export function showOverview(seen) {
   showFoot(seen);
 }
 
+function concernLine({ severity, about, text, lasted_ms: lasted, page }) {
+  const since = lasted >= 1000 ? `for ${lasting(lasted)}; ` : "";
+  const help = page.startsWith("docs/") ? page : `interlock explain ${page}`;
+  return el("li", "", chip(severity, WORDS[severity]), el("b", "", about), `: ${text}`, el("span", "line small soft", since, "see ", el("code", "", help)));
+}
+
 function showVerdict({ severity, concerns, more_concerns: more, keys, cluster }) {
   const place = at("verdict");
   place.className = severity;
-  place.querySelector("h2").textContent = VERDICTS[severity];
-  const lines = concerns.map(({ severity: how, text }) => el("li", "", chip(how, WORDS[how]), text));
+  const isIdle = severity === "well" && keys.idle > 0;
+  place.querySelector("h2").textContent = isIdle ? "No problems, but some keys are idle" : VERDICTS[severity];
+  const lines = concerns.map(concernLine);
   if (more > 0) lines.push(el("li", "", `and ${plain(more)} more`));
   if (severity === "well") {
-    lines.push(el("li", "", `Node ${cluster.leader} is the leader. ${plain(keys.states.active)} of ${plain(keys.total)} keys are active, each with a connected holder.`));
+    const idle = keys.idle === 0 ? "" : `, and ${plain(keys.idle)} of them idle`;
+    const reserve = `${plain(cluster.failures_survivable)} more of its voters may fail`;
+    lines.push(el("li", "", `${plain(keys.states.active)} of ${plain(keys.total)} keys are active${idle}. Node ${cluster.leader} leads the cluster; ${reserve}.`));
   }
   fill(place.querySelector("ul"), ...lines);
   document.title = severity === "well" ? "Interlock" : `${VERDICTS[severity]}: Interlock`;
@@ -72,9 +81,13 @@ function gapOf(move, nowMs) {
   return { severity: move.by_itself ? "warning" : "", node: null };
 }
 
+function problemChip({ severity, text }) {
+  return chip(severity, text);
+}
+
 function showMembers({ members, cluster, node }) {
   const state = (member) => {
-    if (!member.answers) return chip("critical", "does not answer");
+    if (member.problem) return problemChip(member.problem);
     if (member.leads) return chip("well", "leader");
     return chip("well", member.this_node ? "this node" : "answers");
   };
@@ -104,10 +117,7 @@ function ends(seconds) {
 function showSigners({ signers, more_signers: more }) {
   const state = (signer) => {
     if (signer.closed) return chip("critical", "disconnected");
-    if (signer.unfit) return chip("critical", `not healthy for ${plain(signer.unfit)} of its keys`);
-    if (signer.without_node) return chip("critical", `no validator node for ${plain(signer.without_node)} of its keys`);
-    if (signer.catching_up) return chip("warning", `catching up for ${plain(signer.catching_up)} of its keys`);
-    return chip("well", "healthy");
+    return signer.problem ? problemChip(signer.problem) : chip("well", "connected");
   };
   const columns = [
     ["Signer", (signer) => signer.name, ""],

@@ -5,6 +5,7 @@ use crate::failover::{AlarmKind, Alarms, Findings, HeardAlarm};
 use crate::metrics::Metrics;
 use crate::raft::{Lane, Lanes, Peers};
 use interlock_core::AuditChain;
+use interlock_health::one_line;
 use interlock_proto::{key_id, raft as proto};
 use interlock_store::{GuardNode, StoredMembership, codec};
 use std::sync::Arc;
@@ -62,7 +63,7 @@ impl ChainAsker {
         let asked_at = Instant::now();
         let answer = client.compare_chain(request).await;
         let answer = answer.map(Response::into_inner).inspect_err(|status| self.peers.obey_answer(status))?;
-        self.metrics.round_trip(target, asked_at.elapsed());
+        self.metrics.round_trip(target, asked_at.elapsed(), answer.disk_error.as_deref().map(one_line));
         self.peers.hear(target, answer.presence.as_ref())?;
         self.findings.alarms.hear_answer(&answer);
         let chain = answer.chain.as_deref().map(codec::decode_chain).transpose();

@@ -48,7 +48,7 @@ impl AlarmNews {
             self.reported.clear();
         }
         let (mut now, mut news) = (BTreeMap::new(), Vec::new());
-        let (alarms, _) = raised.list();
+        let (alarms, _) = raised.list_with_warnings();
         for (key, kind, alarm) in alarms.into_iter().filter(|(key, ..)| only.is_none_or(|only| only == *key))
         {
             let Alarm { name, text, since, raised_at_ms, inherited } = alarm;

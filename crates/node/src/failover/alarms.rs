@@ -2,14 +2,17 @@
 
 use crate::wall_clock::unix_ms;
 use interlock_core::{KeyId, KeyName};
-use std::collections::{BTreeMap, VecDeque};
+use interlock_health::{Delivery, Kind};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// Most alarms at the same time. Further ones are only counted, because an operator with that many reads the log.
 const ALARMS_MAX: usize = 1000;
 /// Number of ended alarms that are kept.
 const ENDED_MAX: usize = 200;
+/// How long a new leader needs to find the problems of the previous one.
+const TIME_TO_FIND: Duration = Duration::from_secs(15);
 
 /// The kind of an alarm. A key has at most one alarm of each kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -22,22 +25,24 @@ pub(crate) enum AlarmKind {
     AutomationPaused,
     /// Two processes of one signer serve a key at the same time.
     SignerTwice,
-    /// The chain goes on, but the key signs nothing.
-    NotVoting,
+    /// A problem that the health of the cluster has. The failure detector does not raise or end it.
+    Problem(Kind),
 }
 
 impl AlarmKind {
-    pub(crate) const ALL: [Self; 5] = [
-        Self::NoCandidate,
-        Self::SignedUnapproved,
-        Self::AutomationPaused,
-        Self::SignerTwice,
-        Self::NotVoting,
-    ];
+    /// The alarms of the failure detector.
+    pub(crate) const ALL: [Self; 4] =
+        [Self::NoCandidate, Self::SignedUnapproved, Self::AutomationPaused, Self::SignerTwice];
+
+    /// A warning is about the whole cluster, and goes only to the webhook.
+    pub(crate) fn is_warning(self) -> bool {
+        matches!(self, Self::Problem(kind) if kind.delivery() == Delivery::Warning)
+    }
 
     /// The kind with this label. `None`: only a later release knows it.
     pub(crate) fn from_label(label: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.label() == label)
+        let of_detector = Self::ALL.into_iter().find(|kind| kind.label() == label);
+        of_detector.or_else(|| Kind::from_label(label).map(Self::Problem))
     }
 
     /// The name in APIs and metrics.
@@ -47,7 +52,7 @@ impl AlarmKind {
             Self::SignedUnapproved => "signed_unapproved",
             Self::AutomationPaused => "automation_paused",
             Self::SignerTwice => "signer_twice",
-            Self::NotVoting => "not_voting",
+            Self::Problem(kind) => kind.label(),
         }
     }
 }
@@ -64,6 +69,15 @@ pub(crate) struct Alarm {
     pub(crate) raised_at_ms: Option<u64>,
     /// The previous leader raised it, and this leader has not found the same problem yet.
     pub(crate) inherited: bool,
+}
+
+/// A present problem that can be an alarm.
+#[derive(Debug, Clone)]
+pub(crate) struct FoundProblem {
+    pub(crate) name: KeyName,
+    pub(crate) text: String,
+    /// It has lasted long enough. Otherwise it only keeps an inherited alarm.
+    pub(crate) is_due: bool,
 }
 
 /// An alarm of the leader, as the other nodes know it.
@@ -97,6 +111,36 @@ struct Inner {
     heard: Vec<HeardAlarm>,
 }
 
+impl Inner {
+    fn raise(&mut self, id: (KeyId, AlarmKind), name: &KeyName, text: String, now: Instant) -> bool {
+        if let Some(known) = self.alarms.get_mut(&id) {
+            let news = known.text != text || known.inherited;
+            (known.text, known.inherited) = (text, false);
+            return news;
+        }
+        if self.alarms.len() >= ALARMS_MAX {
+            self.not_kept += 1;
+            return false;
+        }
+        let (name, raised_at_ms) = (name.clone(), unix_ms());
+        self.alarms.insert(id, Alarm { name, text, since: now, raised_at_ms, inherited: false });
+        true
+    }
+
+    fn clear(&mut self, (key, kind): (KeyId, AlarmKind)) {
+        let Some(alarm) = self.alarms.remove(&(key, kind)).filter(|_| !kind.is_warning()) else { return };
+        if self.ended.len() >= ENDED_MAX {
+            self.ended.pop_front();
+        }
+        self.ended.push_back(Ended { key, kind, alarm, ended_at_ms: unix_ms() });
+    }
+}
+
+/// The name in a warning, in place of the name of a key.
+pub(crate) fn cluster_name() -> KeyName {
+    KeyName::parse("cluster").expect("a valid name")
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Alarms {
     inner: Mutex<Inner>,
@@ -117,20 +161,47 @@ impl Alarms {
         text: String,
         now: Instant,
     ) -> bool {
+        self.inner().raise((key, kind), name, text, now)
+    }
+
+    /// Makes the alarms about problems equal to `found`. Returns those that are new, or have a new text.
+    pub(crate) fn set_problems(
+        &self,
+        found: BTreeMap<(KeyId, Kind), FoundProblem>,
+        now: Instant,
+    ) -> Vec<FoundProblem> {
         let mut inner = self.inner();
-        if let Some(known) = inner.alarms.get_mut(&(key, kind)) {
-            let news = known.text != text || known.inherited;
-            (known.text, known.inherited) = (text, false);
-            return news;
+        if !inner.leads {
+            return Vec::new();
         }
-        if inner.alarms.len() >= ALARMS_MAX {
-            inner.not_kept += 1;
-            return false;
-        }
-        let (name, raised_at_ms) = (name.clone(), unix_ms());
-        let alarm = Alarm { name, text, since: now, raised_at_ms, inherited: false };
-        inner.alarms.insert((key, kind), alarm);
-        true
+        let is_over = |((key, kind), alarm): &(&(KeyId, AlarmKind), &Alarm)| {
+            let is_settled = !alarm.inherited || now.saturating_duration_since(alarm.since) >= TIME_TO_FIND;
+            is_settled && matches!(kind, AlarmKind::Problem(kind) if !found.contains_key(&(*key, *kind)))
+        };
+        let over: Vec<_> = inner.alarms.iter().filter(is_over).map(|(id, _)| *id).collect();
+        over.into_iter().for_each(|id| inner.clear(id));
+        let news = found.into_iter().filter(|((key, kind), problem)| {
+            let id = (*key, AlarmKind::Problem(*kind));
+            (problem.is_due || inner.alarms.contains_key(&id))
+                && inner.raise(id, &problem.name, problem.text.clone(), now)
+        });
+        news.map(|(_, problem)| problem).collect()
+    }
+
+    /// The keys with an alarm about their silence, at this node or at the leader.
+    pub(crate) fn silent_keys(&self) -> BTreeSet<KeyId> {
+        let inner = self.inner();
+        let all = inner.alarms.keys().copied().chain(inner.heard.iter().map(|heard| (heard.key, heard.kind)));
+        let silent =
+            all.filter(|(_, kind)| matches!(kind, AlarmKind::Problem(Kind::Silent | Kind::NotVoting)));
+        silent.map(|(key, _)| key).collect()
+    }
+
+    /// The texts of the alarms of this kind, by key.
+    pub(crate) fn texts(&self, of: AlarmKind) -> BTreeMap<KeyId, String> {
+        let inner = self.inner();
+        let alarms = inner.alarms.iter().filter(|((_, kind), _)| *kind == of);
+        alarms.map(|((key, _), alarm)| (*key, alarm.text.clone())).collect()
     }
 
     /// Call this when this node becomes the leader. It inherits the known alarms of the previous leader. A key without
@@ -139,7 +210,7 @@ impl Alarms {
         let mut inner = self.inner();
         inner.leads = true;
         for HeardAlarm { key, kind, raised_at_ms } in std::mem::take(&mut inner.heard) {
-            if let Some(name) = name(key) {
+            if let Some(name) = if kind.is_warning() { Some(cluster_name()) } else { name(key) } {
                 let text = "raised by the leader before this one".to_owned();
                 let alarm = Alarm { name, text, since: now, raised_at_ms, inherited: true };
                 inner.alarms.entry((key, kind)).or_insert(alarm);
@@ -147,10 +218,12 @@ impl Alarms {
         }
     }
 
-    /// Inherited alarms that this leader has not raised itself yet, with the time when it inherited them.
+    /// Inherited alarms of the failure detector that this leader has not raised itself yet, with the time when it
+    /// inherited them.
     pub(crate) fn inherited(&self) -> Vec<(KeyId, AlarmKind, Instant)> {
         let inner = self.inner();
-        let inherited = inner.alarms.iter().filter(|(_, alarm)| alarm.inherited);
+        let inherited =
+            inner.alarms.iter().filter(|((_, kind), alarm)| alarm.inherited && AlarmKind::ALL.contains(kind));
         inherited.map(|((key, kind), alarm)| (*key, *kind, alarm.since)).collect()
     }
 
@@ -172,12 +245,7 @@ impl Alarms {
 
     /// Ends an alarm, if it exists.
     pub(crate) fn clear(&self, key: KeyId, kind: AlarmKind) {
-        let mut inner = self.inner();
-        let Some(alarm) = inner.alarms.remove(&(key, kind)) else { return };
-        if inner.ended.len() >= ENDED_MAX {
-            inner.ended.pop_front();
-        }
-        inner.ended.push_back(Ended { key, kind, alarm, ended_at_ms: unix_ms() });
+        self.inner().clear((key, kind));
     }
 
     /// Ends all alarms, because this node is no longer the leader. It keeps a copy until it gets the alarms of the new
@@ -199,8 +267,14 @@ impl Alarms {
         self.inner().ended.iter().cloned().collect()
     }
 
-    /// All alarms, by key, and the number of further ones that were not kept.
+    /// The alarms about keys, by key, and the number of further ones that were not kept.
     pub(crate) fn list(&self) -> (Vec<(KeyId, AlarmKind, Alarm)>, u64) {
+        let (mut list, not_kept) = self.list_with_warnings();
+        list.retain(|(_, kind, _)| !kind.is_warning());
+        (list, not_kept)
+    }
+
+    pub(crate) fn list_with_warnings(&self) -> (Vec<(KeyId, AlarmKind, Alarm)>, u64) {
         let inner = self.inner();
         let list = inner.alarms.iter().map(|((key, kind), alarm)| (*key, *kind, alarm.clone())).collect();
         (list, inner.not_kept)
@@ -252,6 +326,17 @@ mod tests {
         let ended = alarms.ended();
         assert_eq!(ended.len(), 1, "what another node sees to has not ended");
         assert!(ended[0].ended_at_ms >= ended[0].alarm.raised_at_ms && ended[0].ended_at_ms.is_some());
+    }
+
+    #[test]
+    fn an_inherited_problem_ends_only_when_this_leader_could_have_found_it() {
+        let (alarms, now, kind) = (Alarms::default(), Instant::now(), AlarmKind::Problem(Kind::Refused));
+        alarms.hear(vec![HeardAlarm { key: KeyId([0; 32]), kind, raised_at_ms: None }]);
+        alarms.inherit(|_| KeyName::parse("val").ok(), now);
+        for (after, left) in [(TIME_TO_FIND / 2, 1), (TIME_TO_FIND, 0)] {
+            alarms.set_problems(BTreeMap::new(), now + after);
+            assert_eq!(alarms.list().0.len(), left, "{after:?}");
+        }
     }
 
     #[test]

@@ -57,6 +57,16 @@ impl<'a> View<'a> {
         self.ready_process(key, record, signer, None).map(|(holder, _)| holder.clone())
     }
 
+    /// The session of that process.
+    pub(crate) fn ready_session(
+        &self,
+        key: KeyId,
+        record: &KeyRecord,
+        signer: &SignerId,
+    ) -> Option<&'a Session> {
+        self.ready_process(key, record, signer, None).map(|(_, session)| session)
+    }
+
     fn ready_process(
         &self,
         key: KeyId,

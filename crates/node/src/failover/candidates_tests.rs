@@ -3,12 +3,11 @@
 use super::backoff::History;
 use super::cause::Cause;
 use super::overrun::is_running;
-use super::testing::{KEY, Plain, World, holder, moves, position, reason, record, report};
-use super::trouble::{Severity, Trouble, troubles, worst};
+use super::testing::{KEY, Plain, World, holder, moves, reason, record, report};
 use super::{AlarmKind, Alarms};
 use crate::config::Failover;
 use crate::sessions::KeyReport;
-use interlock_core::{KeyId, KeyRecord, KeyState, Reason};
+use interlock_core::{KeyId, KeyRecord, KeyState};
 use std::time::Duration;
 
 #[test]
@@ -77,37 +76,6 @@ fn a_quarantined_key_gets_no_holder_but_its_signatures_are_checked() {
         let key = KeyRecord { state, ..record(None, None) };
         assert_eq!((world.decide(1, &key), is_running(&key)), (Plain::Keep, runs), "{:?}", key.state);
     }
-}
-
-#[test]
-fn each_problem_of_a_key_is_shown_with_its_severity() {
-    use Severity::{Critical, Warning, Well};
-    let (alpha, well, why) = (holder("alpha", 1), report(Some(9)), reason("works"));
-    let found = |own, standby, key: &KeyRecord, for_all: Option<&Reason>| {
-        let world = World::new();
-        world.connect(&alpha, 0, own);
-        world.connect(&holder("beta", 1), 0, standby);
-        let found = world.sessions.read(|table| troubles(&world.view(table, 1), KEY, key, for_all, true));
-        (worst(&found), found)
-    };
-    let (key, unfit) = (record(Some(alpha.clone()), Some(9)), KeyReport { fit: false, ..well });
-    let no_standby = Trouble::NoStandby { by_leader: true };
-    assert_eq!(found(well, unfit, &key, None), (Warning, vec![no_standby]));
-    assert_eq!(found(unfit, unfit, &key, None), (Critical, vec![Trouble::HolderUnfit, no_standby]));
-    let behind = KeyReport { catching_up: true, ..well };
-    assert_eq!(found(behind, well, &key, None), (Critical, vec![Trouble::HolderCatchingUp]));
-    let idle = KeyReport { chain_height: Some(20), signed: Some(position(9)), ..well };
-    assert_eq!(found(idle, well, &key, None), (Critical, vec![Trouble::NotVoting]));
-    assert_eq!(found(well, well, &key, Some(&why)), (Warning, vec![Trouble::Paused]));
-    let paused = KeyRecord { automation_paused: Some(why.clone()), ..key.clone() };
-    assert_eq!(found(well, well, &paused, None), (Warning, vec![Trouble::Paused]));
-    let quarantined = KeyRecord { state: KeyState::Quarantined { reason: why, frozen: None }, ..key.clone() };
-    assert_eq!(found(well, well, &quarantined, None), (Critical, vec![Trouble::Quarantined]));
-    let mut alone = KeyRecord { signers: [alpha.signer.clone()].into(), ..key };
-    assert_eq!(found(well, unfit, &alone, None), (Well, vec![]));
-    (alone.holder, alone.policy.shared) = (None, true);
-    assert_eq!(found(well, unfit, &alone, None), (Well, vec![]));
-    assert_eq!(found(unfit, well, &alone, None), (Critical, vec![Trouble::NoSigner { by_leader: true }]));
 }
 
 /// Nodes pass alarms to each other by these labels.

@@ -7,7 +7,7 @@ use crate::failover::backoff::History;
 use crate::failover::cause::Cause;
 use crate::failover::stall::Unsigned;
 use crate::sessions::{KeyHealth, Session, Table};
-use interlock_core::{Holder, KeyId, KeyRecord, KeyState};
+use interlock_core::{Holder, KeyId, KeyRecord, KeyState, Protocol};
 use std::time::{Duration, Instant};
 
 /// How long the first lease of a key waits for the first signer in the key's order, once another signer is ready.
@@ -110,7 +110,10 @@ impl<'a> View<'a> {
         };
         let unsigned = memory.unsigned.filter(|_| cause == Cause::Stalled);
         let Some(to) = self.choose(key, record, memory.history, unsigned) else {
-            return Judgement { decision: Decision::NoCandidate { cause }, again_at: None };
+            // A baker connects only for its duties. If no signer has requests, the key is idle.
+            let is_idle = cause == Cause::NodeGone && record.chain.protocol() == Protocol::Tezos;
+            let decision = if is_idle { Decision::Keep } else { Decision::NoCandidate { cause } };
+            return Judgement { decision, again_at: None };
         };
         let until = self.backoff(record, &to, memory.history, cause).or_else(|| self.wait_for_first(memory));
         match until {
@@ -217,7 +220,7 @@ impl<'a> View<'a> {
         }
     }
 
-    pub(super) fn is_silent(&self, session: &Session) -> bool {
+    pub(crate) fn is_silent(&self, session: &Session) -> bool {
         let timeout = Duration::from_millis(self.settings.heartbeat_timeout_ms);
         self.now.saturating_duration_since(session.heard_at) >= timeout
     }

@@ -10,7 +10,6 @@ use crate::failover::outcome::{Event, FailedMoves, log_moves, log_stuck_keys};
 use crate::failover::overrun::{Freeze, ReportedSignature, confirm};
 use crate::failover::seek::Seeker;
 use crate::failover::signer_health::{DuplicateSigner, LeaseMove, StuckKey};
-use crate::failover::votes::NotVoting;
 use crate::leadership::Leadership;
 use crate::leadership::hears_majority;
 use crate::proposer::{ProposeError, Proposer};
@@ -126,7 +125,6 @@ impl Running {
         }
         self.raise_no_standby(checked.stuck_keys, now);
         self.raise_duplicates(checked.duplicates, now);
-        self.raise_not_voting(checked.not_voting, now);
         checked.reported.into_iter().for_each(|reported| self.check_reported(reported));
         if !checked.lease_moves.is_empty() {
             self.move_leases(checked.lease_moves);
@@ -138,7 +136,12 @@ impl Running {
         let mut complete = true;
         loop {
             match self.applied.try_recv() {
-                Ok(entry) => self.detector.applied(&entry, now),
+                Ok(entry) => {
+                    self.detector.applied(&entry, now);
+                    for (command, verdict) in entry.batch.commands().iter().zip(&entry.verdicts.0) {
+                        self.driver.findings.denials.applied(command, verdict);
+                    }
+                }
                 Err(broadcast::error::TryRecvError::Lagged(_)) => complete = false,
                 Err(_) => return complete,
             }
@@ -183,16 +186,6 @@ impl Running {
             );
             if self.driver.findings.alarms.raise(key, AlarmKind::SignerTwice, &name, text, now) {
                 warn!(key = %name, %one, %other, "two processes of one signer serve this key: stop one of them");
-            }
-        }
-    }
-
-    fn raise_not_voting(&self, not_voting: Vec<NotVoting>, now: Instant) {
-        for key in not_voting {
-            let text = key.text();
-            if self.driver.findings.alarms.raise(key.key, AlarmKind::NotVoting, &key.name, text, now) {
-                let signed_height = key.signed;
-                warn!(key = %key.name, signed_height, "the chain goes on, but this key signs nothing");
             }
         }
     }

@@ -47,14 +47,14 @@ async fn every_key_gets_its_alarm_for_each_kind_of_problem() {
         let approve = Action::Approve { holder: alpha.clone(), epoch: Epoch(1), intent: intent(position(9)) };
         node.apply(*key, approve).await;
     }
-    let unwell = KeyReport { fit: false, chain_height: Some(50), ..report(Some(9)) };
+    let unwell = KeyReport { fit: false, ..report(Some(9)) };
     node.connect(&alpha, &keys, unwell);
     node.connect(&holder("alpha", 2), &keys, unwell);
     let ((mut running, _results), start) = (running(&node), Instant::now());
     for seconds in [0, 61, 72] {
         running.look(start + Duration::from_secs(seconds)).await;
     }
-    let kinds = [AlarmKind::NoCandidate, AlarmKind::SignerTwice, AlarmKind::NotVoting];
+    let kinds = [AlarmKind::NoCandidate, AlarmKind::SignerTwice];
     let expected: Vec<_> = keys.iter().flat_map(|key| kinds.map(|kind| (*key, kind))).collect();
     assert_eq!(alarms(&node), expected);
 }

@@ -14,7 +14,6 @@ use crate::failover::overrun::is_running;
 use crate::failover::paused::Paused;
 use crate::failover::signer_health::{CheckedKeys, SignerHealth};
 use crate::failover::suspicion::{Response, Suspicion};
-use crate::failover::votes::MISSING_AFTER;
 use crate::failover::watch::{TICK, Watch};
 use crate::proposer::IdentityLeases;
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
@@ -301,9 +300,6 @@ fn time_to_find(record: &KeyRecord, kind: AlarmKind, wait: Duration) -> Duration
     if kind == AlarmKind::SignedUnapproved && is_stopped {
         return Duration::MAX;
     }
-    if kind == AlarmKind::NotVoting {
-        return wait.saturating_add(MISSING_AFTER * 2);
-    }
     // No standby can take an identity lease before it has expired. So until then, no alarm about a missing standby is
     // raised.
     let ttl = record.policy.lease_ttl_ms.map_or(Duration::ZERO, |ms| Duration::from_millis(ms.into()));
@@ -386,7 +382,6 @@ mod tests {
             (&retired, AlarmKind::SignedUnapproved, wait),
             (&frozen, AlarmKind::NoCandidate, wait),
             (&identity, AlarmKind::NoCandidate, wait + Duration::from_secs(15)),
-            (&runs, AlarmKind::NotVoting, wait + Duration::from_secs(120)),
         ] {
             assert_eq!(time_to_find(record, kind, wait), expected, "{kind:?} {:?}", record.state);
         }

@@ -425,21 +425,6 @@ async fn the_highest_signature_without_an_approval_is_reported_even_by_a_process
 }
 
 #[tokio::test]
-async fn a_key_is_not_voting_after_a_whole_minute_without_a_break() {
-    let mut node = Node::new(1).await;
-    let intent = super::testing::intent(position(9));
-    node.apply(node.keys[0], Action::Approve { holder: alpha(), epoch: Epoch(1), intent });
-    node.says(beta(), KeyReport { chain_height: Some(20), ..well() });
-    node.moves_within(30_000).await;
-    node.says(beta(), KeyReport { chain_height: Some(19), ..well() });
-    node.look().await;
-    for step in 0..=600 {
-        node.says(beta(), KeyReport { chain_height: Some(20 + step), ..well() });
-        assert_eq!(node.look().await.checked.not_voting.len(), usize::from(step == 600), "{step}");
-    }
-}
-
-#[tokio::test]
 async fn the_next_look_is_no_later_than_the_next_time_limit() {
     let mut node = Node::new(1).await;
     let next_ms = |node: &mut Node, after_ms| {

@@ -8,8 +8,7 @@
 //! - `blocked`: keeps a lease in place while automatic failover is paused, or an identity lease has not expired
 //! - `attention`, `signer_health`: which keys need a check, and what is known about them
 //! - `overrun`: freezes a key after a signature without an approval
-//! - `votes`: keys that sign nothing while their chain goes on
-//! - `alarms`, `counts`: information for operators
+//! - `alarms`, `counts`, `denials`: information for operators
 //!
 //! All of these are pure, with time as data. Only `driver` has input and output. No file here decides what may be
 //! signed. A wrong decision moves a lease without need, but it cannot cause a double sign, because the approval rules
@@ -27,6 +26,7 @@ mod blocked;
 mod candidates;
 mod cause;
 mod counts;
+mod denials;
 pub(crate) mod detector;
 pub(crate) mod drain;
 mod driver;
@@ -38,8 +38,6 @@ mod seek;
 mod signer_health;
 mod stall;
 mod suspicion;
-pub(crate) mod trouble;
-pub(crate) mod votes;
 mod watch;
 
 #[cfg(test)]
@@ -62,8 +60,9 @@ pub(crate) mod testing;
 mod worlds_tests;
 
 pub(crate) use alarm_news::{AlarmNews, News};
-pub(crate) use alarms::{Alarm, AlarmKind, Alarms, Ended, HeardAlarm};
+pub(crate) use alarms::{Alarm, AlarmKind, Alarms, Ended, FoundProblem, HeardAlarm, cluster_name};
 pub(crate) use counts::FailoverCounts;
+pub(crate) use denials::Denials;
 pub(crate) use driver::{Driver, run};
 pub(crate) use seek::{Hearing, Seeker};
 
@@ -72,4 +71,5 @@ pub(crate) use seek::{Hearing, Seeker};
 pub(crate) struct Findings {
     pub(crate) alarms: Alarms,
     pub(crate) counts: FailoverCounts,
+    pub(crate) denials: Denials,
 }

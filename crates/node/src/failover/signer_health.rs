@@ -11,7 +11,6 @@ use crate::failover::cause::Cause;
 use crate::failover::detector::{Decision, Memory, View};
 use crate::failover::overrun::{ReportedSignature, is_running, reported_signature};
 use crate::failover::stall::{Blame, Unsigned, signed, unsigned};
-use crate::failover::votes::{Heights, MISSING_AFTER, NotVoting};
 use crate::sessions::side_by_side;
 use interlock_core::cometbft::Position;
 use interlock_core::{
@@ -70,21 +69,16 @@ pub(crate) struct CheckedKeys {
     /// Reported signatures without an approval, as far as this node knows.
     pub(crate) reported: Vec<ReportedSignature>,
     pub(crate) duplicates: Vec<DuplicateSigner>,
-    pub(crate) not_voting: Vec<NotVoting>,
 }
 
 impl CheckedKeys {
     /// Adds the result for other keys.
-    pub(crate) fn add(
-        &mut self,
-        Self { lease_moves, stuck_keys, ended_alarms, reported, duplicates, not_voting }: Self,
-    ) {
+    pub(crate) fn add(&mut self, Self { lease_moves, stuck_keys, ended_alarms, reported, duplicates }: Self) {
         self.lease_moves.extend(lease_moves);
         self.stuck_keys.extend(stuck_keys);
         self.ended_alarms.extend(ended_alarms);
         self.reported.extend(reported);
         self.duplicates.extend(duplicates);
-        self.not_voting.extend(not_voting);
     }
 }
 
@@ -107,8 +101,6 @@ struct KeyMemory {
     has_duplicate: bool,
     /// A signature without an approval was reported at the last look, while the key was not stopped.
     signed_unapproved: bool,
-    /// Since when the key signs nothing although its chain goes on.
-    missing_since: Option<Instant>,
 }
 
 /// An operator prevents signatures or failovers. What the holder did not sign in that time must not count later.
@@ -163,7 +155,7 @@ impl KeyMemory {
             && !self.no_standby
             && !self.signed_unapproved
             && !self.has_duplicate;
-        let nothing_awaited = first_awaited_since.is_none() && self.missing_since.is_none();
+        let nothing_awaited = first_awaited_since.is_none();
         // A pause matters only for unsigned positions.
         let nothing_hindered = self.hindrance != Some(Hindrance::Stopped) && self.unfrozen_at.is_none();
         history.is_none() && !granted && nothing_seen && nothing_awaited && nothing_hindered
@@ -231,7 +223,6 @@ impl SignerHealth {
         memory.first_awaited_since = awaits_first.then(|| memory.first_awaited_since.unwrap_or(view.now));
         check_approvals(view, key, record, &mut memory, checked);
         check_duplicates(view, key, record, &mut memory, checked);
-        check_votes(view, key, record, &mut memory, checked);
         let known = Memory {
             history: memory.history.as_ref(),
             unsigned: memory.unsigned.as_ref(),
@@ -334,7 +325,6 @@ impl SignerHealth {
             (memory.unsigned, memory.unreported_since) = (None, None);
             (memory.first_awaited_since, memory.hindrance, memory.unfrozen_at) = (None, None, None);
             (memory.no_standby, memory.signed_unapproved, memory.has_duplicate) = (false, false, false);
-            memory.missing_since = None;
             !memory.is_empty()
         });
     }
@@ -380,27 +370,4 @@ fn check_duplicates(
         processes: processes.map(Clone::clone),
     };
     checked.duplicates.extend(pair.map(duplicate));
-}
-
-/// Finds keys that sign nothing while their chain goes on.
-fn check_votes(
-    view: &View<'_>,
-    key: KeyId,
-    record: &KeyRecord,
-    memory: &mut KeyMemory,
-    checked: &mut CheckedKeys,
-) {
-    let is_due = |since: Option<Instant>| {
-        since.is_some_and(|since| view.now.saturating_duration_since(since) >= MISSING_AFTER)
-    };
-    let not_voting = Heights::of(view, key, record).filter(|heights| heights.misses_votes());
-    let since = not_voting.map(|_| memory.missing_since.unwrap_or(view.now));
-    let before = std::mem::replace(&mut memory.missing_since, since);
-    match not_voting.filter(|_| is_due(since)) {
-        Some(Heights { signed, .. }) => {
-            checked.not_voting.push(NotVoting { key, name: record.name.clone(), signed })
-        }
-        None if before.is_some() => checked.ended_alarms.push((key, AlarmKind::NotVoting)),
-        None => {}
-    }
 }

@@ -342,29 +342,3 @@ fn the_alarms_of_a_key_end_when_it_is_retired_or_removed() {
         "nobody knows this key"
     );
 }
-
-#[test]
-fn a_key_that_signs_nothing_while_its_chain_goes_on_raises_an_alarm_until_it_signs() {
-    let mut node = Node::new();
-    let alpha = holder("alpha", 1);
-    let at = |chain: u64, signed: u64| KeyReport {
-        chain_height: Some(chain),
-        signed: Some(position(signed)),
-        ..report(Some(signed))
-    };
-    node.hear(&alpha, 0, at(100, 100));
-    assert_eq!(node.look(0).not_voting, []);
-    node.hear(&alpha, 10_000, at(111, 100));
-    assert_eq!(node.look(10_000).not_voting, [], "it may just have restarted");
-    node.hear(&alpha, 69_999, at(150, 100));
-    let found = node.look(70_000);
-    let text = "no signature after height 100, but the chain goes on: check the validator node";
-    assert_eq!(found.not_voting.iter().map(|missing| missing.text()).collect::<Vec<_>>(), [text]);
-    node.hear(&alpha, 71_000, at(112, 112));
-    let found = node.look(71_000);
-    assert!(
-        found.not_voting.is_empty() && found.ended_alarms.contains(&(node.key, AlarmKind::NotVoting)),
-        "{found:?}"
-    );
-    assert!(!node.look(72_000).ended_alarms.contains(&(node.key, AlarmKind::NotVoting)));
-}

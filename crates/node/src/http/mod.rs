@@ -3,13 +3,12 @@
 //!
 //! No request can change anything. The public part contains no data of keys.
 
-mod health;
 mod page;
 mod secure;
 mod visitor;
 
 use crate::admission::{Port, PortListener};
-use crate::status_page::{Scraped, StatusPage, trouble_counts};
+use crate::status_page::{Scraped, StatusPage};
 use crate::stopping::until;
 use axum::extract::{ConnectInfo, RawQuery, State};
 use axum::http::header::CONTENT_TYPE;
@@ -17,6 +16,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Router, middleware};
+use interlock_health::{node_probe, render};
 use interlock_telemetry::http::{Bounded, Token, is_verbose, ready};
 use interlock_telemetry::metrics;
 use interlock_tls::Speaks;
@@ -94,8 +94,8 @@ async fn livez() -> &'static str {
 
 /// Succeeds if every check passes. `?verbose` lists all checks, otherwise the answer lists only the failed ones.
 async fn readyz(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> (StatusCode, String) {
-    let checks = health::checks(&site.scraped, site.scraped.leader().await);
-    ready(&checks, is_verbose(query.as_deref()))
+    let checks = node_probe(&site.scraped.shared.health.node_facts().await);
+    ready(render(&checks, is_verbose(query.as_deref())))
 }
 
 async fn show_metrics(
@@ -104,11 +104,7 @@ async fn show_metrics(
     headers: HeaderMap,
 ) -> Response {
     match page::allowed(&site, &visitor, &headers) {
-        Ok(()) => {
-            let troubles = trouble_counts(&site.status_page, &site.scraped.shared).await;
-            let page = site.scraped.page(site.scraped.leader().await, &troubles).await;
-            ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], page).into_response()
-        }
+        Ok(()) => ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], site.scraped.page().await).into_response(),
         Err(refused) => *refused,
     }
 }

@@ -5,8 +5,8 @@
 //! answer. There is no CORS, and a host name that only resolves to this machine is refused. No text in an answer can
 //! run as code: the policy allows only scripts and styles of this port, and the script writes only text.
 
+use super::Site;
 use super::visitor::Visitor;
-use super::{Site, health};
 use crate::status_page::{Filter, key_page, overview};
 use axum::Router;
 use axum::extract::{ConnectInfo, RawQuery, State};
@@ -66,8 +66,7 @@ async fn show_overview(
         Ok(slot) => slot,
         Err(refused) => return *refused,
     };
-    let failing = health::failing(&health::checks(&site.scraped, site.scraped.leader().await));
-    json(&overview(&site.scraped, &site.status_page, failing).await)
+    json(&overview(&site.scraped, &site.status_page).await)
 }
 
 async fn show_keys(

@@ -1,6 +1,6 @@
 //! Counters and histograms of this node. Requests update them without a lock.
 //!
-//! `status_page/metrics.rs` formats them for Prometheus. No decision may depend on them.
+//! `status_page/metrics.rs` formats them for Prometheus. Only health may depend on them.
 
 mod appends;
 mod proposals;
@@ -45,6 +45,8 @@ pub(crate) struct RoundTrips {
     pub(crate) took: Arc<Histogram>,
     /// Time of the newest answer, and how long it took.
     last: (Instant, Duration),
+    /// Why the disk probe of the peer failed, according to that answer.
+    disk_error: Option<String>,
 }
 
 impl Metrics {
@@ -53,12 +55,18 @@ impl Metrics {
     }
 
     /// Records a round trip to a peer that has just ended.
-    pub(crate) fn round_trip(&self, peer: u64, took: Duration) {
+    pub(crate) fn round_trip(&self, peer: u64, took: Duration, disk_error: Option<String>) {
         let last = (Instant::now(), took);
         let mut trips = self.trips();
-        let trips = trips.entry(peer).or_insert_with(|| RoundTrips { took: Arc::default(), last });
+        let trips =
+            trips.entry(peer).or_insert_with(|| RoundTrips { took: Arc::default(), last, disk_error: None });
         trips.took.observe(took);
         trips.last = last;
+        trips.disk_error = disk_error;
+    }
+
+    pub(crate) fn disk_error_of(&self, peer: u64) -> Option<String> {
+        self.trips().get(&peer)?.disk_error.clone()
     }
 
     /// Time of the peer's last answer, and how long it took. `None`: it has never answered.

@@ -5,24 +5,22 @@ use crate::admission::{AdmissionCounts, Port};
 use crate::cluster::Cluster;
 use crate::config::{ConfigError, NodeConfig, Storage, Webhook, WebhookError};
 use crate::divergence::{self, ChainAsker, Comparison};
-use crate::failover::drain::Drains;
 use crate::failover::{self, Driver, Findings, Seeker};
+use crate::health::{DiskProbe, Memory, Monitor};
 use crate::http::{self, Site};
 use crate::leader_follows::{self, Follower};
 use crate::leadership::Leadership;
 use crate::membership::{Steady, finish_changes};
 use crate::metrics::{self, Metrics};
-use crate::proposer::Proposer;
 use crate::proposer::applied_log;
 use crate::raft::{
-    JOINED_LATER, Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers, RegionAsker, RulesAsker,
-    follow_members, founders_digest, join, run_ticks, save_marks,
+    JOINED_LATER, Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers, RegionAsker, follow_members,
+    founders_digest, join, run_ticks, save_marks,
 };
 use crate::revocations;
 use crate::run::RunningNode;
 use crate::run::serving::{Listeners, client_router, listen_everywhere, local_address, peer_router, serve};
 use crate::service::{PeerService, Shared, describe};
-use crate::sessions::Sessions;
 use crate::status_page::{self, Scraped, StatusPage};
 use crate::stopping::until;
 use crate::tls;
@@ -41,7 +39,7 @@ use std::future::Future;
 use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::info;
@@ -127,6 +125,7 @@ pub async fn start_on(
 ) -> Result<RunningNode, StartError> {
     let Files { tls, token, webhook } = open_files(&config)?;
     let metrics = Arc::new(Metrics::default());
+    let probe = DiskProbe::new(Arc::clone(&disk), &config.data_dir);
     let store = open_store(disk, options, &config, &metrics, &tls)?;
     let founders = founding_members(&store);
     let local = local_node(&store, &founders)?;
@@ -142,31 +141,29 @@ pub async fn start_on(
     let (comparison, outlook) = Comparison::new(local.node_id, state.clone(), asker, store.divergence);
     let raft = consensus(&config, network.clone(), store.log, store.machine).await?;
     let (stop, stopping) = watch::channel(false);
-    let leadership = Leadership::new(raft.clone());
     let cluster = Arc::new(Cluster {
         local,
         raft: raft.clone(),
-        state: state.clone(),
-        leadership: leadership.clone(),
+        state,
+        leadership: Leadership::new(raft.clone()),
         leadership_asker: LeadershipAsker::new(raft.clone(), network.clone()),
         leader_patience: election_timeout * LEADER_TIMEOUTS,
     });
-    let shared = Arc::new(Shared {
+    let health = Monitor {
         cluster,
-        audit: store.audit.clone(),
-        sessions: Arc::new(Sessions::default()),
-        peers: Arc::clone(&known_peers),
-        proposer: Proposer::start(raft.clone(), leadership, state, Arc::clone(&metrics.proposals)),
-        rules: RulesAsker::new(local.node_id, tls.clone(), Arc::clone(&known_peers)),
-        tls: tls.clone(),
-        revocations: store.revocations,
-        findings,
+        sessions: Arc::default(),
         settings: config.failover.clone(),
-        drains: Arc::new(Drains::default()),
-        region: config.region.clone().unwrap_or_default(),
-        started_at: Instant::now(),
-        stopping: stopping.clone(),
-    });
+        findings,
+        peers: Arc::clone(&known_peers),
+        tls: tls.clone(),
+        metrics: Arc::clone(&metrics),
+        trusted: outlook.trusted.clone(),
+        disk: probe,
+        memory: Memory::default(),
+    };
+    let region = config.region.clone().unwrap_or_default();
+    let shared =
+        Arc::new(Shared::new(health, store.audit.clone(), store.revocations, region, stopping.clone()));
     let at = (local_address(&peers, config.listen.peers), local_address(&clients, config.listen.clients));
     let mut tasks = JoinSet::new();
     let service = PeerService::new(&shared, outlook.heard, store.inbox);
@@ -178,8 +175,7 @@ pub async fn start_on(
     if http.is_some() || https.is_some() {
         let status_page =
             start_status_page(&mut tasks, &shared, RegionAsker::new(tls.clone(), Arc::clone(&known_peers)));
-        let scraped =
-            scraped(&config, metrics, Arc::clone(&shared), outlook.trusted, Arc::clone(&admission_control));
+        let scraped = scraped(&config, metrics, Arc::clone(&shared), Arc::clone(&admission_control));
         let ports = (http, https.map(|listener| port("HTTPS server", listener)));
         http::serve_ports(&mut tasks, &stopping, ports, Site::new(scraped, token, status_page));
     }
@@ -208,8 +204,8 @@ fn open_webhook(webhook: Option<&Webhook>) -> Result<Option<OpenWebhook>, Webhoo
     webhook.map(|settings| Ok((Hook::connection(settings)?, settings.clone()))).transpose()
 }
 
-/// Starts the tasks that observe this node: certificates, leader, comparison of states, failure detector, log of
-/// approvals, and alarms.
+/// Starts the tasks that observe this node: certificates, leader, comparison of states, failure detector, health,
+/// log of approvals, and alarms.
 fn start_observers(
     tasks: &mut JoinSet<String>,
     shared: &Arc<Shared>,
@@ -224,6 +220,7 @@ fn start_observers(
     tasks.spawn(until(stopping.clone(), metrics::follow_leader(Arc::clone(metrics), shared.raft.clone())));
     tasks.spawn(until(stopping.clone(), divergence::run(comparison)));
     tasks.spawn(until(stopping.clone(), detect_failures(shared)));
+    tasks.spawn(until(stopping.clone(), Arc::clone(&shared.health).run()));
     if applied_log::is_wanted() {
         let log = applied_log::run(shared.state.clone(), shared.local.node_id);
         tasks.spawn(until(stopping.clone(), log));
@@ -295,15 +292,12 @@ fn scraped(
     config: &NodeConfig,
     metrics: Arc<Metrics>,
     shared: Arc<Shared>,
-    trusted: watch::Receiver<bool>,
     admission_control: Arc<AdmissionCounts>,
 ) -> Scraped {
     Scraped {
         metrics,
         shared,
-        trusted,
         admission_control,
-        data_dir: config.data_dir.clone(),
         keys_max: config.metrics.keys_max,
         started_at: SystemTime::now(),
     }

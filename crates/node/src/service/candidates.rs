@@ -144,7 +144,7 @@ impl Choice<'_> {
             return format!("but was unreachable for {} ms", silent.as_millis());
         }
         if !health.fit {
-            return "but is not healthy: its disk or its key store failed".to_owned();
+            return "but is not healthy: see `interlock status`".to_owned();
         }
         if health.node_gone_since.is_some() {
             return "but without its validator node".to_owned();

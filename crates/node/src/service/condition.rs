@@ -1,72 +1,48 @@
-//! Adds the health of signers to the committed data of keys, as on the status page.
+//! Adds the health of keys to their committed data.
 
-use crate::failover::detector::View;
-use crate::failover::trouble::{Trouble, troubles};
+use crate::health::KeyLook;
 use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
-use interlock_core::{KeyId, KeyRecord};
-use interlock_proto::v1;
-use std::collections::BTreeMap;
-use std::time::Instant;
+use interlock_core::{KeyId, KeyState, Position};
+use interlock_health::{Activity, KeyFacts, KeyHealth, Viewpoint};
+use interlock_proto::{millis, position_to_wire, v1};
+use std::collections::HashMap;
 
-/// Adds the present problems of each key, as far as this node knows them.
+/// Adds the present problems of each key. Call this after a linearizable read, which only the leader can do.
 pub(super) async fn add_troubles(shared: &Shared, keys: &mut [v1::Key]) {
+    let look = KeyLook::new(&shared.health, Viewpoint::Leader);
     let id = |key: &v1::Key| interlock_proto::key_id(&key.key_id).ok();
-    let ids: Vec<KeyId> = keys.iter().filter_map(id).collect();
-    let mut troubles = troubles_of(shared, &ids).await;
-    for key in keys {
-        let found = id(key).and_then(|id| troubles.remove(&id));
-        key.condition = found.map(|mut troubles| {
-            troubles.sort_by_key(|trouble| trouble.severity());
-            let troubles = troubles.iter().map(|trouble| v1::KeyTrouble {
-                kind: trouble.label().to_owned(),
-                severity: trouble.severity().name().to_owned(),
-                text: trouble.to_string(),
-            });
-            v1::KeyCondition { troubles: troubles.collect() }
-        });
-    }
-}
-
-/// The present problems of these keys, as far as this node knows them. Keys that do not exist are left out.
-async fn troubles_of(shared: &Shared, keys: &[KeyId]) -> BTreeMap<KeyId, Vec<Trouble>> {
-    let checks = KeyChecks::of(shared);
-    let mut found = BTreeMap::new();
-    for some in keys.chunks(KEYS_AT_ONCE) {
-        checks.check(some, |_, key, _, troubles| drop(found.insert(key, troubles.to_vec())));
+    for some in keys.chunks_mut(KEYS_AT_ONCE) {
+        let ids: Vec<KeyId> = some.iter().filter_map(id).collect();
+        let mut found = HashMap::new();
+        look.check(&ids, |facts, health| drop(found.insert(facts.key, condition(facts, health))));
+        for key in some {
+            key.condition = id(key).and_then(|id| found.remove(&id));
+        }
         tokio::task::yield_now().await;
     }
-    found
 }
 
-/// The data that is common to all keys of one look.
-pub(crate) struct KeyChecks<'a> {
-    shared: &'a Shared,
-    pub(crate) leads: bool,
-    now: Instant,
-}
-
-impl<'a> KeyChecks<'a> {
-    pub(crate) fn of(shared: &'a Shared) -> Self {
-        Self { shared, leads: shared.raft.is_leader(), now: Instant::now() }
-    }
-
-    /// Calls `each` for the keys that still exist. It takes the locks in the same order as the failure detector.
-    pub(crate) fn check(
-        &self,
-        keys: &[KeyId],
-        mut each: impl FnMut(&View<'_>, KeyId, &KeyRecord, &[Trouble]),
-    ) {
-        let (Shared { sessions, settings, started_at, .. }, state) = (self.shared, &self.shared.state);
-        sessions.read(|sessions| {
-            let view = View { sessions, settings, now: self.now, watching_since: *started_at };
-            state.read(|applied| {
-                let paused = applied.state.book().settings().automation_paused();
-                for key in keys {
-                    let Some(record) = applied.state.key(*key) else { continue };
-                    each(&view, *key, record, &troubles(&view, *key, record, paused, self.leads));
-                }
-            });
-        });
-    }
+fn condition(facts: &KeyFacts<'_>, health: KeyHealth) -> v1::KeyCondition {
+    let troubles = health.problems.into_iter().map(|problem| v1::KeyTrouble {
+        kind: problem.kind.label().to_owned(),
+        severity: problem.severity.name().to_owned(),
+        text: problem.text,
+    });
+    let Activity { last_signature, is_reported, signed_ago, is_idle, shares, .. } = health.activity;
+    let can_move = !facts.record.policy.shared && facts.record.state == KeyState::Active;
+    let standbys = facts.others.iter().filter(|signer| can_move && signer.is_ready);
+    let activity = v1::KeyActivity {
+        standbys: standbys.map(|signer| signer.name.to_string()).collect(),
+        reports_signatures: is_reported,
+        signed: match last_signature {
+            Some(Position::Cometbft(position)) if is_reported => Some(position_to_wire(position)),
+            _ => None,
+        },
+        signed_ms_ago: signed_ago.map(millis),
+        idle: is_idle,
+        shares_answering: shares.and_then(|(answering, _)| answering.try_into().ok()),
+        shares: shares.and_then(|(_, all)| all.try_into().ok()),
+    };
+    v1::KeyCondition { troubles: troubles.collect(), activity: Some(activity) }
 }

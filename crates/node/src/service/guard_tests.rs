@@ -63,8 +63,13 @@ impl Session {
     /// Sends a heartbeat. Returns the key updates that arrive before its acknowledgment.
     async fn beat(&mut self, keys: Vec<v1::KeyHealth>) -> Vec<v1::KeyUpdate> {
         let (certificate_expires_at, key_store_token_expires_at) = (Some(70), Some(50));
-        let heartbeat =
-            v1::Heartbeat { sequence: 7, keys, certificate_expires_at, key_store_token_expires_at };
+        let heartbeat = v1::Heartbeat {
+            sequence: 7,
+            keys,
+            certificate_expires_at,
+            key_store_token_expires_at,
+            report: None,
+        };
         self.requests.send(v1::SessionRequest { kind: Some(Said::Heartbeat(heartbeat)) }).await.unwrap();
         let mut updates = Vec::new();
         loop {
@@ -136,7 +141,7 @@ async fn the_status_shows_each_value_of_a_heartbeat() {
             ..health(key)
         };
         session.beat(vec![said.clone()]).await;
-        assert_eq!(super::status::status(&node, None).signers[0].keys, [said]);
+        assert_eq!(super::status::status(&node, None, false).signers[0].keys, [said]);
     }
 }
 

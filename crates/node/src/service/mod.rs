@@ -41,7 +41,6 @@ mod operator_tests;
 #[cfg(test)]
 mod peer_tests;
 
-pub(crate) use condition::KeyChecks;
 pub(crate) use guard::GuardService;
 pub(crate) use membership::MembershipService;
 pub(crate) use operator::OperatorService;
@@ -51,6 +50,7 @@ use crate::cluster::Cluster;
 use crate::config::Failover;
 use crate::failover::drain::Drains;
 use crate::failover::{Findings, Hearing};
+use crate::health::Monitor;
 use crate::proposer::Proposer;
 use crate::raft::{Peers, RulesAsker};
 use crate::sessions::Sessions;
@@ -69,6 +69,7 @@ pub(crate) struct Shared {
     pub(crate) peers: Arc<Peers>,
     pub(crate) proposer: Proposer,
     pub(crate) findings: Arc<Findings>,
+    pub(crate) health: Arc<Monitor>,
     pub(crate) rules: RulesAsker,
     pub(crate) tls: TlsMaterial,
     pub(crate) revocations: Arc<RevocationFile>,
@@ -90,6 +91,35 @@ impl Deref for Shared {
 }
 
 impl Shared {
+    /// Starts the proposer. The services use the same parts as `health`.
+    pub(crate) fn new(
+        health: Monitor,
+        audit: AuditReader,
+        revocations: Arc<RevocationFile>,
+        region: String,
+        stopping: watch::Receiver<bool>,
+    ) -> Self {
+        let Cluster { local, raft, state, leadership, .. } = &*health.cluster;
+        let proposals = Arc::clone(&health.metrics.proposals);
+        Self {
+            cluster: Arc::clone(&health.cluster),
+            audit,
+            sessions: Arc::clone(&health.sessions),
+            peers: Arc::clone(&health.peers),
+            proposer: Proposer::start(raft.clone(), leadership.clone(), state.clone(), proposals),
+            findings: Arc::clone(&health.findings),
+            rules: RulesAsker::new(local.node_id, health.tls.clone(), Arc::clone(&health.peers)),
+            tls: health.tls.clone(),
+            revocations,
+            settings: health.settings.clone(),
+            drains: Arc::default(),
+            region,
+            started_at: Instant::now(),
+            stopping,
+            health: Arc::new(health),
+        }
+    }
+
     /// For counting the keys that this node has signers for.
     pub(crate) fn hearing(&self) -> Hearing {
         Hearing::new(self.state.clone(), Arc::clone(&self.sessions), self.settings.clone())

@@ -285,10 +285,14 @@ impl Operator for OperatorService {
     ) -> Result<Response<v1::NodeStatusResponse>, Status> {
         caller(&request, READ)?;
         let shared = Arc::clone(&self.shared);
+        let v1::NodeStatusRequest { with_health, brief } = *request.get_ref();
+        let health = if with_health { Some(shared.health.look().await) } else { None };
         let leader = shared.present_leader().await;
         // The status names every key of every session, so this takes long.
-        let status = interlock_host::blocking(move || super::status::status(&shared, leader)).await;
-        status.map(Response::new).map_err(|error| Status::internal(error.to_string()))
+        let status = interlock_host::blocking(move || super::status::status(&shared, leader, brief)).await;
+        let status = status.map_err(|error| Status::internal(error.to_string()))?;
+        let health = health.as_deref().map(super::status::health_to_wire);
+        Ok(Response::new(v1::NodeStatusResponse { health, ..status }))
     }
 
     async fn audit_tail(

@@ -276,7 +276,8 @@ async fn the_status_counts_all_keys_of_a_signer_whose_session_has_ended() {
     node.connect(&holder("gamma", 1), &keys[1..2], report(None));
     node.connect(&beta, &keys, report(None));
     node.sessions.closed(&beta, 1, Instant::now());
-    let status = operator(&node).node_status(ops(v1::NodeStatusRequest {})).await.unwrap().into_inner();
+    let status =
+        operator(&node).node_status(ops(v1::NodeStatusRequest::default())).await.unwrap().into_inner();
     let [missing] = &status.disconnected_signers[..] else { panic!("{:?}", status.disconnected_signers) };
     assert_eq!((missing.signer.as_str(), missing.key_count, missing.key_ids.len()), ("beta", 1_029, 16));
     let [alpha, gamma] = &status.signers[..] else { panic!("{:?}", status.signers) };
@@ -293,7 +294,7 @@ async fn a_reader_of_one_key_gets_only_its_events_and_alarms_also_those_that_end
     let node = LoneNode::leader().await;
     let (keys, alarms) = (node.add_keys(2, Policy::default()).await, &node.findings.alarms);
     for key in &keys {
-        for kind in [AlarmKind::NoCandidate, AlarmKind::NotVoting] {
+        for kind in [AlarmKind::NoCandidate, AlarmKind::SignerTwice] {
             alarms.raise(*key, kind, &node.record(*key).name, kind.label().to_owned(), Instant::now());
         }
         alarms.clear(*key, AlarmKind::NoCandidate);

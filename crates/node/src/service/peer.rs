@@ -5,6 +5,7 @@
 use crate::admission::caller::caller;
 use crate::divergence::Heard;
 use crate::failover::{Findings, HeardAlarm, Hearing};
+use crate::health::Monitor;
 use crate::leadership::Leadership;
 use crate::raft::{Peers, Prober, append_in, snapshot_in, wire};
 use crate::service::Shared;
@@ -15,6 +16,7 @@ use interlock_proto::raft::raft_server::Raft;
 use interlock_store::{SnapshotInbox, StateHandle, StateMachine, TypeConfig, codec};
 use openraft::errors::RaftError;
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -30,6 +32,7 @@ pub(crate) struct PeerService {
     hearing: Hearing,
     region: String,
     findings: Arc<Findings>,
+    health: Arc<Monitor>,
     stopping: watch::Receiver<bool>,
 }
 
@@ -46,6 +49,7 @@ impl PeerService {
             hearing: shared.hearing(),
             region: shared.region.clone(),
             findings: Arc::clone(&shared.findings),
+            health: Arc::clone(&shared.health),
             stopping: shared.stopping.clone(),
         }
     }
@@ -205,6 +209,7 @@ impl Raft for PeerService {
         };
         let alarms = self.findings.alarms.of_leader();
         let alarms = alarms.map(|all| proto::LeaderAlarms { alarms: all.into_iter().map(alarm).collect() });
-        Ok(Response::new(proto::ChainAnswer { chain, presence: Some(self.peers.presence()), alarms }))
+        let (presence, disk_error) = (Some(self.peers.presence()), self.health.disk.error(Instant::now()));
+        Ok(Response::new(proto::ChainAnswer { chain, presence, alarms, disk_error }))
     }
 }

@@ -11,7 +11,8 @@ use crate::service::outlet::{EventSender, Events, Gone};
 use crate::sessions::{KeyReport, LATE_MAX};
 use interlock_core::{Epoch, Holder, KeyId, SignerId};
 use interlock_proto::{
-    ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, position_from_wire, v1,
+    ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, position_from_wire,
+    signer_report_from_wire, v1,
 };
 use interlock_store::AppliedEntry;
 use std::sync::Arc;
@@ -253,8 +254,12 @@ impl Session {
         }
         self.shared.sessions.certificate(&self.holder, heartbeat.certificate_expires_at);
         self.shared.sessions.token(&self.holder, heartbeat.key_store_token_expires_at);
+        if let Some(report) = &heartbeat.report {
+            let report = signer_report_from_wire(report).map_err(|error| error.to_string())?;
+            self.shared.sessions.report(&self.holder, report);
+        }
         self.note_drained(&heartbeat.keys);
-        let ack = v1::HeartbeatAck { sequence: heartbeat.sequence, leader: self.shared.leader() };
+        let ack = v1::HeartbeatAck { sequence: heartbeat.sequence, leader: self.shared.leader_with_quorum() };
         let sent = self.send(v1::session_event::Kind::HeartbeatAck(ack)).await;
         sent.map_err(|Gone| "the signer stopped reading".to_owned())
     }

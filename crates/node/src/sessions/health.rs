@@ -21,6 +21,8 @@ pub(crate) struct KeyHealth {
     pub(crate) asked_at: Option<Instant>,
     /// Newest position that the process signed.
     pub(crate) signed: Option<Position>,
+    /// When this node learned of that signature. `None`: it was already in the first report.
+    pub(crate) signed_at: Option<Instant>,
     /// The position that a validator node is waiting for now. The signer cannot sign it, because another process has
     /// the lease.
     pub(crate) waiting: Option<Position>,
@@ -58,6 +60,8 @@ impl KeyReport {
                 },
             ),
             signed: self.signed,
+            signed_at: before
+                .and_then(|health| if health.signed == self.signed { health.signed_at } else { Some(now) }),
             waiting: self.waiting,
             drained_epoch: self.drained_epoch,
         }

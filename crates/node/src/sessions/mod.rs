@@ -16,6 +16,7 @@ pub(crate) use health::{KeyHealth, KeyReport};
 
 use interlock_core::cometbft::Position;
 use interlock_core::{Holder, Incarnation, KeyId, SignerId};
+use interlock_health::SignerReport;
 use interlock_proto::{HolderSignatures, SESSION_KEYS_MAX, v1};
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -62,7 +63,8 @@ pub(crate) struct Session {
     pub(crate) certificate_expires_at: Option<i64>,
     /// The earliest expiry of its key store tokens, in seconds since 1970. `None`: no token needs replacing by an
     /// operator.
-    token_expires_at: Option<i64>,
+    pub(crate) token_expires_at: Option<i64>,
+    pub(crate) report: Arc<SignerReport>,
     pub(crate) keys: HashMap<KeyId, KeyHealth>,
     /// Whether it was unreachable at the last look.
     silent: bool,
@@ -85,7 +87,7 @@ impl Session {
     }
 
     /// Whether the process is connected, or has no stream but called recently enough.
-    fn is_there(&self, now: Instant) -> bool {
+    pub(crate) fn is_there(&self, now: Instant) -> bool {
         self.closed_at.is_none() && !is_forgotten(self, now)
     }
 }
@@ -214,8 +216,8 @@ impl Sessions {
         let connected = before.as_ref().filter(|session| session.closed_at.is_none());
         let opened_at = connected.map_or(now, |session| session.opened_at);
         let before =
-            before.map(|session| (session.keys, session.certificate_expires_at, session.token_expires_at));
-        let (mut keys, certificate_expires_at, token_expires_at) = before.unwrap_or_default();
+            before.map(|old| (old.keys, old.certificate_expires_at, old.token_expires_at, old.report));
+        let (mut keys, certificate_expires_at, token_expires_at, report) = before.unwrap_or_default();
         if keys.len() > SESSION_KEYS_MAX {
             // The process has other keys each time it reconnects, so forget the old ones.
             keys.clear();
@@ -229,6 +231,7 @@ impl Sessions {
             region,
             certificate_expires_at,
             token_expires_at,
+            report,
             keys,
             silent,
             streams,
@@ -281,6 +284,13 @@ impl Sessions {
     pub(crate) fn token(&self, holder: &Holder, expires_at: Option<i64>) {
         if let Some(session) = self.inner().table.get_mut(holder) {
             session.token_expires_at = expires_at;
+        }
+    }
+
+    /// A process reports why it does not sign.
+    pub(crate) fn report(&self, holder: &Holder, report: SignerReport) {
+        if let Some(session) = self.inner().table.get_mut(holder) {
+            session.report = Arc::new(report);
         }
     }
 

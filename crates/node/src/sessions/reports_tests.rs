@@ -38,6 +38,7 @@ fn each_value_of_a_report_is_kept_and_each_condition_keeps_its_start() {
         asked: Some(position(6)),
         asked_at: Some(world.at(20)),
         signed: Some(position(1)),
+        signed_at: None,
         waiting: Some(position(2)),
         drained_epoch: Some(Epoch(5)),
     };
@@ -45,7 +46,11 @@ fn each_value_of_a_report_is_kept_and_each_condition_keeps_its_start() {
     world.hear(&alpha, 40, report(None));
     assert_eq!(
         session(&world, &alpha).keys[&KEY],
-        KeyHealth { asked_at: Some(world.at(40)), ..report(None).after(None, world.at(40)) }
+        KeyHealth {
+            asked_at: Some(world.at(40)),
+            signed_at: Some(world.at(40)),
+            ..report(None).after(None, world.at(40))
+        }
     );
 }
 

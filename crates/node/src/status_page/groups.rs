@@ -1,8 +1,8 @@
 //! Groups of keys that have the same chain, signers, holder and problems. A validator client has thousands of keys,
 //! which are too many for a row each.
 
-use crate::failover::trouble::{Severity, Trouble, worst};
 use interlock_core::{ChainIdentity, KeyRecord, SignerId};
+use interlock_health::{KeyHealth, Kind, Severity};
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -17,7 +17,8 @@ const KEYS_PER_GROUP: usize = 10;
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Group {
     pub(super) severity: Severity,
-    troubles: Vec<Trouble>,
+    troubles: Vec<Kind>,
+    is_idle: bool,
     state: &'static str,
     chain: Arc<ChainIdentity>,
     signers: Arc<[SignerId]>,
@@ -30,6 +31,8 @@ struct Members {
     count: usize,
     height: u64,
     names: Vec<String>,
+    /// The problems of the first key.
+    troubles: Vec<String>,
 }
 
 #[derive(Debug, Default)]
@@ -40,8 +43,9 @@ pub(super) struct Groups(BTreeMap<Group, Members>);
 pub(super) struct GroupRow {
     id: String,
     keys: usize,
-    severity: Severity,
+    severity: &'static str,
     troubles: Vec<String>,
+    idle: bool,
     state: &'static str,
     chain: String,
     signers: Vec<String>,
@@ -52,10 +56,11 @@ pub(super) struct GroupRow {
 }
 
 impl Group {
-    pub(super) fn of(record: &KeyRecord, troubles: &[Trouble]) -> Self {
+    pub(super) fn of(record: &KeyRecord, health: &KeyHealth) -> Self {
         Self {
-            severity: worst(troubles),
-            troubles: troubles.to_vec(),
+            severity: health.severity(),
+            troubles: health.problems.iter().map(|problem| problem.kind).collect(),
+            is_idle: health.activity.is_idle,
             state: record.state.name().as_str(),
             chain: Arc::clone(&record.chain),
             signers: Arc::clone(&record.signers),
@@ -73,8 +78,11 @@ impl Group {
 }
 
 impl Groups {
-    pub(super) fn add(&mut self, group: Group, record: &KeyRecord) {
-        let members = self.0.entry(group).or_default();
+    pub(super) fn add(&mut self, group: Group, record: &KeyRecord, health: &KeyHealth) {
+        let members = self.0.entry(group).or_insert_with(|| Members {
+            troubles: health.problems.iter().map(|problem| problem.text.clone()).collect(),
+            ..Members::default()
+        });
         members.count += 1;
         members.height = members.height.max(record.watermark.height());
         if members.names.len() < NAMED {
@@ -100,8 +108,9 @@ fn row(group: &Group, members: &Members) -> GroupRow {
     GroupRow {
         id: group.id(),
         keys: members.count,
-        severity: group.severity,
-        troubles: group.troubles.iter().map(ToString::to_string).collect(),
+        severity: group.severity.name(),
+        troubles: members.troubles.clone(),
+        idle: group.is_idle,
         state: group.state,
         chain: group.chain.to_string(),
         signers: group.signers.iter().map(ToString::to_string).collect(),
@@ -113,26 +122,34 @@ fn row(group: &Group, members: &Members) -> GroupRow {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use crate::failover::testing::{holder, record};
+    use interlock_health::{Problem, Subject};
+
+    pub(in crate::status_page) fn with(severity: Severity, kind: Kind) -> KeyHealth {
+        let problem =
+            Problem { severity, kind, subject: Subject::Cluster, text: String::new(), lasted: None };
+        KeyHealth { problems: vec![problem], ..KeyHealth::default() }
+    }
 
     #[test]
     fn keys_that_stand_alike_are_one_group_and_the_worst_comes_first() {
         let mut groups = Groups::default();
+        let (well, silent) = (KeyHealth::default(), with(Severity::Critical, Kind::HolderSilent));
         let (alpha, beta) =
             (record(Some(holder("alpha", 1)), Some(5)), record(Some(holder("beta", 2)), Some(7)));
         for _ in 0..19 {
-            groups.add(Group::of(&alpha, &[]), &alpha);
+            groups.add(Group::of(&alpha, &well), &alpha, &well);
         }
         assert!(groups.are_useful(19));
-        groups.add(Group::of(&beta, &[Trouble::HolderSilent]), &beta);
+        groups.add(Group::of(&beta, &silent), &beta, &silent);
         assert!(groups.are_useful(20) && !groups.are_useful(19));
         let rows = groups.rows(0, 9);
         let told: Vec<_> = rows.iter().map(|row| (row.keys, row.holder.as_deref(), row.height)).collect();
         assert_eq!(told, [(1, Some("beta"), 7), (19, Some("alpha"), 5)]);
-        assert_eq!((rows[1].names.len(), rows[0].severity), (NAMED, Severity::Critical));
-        assert_eq!(Group::of(&alpha, &[]).id(), rows[1].id);
+        assert_eq!((rows[1].names.len(), rows[0].severity), (NAMED, "critical"));
+        assert_eq!(Group::of(&alpha, &well).id(), rows[1].id);
         assert_eq!(groups.rows(1, 9).len(), 1);
     }
 }

@@ -1,9 +1,10 @@
 //! Counts keys for the metrics, and lists some of them with their own values.
 
-use crate::failover::votes::Heights;
-use crate::service::{KeyChecks, Shared};
+use crate::health::KeyLook;
+use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::{KeyId, KeyRecord, KeyState, SignerId};
+use interlock_health::{Activity, Viewpoint};
 use interlock_telemetry::metrics::{Kind, Page};
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,8 +14,7 @@ struct ListedKey {
     name: String,
     height: u64,
     epoch: u64,
-    /// `None`: the height of the chain is unknown, or the key is stopped.
-    heights: Option<Heights>,
+    activity: Activity,
 }
 
 /// The data is read in parts, so the sums may mix slightly different times.
@@ -35,7 +35,7 @@ pub(super) struct Keys {
 
 impl Keys {
     /// The first `listed_max` keys, in the order of their IDs, get their own series.
-    pub(super) async fn read(shared: &Shared, listed_max: usize) -> Self {
+    pub(super) async fn read(shared: &Shared, viewpoint: Viewpoint, listed_max: usize) -> Self {
         let (mut keys, mut after) = (Self::default(), None);
         loop {
             after = shared.state.read(|applied| {
@@ -47,18 +47,17 @@ impl Keys {
             }
             tokio::task::yield_now().await;
         }
-        keys.compare_heights(&KeyChecks::of(shared)).await;
+        keys.add_activity(&KeyLook::new(&shared.health, viewpoint)).await;
         keys
     }
 
-    async fn compare_heights(&mut self, checks: &KeyChecks<'_>) {
+    async fn add_activity(&mut self, checks: &KeyLook<'_>) {
         for some in self.listed.chunks_mut(KEYS_AT_ONCE) {
             let ids: Vec<KeyId> = some.iter().map(|listed| listed.key).collect();
-            let mut heights = HashMap::new();
-            checks.check(&ids, |view, key, record, _| {
-                heights.extend(Heights::of(view, key, record).map(|found| (key, found)));
-            });
-            some.iter_mut().for_each(|listed| listed.heights = heights.remove(&listed.key));
+            let mut found = HashMap::new();
+            checks.check(&ids, |facts, health| found.extend([(facts.key, health.activity)]));
+            some.iter_mut()
+                .for_each(|listed| listed.activity = found.remove(&listed.key).unwrap_or_default());
             tokio::task::yield_now().await;
         }
     }
@@ -72,7 +71,13 @@ impl Keys {
         }
         if self.listed.len() < listed_max {
             let (name, height) = (record.name.to_string(), record.watermark.height());
-            self.listed.push(ListedKey { key, name, height, epoch: record.epoch.0, heights: None });
+            self.listed.push(ListedKey {
+                key,
+                name,
+                height,
+                epoch: record.epoch.0,
+                activity: Activity::default(),
+            });
         } else {
             self.unlisted += 1;
             self.unlisted_height = self.unlisted_height.max(record.watermark.height());
@@ -118,13 +123,21 @@ impl Keys {
         let help = "Height of the newest approval, or of the floor, by key.";
         page.family("interlock_key_height", Kind::Gauge, help);
         self.listed.iter().for_each(|key| page.sample(&[("key", &key.name)], key.height));
-        let with_heights = || self.listed.iter().filter_map(|key| Some((&*key.name, key.heights?)));
+        let with_heights = || self.listed.iter().filter_map(|key| Some((&*key.name, key.activity.heights?)));
         let help = "Newest height that a validator node reports, by key.";
         page.family("interlock_key_chain_height", Kind::Gauge, help);
         with_heights().for_each(|(name, heights)| page.sample(&[("key", name)], heights.chain));
         let help = "Last height that the key signed, by key, if the height of its chain is known.";
         page.family("interlock_key_signed_height", Kind::Gauge, help);
         with_heights().for_each(|(name, heights)| page.sample(&[("key", name)], heights.signed));
+        let help = "Seconds since the last signature, by key, if this node has seen it.";
+        page.family("interlock_key_signature_age_seconds", Kind::Gauge, help);
+        for key in &self.listed {
+            key.activity
+                .signed_ago
+                .into_iter()
+                .for_each(|ago| page.sample(&[("key", &key.name)], ago.as_secs()));
+        }
         page.family("interlock_key_epoch", Kind::Gauge, "Lease epoch, by key.");
         self.listed.iter().for_each(|key| page.sample(&[("key", &key.name)], key.epoch));
         let help = "Keys without their own series: see metrics.keys_max.";

@@ -4,21 +4,20 @@
 //! One look reads all keys in small steps, and simultaneous requests share it. Invariant: a page has at most
 //! [`PAGE_KEYS`] keys or groups, and no look holds a lock for long.
 
+use super::StatusPage;
 use super::groups::{Group, GroupRow, Groups};
-use super::{StatusPage, millis};
-use crate::failover::detector::View;
-use crate::failover::trouble::{Heard, Severity, Trouble, heard, worst};
-use crate::service::{KeyChecks, Shared};
+use crate::health::KeyLook;
+use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
-use interlock_core::{KeyId, KeyRecord, KeyState, SignerId};
+use interlock_core::{KeyId, KeyRecord, KeyState};
+use interlock_health::{KeyFacts, KeyHealth, Link, Severity, SignerFacts};
+use interlock_proto::millis;
 use serde::Serialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 pub(crate) const PAGE_KEYS: usize = 50;
-/// Number of keys that are named for each problem.
-const NAMED: usize = 3;
 /// For this long, a look is reused for the same request.
 const FRESH: Duration = Duration::from_millis(900);
 /// A list stays open if its page asks again within this time. Browsers limit hidden pages to one request a minute.
@@ -42,12 +41,8 @@ pub(crate) struct Filter {
 /// The result of one look.
 #[derive(Debug, Default)]
 pub(super) struct Scan {
-    /// Whether this node was the leader at that time.
-    leads: bool,
     pub(super) total: usize,
     pub(super) states: States,
-    /// The number of keys with each problem, with some names.
-    pub(super) troubles: BTreeMap<Trouble, (usize, Vec<String>)>,
     /// Number of keys that match the filter; `groups` has their states.
     matching: usize,
     groups: Groups,
@@ -86,8 +81,14 @@ struct Row {
     id: String,
     chain: String,
     state: String,
-    severity: Severity,
+    severity: &'static str,
     troubles: Vec<String>,
+    /// Nothing stops the key, but it has not signed lately.
+    idle: bool,
+    /// `None`: this node has not seen the key sign.
+    signed_ms_ago: Option<u64>,
+    /// For a split key: the shares that answer, and all.
+    shares: Option<(usize, usize)>,
     holder: Option<HolderRow>,
     /// All signers use the key at the same time, so it has no holder.
     shared: bool,
@@ -99,13 +100,15 @@ struct Row {
     window_height: Option<u64>,
     /// When this node applied the newest approval or reservation. `None`: it has not seen one.
     approved_at_ms: Option<u64>,
+    /// All signers except the holder.
     signers: Vec<SignerRow>,
 }
 
 #[derive(Debug, Serialize)]
 struct HolderRow {
     name: String,
-    heard: Heard,
+    /// The state of its session with this node.
+    heard: &'static str,
     silent_ms: Option<u64>,
 }
 
@@ -129,7 +132,7 @@ pub(crate) async fn key_page(
     let rows = if is_grouped { scan.groups.len() } else { scan.listed.len() };
     let from = page.saturating_mul(PAGE_KEYS).min(rows);
     let groups = if is_grouped { scan.groups.rows(from, PAGE_KEYS) } else { Vec::new() };
-    let checks = KeyChecks::of(shared);
+    let checks = KeyLook::new(&shared.health, shared.health.viewpoint().await);
     let listed = scan.listed.iter().skip(from).take(PAGE_KEYS);
     let keys = listed.filter_map(|(_, _, key)| row(&checks, status_page, *key)).collect();
     let pages = rows.div_ceil(PAGE_KEYS);
@@ -166,26 +169,18 @@ impl Scans {
     }
 }
 
-/// Number of keys with each problem, for metrics. It contains every problem that this node can find.
-pub(crate) async fn trouble_counts(status_page: &StatusPage, shared: &Shared) -> Vec<(&'static str, usize)> {
-    let scan = scan(status_page, shared, Filter::default()).await;
-    let count = |trouble: Trouble| scan.troubles.get(&trouble).map_or(0, |(count, _)| *count);
-    let known = Trouble::known(scan.leads).into_iter();
-    known.map(|trouble| (trouble.label(), count(trouble))).collect()
-}
-
 /// Looks at all keys. `opened`: keys of an open list, which are shown even if they no longer match.
 async fn look(shared: &Shared, filter: &Filter, opened: &BTreeSet<KeyId>) -> Scan {
     let ids: Vec<KeyId> = shared.state.read(|applied| applied.state.keys().map(|(key, _)| key).collect());
-    let checks = KeyChecks::of(shared);
-    let (mut scan, mut matching) = (Scan { leads: checks.leads, ..Scan::default() }, Vec::new());
+    let checks = KeyLook::new(&shared.health, shared.health.viewpoint().await);
+    let (mut scan, mut matching) = (Scan::default(), Vec::new());
     for some in ids.chunks(KEYS_AT_ONCE) {
-        checks.check(some, |_, key, record, troubles| {
-            let group = Group::of(record, troubles);
+        checks.check(some, |&KeyFacts { key, record, .. }, health| {
+            let group = Group::of(record, &health);
             let matches = opened.contains(&key) || filter.accepts(key, record, &group);
-            scan.add(record, troubles, matches.then_some(group));
+            scan.add(record, &health, matches.then_some(group));
             if matches {
-                matching.push((worst(troubles), key));
+                matching.push((health.severity(), key));
             }
         });
         tokio::task::yield_now().await;
@@ -225,7 +220,7 @@ impl Scan {
     }
 
     /// Counts a key. `group`: its group, if the key matches the filter.
-    fn add(&mut self, record: &KeyRecord, troubles: &[Trouble], group: Option<Group>) {
+    fn add(&mut self, record: &KeyRecord, health: &KeyHealth, group: Option<Group>) {
         self.total += 1;
         match record.state {
             KeyState::Active => self.states.active += 1,
@@ -233,16 +228,9 @@ impl Scan {
             KeyState::Quarantined { .. } => self.states.quarantined += 1,
             KeyState::Retired { .. } => self.states.retired += 1,
         }
-        for trouble in troubles {
-            let (count, names) = self.troubles.entry(*trouble).or_default();
-            *count += 1;
-            if names.len() < NAMED {
-                names.push(record.name.to_string());
-            }
-        }
         if let Some(group) = group {
             self.matching += 1;
-            self.groups.add(group, record);
+            self.groups.add(group, record, health);
         }
     }
 }
@@ -269,29 +257,36 @@ impl Filter {
     }
 }
 
-fn row(checks: &KeyChecks<'_>, status_page: &StatusPage, key: KeyId) -> Option<Row> {
+fn row(checks: &KeyLook<'_>, status_page: &StatusPage, key: KeyId) -> Option<Row> {
     let approved_at_ms = status_page.history().approved_at_ms(key);
     let mut row = None;
-    checks.check(&[key], |view, key, record, troubles| {
-        row = Some(Row { approved_at_ms, ..describe(view, key, record, troubles) });
-    });
+    checks.check(&[key], |facts, health| row = Some(Row { approved_at_ms, ..describe(facts, health) }));
     row
 }
 
-fn describe(view: &View<'_>, key: KeyId, record: &KeyRecord, troubles: &[Trouble]) -> Row {
-    let holder = record.holder.as_ref().map(|holder| {
-        let (heard, silent) = heard(view, holder);
-        HolderRow { name: holder.to_string(), heard, silent_ms: silent.map(millis) }
+fn describe(facts: &KeyFacts<'_>, health: KeyHealth) -> Row {
+    let &KeyFacts { key, record, .. } = facts;
+    let holder = record.holder.as_ref().zip(facts.holder).map(|(process, holder)| {
+        let (heard, silent) = match holder.link {
+            Link::None => ("never", None),
+            Link::Closed(_) => ("closed", None),
+            Link::Silent(lasted) => ("silent", Some(lasted)),
+            Link::WithoutKey | Link::Open { .. } => ("now", None),
+        };
+        HolderRow { name: process.to_string(), heard, silent_ms: silent.map(millis) }
     });
-    let ready = |signer: &SignerId| view.fit_process(key, record, signer).is_some();
-    let signers = record.signers.iter();
+    let signer =
+        |signer: &SignerFacts<'_>| SignerRow { name: signer.name.to_string(), ready: signer.is_ready };
     Row {
         name: record.name.to_string(),
         id: key.to_string(),
         chain: record.chain.to_string(),
         state: record.state.to_string(),
-        severity: worst(troubles),
-        troubles: troubles.iter().map(ToString::to_string).collect(),
+        severity: health.severity().name(),
+        troubles: health.problems.into_iter().map(|problem| problem.text).collect(),
+        idle: health.activity.is_idle,
+        signed_ms_ago: health.activity.signed_ago.map(millis),
+        shares: health.activity.shares,
         holder,
         shared: record.policy.shared,
         epoch: record.epoch.0,
@@ -299,7 +294,7 @@ fn describe(view: &View<'_>, key: KeyId, record: &KeyRecord, troubles: &[Trouble
         approved: record.watermark.marks().map(|(position, _)| position.to_string()).collect(),
         window_height: record.window_height,
         approved_at_ms: None,
-        signers: signers.map(|signer| SignerRow { name: signer.to_string(), ready: ready(signer) }).collect(),
+        signers: facts.others.iter().map(signer).collect(),
     }
 }
 
@@ -307,11 +302,16 @@ fn describe(view: &View<'_>, key: KeyId, record: &KeyRecord, troubles: &[Trouble
 mod tests {
     use super::*;
     use crate::failover::testing::{KEY, holder, record};
+    use crate::status_page::groups::tests::with;
+    use interlock_health::Kind;
 
     #[test]
     fn a_key_matches_only_if_every_part_of_the_filter_accepts_it() {
         let held = record(Some(holder("omega", 1)), Some(5));
-        let (well, paused) = (Group::of(&held, &[]), Group::of(&held, &[Trouble::Paused]));
+        let (well, paused) = (
+            Group::of(&held, &KeyHealth::default()),
+            Group::of(&held, &with(Severity::Warning, Kind::Paused)),
+        );
         let accepted = |filter: Filter| [&well, &paused].map(|group| filter.accepts(KEY, &held, group));
         let search = |text: &str| Filter { text: text.to_lowercase(), ..Filter::default() };
         for text in ["", "meg", "val", held.chain.to_string().as_str(), KEY.to_string().as_str()] {
@@ -323,20 +323,16 @@ mod tests {
     }
 
     #[test]
-    fn problems_of_all_keys_are_counted_and_only_more_than_a_page_of_matching_keys_is_grouped() {
-        let (mut found, free) = (Scan::default(), record(None, None));
-        let group = || Some(Group::of(&free, &[]));
+    fn all_keys_are_counted_and_only_more_than_a_page_of_matching_keys_is_grouped() {
+        let (mut found, free, well) = (Scan::default(), record(None, None), KeyHealth::default());
+        let group = || Some(Group::of(&free, &well));
         for _ in 0..PAGE_KEYS {
-            found.add(&free, &[], group());
-            found.add(&free, &[Trouble::NoHolder], None);
+            found.add(&free, &well, group());
+            found.add(&free, &well, None);
         }
-        let (count, names) = &found.troubles[&Trouble::NoHolder];
-        assert_eq!(
-            (found.total, found.matching, *count, names.len()),
-            (2 * PAGE_KEYS, PAGE_KEYS, PAGE_KEYS, NAMED)
-        );
+        assert_eq!((found.total, found.matching), (2 * PAGE_KEYS, PAGE_KEYS));
         assert!(!found.is_grouped());
-        found.add(&free, &[], group());
+        found.add(&free, &well, group());
         assert!(found.is_grouped());
     }
 

@@ -6,16 +6,18 @@
 
 use super::key_counts::Keys;
 use crate::admission::AdmissionCounts;
+use crate::health::Health;
 use crate::membership::reachable;
 use crate::metrics::Metrics;
 use crate::service::Shared;
 use crate::tls;
+use interlock_health::{Kind as ProblemKind, Subject, Viewpoint};
 use interlock_telemetry::metrics::{Kind, Page, show_process};
+use interlock_tls::unix_seconds;
 use openraft::async_runtime::WatchReceiver;
-use std::path::PathBuf;
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
-use tokio::sync::watch;
+use std::time::{Instant, SystemTime};
 
 /// Number of signers with their own series for the certificate. Those with the earliest expiry are shown.
 const SIGNER_CERTIFICATES_MAX: usize = 200;
@@ -24,43 +26,26 @@ const SIGNER_CERTIFICATES_MAX: usize = 200;
 pub(crate) struct Scraped {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) shared: Arc<Shared>,
-    pub(crate) trusted: watch::Receiver<bool>,
     pub(crate) admission_control: Arc<AdmissionCounts>,
-    pub(crate) data_dir: PathBuf,
     pub(crate) keys_max: usize,
     pub(crate) started_at: SystemTime,
 }
 
-pub(crate) fn unix_seconds(at: SystemTime) -> i64 {
-    at.duration_since(UNIX_EPOCH).map_or(0, |since| i64::try_from(since.as_secs()).unwrap_or(i64::MAX))
-}
-
 impl Scraped {
-    /// Free disk space for this node's data, in bytes. `None`: the system does not report it.
-    pub(crate) fn free_bytes(&self) -> Option<u64> {
-        let stat = rustix::fs::statvfs(&self.data_dir).ok()?;
-        Some(stat.f_bavail.saturating_mul(stat.f_frsize))
-    }
-
-    /// The leader, if it is reachable now.
-    pub(crate) async fn leader(&self) -> Option<u64> {
-        self.shared.present_leader().await
-    }
-
-    /// Returns the metrics. `troubles`: the number of keys with each problem.
-    pub(crate) async fn page(&self, leader: Option<u64>, troubles: &[(&'static str, usize)]) -> String {
-        let keys = Keys::read(&self.shared, self.keys_max).await;
+    pub(crate) async fn page(&self) -> String {
+        let health = self.shared.health.look().await;
+        let keys = Keys::read(&self.shared, health.viewpoint, self.keys_max).await;
         let mut page = Page::default();
         page.family("interlock_build_info", Kind::Gauge, "The program that runs; always 1.");
         page.sample(&[("version", env!("CARGO_PKG_VERSION"))], 1);
         page.family("interlock_cluster_info", Kind::Gauge, "The guard cluster of this node; always 1.");
         page.sample(&[("cluster_id", &self.shared.local.cluster.to_string())], 1);
-        self.consensus(&mut page, leader);
+        self.consensus(&mut page, health.leader);
         self.storage(&mut page);
         self.proposals(&mut page);
         self.failover(&mut page);
         keys.show(&mut page);
-        in_trouble(&mut page, troubles);
+        show_health(&mut page, &health, self.shared.local.node_id);
         self.certificates(&mut page);
         self.admission_control(&mut page);
         self.webhook(&mut page);
@@ -121,7 +106,7 @@ impl Scraped {
             page.histogram(&[("peer", &peer.to_string())], &trips.took);
         }
         self.appends(page);
-        let trusted = u8::from(*self.trusted.borrow());
+        let trusted = u8::from(*self.shared.health.trusted.borrow());
         page.single(
             "interlock_state_trusted",
             gauge,
@@ -165,7 +150,7 @@ impl Scraped {
             Kind::Gauge,
             "Free space on the disk with this node's data.",
         );
-        self.free_bytes().into_iter().for_each(|bytes| page.sample(&[], bytes));
+        self.shared.health.disk.free_bytes().into_iter().for_each(|bytes| page.sample(&[], bytes));
     }
 
     fn proposals(&self, page: &mut Page) {
@@ -306,8 +291,43 @@ impl Scraped {
     }
 }
 
-fn in_trouble(page: &mut Page, troubles: &[(&'static str, usize)]) {
+/// The leader shows all problems. Other nodes show only their own, because they may be the ones that are cut off.
+fn show_health(page: &mut Page, health: &Health, own: u64) {
+    let leads = health.viewpoint == Viewpoint::Leader;
     let help = "Keys with a problem, by problem, as this node sees them.";
     page.family("interlock_keys_in_trouble", Kind::Gauge, help);
-    troubles.iter().for_each(|(trouble, count)| page.sample(&[("trouble", trouble)], count));
+    let only_leader = [ProblemKind::HolderNotHeard, ProblemKind::NoSigner, ProblemKind::NoStandby];
+    let of_keys =
+        ProblemKind::ALL.iter().filter(|kind| kind.is_about_key() && **kind != ProblemKind::FutureWatermark);
+    for kind in of_keys.filter(|kind| leads || !only_leader.contains(kind)) {
+        page.sample(&[("trouble", kind.label())], health.keys.count(*kind));
+    }
+    page.family(
+        "interlock_problem",
+        Kind::Gauge,
+        "A present problem, as `interlock status` shows it; always 1.",
+    );
+    let shown = health.problems.iter().filter(|problem| leads || problem.subject == Subject::Node(own));
+    let series: BTreeSet<_> =
+        shown.map(|problem| (problem.kind, problem.severity, &problem.subject)).collect();
+    for (kind, severity, subject) in series {
+        // A label with a number would start a new alert whenever the number changes.
+        let about = if matches!(subject, Subject::MoreKeys(_)) {
+            "more keys".to_owned()
+        } else {
+            subject.to_string()
+        };
+        page.sample(
+            &[
+                ("kind", kind.label()),
+                ("severity", severity.name()),
+                ("about", &about),
+                ("page", kind.page()),
+            ],
+            1,
+        );
+    }
+    let help = "How many more voters may fail; only on the leader.";
+    page.family("interlock_failures_survivable", Kind::Gauge, help);
+    health.failures_survivable.into_iter().filter(|_| leads).for_each(|count| page.sample(&[], count));
 }

@@ -1,6 +1,5 @@
 //! Data for the status page at `/`: the recent history (`history`), the state of each key (`keys`, `groups`), the
-//! members (`members`), the present problems (`concerns`), and a summary (`overview`). `metrics` has the metrics for
-//! Prometheus.
+//! members (`members`), and the problems with a summary (`overview`). `metrics` has the metrics for Prometheus.
 //!
 //! This folder contains no decisions, no HTML and no guesses. An unknown value is absent in the answer, never zero. All
 //! data has a limit. No reader delays `apply` or heartbeats for longer than a look at
@@ -9,7 +8,6 @@
 //! Some data is known only to the leader. Other nodes do not fetch it, because then the page would show less when it is
 //! needed most.
 
-mod concerns;
 mod groups;
 mod history;
 mod key_counts;
@@ -18,8 +16,8 @@ mod members;
 mod metrics;
 mod overview;
 
-pub(crate) use keys::{Filter, key_page, trouble_counts};
-pub(crate) use metrics::{Scraped, unix_seconds};
+pub(crate) use keys::{Filter, key_page};
+pub(crate) use metrics::Scraped;
 pub(crate) use overview::overview;
 
 use crate::cluster::Cluster;
@@ -146,8 +144,4 @@ fn others(cluster: &Cluster) -> Vec<(u64, GuardNode)> {
     let membership = metrics.membership_config.membership();
     let others = membership.nodes().filter(|(id, _)| **id != cluster.local.node_id);
     others.map(|(id, node)| (*id, node.clone())).collect()
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

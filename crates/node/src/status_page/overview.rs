@@ -1,21 +1,23 @@
 //! Everything on the status page except the keys. If only the leader knows a value, the other nodes leave it out and
 //! name the leader.
 
-use super::concerns::{CheckedCluster, Concern, concerns};
+use super::StatusPage;
 use super::history::{Change, Move, Refused};
 use super::keys::{Filter, States, scan};
 use super::members::{Member, members};
-use super::metrics::{Scraped, unix_seconds};
-use super::{StatusPage, millis};
-use crate::failover::trouble::Severity;
+use super::metrics::Scraped;
+use crate::health::Health;
 use crate::service::Shared;
 use crate::wall_clock::unix_ms;
-use interlock_core::SignerId;
-use interlock_tls::Of;
+use interlock_health::{Problem, Severity, Subject};
+use interlock_proto::millis;
+use interlock_tls::unix_seconds;
 use openraft::async_runtime::WatchReceiver;
 use serde::Serialize;
 use std::time::{Instant, SystemTime};
 
+/// Problems of one kind that are listed. Further ones are only counted.
+const LISTED_OF_KIND: usize = 5;
 const MOVES_LISTED: usize = 50;
 const CHANGES_LISTED: usize = 30;
 const ALARMS_LISTED: usize = 100;
@@ -24,7 +26,7 @@ const SIGNERS_LISTED: usize = 200;
 /// The answer to the page's script. The names may change, so other programs should use the API.
 #[derive(Debug, Serialize)]
 pub(crate) struct Overview {
-    severity: Severity,
+    severity: &'static str,
     concerns: Vec<Concern>,
     more_concerns: usize,
     node: Node,
@@ -41,6 +43,34 @@ pub(crate) struct Overview {
     refusals: Vec<Refused>,
     told_from_log_index: Option<u64>,
     lost_some: bool,
+}
+
+/// A problem, as the page shows it.
+#[derive(Debug, Serialize)]
+pub(super) struct Concern {
+    severity: &'static str,
+    kind: &'static str,
+    about: String,
+    text: String,
+    lasted_ms: Option<u64>,
+    page: &'static str,
+}
+
+impl Concern {
+    fn of(problem: &Problem) -> Self {
+        Self {
+            severity: problem.severity.name(),
+            kind: problem.kind.label(),
+            about: problem.subject.to_string(),
+            text: problem.text.clone(),
+            lasted_ms: problem.lasted.map(millis),
+            page: problem.kind.page(),
+        }
+    }
+
+    pub(super) fn worst_of(health: &Health, subject: &Subject) -> Option<Self> {
+        health.problems.iter().find(|problem| problem.subject == *subject).map(Self::of)
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -62,12 +92,14 @@ struct Cluster {
     term: u64,
     rules: u32,
     automation_paused: Option<String>,
+    failures_survivable: Option<usize>,
 }
 
 #[derive(Debug, Serialize)]
 struct Keys {
     total: usize,
     states: States,
+    idle: usize,
 }
 
 #[derive(Debug, Serialize)]
@@ -86,49 +118,31 @@ struct Signer {
     certificate_expires_in_seconds: Option<i64>,
     closed: bool,
     keys: usize,
-    unfit: usize,
-    without_node: usize,
-    catching_up: usize,
+    /// Its most serious problem.
+    problem: Option<Concern>,
 }
 
-/// Returns the present overview. `failing`: failed checks of `/readyz`.
-pub(crate) async fn overview(
-    scraped: &Scraped,
-    status_page: &StatusPage,
-    failing: Vec<(&'static str, String)>,
-) -> Overview {
-    let (shared, leader) = (&*scraped.shared, scraped.leader().await);
+pub(crate) async fn overview(scraped: &Scraped, status_page: &StatusPage) -> Overview {
+    let shared = &*scraped.shared;
     let scan = scan(status_page, shared, Filter::default()).await;
-    let members = members(status_page, shared, &scraped.metrics, leader);
-    let leads = leader == Some(shared.local.node_id);
+    let health = shared.health.look().await;
+    let leads = health.leader == Some(shared.local.node_id);
     let (alarms, more_alarms) = alarms(shared, leads);
-    let now = unix_seconds(SystemTime::now());
-    let paused_for_all = shared.automation().paused;
-    let found = CheckedCluster {
-        leader,
-        failing,
-        members: &members,
-        scan: &scan,
-        alarms: alarms.iter().flatten().map(|alarm| (alarm.key.clone(), alarm.text.clone())).collect(),
-        paused_for_all: paused_for_all.clone(),
-        certificates: certificates(shared, now),
-        tokens: tokens(shared, now),
-        undelivered: scraped.metrics.webhook.alarms.read(Instant::now()),
-    };
-    let (concerns, more_concerns) = concerns(&found);
-    let (signers, more_signers) = signers(shared, now);
+    let (concerns, more_concerns) = concerns(&health.problems);
+    let (signers, more_signers) = signers(shared, &health);
+    let members = members(status_page, shared, &health);
     let history = status_page.history();
     let (told_from_log_index, lost_some) = history.starts_at();
     Overview {
-        severity: concerns.first().map_or(Severity::Well, |concern| concern.severity),
+        severity: health.problems.first().map_or(Severity::Well, |worst| worst.severity).name(),
         concerns,
         more_concerns,
-        node: node(scraped, leads),
-        cluster: cluster(shared, leader, paused_for_all),
+        node: node(shared, leads),
+        cluster: cluster(shared, &health),
         members,
         signers,
         more_signers,
-        keys: Keys { total: scan.total, states: scan.states },
+        keys: Keys { total: scan.total, states: scan.states, idle: health.keys.idle_keys() },
         alarms,
         more_alarms,
         moves: history.moves(MOVES_LISTED),
@@ -139,8 +153,18 @@ pub(crate) async fn overview(
     }
 }
 
-fn node(scraped: &Scraped, leads: bool) -> Node {
-    let shared = &scraped.shared;
+/// The first problems of each kind, and the number of the others.
+fn concerns(problems: &[Problem]) -> (Vec<Concern>, usize) {
+    let (mut listed, mut more) = (Vec::new(), 0);
+    for of_kind in problems.chunk_by(|one, other| one.kind == other.kind) {
+        let (first, rest) = of_kind.split_at(of_kind.len().min(LISTED_OF_KIND));
+        listed.extend(first.iter().map(Concern::of));
+        more += rest.iter().map(|problem| problem.subject.count()).sum::<usize>();
+    }
+    (listed, more)
+}
+
+fn node(shared: &Shared, leads: bool) -> Node {
     Node {
         id: shared.local.node_id,
         version: env!("CARGO_PKG_VERSION"),
@@ -149,35 +173,19 @@ fn node(scraped: &Scraped, leads: bool) -> Node {
         up_ms: millis(shared.started_at.elapsed()),
         now_ms: unix_ms(),
         log_index: shared.state.read(|applied| applied.last_applied.map_or(0, |at| at.index)),
-        data_free_bytes: scraped.free_bytes(),
+        data_free_bytes: shared.health.disk.free_bytes(),
     }
 }
 
-fn cluster(shared: &Shared, leader: Option<u64>, automation_paused: Option<String>) -> Cluster {
+fn cluster(shared: &Shared, health: &Health) -> Cluster {
     Cluster {
         id: shared.local.cluster.to_string(),
-        leader,
+        leader: health.leader,
         term: shared.raft.metrics().borrow_watched().current_term,
         rules: shared.state.read(|applied| applied.state.rule_version()),
-        automation_paused,
+        automation_paused: shared.automation().paused,
+        failures_survivable: health.failures_survivable,
     }
-}
-
-/// Owners of certificates, and seconds until they expire: this node, its CA, and the signers with a session.
-fn certificates(shared: &Shared, now_unix_seconds: i64) -> Vec<(String, i64)> {
-    let own = shared.tls.status().expiries.map(|end| {
-        let of = if end.of == Of::Own { "this node" } else { "the CA" };
-        (of.to_owned(), end.at_unix_seconds)
-    });
-    let signers = shared.sessions.certificates(SIGNERS_LISTED, Instant::now());
-    let signers = signers.into_iter().map(|(signer, at)| (format!("signer {signer}"), at));
-    own.into_iter().chain(signers).map(|(of, at)| (of, at.saturating_sub(now_unix_seconds))).collect()
-}
-
-/// Signers that report a token for a key store, and seconds until it ends.
-fn tokens(shared: &Shared, now_unix_seconds: i64) -> Vec<(SignerId, i64)> {
-    let tokens = shared.sessions.tokens(SIGNERS_LISTED, Instant::now());
-    tokens.into_iter().map(|(signer, at)| (signer, at.saturating_sub(now_unix_seconds))).collect()
 }
 
 /// Only the leader has alarms, because only its failure detector is active.
@@ -195,29 +203,19 @@ fn alarms(shared: &Shared, leads: bool) -> (Option<Vec<Alarm>>, u64) {
     (Some(listed.collect()), more)
 }
 
-fn signers(shared: &Shared, unix_seconds: i64) -> (Vec<Signer>, usize) {
-    let now = Instant::now();
+fn signers(shared: &Shared, health: &Health) -> (Vec<Signer>, usize) {
+    let (now, unix_seconds) = (Instant::now(), unix_seconds(SystemTime::now()));
     shared.sessions.read(|table| {
-        let listed = table.iter().take(SIGNERS_LISTED).map(|(holder, session)| {
-            let (mut unfit, mut without_node, mut catching_up) = (0, 0, 0);
-            for health in session.keys.values() {
-                unfit += usize::from(!health.fit);
-                without_node += usize::from(health.node_gone_since.is_some());
-                catching_up += usize::from(health.catching_up_since.is_some());
-            }
-            Signer {
-                name: holder.to_string(),
-                region: session.region.clone(),
-                silent_ms: millis(now.saturating_duration_since(session.heard_at)),
-                certificate_expires_in_seconds: session
-                    .certificate_expires_at
-                    .map(|at| at.saturating_sub(unix_seconds)),
-                closed: session.closed_at.is_some(),
-                keys: session.keys.len(),
-                unfit,
-                without_node,
-                catching_up,
-            }
+        let listed = table.iter().take(SIGNERS_LISTED).map(|(holder, session)| Signer {
+            name: holder.to_string(),
+            region: session.region.clone(),
+            silent_ms: millis(now.saturating_duration_since(session.heard_at)),
+            certificate_expires_in_seconds: session
+                .certificate_expires_at
+                .map(|at| at.saturating_sub(unix_seconds)),
+            closed: session.closed_at.is_some(),
+            keys: session.keys.len(),
+            problem: Concern::worst_of(health, &Subject::Signer(holder.signer.clone())),
         });
         (listed.collect(), table.len().saturating_sub(SIGNERS_LISTED))
     })

@@ -13,8 +13,14 @@ const RECENT_MAX: usize = 4_096;
 
 /// The message for an alarm or for its end.
 pub(super) fn of_alarm(news: &News) -> Message {
-    let kind = if news.over { "alarm_over" } else { "alarm" };
-    let (alarm, key) = (Some(news.kind.label()), Some(news.name.to_string()));
+    let is_warning = news.kind.is_warning();
+    let kind = match (is_warning, news.over) {
+        (false, false) => "alarm",
+        (false, true) => "alarm_over",
+        (true, false) => "warning",
+        (true, true) => "warning_over",
+    };
+    let (alarm, key) = (Some(news.kind.label()), (!is_warning).then(|| news.name.to_string()));
     Message { id: String::new(), kind, alarm, key, text: news.text.clone(), at_ms: None }
 }
 

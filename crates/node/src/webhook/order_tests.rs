@@ -78,9 +78,11 @@ fn each_key_and_kind_has_its_own_minute_and_the_end_of_an_inherited_alarm_is_sen
         News { key, kind, name, text, over, raised_at_ms: None, ended_at_ms: None, inherited }
     };
     for over in [false, true] {
-        for (key, kind) in
-            [(1, AlarmKind::NoCandidate), (2, AlarmKind::NoCandidate), (1, AlarmKind::NotVoting)]
-        {
+        for (key, kind) in [
+            (1, AlarmKind::NoCandidate),
+            (2, AlarmKind::NoCandidate),
+            (1, AlarmKind::Problem(interlock_health::Kind::NotVoting)),
+        ] {
             assert!(recent.is_news(&news(key, kind, over, false), now), "{key} {kind:?} {over}");
         }
     }

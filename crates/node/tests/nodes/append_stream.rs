@@ -69,7 +69,8 @@ async fn each_message_of_a_stream_is_checked_as_one_that_comes_alone() {
     assert_eq!(refusal(&cluster, &node, nobody).await.code(), Code::InvalidArgument);
     // Each of these messages has a later term, but none of them has changed the leader.
     cluster.leader().await;
-    let status = cluster.operator(1).node_status(interlock_proto::v1::NodeStatusRequest {}).await.unwrap();
+    let status =
+        cluster.operator(1).node_status(interlock_proto::v1::NodeStatusRequest::default()).await.unwrap();
     assert!(status.into_inner().term < 1_000_000);
 }
 
@@ -87,7 +88,8 @@ async fn what_a_peer_with_other_data_says_does_not_reach_consensus() {
     assert_eq!(status.code(), Code::FailedPrecondition, "{status}");
     assert!(status.message().contains("lost its data"), "{status}");
     cluster.leader().await;
-    let status = cluster.operator(1).node_status(interlock_proto::v1::NodeStatusRequest {}).await.unwrap();
+    let status =
+        cluster.operator(1).node_status(interlock_proto::v1::NodeStatusRequest::default()).await.unwrap();
     assert!(status.into_inner().term < 1_000_000);
 }
 

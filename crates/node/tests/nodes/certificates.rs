@@ -36,7 +36,7 @@ async fn metric(address: SocketAddr, series: &str) -> Option<f64> {
 }
 
 async fn status(channel: Channel) -> Result<v1::NodeStatusResponse, tonic::Status> {
-    let answer = OperatorClient::new(channel).node_status(v1::NodeStatusRequest {}).await?;
+    let answer = OperatorClient::new(channel).node_status(v1::NodeStatusRequest::default()).await?;
     Ok(answer.into_inner())
 }
 

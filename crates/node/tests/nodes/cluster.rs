@@ -158,7 +158,7 @@ async fn roles_are_enforced() {
     let files = Authority::new(stranger.path()).issue(&Identity::new("ops", Role::Operator).unwrap());
     let channel = cluster.channel_with(leader, cluster.configs[leader].listen.clients, &files);
     let mut of_another_authority = interlock_proto::v1::operator_client::OperatorClient::new(channel);
-    let status = of_another_authority.node_status(v1::NodeStatusRequest {}).await.unwrap_err();
+    let status = of_another_authority.node_status(v1::NodeStatusRequest::default()).await.unwrap_err();
     let refused_by_tls = matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Cancelled);
     assert!(refused_by_tls, "TLS itself closes the connection, before any answer: {status:?}");
 }
@@ -308,7 +308,7 @@ async fn a_node_that_missed_what_the_log_no_longer_holds_catches_up_by_snapshot(
     let epoch = alpha.wait_for_lease(1).await;
     let behind = (cluster.leader().await + 1) % 3;
     let status = async |cluster: &Cluster, index: usize| {
-        cluster.operator(index).node_status(v1::NodeStatusRequest {}).await.unwrap().into_inner()
+        cluster.operator(index).node_status(v1::NodeStatusRequest::default()).await.unwrap().into_inner()
     };
     let applied_before = status(&cluster, behind).await.applied_index;
     cluster.stop(behind).await;

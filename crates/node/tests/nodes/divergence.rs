@@ -90,7 +90,7 @@ async fn stopped(cluster: &mut Cluster, index: usize) -> String {
 async fn chain_of(cluster: &Cluster, index: usize) -> Option<(u64, Vec<u8>)> {
     let mut operator = cluster.operator(index);
     // A node that serves no requests lets its callers wait.
-    let asked = tokio::time::timeout(PATIENCE, operator.node_status(v1::NodeStatusRequest {})).await;
+    let asked = tokio::time::timeout(PATIENCE, operator.node_status(v1::NodeStatusRequest::default())).await;
     let status = asked.ok()?.ok()?.into_inner();
     Some((status.applied_index, status.audit_chain))
 }

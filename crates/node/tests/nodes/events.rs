@@ -151,13 +151,13 @@ async fn what_came_inside_a_snapshot_is_told_as_a_gap() {
     }
     let leader = cluster.leader().await;
     let applied = async |index: usize| {
-        let status = cluster.operator(index).node_status(v1::NodeStatusRequest {}).await.ok()?;
+        let status = cluster.operator(index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
         Some(status.into_inner().applied_index)
     };
     let target = applied(leader).await.unwrap();
     cluster.start(behind).await;
     eventually("the node to catch up by snapshot", async || {
-        let status = cluster.operator(behind).node_status(v1::NodeStatusRequest {}).await.ok()?;
+        let status = cluster.operator(behind).node_status(v1::NodeStatusRequest::default()).await.ok()?;
         (status.into_inner().applied_index >= target).then_some(())
     })
     .await;

@@ -107,7 +107,8 @@ async fn a_standby_with_the_wrong_key_file_is_never_chosen_and_it_is_said_why() 
         refused(&cluster, None, force, &beta).await;
     }
     let leader = cluster.leader().await;
-    let status = cluster.operator(leader).node_status(v1::NodeStatusRequest {}).await.unwrap().into_inner();
+    let status =
+        cluster.operator(leader).node_status(v1::NodeStatusRequest::default()).await.unwrap().into_inner();
     let problems =
         |name: &str| status.signers.iter().find(|signer| signer.signer == name).unwrap().problems.join("; ");
     assert_eq!(problems("alpha"), "");
@@ -116,7 +117,8 @@ async fn a_standby_with_the_wrong_key_file_is_never_chosen_and_it_is_said_why() 
     // No long wait is necessary. It is enough that the failure detector had to decide once without alpha.
     eventually("alpha to be seen gone by the leader", async || {
         let leader = cluster.leader().await;
-        let status = cluster.operator(leader).node_status(v1::NodeStatusRequest {}).await.ok()?.into_inner();
+        let status =
+            cluster.operator(leader).node_status(v1::NodeStatusRequest::default()).await.ok()?.into_inner();
         status.signers.iter().all(|signer| signer.signer != "alpha").then_some(())
     })
     .await;
@@ -176,7 +178,8 @@ async fn a_session_under_anothers_incarnation_is_not_the_others() {
     let impostor = Actor::start(&cluster, "beta", Script { fit: false, ..Script::new(&key, 1) });
     impostor.wait_until_known(&cluster).await;
     let leader = cluster.leader().await;
-    let status = cluster.operator(leader).node_status(v1::NodeStatusRequest {}).await.unwrap().into_inner();
+    let status =
+        cluster.operator(leader).node_status(v1::NodeStatusRequest::default()).await.unwrap().into_inner();
     let mut signers: Vec<(&str, bool)> =
         status.signers.iter().map(|signer| (signer.signer.as_str(), signer.keys[0].fit)).collect();
     signers.sort_unstable();

@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 
 async fn term(cluster: &Cluster, index: usize) -> u64 {
     eventually("a node's term", async || {
-        let status = cluster.operator(index).node_status(v1::NodeStatusRequest {}).await.ok()?;
+        let status = cluster.operator(index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
         Some(status.into_inner().term)
     })
     .await
@@ -85,7 +85,8 @@ async fn the_lead_moves_to_the_region_of_the_holder_once_and_stays() {
     sign_for(5, &alpha, &cluster, epoch).await;
     assert_eq!((cluster.leader().await, term(&cluster, 2).await), (2, moved_in), "it stays");
     assert_eq!(alpha.lease(), Some(epoch), "the lease did not move with the lead");
-    let status = cluster.operator(2).node_status(v1::NodeStatusRequest {}).await.unwrap().into_inner();
+    let status =
+        cluster.operator(2).node_status(v1::NodeStatusRequest::default()).await.unwrap().into_inner();
     assert_eq!((status.region.as_str(), status.signers[0].region.as_str()), ("b", "b"));
 }
 

@@ -47,7 +47,7 @@ async fn a_caller_that_asks_too_often_is_told_that_nothing_was_done_and_others_g
     let mut calls = tokio::task::JoinSet::new();
     for _ in 0..400 {
         let mut greedy = greedy.clone();
-        calls.spawn(async move { greedy.node_status(v1::NodeStatusRequest {}).await });
+        calls.spawn(async move { greedy.node_status(v1::NodeStatusRequest::default()).await });
     }
     let mut turned_away = 0;
     while let Some(answer) = calls.join_next().await {
@@ -58,11 +58,14 @@ async fn a_caller_that_asks_too_often_is_told_that_nothing_was_done_and_others_g
         }
     }
     assert!(turned_away > 0, "400 requests at once are more than 10 a second");
-    other.node_status(v1::NodeStatusRequest {}).await.unwrap();
+    other.node_status(v1::NodeStatusRequest::default()).await.unwrap();
     assert!(refusals(&cluster, "rate").await >= f64::from(turned_away));
     // Another connection of the same owner shares its tokens, so it must wait too.
     let mut again = viewer(&cluster, "greedy");
-    eventually("tokens to come back", async || again.node_status(v1::NodeStatusRequest {}).await.ok()).await;
+    eventually("tokens to come back", async || {
+        again.node_status(v1::NodeStatusRequest::default()).await.ok()
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -86,13 +89,13 @@ async fn streams_and_connections_of_one_caller_are_counted() {
     let _again = eventually("the place of a stream that ended", async || events(&mut first).await.ok()).await;
 
     let mut third = viewer(&cluster, "eve");
-    third.node_status(v1::NodeStatusRequest {}).await.unwrap();
+    third.node_status(v1::NodeStatusRequest::default()).await.unwrap();
     let mut fourth = viewer(&cluster, "eve");
-    fourth.node_status(v1::NodeStatusRequest {}).await.unwrap_err();
+    fourth.node_status(v1::NodeStatusRequest::default()).await.unwrap_err();
     assert!(refusals(&cluster, "connections").await >= 1.0);
     drop(third);
     eventually("the place of a connection that ended", async || {
-        viewer(&cluster, "eve").node_status(v1::NodeStatusRequest {}).await.ok()
+        viewer(&cluster, "eve").node_status(v1::NodeStatusRequest::default()).await.ok()
     })
     .await;
 }
@@ -108,13 +111,13 @@ async fn whoever_withdraws_many_questions_at_once_keeps_its_connection() {
     for round in 0..40_u64 {
         let asked = (0..400).map(|_| {
             let mut client = client.clone();
-            async move { client.node_status(v1::NodeStatusRequest {}).await.map(drop) }
+            async move { client.node_status(v1::NodeStatusRequest::default()).await.map(drop) }
         });
         let withdrawn = Duration::from_micros(250 * (round % 8));
         let _withdrawn = tokio::time::timeout(withdrawn, futures::future::join_all(asked)).await;
     }
     // This answer arrives after everything that the node sends about the canceled requests.
-    client.node_status(v1::NodeStatusRequest {}).await.unwrap();
+    client.node_status(v1::NodeStatusRequest::default()).await.unwrap();
     while let Some(event) = events.message().now_or_never() {
         event.unwrap().expect("the stream goes on");
     }
@@ -155,7 +158,7 @@ async fn whoever_stalls_before_its_first_words_is_cut_off_and_holds_up_nobody() 
     // Open as many handshakes as one address may have, and then a real connection.
     let idle: Vec<TcpStream> = futures::future::join_all((0..32).map(|_| stalled(listen.clients))).await;
     eventually("somebody else to be served", async || {
-        viewer(&cluster, "eve").node_status(v1::NodeStatusRequest {}).await.ok()
+        viewer(&cluster, "eve").node_status(v1::NodeStatusRequest::default()).await.ok()
     })
     .await;
     drop(idle);

@@ -45,7 +45,8 @@ impl World {
     /// all running nodes agree, including those that are not members.
     async fn wait_for_follower(&self, index: usize) {
         eventually("a node that follows", async || {
-            let status = self.cluster.operator(index).node_status(v1::NodeStatusRequest {}).await.ok()?;
+            let status =
+                self.cluster.operator(index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
             status.into_inner().leader
         })
         .await;

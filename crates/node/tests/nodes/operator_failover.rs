@@ -157,7 +157,7 @@ async fn a_holder_that_is_gone_is_not_waited_for() {
     drop(alpha);
     eventually("alpha's sessions to be closed", async || {
         for index in 0..3 {
-            let status = cluster.operator(index).node_status(v1::NodeStatusRequest {}).await.ok()?;
+            let status = cluster.operator(index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
             let connected = status.into_inner().signers;
             connected.iter().all(|signer| signer.signer != "alpha").then_some(())?;
         }

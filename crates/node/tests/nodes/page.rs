@@ -147,7 +147,8 @@ async fn without_a_leader_the_page_says_so_first() {
     assert_eq!(overview["severity"], "critical");
     assert_eq!(concerns(&overview)[0], "No leader: the guard cluster approves nothing.");
     assert!(overview["alarms"].is_null(), "nobody knows them now: {overview}");
-    let status = cluster.operator(leader).node_status(v1::NodeStatusRequest {}).await.unwrap().into_inner();
+    let status =
+        cluster.operator(leader).node_status(v1::NodeStatusRequest::default()).await.unwrap().into_inner();
     assert_eq!((status.leader, status.leader_heard), (Some(leader as u64 + 1), Some(false)), "{status:?}");
     eventually("the others as silent", async || {
         let told = concerns(&json(&cluster, leader, "/page/overview").await);

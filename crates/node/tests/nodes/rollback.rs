@@ -106,7 +106,7 @@ async fn a_disk_rolled_back_to_an_older_copy_is_refused_with_the_way_out() {
     eventually("the node has what was approved", async || {
         let status = |index: usize| {
             let mut operator = world.cluster.operator(index);
-            async move { operator.node_status(v1::NodeStatusRequest {}).await.ok() }
+            async move { operator.node_status(v1::NodeStatusRequest::default()).await.ok() }
         };
         let of_leader = status(leader).await?.into_inner().applied_index;
         (status(rolled_back).await?.into_inner().applied_index >= of_leader).then_some(())

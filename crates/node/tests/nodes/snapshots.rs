@@ -12,7 +12,7 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 async fn applied(cluster: &Cluster, index: usize) -> Option<u64> {
-    let status = cluster.operator(index).node_status(v1::NodeStatusRequest {}).await.ok()?;
+    let status = cluster.operator(index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
     Some(status.into_inner().applied_index)
 }
 

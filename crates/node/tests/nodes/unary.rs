@@ -149,7 +149,8 @@ async fn a_signer_without_a_session_acquires_renews_approves_and_releases() {
     eventually("a leader that knows its holder", async || {
         assert_eq!(alpha.lease(0).await, 1);
         let leader = cluster.leader().await;
-        let status = cluster.operator(leader).node_status(v1::NodeStatusRequest {}).await.ok()?.into_inner();
+        let status =
+            cluster.operator(leader).node_status(v1::NodeStatusRequest::default()).await.ok()?.into_inner();
         status.signers.iter().any(|signer| signer.incarnation == alpha.incarnation).then_some(())
     })
     .await;

@@ -7,6 +7,7 @@
 mod ethereum;
 mod fork;
 mod guard;
+mod leftovers;
 mod node_home;
 mod own_files;
 mod state_files;
@@ -136,6 +137,7 @@ pub async fn examine(config: &SignerConfig, surroundings: &Surroundings) -> Vec<
         config.keys.iter().map(|key| own_files::look_at_key(config, key, &mut findings)).collect();
     own_files::look_at_sections(&keys, &mut findings);
     own_files::look_at_clusters(&keys, &mut findings);
+    leftovers::look(config, &keys, &mut findings);
     own_files::look_at_noise(config, &mut findings);
     for home in &surroundings.node_homes {
         node_home::look(home, config, &keys, &mut findings);

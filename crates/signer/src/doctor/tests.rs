@@ -356,3 +356,29 @@ async fn a_state_file_of_another_chain_is_not_compared() {
     let (severity, _, message) = machine.only_complaint(&[]).await;
     assert!(severity == Severity::Warning && message.contains("chain-2"), "{message}");
 }
+
+#[tokio::test]
+async fn a_whole_key_and_another_share_beside_a_share_are_found_by_their_content() {
+    let machine = Machine::new();
+    let shares = crate::key::split_key_file(&machine.path("key.json"), 2, 3).unwrap().texts;
+    machine.write("share.json", &shares[0], 0o600);
+    machine.write("state/notes.txt", &shares[1], 0o600);
+    machine.write("other-key.json", &key_json(6), 0o600);
+    let mut config = machine.config();
+    let store = format!("file = {:?}\nthreshold = 2", machine.path("share.json"));
+    config.keys[0].place = crate::key::KeyPlace::Share(toml::from_str(&store).unwrap());
+    let left = async || {
+        let surroundings = Surroundings { node_homes: Vec::new(), state_files: Vec::new(), ask_guard: false };
+        let found = examine(&config, &surroundings).await.into_iter();
+        found.filter(|finding| finding.check == "key-left").map(|finding| finding.message).collect::<Vec<_>>()
+    };
+    let found = left().await;
+    assert!(
+        found.len() == 2 && found[0].contains("whole key") && found[1].contains("second share"),
+        "{found:?}"
+    );
+    for file in ["key.json", "state/notes.txt"] {
+        fs::remove_file(machine.path(file)).unwrap();
+    }
+    assert_eq!(left().await, [""; 0]);
+}

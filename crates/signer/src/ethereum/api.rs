@@ -12,8 +12,9 @@ use interlock_chains::ethereum::{
     REQUEST_MAX_BYTES, SignRequest, SlashableMessage, exact_message, parse_identifier,
 };
 use interlock_client::Refusal;
-use interlock_core::{Intent, Rule};
+use interlock_core::{Intent, KeyId, Position, Rule};
 use interlock_disk::Disk;
+use interlock_health::{Found, KeyCounts, SignerProbeFacts, web3signer_probe};
 use interlock_telemetry::metrics::Counter;
 use std::fmt::Display;
 use std::sync::Arc;
@@ -128,6 +129,7 @@ impl Api {
         let signed = match request {
             SignRequest::Slashable(message) => {
                 let signed = path.sign(&key.shared, message).await;
+                self.report(key.shared.key.id(), message.intent().position(), &signed);
                 let signed = signed.and_then(|signature| {
                     self.record(&key.shared.key, &message, &http_request.body, &signature)?;
                     Ok(signature)
@@ -176,25 +178,39 @@ impl Api {
         recorded.map_err(|error| internal(&error))
     }
 
-    pub(crate) fn checks(&self) -> Vec<Check> {
-        let count = self.keys.count();
-        let sessions = self.keys.standing.sessions().map(|sessions| sessions.read()).unwrap_or_default();
-        // Without any key, there are no sessions.
-        let has_keys = count.keys_loaded > 0;
-        let is_connected = !has_keys || sessions.iter().any(|(_, is_open)| *is_open);
-        let missing = self.keys.missing();
-        let check = |id, is_up| Check { id, is_up, data: CheckData::Nothing };
-        vec![
-            check("default-check", true),
-            // Slashing protection consists of the guard cluster and the local watermarks.
-            check("slashing-protection-db-health-check", is_connected && self.keys.standing.disk_works()),
-            Check {
-                id: "keys-check/config-files-loading",
-                is_up: count.error_count == 0,
-                data: CheckData::Loaded(count),
-            },
-            Check { id: "keys-check/enrolled-keys", is_up: missing == 0, data: CheckData::Missing(missing) },
-        ]
+    /// Reports a refused attestation, until this signer signs another one. Blocks are too rare to tell anything.
+    fn report(&self, key: KeyId, asked: Position, signed: &Result<Vec<u8>, Refused>) {
+        let (Position::EthereumAttestation { .. }, reporter) = (asked, &self.keys.standing.reporter) else {
+            return;
+        };
+        match signed.as_ref().map_err(|refused| (refused.is_late(), refused)) {
+            Ok(_) => reporter.forget_refusals(key),
+            Err((Some(is_late), refused)) => {
+                reporter.add_refusal(key, Some(asked), is_late, &refused.to_string())
+            }
+            Err((None, _)) => {}
+        }
+    }
+
+    pub(crate) fn probe(&self) -> [interlock_health::Check; 4] {
+        let standing = &self.keys.standing;
+        let facts = standing.reporter.probe_facts(&standing.sessions().unwrap_or_default());
+        let keys = KeyCounts {
+            all: self.keys.key_map().len(),
+            missing: self.keys.missing(),
+            ..KeyCounts::default()
+        };
+        web3signer_probe(&SignerProbeFacts { keys, ..facts })
+    }
+
+    /// For `/healthcheck`. As in Web3Signer, one key that is not loaded makes it `DOWN`.
+    fn checks(&self) -> Vec<Check> {
+        let (loaded, missing) =
+            (CheckData::Loaded(self.keys.count()), CheckData::Missing(self.keys.missing()));
+        let checks = self.probe().into_iter().zip([CheckData::Nothing, CheckData::Nothing, loaded, missing]);
+        checks
+            .map(|(check, data)| Check { id: check.name, is_up: check.found == Found::Passed, data })
+            .collect()
     }
 }
 

@@ -140,7 +140,22 @@ impl Keys {
             );
         }
         keys.install(key_map);
+        keys.report_load(None);
         keys
+    }
+
+    /// Reports why keys were not loaded. Anyone may read this text, so it has no details.
+    fn report_load(&self, failed_reload: Option<&EthereumError>) {
+        let failures = *lock(&self.failures);
+        let text = match failed_reload {
+            Some(_) => {
+                Some("its last reload failed, so the keys from before still sign: see its log".to_owned())
+            }
+            None => (failures > 0).then(|| format!("{failures} keys are not loaded: see its log")),
+        };
+        self.standing
+            .reporter
+            .change(|report| std::mem::replace(&mut report.load_error, text) != report.load_error);
     }
 
     fn id(&self, key: &PublicKey) -> KeyId {
@@ -263,7 +278,9 @@ impl Keys {
                 Some(begun) => begun,
                 None => change.await,
             };
-            let (status, error) = match keys.load_again(&change).await {
+            let loaded = keys.load_again(&change).await;
+            keys.report_load(loaded.as_ref().err());
+            let (status, error) = match loaded {
                 Ok((0, 0)) => (ReloadStatus::Completed, None),
                 Ok((failures, 0)) => {
                     (ReloadStatus::CompletedWithErrors, Some(format!("{failures} keys not loaded")))
@@ -274,7 +291,7 @@ impl Keys {
                 }
                 Err(error) => (ReloadStatus::Failed, Some(error.to_string())),
             };
-            tracing::info!(?status, keys = keys.key_map().len(), "keys reloaded");
+            tracing::info!(?status, keys = keys.key_map().len(), error, "keys reloaded");
             let ended_at = Some(interlock_client::unix_seconds(std::time::SystemTime::now()).unsigned_abs());
             *lock(&keys.reload) = Reload { status, ended_at, error };
         });

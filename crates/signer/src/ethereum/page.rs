@@ -2,13 +2,12 @@
 //! that its dashboards and alerts still work. They never name a key.
 
 use super::api::Api;
-use super::web3signer::{self, CheckData};
 use crate::http_server::Hosts;
 use crate::run::KeysPage;
 use crate::sign::SignMetrics;
 use axum::http::HeaderMap;
 use interlock_client::TlsMaterial;
-use interlock_telemetry::http::Check;
+use interlock_health::Check;
 use interlock_telemetry::metrics::{Kind, Page};
 use std::sync::Arc;
 
@@ -21,23 +20,7 @@ pub(super) struct SharedKeys {
 
 impl KeysPage for SharedKeys {
     fn checks(&self, _: &TlsMaterial) -> Vec<Check> {
-        let check = |check: web3signer::Check| {
-            let found = match check.data {
-                CheckData::Loaded(keys) => {
-                    format!("{} keys loaded, {} not loaded", keys.keys_loaded, keys.error_count)
-                }
-                CheckData::Missing(0) => "all enrolled keys are here".to_owned(),
-                CheckData::Missing(keys) => {
-                    format!("{keys} enrolled keys have no private key on this machine")
-                }
-                CheckData::Nothing => {
-                    if check.is_up { "it works" } else { "no guard node is connected, or the disk failed" }
-                        .to_owned()
-                }
-            };
-            Check { name: check.id, found: if check.is_up { Ok(found) } else { Err(found) } }
-        };
-        self.api.checks().into_iter().map(check).collect()
+        self.api.probe().into()
     }
 
     fn sessions(&self) -> Vec<(u64, bool)> {

@@ -2,7 +2,7 @@
 //! report.
 
 use crate::config::SignerConfig;
-use crate::health::{Connected, KeyBoard, Probe, boards};
+use crate::health::{Connected, KeyBoard, Probe, Reporter, boards};
 use crate::run::session_settings;
 use interlock_client::{GuardSessions, LeaderClient, SessionIdentity, SessionSettings, Sessions};
 use interlock_core::{ClusterId, Incarnation, KeyId};
@@ -29,6 +29,7 @@ pub(crate) struct Standing {
     identity: SessionIdentity,
     settings: SessionSettings,
     probe: (Duration, Duration),
+    pub(super) reporter: Reporter,
     running: Mutex<Option<OpenSessions>>,
     /// Keys that were not active when a session ended, with the log index of that state. A key stays here even if it is
     /// removed, because a reload can bring it back. Locked only after `running`.
@@ -39,7 +40,6 @@ pub(crate) struct Standing {
 struct OpenSessions {
     sessions: Sessions,
     keys: Vec<KeyId>,
-    boards: Vec<KeyBoard>,
     /// Validator clients connect for single requests, so each key always counts as connected.
     _connected: Vec<Connected>,
     _probe: JoinSet<()>,
@@ -61,6 +61,7 @@ impl Standing {
             identity: SessionIdentity { cluster, incarnation, keys: Vec::new(), region },
             settings: session_settings(config),
             probe: (config.timing.probe_interval(), config.timing.probe_timeout()),
+            reporter: Reporter::default(),
             running: Mutex::new(None),
             stopped: Mutex::default(),
         }
@@ -103,16 +104,18 @@ impl Standing {
         }
         // End the old sessions first, because a guard node accepts one session for each process.
         *running = None;
+        self.reporter.change(|report| !std::mem::take(&mut report.keys).is_empty());
         let here = keys.len();
         let keys = with_absent(keys, absent);
         if keys.is_empty() {
             return;
         }
-        let (boards, health) = boards(&keys);
+        let (boards, health) = boards(&keys, &self.reporter);
         boards.iter().skip(here).for_each(KeyBoard::absent);
         let connected = boards.iter().map(KeyBoard::connected).collect();
         let identity = SessionIdentity { keys: keys.clone(), ..self.identity.clone() };
-        let sessions = Sessions::start(self.leader.clone(), identity, self.settings, health);
+        let (leader, report) = (self.leader.clone(), self.reporter.sender());
+        let sessions = Sessions::start_reporting(leader, identity, self.settings, health, report);
         let mut probing = JoinSet::new();
         let (every, patience) = self.probe;
         match Probe::open(&*self.disk, &self.state_dir, boards.clone(), every, patience) {
@@ -122,7 +125,7 @@ impl Standing {
                 boards.iter().for_each(|board| board.set_disk_works(false));
             }
         }
-        *running = Some(OpenSessions { sessions, keys, boards, _connected: connected, _probe: probing });
+        *running = Some(OpenSessions { sessions, keys, _connected: connected, _probe: probing });
     }
 
     /// Whether the guard cluster lets this key sign, as far as this process knows.
@@ -147,11 +150,6 @@ impl Standing {
     /// The guard nodes that have a session with this signer.
     pub(crate) fn sessions(&self) -> Option<GuardSessions> {
         self.running().as_ref().map(|run| run.sessions.open())
-    }
-
-    /// Whether the state directory is writable.
-    pub(crate) fn disk_works(&self) -> bool {
-        self.running().as_ref().and_then(|run| run.boards.first().map(KeyBoard::is_disk_fit)).unwrap_or(true)
     }
 }
 

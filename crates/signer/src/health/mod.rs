@@ -3,14 +3,19 @@
 //! A key is healthy while the disk probe succeeds, its key store signs, and no write of its watermark has failed. The
 //! disk and the key store can recover. A failed write of the watermark counts until the process ends, because the
 //! content of the file is then unknown.
+//!
+//! Failover depends on that one value. Its cause, and the refused requests, go into the report for operators.
 
 mod probe;
+mod reporter;
 
 pub(crate) use probe::Probe;
+pub(crate) use reporter::Reporter;
 
 use interlock_client::KeyHealth;
 use interlock_core::cometbft::Position;
 use interlock_core::{Epoch, KeyId, KeyName};
+use interlock_health::{Fault, Shares};
 use interlock_proto::HolderSignature;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -21,6 +26,8 @@ use tokio::sync::watch;
 pub(crate) struct KeyBoard {
     board: Arc<watch::Sender<Vec<KeyHealth>>>,
     index: usize,
+    key: KeyId,
+    pub(crate) reporter: Reporter,
     connections: Arc<AtomicUsize>,
     faults: Arc<Faults>,
 }
@@ -34,6 +41,8 @@ struct Faults {
     shares: AtomicBool,
     disk: AtomicBool,
     key_store: AtomicBool,
+    /// The key store fault is set because this process has no private key.
+    absent: AtomicBool,
 }
 
 /// The local watermark of a key could not be written, so its content is unknown. Only a new process, which reads the
@@ -56,12 +65,17 @@ pub(crate) struct ChainHealth {
 }
 
 /// A board for each key, in order, and the list that sessions watch.
-pub(crate) fn boards(keys: &[KeyId]) -> (Vec<KeyBoard>, watch::Receiver<Vec<KeyHealth>>) {
+pub(crate) fn boards(
+    keys: &[KeyId],
+    reporter: &Reporter,
+) -> (Vec<KeyBoard>, watch::Receiver<Vec<KeyHealth>>) {
     let (sender, receiver) = watch::channel(keys.iter().copied().map(KeyHealth::fresh).collect());
     let board = Arc::new(sender);
-    let of = |index| KeyBoard {
+    let of = |index: usize| KeyBoard {
         board: Arc::clone(&board),
         index,
+        key: keys[index],
+        reporter: reporter.clone(),
         connections: Arc::default(),
         faults: Arc::default(),
     };
@@ -86,6 +100,34 @@ impl KeyBoard {
         // date.
         let is_fit = || ![watermark, disk, key_store].iter().any(|fault| fault.load(Ordering::Acquire));
         self.change(|health| health.fit = is_fit());
+        self.reporter.change_key(self.key, |report| report.fault = self.fault());
+    }
+
+    /// Why the key is not healthy, apart from the disk.
+    pub(crate) fn fault(&self) -> Option<Fault> {
+        let Faults { watermark, key_store, absent, .. } = &*self.faults;
+        match [watermark, key_store, absent].map(|fault| fault.load(Ordering::Acquire)) {
+            [true, _, _] => Some(Fault::Watermark),
+            [_, true, true] => Some(Fault::NoPrivateKey),
+            [_, true, false] => Some(Fault::KeyStore),
+            [false, false, _] => None,
+        }
+    }
+
+    /// Reports that this signer has no validator node on purpose.
+    pub(crate) fn set_cosigner_only(&self) {
+        self.reporter.change_key(self.key, |report| report.is_cosigner_only = true);
+    }
+
+    /// Reports how the cosigners answer, until the key is closed.
+    pub(crate) async fn follow_shares(self, mut shares: watch::Receiver<Shares>) {
+        loop {
+            let now = shares.borrow_and_update().clone();
+            self.reporter.change_key(self.key, |report| report.shares = Some(now));
+            if shares.changed().await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Sets the watermark fault: this process cannot use the key any more.
@@ -95,10 +137,12 @@ impl KeyBoard {
 
     /// Reports that this process has no private key.
     pub(crate) fn absent(&self) {
+        self.faults.absent.store(true, Ordering::Release);
         self.set_fault(&self.faults.key_store, true);
     }
 
     /// Whether the disk works, whatever is wrong with the key.
+    #[cfg(test)]
     pub(crate) fn is_disk_fit(&self) -> bool {
         !self.faults.disk.load(Ordering::Acquire)
     }
@@ -130,6 +174,7 @@ impl KeyBoard {
 
     /// Reports whether the disk works. A key with a failed watermark stays unhealthy when the disk works again.
     pub(crate) fn set_disk_works(&self, works: bool) {
+        self.reporter.change(|report| std::mem::replace(&mut report.disk_failed, !works) == works);
         self.set_fault(&self.faults.disk, !works);
     }
 
@@ -176,10 +221,15 @@ impl KeyBoard {
 
     /// Reports a signature that left this signer.
     pub(crate) fn signed(&self, made: HolderSignature) {
+        let mut is_new_height = false;
         self.change(|health| {
+            is_new_height = health.signed.is_none_or(|before| made.position.height > before.height);
             health.signed = health.signed.max(Some(made.position));
             health.signatures.add(made);
         });
+        if is_new_height {
+            self.reporter.forget_refusals(self.key);
+        }
     }
 
     /// Reports a connected validator node, until the returned value is dropped.

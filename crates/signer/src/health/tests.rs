@@ -24,7 +24,7 @@ async fn wait_fit(health: &mut watch::Receiver<Vec<KeyHealth>>, fit: [bool; 3]) 
 async fn a_key_is_healthy_only_without_any_fault_of_its_own() {
     for faults in 0..8 {
         let [watermark, disk, store] = [1, 2, 4].map(|bit| faults & bit != 0);
-        let (boards, mut health) = boards(&KEYS);
+        let (boards, mut health) = boards(&KEYS, &Default::default());
         let board = &boards[1];
         if watermark {
             board.unfit();
@@ -46,7 +46,7 @@ async fn a_key_is_healthy_only_without_any_fault_of_its_own() {
 
 #[tokio::test]
 async fn each_change_of_a_key_store_is_reported() {
-    let ((boards, mut health), (store, works)) = (boards(&KEYS), watch::channel(true));
+    let ((boards, mut health), (store, works)) = (boards(&KEYS, &Default::default()), watch::channel(true));
     tokio::spawn(boards[2].clone().follow_store(works));
     for works in [false, true, false] {
         store.send_replace(works);
@@ -56,7 +56,7 @@ async fn each_change_of_a_key_store_is_reported() {
 
 #[test]
 fn a_key_has_a_node_until_the_last_one_leaves() {
-    let (boards, health) = boards(&KEYS);
+    let (boards, health) = boards(&KEYS, &Default::default());
     let connected = || [0, 1, 2].map(|key| health.borrow()[key].node_connected);
     let (first, second, _other) = (boards[1].connected(), boards[1].connected(), boards[2].connected());
     drop(first);
@@ -67,7 +67,7 @@ fn a_key_has_a_node_until_the_last_one_leaves() {
 
 #[test]
 fn the_latest_request_and_the_highest_signature_are_reported() {
-    let (boards, mut health) = boards(&KEYS);
+    let (boards, mut health) = boards(&KEYS, &Default::default());
     let (board, timestamp) = (&boards[1], Timestamp { seconds: 1, nanos: 0 });
     for height in [9, 7] {
         board.asked(at(height));
@@ -91,7 +91,7 @@ fn the_latest_request_and_the_highest_signature_are_reported() {
 
 #[tokio::test]
 async fn the_probe_reports_each_failure_and_each_recovery_for_all_keys() {
-    let ((boards, mut health), disk) = (boards(&KEYS), SimDisk::new());
+    let ((boards, mut health), disk) = (boards(&KEYS, &Default::default()), SimDisk::new());
     let open = || Probe::open(&disk, Path::new("/"), boards.clone(), Duration::from_millis(2), PATIENCE);
     drop(open().unwrap());
     tokio::spawn(open().unwrap().run());

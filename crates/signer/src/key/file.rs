@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::SigningKey;
 use interlock_chains::document;
 use interlock_host::credentials;
-use interlock_shares::WholeKey;
+use interlock_shares::{Share, WholeKey};
 use k256::ecdsa;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -120,6 +120,22 @@ pub(super) fn read_private(path: &Path) -> Result<Zeroizing<String>, KeyFileErro
         return Err(KeyFileError::Permissions { path: path.to_owned(), mode });
     }
     read(path, file)
+}
+
+/// A secret of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Secret {
+    WholeKey,
+    Share,
+}
+
+/// Which secret of which key a file has, whatever its permissions are. `None`: it is no key file, or cannot be read.
+pub(crate) fn secret_in(path: &Path) -> Option<(Secret, SchemeKey)> {
+    let text = read(path, open(path).ok()?).ok()?;
+    match Share::parse(&text) {
+        Ok(share) => Some((Secret::Share, SchemeKey::Ed25519(*share.public_key()))),
+        Err(_) => Some((Secret::WholeKey, parse(path, &text).ok()?.public_key())),
+    }
 }
 
 /// Returns the public key from the key file of a validator node. The node is responsible for the permissions of that

@@ -42,7 +42,7 @@ mod yubihsm;
 pub(crate) use cloud::{
     AwsLogin, AwsSecrets, AzureLogin, AzureSecrets, CloudSecrets, CloudStore, GoogleLogin, GoogleSecrets,
 };
-pub(crate) use file::{KeyFile, public_half};
+pub(crate) use file::{KeyFile, Secret, public_half, secret_in};
 pub(crate) use folder::{KeyFailure, KeyFolder, LoadedKeys, Passwords, ValidatorKey};
 pub(crate) use keystore::Keystores;
 pub(crate) use managed::{add_keystore, has_other_configuration, is_managed, keystore_file, remove_keystore};

@@ -20,7 +20,7 @@ pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
 use crate::adapter::cometbft::{ChainWatch, CometAdapter};
 use crate::config::{KeyConfig, KeyProtocol, NodeConfig, SignerConfig};
-use crate::health::{KeyBoard, Probe, WatermarkLost, boards};
+use crate::health::{KeyBoard, Probe, Reporter, WatermarkLost, boards};
 use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SignatureLog, SigningState};
 use crate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_client::{
@@ -288,10 +288,12 @@ fn assemble(
     let leader = LeaderClient::new(channels.clone());
     let guard = Guard::new(leader.clone(), cluster, me.incarnation, config.timing.attempt_timeout());
     let ids: Vec<KeyId> = keys.iter().map(|key| key.key.id()).collect();
-    let (boards, health) = boards(&ids);
+    let reporter = Reporter::default();
+    let (boards, health) = boards(&ids, &reporter);
     let region = config.region.clone().unwrap_or_default();
     let identity = SessionIdentity { cluster, incarnation: me.incarnation, keys: ids, region };
-    let sessions = Sessions::start(leader, identity, session_settings(config), health);
+    let sessions =
+        Sessions::start_reporting(leader, identity, session_settings(config), health, reporter.sender());
     let (lost, metrics) = (Arc::new(watch::channel(None).0), Arc::new(SignMetrics::default()));
     let path = |(key, board): (OpenKey<'_>, KeyBoard)| {
         let view = sessions.view(key.key.id()).expect("a view exists for every key given to the sessions");
@@ -335,6 +337,12 @@ fn start_background(
         if let Some(works) = path.key.store_works() {
             background.spawn(path.board.clone().follow_store(works));
             background.spawn(keep_token(path.name.clone(), key.place.clone(), path.board.clone()));
+        }
+        if let Some(split) = path.key.split() {
+            background.spawn(path.board.clone().follow_shares(split.shares()));
+        }
+        if !path.has_nodes {
+            path.board.set_cosigner_only();
         }
         if let Some(watch) = ChainWatch::new(key, path.board.clone()) {
             background.spawn(watch.run());

@@ -16,7 +16,8 @@ use axum::routing::get;
 use axum::serve::IncomingStream;
 use interlock_client::{Expiry, Of, TlsMaterial, unix_seconds};
 use interlock_core::{ClusterId, SignerId};
-use interlock_telemetry::http::{Bounded, Check, Token, is_verbose, may_read, ready};
+use interlock_health::{Check, render};
+use interlock_telemetry::http::{Bounded, Token, is_verbose, may_read, ready};
 use interlock_telemetry::metrics::{self, Kind, Page, show_process};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -93,7 +94,7 @@ async fn readyz<K: KeysPage>(
     State(site): State<Arc<Site<K>>>,
     RawQuery(query): RawQuery,
 ) -> (StatusCode, String) {
-    ready(&site.keys.checks(&site.tls), is_verbose(query.as_deref()))
+    ready(render(&site.keys.checks(&site.tls), is_verbose(query.as_deref())))
 }
 
 async fn show_metrics<K: KeysPage>(

@@ -54,6 +54,7 @@ pub(super) fn connect(
             }),
         });
         background.spawn(Arc::clone(split).keep_trying());
+        background.spawn(Arc::clone(split).keep_surveying());
         keys.insert(path.key.id(), Arc::clone(split));
     }
     let given = Arc::new(Given::default());

@@ -109,7 +109,8 @@ async fn a_token_is_still_renewed_after_a_failure() {
         vault.local_addr().unwrap(),
         directory.path().join("absent").display()
     );
-    let (key, (boards, _health)) = (config(PLAIN, &place).keys.remove(0), boards(&[KeyId([1; 32])]));
+    let (key, (boards, _health)) =
+        (config(PLAIN, &place).keys.remove(0), boards(&[KeyId([1; 32])], &Default::default()));
     boards[0].token_expires(Some(77));
     let keeping = keep_token(key.name, key.place, boards[0].clone());
     tokio::time::timeout(Duration::from_secs(600), keeping).await.unwrap_err();

@@ -48,7 +48,7 @@ async fn wait_on(
     gate: watch::Receiver<DrainState>,
     after: Option<Epoch>,
 ) -> Waited {
-    let (boards, mut health) = boards(&[KeyId([1; 32])]);
+    let (boards, mut health) = boards(&[KeyId([1; 32])], &Default::default());
     let (until, drained_until) =
         (Instant::now() + Duration::from_millis(300), Instant::now() + Duration::from_millis(1_000));
     let board = &boards[0];

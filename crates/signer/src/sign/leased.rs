@@ -101,6 +101,7 @@ impl LeasedSigner {
     ) -> (Result<HolderSignature, Refused>, SignedReport) {
         let since = Instant::now();
         let mark = Mark { position, payload: intent.payload() };
+        let asked = intent.position();
         let request = SignRequest { intent, mark, message };
         let (found, is_unreported) = match self.sign_at_once(&request).await {
             Some(found) => (found, true),
@@ -110,8 +111,29 @@ impl LeasedSigner {
             }
         };
         self.metrics.decided(position, &found, since.elapsed());
+        self.report_refusal(asked, &found);
         let made = found.as_ref().ok().filter(|found| found.is_own).map(|found| found.signature.clone());
         (found.map(|found| found.signature), SignedReport { asked: position, made, is_unreported })
+    }
+
+    fn report_refusal(&self, asked: interlock_core::Position, found: &Result<SignatureFound, Refused>) {
+        let (reporter, key) = (&self.board.reporter, self.key.id());
+        match found {
+            Ok(SignatureFound { is_own: true, .. }) => {}
+            // A standby is not supposed to sign.
+            Ok(_) | Err(Refused::NoLease { .. }) => reporter.forget_refusals(key),
+            Err(refused) => {
+                if let Some(is_late) = refused.is_late() {
+                    reporter.add_refusal(key, Some(asked), is_late, &refused.to_string());
+                }
+            }
+        }
+    }
+
+    /// Counts and reports a request for a signature that cannot be parsed, such as one for another chain.
+    pub(crate) fn report_malformed(&self, problem: &impl ToString) {
+        self.metrics.all.malformed();
+        self.board.reporter.add_refusal(self.key.id(), None, false, &problem.to_string());
     }
 
     /// Whether the key was stopped when this refusal was made. An operator can let it sign again.

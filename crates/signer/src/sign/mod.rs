@@ -43,6 +43,7 @@ use crate::key::{SignError, StoreError};
 use crate::watermark::LocalRefusal;
 use interlock_client::Refusal;
 use interlock_core::Rule;
+use interlock_health::Refusals;
 
 /// Why nothing was signed. The text is for the client that asked.
 #[derive(Debug, thiserror::Error)]
@@ -82,6 +83,16 @@ impl From<SignError> for Refused {
 }
 
 impl Refused {
+    /// Whether the request was late, for [`Refusals::add`]. `None`: the state or the lease of the key explains it.
+    pub(crate) fn is_late(&self) -> Option<bool> {
+        use LocalRefusal::{Below, Conflict, Slashable};
+        match self {
+            Self::NoLease { .. } => None,
+            Self::Denied(refusal) => Refusals::is_late(refusal.rule),
+            _ => Some(matches!(self, Self::Local(Below { .. } | Conflict { .. } | Slashable { .. }))),
+        }
+    }
+
     /// Whether this refusal is not final: the same request may be signed later.
     pub(crate) fn is_undecided(&self) -> bool {
         match self {

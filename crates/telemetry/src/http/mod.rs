@@ -6,6 +6,6 @@ mod readers;
 mod token;
 
 pub use bounded::{Answering, Bounded, Place};
-pub use checks::{Check, is_verbose, ready};
+pub use checks::{is_verbose, ready};
 pub use readers::{is_here, may_read};
 pub use token::{Token, TokenError};

@@ -46,6 +46,10 @@ pub(super) async fn read(client: &OperatorClient, signers: &[SignerView]) -> Key
 impl KeyStatus {
     pub(crate) fn of(wire: &v1::Key, signers: &[SignerView]) -> Result<Self, CliError> {
         let key = KeyView::read(wire)?;
+        if let Some(activity) = wire.condition.as_ref().and_then(|condition| condition.activity.as_ref()) {
+            return Ok(Self { key, standbys: activity.standbys.clone() });
+        }
+        // An older leader does not name its standbys, so this is a guess.
         let is_ready = |signer: &SignerView| {
             let serves = |served: &super::SignerKeyView| {
                 served.key_id == key.key_id && served.fit && served.node_connected
@@ -56,7 +60,6 @@ impl KeyStatus {
             key.holder.as_ref() != Some(name)
                 && signers.iter().any(|signer| signer.signer == *name && is_ready(signer))
         };
-        // The leader knows more about the standbys, such as the height of their validator nodes.
         let has_lease = !wire.shared && key.is_active();
         let standbys = match has_lease && !key.has_trouble("no_standby") {
             true => wire.signers.iter().filter(|name| may_take_over(name)).cloned().collect(),

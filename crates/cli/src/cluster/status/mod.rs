@@ -1,6 +1,7 @@
 //! `interlock cluster status`: combines the answers of all nodes, and shows whether a majority confirms them.
 
 pub(crate) mod keys;
+pub(crate) mod problems;
 mod revocations;
 
 use crate::automation::{self, AutomationView};
@@ -11,12 +12,12 @@ use crate::operator::connect;
 use crate::output::{self, table};
 use interlock_client::{NodeReport, OperatorClient, OperatorError};
 use interlock_proto::v1;
-use interlock_tls::{Expiry, Of, unix_seconds};
 use keys::KeyStatus;
+use problems::Problem;
 use revocations::RevocationsView;
 use serde::Serialize;
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 /// Far longer than an old leader needs to notice that it no longer leads.
 const ELECTION_WAIT: Duration = Duration::from_secs(1);
@@ -42,6 +43,11 @@ pub(crate) struct ClusterView {
     pub(crate) keys: Option<Vec<KeyStatus>>,
     /// There are more keys than could be read in a second.
     pub(crate) more_keys: bool,
+    /// How many more voters may fail. Null: the leader does not say.
+    pub(crate) failures_survivable: Option<u32>,
+    /// Keys that nothing stops, but that have not signed lately. Null: the leader does not say.
+    pub(crate) idle_keys: Option<u64>,
+    pub(crate) problems: Vec<Problem>,
     #[serde(skip)]
     quorum: Quorum,
 }
@@ -81,13 +87,11 @@ pub(crate) struct NodeView {
     pub(crate) certificate_problem: Option<String>,
     /// Null: the node does not report its revocation lists.
     revocations: Option<RevocationsView>,
-}
-
-impl NodeView {
-    /// `None`: it accepts no revoked certificate, or that is unknown.
-    pub(crate) fn revocation_problem(&self) -> Option<String> {
-        self.revocations.as_ref()?.problem()
-    }
+    /// It had no contact with a leader or a quorum lately.
+    #[serde(skip)]
+    is_cut_off: bool,
+    #[serde(skip)]
+    health: Option<v1::Health>,
 }
 
 #[derive(Debug, Serialize)]
@@ -128,23 +132,29 @@ pub(crate) struct DisconnectedView {
 }
 
 pub(crate) async fn status(args: &ClusterStatusArgs) -> Result<(), CliError> {
-    let view = ask(&connect(&args.operator)?, Duration::from_secs(args.wait)).await?;
+    let view = ask(&connect(&args.operator)?, Duration::from_secs(args.wait), false).await?;
     output::show(args.output, &view, draw)?;
     view.confirm()
 }
 
-/// Asks all nodes, and the leader for the keys. Waits up to `wait` until a majority confirms the answer.
-pub(crate) async fn ask(client: &OperatorClient, wait: Duration) -> Result<ClusterView, CliError> {
+/// Asks all nodes, and the leader for the keys. Waits up to `wait` until a majority confirms the answer. A brief
+/// answer lacks the keys of each signer.
+pub(crate) async fn ask(
+    client: &OperatorClient,
+    wait: Duration,
+    brief: bool,
+) -> Result<ClusterView, CliError> {
+    let request = v1::NodeStatusRequest { with_health: true, brief };
     let until = Instant::now() + wait;
-    let mut reports = client.node_status().await;
+    let mut reports = client.node_status_with(request).await;
     while !is_confirmed(&reports) && Instant::now() < until {
         tokio::time::sleep(ELECTION_WAIT).await;
-        reports = client.node_status().await;
+        reports = client.node_status_with(request).await;
     }
     if leaders(&reports).len() > 1 {
         // During an election, the old and the new leader can both answer as leader. So ask again when it is over.
         tokio::time::sleep(ELECTION_WAIT).await;
-        reports = client.node_status().await;
+        reports = client.node_status_with(request).await;
     }
     for report in &reports {
         match &report.status {
@@ -158,6 +168,7 @@ pub(crate) async fn ask(client: &OperatorClient, wait: Duration) -> Result<Clust
         let found = keys::read(client, &view.signers).await;
         (view.keys, view.more_keys) = (found.keys, found.more);
     }
+    view.problems = problems::find(&view, None);
     Ok(view)
 }
 
@@ -166,7 +177,12 @@ impl ClusterView {
     pub(crate) fn summary(&self) -> String {
         let leader = self.leader.map_or_else(|| "no node leads".to_owned(), |id| format!("node {id} leads"));
         let answered = self.nodes.iter().filter(|node| node.reachable).count();
-        format!("{leader}; {answered} of {} configured nodes answer", self.nodes.len())
+        let reserve = self.failures_survivable.map(|count| format!("; {count} more may fail"));
+        format!(
+            "{leader}; {answered} of {} configured nodes answer{}",
+            self.nodes.len(),
+            reserve.unwrap_or_default()
+        )
     }
 
     /// An error if no majority confirms this view.
@@ -184,13 +200,6 @@ fn is_confirmed(reports: &[NodeReport]) -> bool {
     let answers: Vec<_> = reports.iter().filter_map(|report| report.status.as_ref().ok()).collect();
     let newest = answers.iter().max_by_key(|answer| newness(answer));
     newest.is_some_and(|newest| quorum(newest, &answers, leaders(reports)).confirmed)
-}
-
-/// Whether a majority confirms the state of the guard cluster. Returns a summary for people.
-pub(crate) async fn confirmed_summary(client: &OperatorClient) -> Result<String, CliError> {
-    let view = read(client.node_status().await)?;
-    view.confirm()?;
-    Ok(view.summary())
 }
 
 /// The nodes that lead and that a majority of their voters follows.
@@ -220,6 +229,10 @@ pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
     let newest = answers().max_by_key(|answer| newness(answer)).unwrap_or(first);
     let quorum = quorum(newest, &answers().collect::<Vec<_>>(), leaders(&reports));
     let best_informed = answers().find(|answer| Some(answer.node_id) == quorum.leader).unwrap_or(newest);
+    let health = best_informed
+        .health
+        .as_ref()
+        .filter(|_| quorum.confirmed && Some(best_informed.node_id) == quorum.leader);
     Ok(ClusterView {
         cluster_id: interlock_proto::cluster_id(&first.cluster_id)?.to_string(),
         confirmed: quorum.confirmed,
@@ -231,6 +244,9 @@ pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
         nodes: reports.iter().map(|report| read_node(report, &reports)).collect(),
         keys: None,
         more_keys: false,
+        failures_survivable: health.and_then(|health| health.failures_survivable),
+        idle_keys: health.map(|health| health.idle_keys),
+        problems: Vec::new(),
         quorum,
     })
 }
@@ -318,24 +334,13 @@ fn read_node(report: &NodeReport, all: &[NodeReport]) -> NodeView {
             .unwrap_or_default(),
         certificate_problem: answer.and_then(|answer| non_empty(&answer.certificate_problem)),
         revocations: answer.and_then(|answer| RevocationsView::of(answer, all)),
+        is_cut_off: answer.is_some_and(|answer| answer.leader_heard == Some(false)),
+        health: answer.and_then(|answer| answer.health.clone()),
     }
 }
 
 fn read_certificate(certificate: &v1::CertificateStatus) -> CertificateView {
     CertificateView { owner: certificate.owner.clone(), expires_at: certificate.expires_at }
-}
-
-/// Warnings about the certificates of a node, one line each.
-pub(crate) fn certificate_warnings(node: &NodeView) -> Vec<String> {
-    let now = unix_seconds(SystemTime::now());
-    let warning = |certificate: &CertificateView| {
-        let of = if certificate.owner == "node" { Of::Own } else { Of::Authority };
-        Expiry { of, at_unix_seconds: certificate.expires_at }.warning(now)
-    };
-    let warnings = node.certificates.iter().filter_map(warning);
-    let problem =
-        node.certificate_problem.iter().map(|problem| format!("new certificates not used: {problem}"));
-    warnings.chain(problem).map(|text| format!("node {}: {text}", node.id)).collect()
 }
 
 fn read_signer(signer: &v1::SignerStatus) -> Result<SignerView, CliError> {
@@ -356,13 +361,6 @@ fn read_signer(signer: &v1::SignerStatus) -> Result<SignerView, CliError> {
         certificate_expires_at: signer.certificate_expires_at,
         problems: signer.problems.clone(),
     })
-}
-
-impl SignerView {
-    pub(crate) fn certificate_warning(&self) -> Option<String> {
-        let end = Expiry { of: Of::Own, at_unix_seconds: self.certificate_expires_at? };
-        end.warning(unix_seconds(SystemTime::now()))
-    }
 }
 
 /// `None` for an empty text.
@@ -425,19 +423,7 @@ fn draw(view: &ClusterView) -> String {
     );
     text.push('\n');
     text += &keys::draw(view.keys.as_deref(), view.more_keys);
-    for warning in view.nodes.iter().flat_map(certificate_warnings) {
-        text += &format!("\n{warning}\n");
-    }
-    for node in &view.nodes {
-        text.extend(node.revocation_problem().map(|problem| format!("\nnode {}: {problem}\n", node.id)));
-    }
-    for signer in &view.signers {
-        if let Some(warning) = signer.certificate_warning() {
-            text += &format!("\nsigner {}: {warning}\n", signer.signer);
-        }
-        text.extend(signer.problems.iter().map(|problem| format!("\nsigner {}: {problem}\n", signer.signer)));
-    }
-    text
+    text + &problems::draw(&view.problems)
 }
 
 /// The start of a key ID, long enough to tell keys apart.
@@ -447,7 +433,11 @@ fn short(key_id: &str) -> String {
 
 fn role(node: &NodeView) -> String {
     let role = node.role.as_deref().unwrap_or("-");
-    if node.admitted == Some(false) { format!("{role}, not admitted yet") } else { role.to_owned() }
+    match role {
+        _ if node.admitted == Some(false) => format!("{role}, not admitted yet"),
+        "leader" if node.is_cut_off => "leader without a quorum".to_owned(),
+        _ => role.to_owned(),
+    }
 }
 
 fn yes_no(value: bool) -> String {

@@ -12,7 +12,7 @@ pub(super) struct RevocationsView {
     /// Number of certificates on its lists.
     revoked: usize,
     /// Certificates that it accepts, although a node knows them as revoked.
-    missing_serials: BTreeSet<String>,
+    pub(super) missing_serials: BTreeSet<String>,
 }
 
 impl RevocationsView {
@@ -26,14 +26,6 @@ impl RevocationsView {
             missing_serials.extend(known.revived_by(&in_force).map(|(_, serial)| serial.clone()));
         }
         Some(Self { revoked: in_force.certificates().count(), missing_serials })
-    }
-
-    pub(super) fn problem(&self) -> Option<String> {
-        let first = self.missing_serials.first()?;
-        Some(format!(
-            "its revocation list lacks {} revoked certificate(s), such as serial {first}: copy the newest ca.pem to it",
-            self.missing_serials.len()
-        ))
     }
 }
 

@@ -1,6 +1,15 @@
 //! What `cluster status` shows for healthy clusters, outages and two clusters.
 
 use super::*;
+use interlock_tls::unix_seconds;
+use std::time::SystemTime;
+
+/// The text for people, with the problems.
+fn shown(reports: Vec<NodeReport>) -> String {
+    let mut view = read(reports).unwrap();
+    view.problems = problems::find(&view, None);
+    draw(&view)
+}
 
 fn report(node_id: u64, cluster: u8, term: u64, leader: Option<u64>) -> NodeReport {
     let role = if leader == Some(node_id) { "leader" } else { "follower" };
@@ -83,7 +92,7 @@ fn a_certificate_that_ends_soon_is_told_and_one_that_does_not_is_not() {
             ..v1::SignerStatus::default()
         };
         answer.signers = vec![signer("alpha", Some(expires_at)), signer("older", None)];
-        draw(&read(vec![report]).unwrap())
+        shown(vec![report])
     };
     assert!(!with(31).contains("expires"), "{}", with(31));
     assert!(with(6).contains("node 1: the certificate expires in 6 day(s)"), "{}", with(6));
@@ -231,7 +240,7 @@ fn the_problems_of_every_node_and_signer_are_shown() {
     second.certificate_problem = "half copied".into();
     let certificate = |owner: &str, expires_at| v1::CertificateStatus { owner: owner.into(), expires_at };
     second.certificates = vec![certificate("node", i64::MAX), certificate("authority", 5)];
-    let text = draw(&read(reports).unwrap()).split_whitespace().collect::<Vec<_>>().join(" ");
+    let text = shown(reports).split_whitespace().collect::<Vec<_>>().join(" ");
     for part in [
         "2 127.0.0.1:2 yes follower, not admitted yet 3 12 11",
         "node 2: the certificate of the CA has expired",
@@ -260,7 +269,7 @@ fn held_key(name: &str) -> v1::Key {
 
 fn troubled(kind: &str, severity: &str) -> v1::KeyCondition {
     let trouble = v1::KeyTrouble { kind: kind.into(), severity: severity.into(), text: kind.into() };
-    v1::KeyCondition { troubles: vec![trouble] }
+    v1::KeyCondition { troubles: vec![trouble], activity: None }
 }
 
 #[test]

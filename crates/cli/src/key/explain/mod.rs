@@ -271,7 +271,7 @@ mod tests {
             let key = v1::Key {
                 key_id: vec![1; 32],
                 lease: Some(v1::Lease { holder, epoch: 4 }),
-                condition: Some(v1::KeyCondition { troubles: vec![trouble] }),
+                condition: Some(v1::KeyCondition { troubles: vec![trouble], activity: None }),
                 ..v1::Key::default()
             };
             let answer = v1::ExplainKeyResponse {

@@ -162,7 +162,8 @@ impl EventStreamer {
         certificates: &mut alarms::CertificateWarnings,
     ) -> Result<(), StreamEnd> {
         let news = alarms.look(&self.shared.findings.alarms, self.thread.key);
-        let mut events: Vec<_> = news.into_iter().map(alarms::event).collect();
+        let mut events: Vec<_> =
+            news.into_iter().filter(|news| !news.kind.is_warning()).map(alarms::event).collect();
         if self.thread.key.is_none() {
             events.extend(certificates.news(self.shared.certificate_warnings()));
         }

@@ -134,6 +134,8 @@ fn title(message: &Message) -> String {
     let what = match message.kind {
         "alarm" => "Alarm",
         "alarm_over" => "Alarm over",
+        "warning" => "Warning",
+        "warning_over" => "Warning over",
         "automation_paused" => "Automatic failover paused",
         "automation_resumed" => "Automatic failover resumed",
         "key_frozen" => "Key frozen",
@@ -143,7 +145,7 @@ fn title(message: &Message) -> String {
     };
     match &message.key {
         Some(key) => format!("{what}: {key}"),
-        None if message.kind == "test" => what.to_owned(),
+        None if matches!(message.kind, "test" | "warning" | "warning_over") => what.to_owned(),
         None => format!("{what}: all keys"),
     }
 }

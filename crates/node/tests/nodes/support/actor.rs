@@ -154,7 +154,8 @@ impl Actor {
     pub(crate) async fn wait_until_known(&self, cluster: &Cluster) {
         eventually("a signer that every node knows", async || {
             for index in (0..cluster.nodes.len()).filter(|index| cluster.nodes[*index].is_some()) {
-                let status = cluster.operator(index).node_status(v1::NodeStatusRequest {}).await.ok()?;
+                let status =
+                    cluster.operator(index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
                 let status = status.into_inner();
                 let own = status.signers.iter().find(|signer| {
                     signer.signer == self.shared.name && signer.incarnation == self.incarnation()

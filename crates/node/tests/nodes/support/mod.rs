@@ -204,7 +204,8 @@ impl Cluster {
         eventually("a leader", async || {
             let mut leaders = Vec::new();
             for index in asked {
-                let status = self.operator(*index).node_status(v1::NodeStatusRequest {}).await.ok()?;
+                let status =
+                    self.operator(*index).node_status(v1::NodeStatusRequest::default()).await.ok()?;
                 leaders.push(usize::try_from(status.into_inner().leader?).unwrap() - 1);
             }
             let runs = |leader: usize| self.nodes[leader].is_some();

@@ -155,7 +155,9 @@ mod tests {
                 key: "val".parse().unwrap(),
                 chain_id: "c-1".parse().unwrap(),
                 nodes: vec![node],
-                board: crate::health::boards(&[interlock_core::KeyId([1; 32])]).0.remove(0),
+                board: crate::health::boards(&[interlock_core::KeyId([1; 32])], &Default::default())
+                    .0
+                    .remove(0),
                 has_warned: false,
             };
             tokio::time::sleep(Duration::from_millis(10)).await;

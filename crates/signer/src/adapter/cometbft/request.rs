@@ -131,7 +131,7 @@ async fn sign(
 }
 
 fn malformed(path: &LeasedSigner, kind: RequestKind, error: &RequestError, node: &NodeName) -> Message {
-    path.metrics.all.malformed();
+    path.report_malformed(error);
     tracing::warn!(key = %path.name, %node, "sign request refused: {error}");
     error_reply(kind, &error.to_string())
 }

@@ -45,7 +45,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_key_has_a_baker_while_one_asks() {
-        let (mut boards, _health) = boards(&[KeyId([1; 32])]);
+        let (mut boards, _health) = boards(&[KeyId([1; 32])], &Default::default());
         let board = boards.remove(0);
         let presence = Presence::new(board.clone());
         let following = tokio::spawn(presence.follow());

@@ -23,10 +23,10 @@ const TRIAL_PAUSE: Duration = Duration::from_millis(500);
 type Signatures = Vec<Vec<u8>>;
 
 /// The answer of one set, and the nonces that it was asked with.
-struct Answer {
-    set: Vec<Arc<Cosigner>>,
-    begun: Vec<(Nonces, Commitment)>,
-    parts: Result<Parts, NoParts>,
+pub(super) struct Answer {
+    pub(super) set: Vec<Arc<Cosigner>>,
+    pub(super) begun: Vec<(Nonces, Commitment)>,
+    pub(super) parts: Result<Parts, NoParts>,
 }
 
 impl SplitKey {
@@ -84,32 +84,52 @@ impl SplitKey {
         let allowed = self.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(own_failure)?;
         // A cosigner that fails is in several sets, but is named once.
         let (mut problems, mut is_declined) = (BTreeMap::new(), false);
+        let mut invalid = Vec::new();
         while let Some(Answer { set, begun, parts }) = answers.recv().await {
             match parts.map(|parts| allowed.join(begun, &parts)) {
-                Ok(Ok(signatures)) => return Ok(signatures),
+                Ok(Ok(signatures)) => {
+                    self.blame(link, &invalid, &set);
+                    return Ok(signatures);
+                }
                 Ok(Err(error)) => {
-                    // Share files do not have what is needed to find the wrong part in a set.
-                    set.iter().for_each(|cosigner| cosigner.count(Outcome::Invalid));
                     let names: Vec<&str> = set.iter().map(|cosigner| cosigner.name.as_str()).collect();
                     tracing::error!(key = %link.name, cosigner = names.join(" + "), "invalid share: {error}");
                     let problem =
                         format!("{error}: check that the share files and `threshold` belong together");
                     problems.insert(names.join(" + "), problem);
+                    invalid.extend(set);
                 }
-                Err(NoParts { signer, is_unreachable, reason }) => {
+                Err(NoParts { signer, is_unreachable, reason, .. }) => {
                     is_declined |= !is_unreachable;
                     problems.insert(signer.to_string(), reason);
                 }
             }
         }
+        self.blame(link, &invalid, &[]);
         let problems: Vec<String> =
             problems.iter().map(|(name, what)| format!("signer {name}: {what}")).collect();
         let problem = format!("too few cosigners answer: {}", problems.join("; "));
         Err(if is_declined { StoreError::Declined(problem) } else { StoreError::Interrupted(problem) })
     }
 
+    /// Counts the signers of invalid sets that are in no valid one. Share files do not have what is needed to find the
+    /// wrong part in a set. So if no set is valid although there are several, the own share may be wrong, and no signer
+    /// is blamed.
+    pub(super) fn blame(&self, link: &Link, invalid: &[Arc<Cosigner>], valid: &[Arc<Cosigner>]) {
+        let has_one_set = link.cosigners.len() + 1 == usize::from(self.threshold);
+        let is_in = |set: &[Arc<Cosigner>], cosigner| set.iter().any(|it| Arc::ptr_eq(it, cosigner));
+        if has_one_set || !valid.is_empty() {
+            let wrong = link.cosigners.iter().filter(|it| is_in(invalid, it) && !is_in(valid, it));
+            wrong.for_each(|cosigner| cosigner.count(Outcome::Invalid));
+        }
+    }
+
     /// Asks every set in its own task. A slower one finishes its answer, so that its health stays known.
-    fn ask_all(&self, link: &Link, messages: &[Vec<u8>]) -> Result<mpsc::UnboundedReceiver<Answer>, NoShare> {
+    pub(super) fn ask_all(
+        &self,
+        link: &Link,
+        messages: &[Vec<u8>],
+    ) -> Result<mpsc::UnboundedReceiver<Answer>, NoShare> {
         // At most 20 sets send one answer each.
         let (sender, answers) = mpsc::unbounded_channel();
         for set in sets_of(&link.cosigners, usize::from(self.threshold) - 1) {
@@ -132,11 +152,15 @@ impl SplitKey {
         let asked = messages.iter().zip(&begun).map(|(message, (_, ours))| (message.clone(), vec![*ours]));
         let (asked, set): (_, Vec<_>) = (asked.collect(), set.iter().copied().cloned().collect());
         let (key, patience) = (link.key, link.patience(1));
+        let votes = (messages != [TRIAL]).then(|| Arc::clone(&self.answers));
         Ok(async move {
             let since = Instant::now();
             let next: Vec<_> = set[1..].iter().map(|cosigner| cosigner.name.clone()).collect();
             let parts = set[0].ask(key, asked, &next, patience).await;
             set.iter().for_each(|cosigner| cosigner.count_answer(parts.as_ref().err(), since.elapsed()));
+            if let Some(answers) = votes {
+                answers.record_vote(&set, parts.as_ref().err());
+            }
             Answer { set, begun, parts }
         })
     }

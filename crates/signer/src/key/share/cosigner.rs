@@ -22,9 +22,9 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_millis(2_000);
 pub(crate) enum Outcome {
     Signed,
     Refused,
-    /// No answer, or no connection.
+    /// No answer, no connection, or no guard node told it of the approval in time.
     Timeout,
-    /// Its parts gave no valid signature. Counted in addition to `Signed`.
+    /// Its parts gave no valid signature, which is counted in addition to `Signed`. Or it has the same share.
     Invalid,
 }
 
@@ -47,6 +47,7 @@ pub(super) struct NoParts {
     pub(super) signer: SignerId,
     /// False if it refused.
     pub(super) is_unreachable: bool,
+    pub(super) cause: wire::Cause,
     pub(super) reason: String,
 }
 
@@ -98,7 +99,10 @@ impl Cosigner {
                 self.answered.observe(took);
             }
             Some(failure) if failure.signer != self.name => {}
-            Some(failure) if failure.is_unreachable => self.count(Outcome::Timeout),
+            Some(NoParts { is_unreachable: true, .. } | NoParts { cause: wire::Cause::NoApproval, .. }) => {
+                self.count(Outcome::Timeout);
+            }
+            Some(NoParts { cause: wire::Cause::SameShare, .. }) => self.count(Outcome::Invalid),
             Some(_) => self.count(Outcome::Refused),
         }
     }
@@ -122,17 +126,24 @@ impl Cosigner {
             messages: messages.into_iter().map(message).collect(),
             next: next.iter().map(ToString::to_string).collect(),
         };
-        let failed = |is_unreachable, reason| NoParts { signer: self.name.clone(), is_unreachable, reason };
+        let failed = |is_unreachable, reason| NoParts {
+            signer: self.name.clone(),
+            is_unreachable,
+            cause: wire::Cause::Unspecified,
+            reason,
+        };
         let answer = match timeout(patience, CosignerClient::new(self.channel.clone()).sign(request)).await {
             Ok(Ok(answer)) => answer.into_inner(),
             Ok(Err(status)) => return Err(failed(true, text_of(&status))),
             Err(_) => return Err(failed(true, format!("no answer within {} ms", patience.as_millis()))),
         };
         let parts = match answer.outcome {
-            Some(sign_response::Outcome::Failure(wire::Failure { signer, unreachable, reason })) => {
+            Some(sign_response::Outcome::Failure(failure)) => {
+                let cause = failure.cause();
+                let wire::Failure { signer, unreachable, reason, .. } = failure;
                 // A signer can blame only those that it had to ask.
                 let signer = next.iter().find(|name| name.as_str() == signer).unwrap_or(&self.name).clone();
-                return Err(NoParts { signer, is_unreachable: unreachable, reason });
+                return Err(NoParts { signer, is_unreachable: unreachable, cause, reason });
             }
             Some(sign_response::Outcome::Parts(parts)) => {
                 parts_from_wire(&parts.parts, count, next.len() + 1)

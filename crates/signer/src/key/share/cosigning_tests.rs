@@ -81,8 +81,12 @@ impl Answers for Moody {
             sleep(Duration::from_millis(2)).await;
         }
         let refusal = |signer: &str| {
-            let failure =
-                wire::Failure { signer: signer.to_owned(), unreachable: false, reason: "no".to_owned() };
+            let failure = wire::Failure {
+                signer: signer.to_owned(),
+                unreachable: false,
+                reason: "no".to_owned(),
+                cause: 0,
+            };
             Ok(Response::new(wire::SignResponse { outcome: Some(Outcome::Failure(failure)) }))
         };
         let mut answer = match mood {
@@ -397,7 +401,8 @@ async fn each_signer_of_a_set_waits_less_than_the_one_before_it() {
         let mut request = Request::new(wire::SignRequest { key_id, messages, next });
         request.extensions_mut().insert(Identity::new("alpha", Role::Signer).unwrap());
         let outcome = beta.sign(request).await.unwrap().into_inner().outcome;
-        let failure = wire::Failure { signer: "gamma".to_owned(), unreachable: true, reason: late(place) };
+        let failure =
+            wire::Failure { signer: "gamma".to_owned(), unreachable: true, reason: late(place), cause: 0 };
         assert_eq!(outcome, Some(Outcome::Failure(failure)));
     }
     assert_eq!([beta.given.signed.get(), beta.given.refused.get()], [0, 0], "beta gave and refused nothing");
@@ -425,4 +430,42 @@ async fn an_invalid_signature_counts_for_each_signer_of_its_set() {
         () = noticed => {}
     }
     assert!(three.cosigners().iter().all(|cosigner| counted(cosigner).contains(&"invalid")));
+}
+
+#[tokio::test]
+async fn a_survey_judges_the_slowest_cosigner_too_and_blames_only_with_proof() {
+    use interlock_health::ShareAnswer::{Invalid, Mismatch, Missing, Refused, Valid};
+    for (moods, expected) in [
+        ([Mood::Signs, Mood::Signs], [Valid, Valid]),
+        ([Mood::Signs, Mood::Lies], [Valid, Invalid]),
+        ([Mood::Away, Mood::Refuses], [Missing, Refused]),
+        // The own share may be the wrong one.
+        ([Mood::Lies, Mood::Lies], [Mismatch, Mismatch]),
+        ([Mood::Away, Mood::Lies], [Missing, Mismatch]),
+    ] {
+        let three = Three::new(2, moods, LONG).await;
+        three.let_gamma_answer_last();
+        let alpha = &three.signers[0].split;
+        assert_eq!(alpha.survey().await, Ok(expected == [Valid; 2]));
+        assert!(alpha.shares().borrow().cosigners.values().copied().eq(expected.map(Some)), "{moods:?}");
+        let blamed = [0, 1].map(|at| counted(&three.cosigners()[at]).contains(&"invalid"));
+        assert_eq!(blamed, expected.map(|answer| answer == Invalid), "{moods:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_cosigner_that_passes_trials_but_refuses_each_vote_does_not_count() {
+    use interlock_health::ShareAnswer::{Refused, Valid};
+    let three = Three::new(2, [Mood::Signs; 2], LONG).await;
+    let (alpha, beta) = (&three.signers[0].split, SignerId::parse("beta").unwrap());
+    let mut shares = alpha.shares();
+    for (approved, expected) in [(bytes(5, 2, 1), Refused), (precommit()[0].clone(), Valid)] {
+        three.signers[1].approve(&approved);
+        assert_eq!(alpha.survey().await, Ok(true));
+        for _ in 0..3 {
+            three.sign(true).await.0.unwrap();
+        }
+        let found = shares.wait_for(|shares| shares.cosigners[&beta] == Some(expected));
+        timeout(LONG, found).await.unwrap().unwrap();
+    }
 }

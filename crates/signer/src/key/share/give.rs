@@ -9,6 +9,7 @@
 //!    signers that ask each other during a failover do not wait for each other.
 
 use super::cosigner::{Cosigner, Parts};
+use super::survey::Answers;
 use crate::key::worker::TRIAL;
 use crate::watermark::{LocalRefusal, Mark, Watermark};
 use interlock_chains::cometbft::{Cosigned, parse_cosigned};
@@ -38,6 +39,7 @@ pub(crate) struct SplitKey {
     pub(in crate::key) works: watch::Sender<bool>,
     /// Starts a trial after a request was refused.
     pub(super) declined: Notify,
+    pub(super) answers: Arc<Answers>,
     nonces_made: AtomicU64,
     /// Set when the signer runs. Without it, the share is not used.
     link: OnceLock<Link>,
@@ -100,6 +102,8 @@ pub(super) enum NoShare {
     #[error("{0}")]
     Watermark(LocalRefusal),
     #[error("{0}")]
+    Set(SignError),
+    #[error("{0}")]
     Broken(String),
 }
 
@@ -127,7 +131,8 @@ enum Heard {
 impl SplitKey {
     pub(super) fn new(share: Share, threshold: u16) -> Self {
         let (works, nonces_made) = (watch::channel(false).0, AtomicU64::new(0));
-        Self { share, threshold, works, declined: Notify::new(), nonces_made, link: OnceLock::new() }
+        let answers = Arc::new(Answers::new(threshold));
+        Self { share, threshold, works, declined: Notify::new(), answers, nonces_made, link: OnceLock::new() }
     }
 
     pub(crate) fn public_key(&self) -> [u8; 32] {
@@ -209,7 +214,7 @@ impl Allowed<'_> {
         let begin = |(message, before): (&Vec<u8>, &Vec<Commitment>)| self.key.begin(message, before);
         let begun = self.messages.iter().zip(before).map(begin).collect::<Result<_, _>>()?;
         let parts = self.add(begun, before, &vec![Vec::new(); before.len()]);
-        parts.map_err(|error| NoShare::Broken(error.to_string()))
+        parts.map_err(NoShare::Set)
     }
 
     /// Completes the signatures as the first signer of a set, and verifies them.

@@ -1,8 +1,8 @@
 //! Split keys: this machine has only a share of the key, and signs together with other signers.
 //!
 //! [`give`] is the only code that signs with the share, and checks each request first, also the requests of this signer
-//! itself. [`ask`] gets the parts of other signers and joins them. [`mod@serve`] answers other signers. [`mod@deal`]
-//! makes new shares with them. The calculations are in [`interlock_shares`].
+//! itself. [`ask`] gets the parts of other signers and joins them. [`mod@serve`] answers other signers, and [`survey`]
+//! finds out which of them work. [`mod@deal`] makes new shares with them. The calculations are in [`interlock_shares`].
 
 mod ask;
 mod cosigner;
@@ -15,6 +15,7 @@ mod listen;
 mod offline;
 mod place;
 mod serve;
+mod survey;
 
 pub(crate) use ask::try_with;
 pub(crate) use cosigner::Cosigner;

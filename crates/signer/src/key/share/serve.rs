@@ -10,7 +10,7 @@ use interlock_core::{KeyId, SignerId};
 use interlock_host::Listener;
 use interlock_proto::cosigner::cosigner_server::{self, CosignerServer};
 use interlock_proto::cosigner::{self as wire, sign_response};
-use interlock_shares::{Commitment, Part, SIGNERS_MAX};
+use interlock_shares::{Commitment, Part, SIGNERS_MAX, SignError};
 use interlock_telemetry::metrics::Counter;
 use interlock_tls::TlsMaterial;
 use std::collections::BTreeMap;
@@ -74,15 +74,21 @@ impl cosigner_server::Cosigner for Service {
                     parts: parts.iter().flatten().map(part).collect(),
                 })
             }
-            Ok(Err(NoParts { signer, is_unreachable, reason })) => {
-                let signer = signer.to_string();
-                sign_response::Outcome::Failure(wire::Failure { signer, unreachable: is_unreachable, reason })
+            Ok(Err(NoParts { signer, is_unreachable, cause, reason })) => {
+                let (signer, cause) = (signer.to_string(), cause.into());
+                sign_response::Outcome::Failure(wire::Failure {
+                    signer,
+                    unreachable: is_unreachable,
+                    reason,
+                    cause,
+                })
             }
             Err(reason) => {
                 self.given.refused.add_one();
                 tracing::warn!(%caller, "share refused: {reason}");
                 sign_response::Outcome::Failure(wire::Failure {
                     reason: reason.to_string(),
+                    cause: cause_of(&reason).into(),
                     ..Default::default()
                 })
             }
@@ -126,9 +132,18 @@ impl Service {
         }
         let place = before.first().map_or(0, Vec::len) + 1;
         match cosigner.ask(id, asked, rest, link.patience(place)).await {
-            Ok(after) => allowed.add(begun, &before, &after).map(Ok).map_err(broken),
+            Ok(after) => allowed.add(begun, &before, &after).map(Ok).map_err(NoShare::Set),
             Err(failure) => Ok(Err(failure)),
         }
+    }
+}
+
+fn cause_of(refusal: &NoShare) -> wire::Cause {
+    match refusal {
+        NoShare::Passed { .. } => wire::Cause::Late,
+        NoShare::NotApproved { .. } | NoShare::NotDescribed => wire::Cause::NoApproval,
+        NoShare::Set(SignError::Twice { .. }) => wire::Cause::SameShare,
+        _ => wire::Cause::Unspecified,
     }
 }
 

@@ -218,7 +218,7 @@ async fn an_archived_version_is_named_and_signs_again_without_a_restart() {
 #[tokio::test(start_paused = true)]
 async fn a_token_is_renewed_and_its_end_reported_if_that_does_not_help() {
     let rig = Rig::new();
-    let (boards, _health) = boards(&[KeyId([1; 32])]);
+    let (boards, _health) = boards(&[KeyId([1; 32])], &Default::default());
     let keeping = tokio::spawn(keep_token("val".parse().unwrap(), rig.place(), boards[0].clone()));
     let looks = || rig.engine.lock().unwrap().login.looks;
     while looks() < 10 {

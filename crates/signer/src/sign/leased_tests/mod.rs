@@ -110,7 +110,7 @@ impl World {
         let tls = guard.tls("alpha", Role::Signer).load().unwrap();
         let leader = LeaderClient::new(Channels::new(&guard.endpoints, &tls).unwrap());
         let ((mut boards, health), view) =
-            (boards(&[key]), watch::Sender::new(Some(first_view(window_heights))));
+            (boards(&[key], &Default::default()), watch::Sender::new(Some(first_view(window_heights))));
         let lock = Arc::new(disk.lock(Path::new("/lock")).unwrap());
         let path = Arc::new(LeasedSigner {
             name,

@@ -11,13 +11,14 @@ pub(super) const LOADING: &str = "keys-check/config-files-loading";
 pub(super) const ENROLLED: &str = "keys-check/enrolled-keys";
 
 #[tokio::test]
-async fn a_signer_is_healthy_while_any_guard_node_is_connected() {
+async fn a_signer_is_healthy_while_the_leader_is_connected() {
     let world = World::new().await;
     let config = world.enrolled().await;
     (1..=3).for_each(|node| world.guard.set_up(node, false));
     let signer = start(&config).await;
     for node in [2, 1] {
         wait_for_checks(&signer, &[PROTECTION]).await;
+        world.guard.set_leader(Some(node));
         world.guard.set_up(node, true);
         wait_for_checks(&signer, &[]).await;
         world.guard.set_up(node, false);
@@ -131,7 +132,10 @@ async fn metrics_count_each_kind_of_request_and_are_open_only_to_their_hosts() {
     reload(&signer).await;
     wait_for_checks(&signer, &[ENROLLED]).await;
     let (status, text) = page(address, "/readyz", "localhost").await;
-    assert!(status == 503 && text.contains("1 enrolled keys have no private key"), "{status} {text}");
+    assert!(
+        status == 200 && text.contains("[!] keys-check/enrolled-keys: 1 enrolled keys have no private key"),
+        "{status} {text}"
+    );
 
     for (number, request, times, status) in [
         (0, attestation(EPOCH, 1), 4, 200),

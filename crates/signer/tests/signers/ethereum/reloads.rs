@@ -161,7 +161,7 @@ async fn without_an_answer_a_reload_enrolls_no_key_and_gives_up_none() {
     assert_eq!(ended["lastError"], "1 keys not loaded, 1 enrolled keys without a file");
     assert!(ended["lastOperationTime"].as_str().unwrap().starts_with("20"), "{ended}");
     assert_eq!((signer.key_count(), mark(&config, KEYS)), (KEYS - 1, None));
-    wait_for_checks(&signer, &[LOADING, ENROLLED]).await;
+    wait_for_checks(&signer, &[super::health::PROTECTION, LOADING, ENROLLED]).await;
     world.guard.set_leader(Some(1));
     assert_missing(&signer, 1).await;
     assert_eq!(signer.key_count(), KEYS);

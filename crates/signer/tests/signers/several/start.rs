@@ -144,7 +144,7 @@ async fn shows(address: SocketAddr, path: &str, lines: &[&str]) -> u16 {
 }
 
 #[tokio::test]
-async fn each_key_has_its_own_metrics_and_any_key_can_make_the_signer_unready() {
+async fn each_key_has_its_own_metrics_and_one_bad_key_does_not_make_the_signer_unready() {
     let (mut world, address) = (World::new().await, free_address());
     let two = world.add("two", 20);
     world.rig.guard.allow_windows(two, 4);
@@ -155,13 +155,13 @@ async fn each_key_has_its_own_metrics_and_any_key_can_make_the_signer_unready() 
     let _signer = world.start(&["two"]).await;
     second.accept().await;
     second.vote(prevote(21, 1)).await.unwrap();
-    let unconnected = "[-] node_connected: 1 of 2 keys have no validator node connected";
-    assert_eq!(shows(address, "/readyz", &[unconnected]).await, 503);
+    let unconnected = "[!] node_connected: 1 of 2 keys have no validator node connected";
+    assert_eq!(shows(address, "/readyz", &[unconnected]).await, 200);
     first.accept().await;
     assert_eq!(shows(address, "/readyz", &["ok"]).await, 200, "one guard node may be down");
     world.fail("two.watermark");
     second.vote(prevote(40, 1)).await.unwrap_err();
-    assert_eq!(shows(address, "/readyz", &["[-] disk: 1 of 2 keys cannot sign: the disk failed"]).await, 503);
+    assert_eq!(shows(address, "/readyz", &["[!] disk: 1 of 2 keys cannot sign: the disk failed"]).await, 200);
     let lines = [
         "interlock_signer_lease_held{key=\"val\"} 0",
         "interlock_signer_lease_held{key=\"two\"} 1",

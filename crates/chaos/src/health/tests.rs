@@ -1,0 +1,64 @@
+//! The judge finds each broken promise, and accepts a run that keeps all.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use super::{Facts, Look, Shown, judge};
+use crate::outcome::{FaultRecord, Gap, HealthRecord, KeyOutcome};
+use crate::scenario::{Fault, Target};
+use crate::schedule::Scheduled;
+
+/// Guard node 2 is dead from second 40 to second 80. The first `places` show this problem in these seconds.
+fn run(about: &str, seconds: &Range<u64>, places: usize, gaps: Vec<Gap>) -> (Vec<HealthRecord>, Vec<String>) {
+    let problem = Shown { kind: "node_down".into(), about: about.into(), text: "dead".into() };
+    let look = |second: u64| Look {
+        at_ms: second * 1_000,
+        shown: [0, 1, 2].map(|place| {
+            Some(Vec::from_iter((place < places && seconds.contains(&second)).then(|| problem.clone())))
+        }),
+    };
+    let (at, fault) = (Duration::from_secs(40), Fault::Kill(Target::Node));
+    let happened = FaultRecord {
+        number: 1,
+        kind: "kill".into(),
+        what: "kill -9: guard-2".into(),
+        planned_ms: 40_000,
+        from_ms: Some(40_000),
+        to_ms: Some(80_000),
+        remark: None,
+        failed: false,
+    };
+    let facts = Facts {
+        looks: &(0..200).map(look).collect::<Vec<_>>(),
+        planned: &[Scheduled { number: 1, at, lasts: at, fault, draw: 0 }],
+        faults: &[happened],
+        keys: &[KeyOutcome { gaps, ..KeyOutcome::default() }],
+        promised_ms: 30_000,
+    };
+    let mut violations = Vec::new();
+    let records = judge(&facts, &mut violations);
+    (records, violations.into_iter().map(|violation| violation.text).collect())
+}
+
+#[test]
+fn a_fault_that_is_named_in_time_is_in_the_table() {
+    let text = Some("guard node 2: dead".to_owned());
+    let record = HealthRecord { fault: 1, reported_after_ms: Some(5_000), text, well_after_ms: Some(2_000) };
+    assert_eq!(run("guard node 2", &(45..82), 3, Vec::new()), (vec![record], Vec::new()));
+}
+
+#[test]
+fn each_broken_promise_is_a_violation() {
+    let outage = Gap { from_ms: 120_000, to_ms: 160_000 };
+    for (about, seconds, places, gaps, expected) in [
+        ("guard node 2", 71..82, 3, vec![], "interlock status did not name fault 1"),
+        ("guard node 3", 45..82, 3, vec![], "interlock status did not name fault 1"),
+        ("guard node 2", 45..82, 2, vec![], "the metrics did not name fault 1"),
+        ("guard node 2", 45..111, 3, vec![], "there was no fault at 110000 ms"),
+        ("guard node 2", 39..82, 3, vec![], "there was no fault at 39000 ms"),
+        ("guard node 2", 45..82, 3, vec![outage], "no signature after 120000 ms"),
+    ] {
+        let (_, violations) = run(about, &seconds, places, gaps);
+        assert!(violations.len() == 1 && violations[0].starts_with(expected), "{expected}: {violations:?}");
+    }
+}

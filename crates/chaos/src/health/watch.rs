@@ -1,0 +1,95 @@
+//! Reads `interlock status`, the status page and the metrics, as an operator and Prometheus do.
+
+use std::time::{Duration, Instant};
+
+use interlock_testkit::http;
+use interlock_testkit::process::RunError;
+use serde_json::Value;
+
+use super::{Look, Shown};
+use crate::error::ChaosError;
+use crate::world::{Supervisor, World};
+
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// Looks regularly until the supervisor stops.
+pub(crate) fn watch(world: &World, supervisor: &Supervisor) -> Vec<Look> {
+    let mut looks = Vec::new();
+    while !supervisor.is_over() {
+        looks.push(look(world));
+        std::thread::sleep(LOOK_EVERY);
+    }
+    looks
+}
+
+/// Returns the first look without problems, or the first one after the deadline.
+pub(crate) fn wait_until_well(world: &World, deadline: Instant) -> Look {
+    loop {
+        let (is_late, look) = (Instant::now() >= deadline, look(world));
+        if is_late || look.is_well() {
+            return look;
+        }
+        std::thread::sleep(LOOK_EVERY / 4);
+    }
+}
+
+fn look(world: &World) -> Look {
+    let status = match world.operate(&["status", "--output", "json"]) {
+        // It prints its answer with every exit code, unless no node answers.
+        Ok(stdout) | Err(ChaosError::Command(RunError::Failed { stdout, .. })) => {
+            serde_json::from_str(&stdout).ok()
+        }
+        Err(_) => None,
+    };
+    let Some(status): Option<Value> = status else {
+        // The page fades, and the alert about a missing leader fires for targets that are down.
+        return Look { at_ms: world.now_ms(), shown: [(); 3].map(|()| Some(vec![no_leader()])) };
+    };
+    let mut answering =
+        status["nodes"].as_array().into_iter().flatten().filter(|node| node["reachable"] == true);
+    let node = status["leader"].as_u64().or_else(|| answering.next()?["node_id"].as_u64());
+    let get = |path| {
+        let index = usize::try_from(node?).ok()?.checked_sub(1)?;
+        let (host, address) = (world.nodes.get(index)?.host(), world.files.members().get(index)?.http?);
+        let page = world.lab.host(host).ok()?.within(|| http::get(address, path)).ok()?.ok()?;
+        page.is_ok().then_some(page.body)
+    };
+    let page = get("/page/overview").and_then(|body| serde_json::from_str::<Value>(&body).ok());
+    // The operator's configuration also lists the spares.
+    let is_spare = |problem: &Shown| {
+        let mut nodes = (1..).zip(&world.nodes);
+        nodes.any(|(id, node)| !node.is_wanted() && problem.about == format!("guard node {id}"))
+    };
+    let of_status = listed(&status["problems"], "problem");
+    let shown = [
+        of_status.map(|problems| problems.into_iter().filter(|problem| !is_spare(problem)).collect()),
+        page.and_then(|page| listed(&page["concerns"], "text")),
+        get("/metrics").map(|text| of_metrics(&text)),
+    ];
+    Look { at_ms: world.now_ms(), shown }
+}
+
+fn no_leader() -> Shown {
+    Shown { kind: "no_leader".to_owned(), about: "guard cluster".to_owned(), text: "no answer".to_owned() }
+}
+
+fn listed(problems: &Value, text_field: &str) -> Option<Vec<Shown>> {
+    let read = |problem: &Value| {
+        let text = |field: &str| problem[field].as_str().map(str::to_owned);
+        Some(Shown { kind: text("kind")?, about: text("about")?, text: text(text_field)? })
+    };
+    problems.as_array()?.iter().map(read).collect()
+}
+
+fn of_metrics(text: &str) -> Vec<Shown> {
+    let read = |line: &str| {
+        if line == "interlock_has_leader 0" {
+            return Some(no_leader());
+        }
+        let labels = line.strip_prefix("interlock_problem{")?;
+        let label =
+            |name: &str| Some(labels.split_once(&format!("{name}=\""))?.1.split('"').next()?.to_owned());
+        Some(Shown { kind: label("kind")?, about: label("about")?, text: String::new() })
+    };
+    text.lines().filter_map(read).collect()
+}

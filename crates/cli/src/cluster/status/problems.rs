@@ -1,0 +1,157 @@
+//! Joins the problems that the guard nodes report with those that only this command can see. [`interlock_health`]
+//! decides both.
+
+use super::keys::KeyStatus;
+use super::{ClusterView, NodeView, SignerView};
+use crate::error::CliError;
+use crate::explain::shown_by;
+use interlock_core::{KeyId, KeyName, SignerId};
+use interlock_health::{AnswerFacts, Confirmation, Kind, NodeAnswer, ProcessFacts, Severity, assess_answers};
+use interlock_node::certificate_to_renew;
+use interlock_proto::{problem_to_wire, v1};
+use interlock_tls::{Expiry, Of};
+use serde::Serialize;
+use std::collections::BTreeSet;
+
+/// Problems of one kind that are printed for people.
+const PRINTED_OF_KIND: usize = 10;
+
+/// Programs rely on the JSON names.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct Problem {
+    /// The part that has it, such as `guard node 3`.
+    pub(crate) about: String,
+    pub(crate) problem: String,
+    /// The command that shows the page, or the page of the manual.
+    pub(crate) page: String,
+    pub(crate) kind: String,
+    severity: String,
+    /// It has existed for at least this long. Null: unknown.
+    lasted_ms: Option<u64>,
+}
+
+impl Problem {
+    fn read(wire: v1::Problem) -> Self {
+        let v1::Problem { kind, severity, about, text, lasted_ms, page } = wire;
+        Self { about, problem: text, page: shown_by(&page), kind, severity, lasted_ms }
+    }
+
+    pub(crate) fn is_critical(&self) -> bool {
+        self.severity == Severity::Critical.name()
+    }
+}
+
+/// All problems, the most serious one first. `signer` is configured on this machine.
+pub(crate) fn find(cluster: &ClusterView, signer: Option<&str>) -> Vec<Problem> {
+    let leader = cluster.nodes.iter().find(|node| cluster.confirmed && Some(node.id) == cluster.leader);
+    let mut found: Vec<v1::Problem> = match leader.and_then(|leader| leader.health.as_ref()) {
+        Some(health) => health.problems.clone(),
+        None => cluster.keys.iter().flatten().flat_map(troubles).collect(),
+    };
+    // Other nodes may be cut off, so only what they say about themselves counts.
+    let own = cluster.nodes.iter().flat_map(|node| {
+        let about = interlock_health::Subject::Node(node.id).to_string();
+        node.health.iter().flat_map(|health| &health.problems).filter(move |problem| problem.about == about)
+    });
+    let of_answers = assess_answers(&facts(cluster, signer));
+    for more in [own.cloned().collect::<Vec<_>>(), of_answers.iter().map(problem_to_wire).collect()] {
+        let id = |problem: &v1::Problem| (problem.kind.clone(), problem.about.clone());
+        let known: BTreeSet<_> = found.iter().map(id).collect();
+        found.extend(more.into_iter().filter(|problem| !known.contains(&id(problem))));
+    }
+    let mut found: Vec<Problem> = found.into_iter().map(Problem::read).collect();
+    found.sort_by_key(|problem| (!problem.is_critical(), Kind::from_label(&problem.kind)));
+    found
+}
+
+/// An older leader reports problems only with each key.
+fn troubles(KeyStatus { key, .. }: &KeyStatus) -> impl Iterator<Item = v1::Problem> {
+    key.troubles.iter().flatten().map(|trouble| v1::Problem {
+        kind: trouble.kind.clone(),
+        severity: trouble.severity.clone(),
+        about: format!("key {}", key.name),
+        text: trouble.text.clone(),
+        lasted_ms: None,
+        page: Kind::from_label(&trouble.kind).unwrap_or(Kind::NoHolder).page().to_owned(),
+    })
+}
+
+fn facts(cluster: &ClusterView, local_signer: Option<&str>) -> AnswerFacts {
+    let keys = || cluster.keys.iter().flatten().map(|status| &status.key);
+    let future = keys().filter_map(|key| {
+        let mut troubles = key.troubles.iter().flatten();
+        let trouble = troubles.find(|trouble| trouble.kind == Kind::FutureWatermark.label())?;
+        let id = KeyId(hex::FromHex::from_hex(&key.key_id).ok()?);
+        Some((KeyName::parse(&key.name).ok()?, id, trouble.text.clone()))
+    });
+    let is_connected = |name: &&str| cluster.signers.iter().any(|signer| signer.signer == *name);
+    let registered = cluster.disconnected_signers.iter().map(|signer| signer.signer.as_str());
+    let disconnected: BTreeSet<&str> =
+        registered.chain(local_signer.filter(|name| !is_connected(name))).collect();
+    AnswerFacts {
+        confirmation: match cluster.confirm() {
+            Ok(()) => Confirmation::Confirmed,
+            Err(error @ CliError::SplitCluster { .. }) => Confirmation::TwoClusters(error.to_string()),
+            Err(error) => Confirmation::Unconfirmed(error.to_string()),
+        },
+        nodes: cluster
+            .nodes
+            .iter()
+            .map(|node| (node.id, node.reachable.then(|| node_answer(node))))
+            .collect(),
+        keys: cluster.keys.as_ref().map(Vec::len),
+        has_unjudged_keys: keys().any(|key| key.troubles.is_none()),
+        future_watermarks: future.collect(),
+        disconnected: disconnected.into_iter().filter_map(|name| SignerId::parse(name).ok()).collect(),
+        signers: cluster.signers.iter().filter_map(process).collect(),
+    }
+}
+
+fn node_answer(node: &NodeView) -> NodeAnswer {
+    let expiries = node.certificates.iter().map(|certificate| Expiry {
+        of: if certificate.owner == "node" { Of::Own } else { Of::Authority },
+        at_unix_seconds: certificate.expires_at,
+    });
+    NodeAnswer {
+        is_admitted: node.admitted != Some(false),
+        certificates: expiries.filter_map(|expiry| certificate_to_renew(&expiry)).collect(),
+        certificate_error: node.certificate_problem.clone(),
+        missing_serials: node.revocations.iter().flat_map(|it| it.missing_serials.iter().cloned()).collect(),
+    }
+}
+
+fn process(signer: &SignerView) -> Option<ProcessFacts> {
+    let expiry = signer.certificate_expires_at.map(|at| Expiry { of: Of::Own, at_unix_seconds: at });
+    Some(ProcessFacts {
+        signer: SignerId::parse(&signer.signer).ok()?,
+        mistakes: signer.problems.clone(),
+        load_error: None,
+        certificate: expiry.as_ref().and_then(certificate_to_renew),
+        token_seconds: None,
+    })
+}
+
+/// Each problem with its duration and its page.
+pub(crate) fn draw(problems: &[Problem]) -> String {
+    let mut text = String::new();
+    for of_kind in problems.chunk_by(|one, other| one.kind == other.kind) {
+        for Problem { about, problem, page, lasted_ms, .. } in of_kind.iter().take(PRINTED_OF_KIND) {
+            let since = lasted_ms.filter(|ms| *ms >= 1_000).map(|ms| format!("for {}; ", age(ms)));
+            text += &format!("\n{about}: {problem}\n    {}{page}\n", since.unwrap_or_default());
+        }
+        if of_kind.len() > PRINTED_OF_KIND {
+            text += "\nthere are more of this kind: use `--output json`\n";
+        }
+    }
+    text
+}
+
+/// A duration for people.
+pub(crate) fn age(ms: u64) -> String {
+    match ms / 1_000 {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds @ ..7_200 => format!("{} min", seconds / 60),
+        seconds @ ..172_800 => format!("{} h", seconds / 3_600),
+        seconds => format!("{} days", seconds / 86_400),
+    }
+}

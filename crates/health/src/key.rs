@@ -1,0 +1,294 @@
+//! Judges one key by its outcomes: its last signature, its refusals, and the height of its chain.
+
+use crate::assessment::FirstSeen;
+use crate::problem::{Kind, Problem, Severity, Subject};
+use crate::report::Refusals;
+use crate::rhythm::{Rhythm, SILENCE_MIN};
+use crate::shares::assess_shares;
+use crate::signers::{SignerFacts, assess_holder, assess_reserve, assess_signer_of_key};
+use interlock_core::{KeyId, KeyRecord, KeyState, Position};
+use std::time::{Duration, Instant};
+
+/// A key that signs is never behind its chain by more heights than this. Neither is its second validator node.
+const BEHIND_MAX: u64 = 10;
+/// This many refused requests without a new height are a problem. Fewer can be the price of one failover.
+const REFUSALS_MIN: u32 = 3;
+/// Late requests are a problem only if the key signed no new height for this long.
+const LATE_AFTER: Duration = Duration::from_secs(5);
+
+/// The guard node that gathered the facts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Viewpoint {
+    Leader,
+    /// It follows a leader and has caught up.
+    Follower,
+    /// It has no leader, or it is catching up. So it does not see the present signatures.
+    Detached,
+}
+
+/// The newest signature of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Signature {
+    pub position: Position,
+    /// `None`: it was made before this node watched.
+    pub at: Option<Instant>,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct KeyFacts<'a> {
+    pub key: KeyId,
+    pub record: &'a KeyRecord,
+    pub viewpoint: Viewpoint,
+    /// Automatic failover is paused for all keys.
+    pub is_all_paused: bool,
+    pub holder: Option<SignerFacts<'a>>,
+    /// The registered signers except the holder.
+    pub others: &'a [SignerFacts<'a>],
+    /// A signer reports requests or signatures. Then an approval does not count as a signature.
+    pub reports_signatures: bool,
+    pub reported: Option<Signature>,
+    /// The newest height that a validator node reports.
+    pub chain_height: Option<u64>,
+    /// The refusals of the approval rules, for signers that report none.
+    pub denials: Option<&'a Refusals>,
+    /// The alarm about a signature without an approval.
+    pub unapproved: Option<&'a str>,
+    /// The leader has an alarm about the silence of this key. It outlasts the restart of all guard nodes, one by one.
+    pub has_silence_alarm: bool,
+}
+
+/// How far a chain and the signatures of its key have come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Heights {
+    pub chain: u64,
+    /// Without a known signature: the last approved height, or the floor.
+    pub signed: u64,
+}
+
+/// What a key has done lately.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Activity {
+    pub last_signature: Option<Position>,
+    /// The signers report their signatures. Otherwise `last_signature` is the newest approval.
+    pub is_reported: bool,
+    /// `None`: this node has not seen the key sign.
+    pub signed_ago: Option<Duration>,
+    /// Nothing stops the key, but it has not signed lately.
+    pub is_idle: bool,
+    pub heights: Option<Heights>,
+    /// For a split key: the shares that answer, and all.
+    pub shares: Option<(usize, usize)>,
+}
+
+/// The result for one key.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct KeyHealth {
+    /// The most serious one first.
+    pub problems: Vec<Problem>,
+    /// The problems that its signers have with it.
+    pub of_signers: Vec<Problem>,
+    pub activity: Activity,
+}
+
+impl KeyHealth {
+    #[must_use]
+    pub fn severity(&self) -> Severity {
+        self.problems.first().map_or(Severity::Well, |worst| worst.severity)
+    }
+}
+
+/// What earlier looks have shown about a key.
+#[derive(Debug, Clone, Default)]
+pub struct KeyHistory {
+    /// It never goes backwards, even if the signer that reported it is gone.
+    signature: Option<Signature>,
+    is_reported: bool,
+    new_height_at: Option<Instant>,
+    rhythm: Rhythm,
+    /// The last look at which something else explained a silence.
+    explained_at: Option<Instant>,
+    /// At the last look, this node saw the present approvals.
+    was_watching: bool,
+    first_seen: FirstSeen<Kind>,
+}
+
+impl KeyFacts<'_> {
+    pub(crate) fn is_active(&self) -> bool {
+        self.record.state == KeyState::Active
+    }
+
+    pub(crate) fn has_identity_lease(&self) -> bool {
+        self.record.policy.lease_ttl_ms.is_some()
+    }
+}
+
+impl KeyHistory {
+    /// Records the newest signature. Returns whether it has a new height: then earlier refusals no longer count. Call
+    /// this before [`Self::assess`].
+    pub fn observe(&mut self, facts: &KeyFacts<'_>, now: Instant) -> bool {
+        let is_watching = facts.viewpoint != Viewpoint::Detached;
+        let saw_it = std::mem::replace(&mut self.was_watching, is_watching) && is_watching;
+        if facts.reports_signatures && !std::mem::replace(&mut self.is_reported, true) {
+            self.signature = None;
+        }
+        let approved = || {
+            let (position, payload) = facts.record.watermark.marks().max_by_key(|(at, _)| at.height())?;
+            // An imported position has no payload.
+            Some(Signature { position, at: (saw_it && payload.is_some()).then_some(now) })
+        };
+        let newest = if self.is_reported { facts.reported } else { approved() };
+        let order = |signature: Signature| (signature.position.height(), signature.position);
+        let Some(newest) = newest.filter(|newest| Some(order(*newest)) > self.signature.map(order)) else {
+            return false;
+        };
+        let before = self.signature.replace(newest);
+        if before.is_some_and(|before| before.position.height() == newest.position.height()) {
+            return false;
+        }
+        self.new_height_at = newest.at;
+        match newest.at {
+            Some(at) => self.rhythm.record_height(at),
+            None => self.rhythm.interrupt(),
+        }
+        true
+    }
+
+    /// Finds all problems of a key, and remembers when they began. A retired key has none.
+    pub fn assess(&mut self, facts: &KeyFacts<'_>, now: Instant) -> KeyHealth {
+        let key = Subject::Key(facts.record.name.clone(), facts.key);
+        let signed_at = self.signature.and_then(|signature| signature.at);
+        let mut activity = Activity {
+            last_signature: self.signature.map(|signature| signature.position),
+            is_reported: self.is_reported,
+            signed_ago: signed_at.map(|at| now.saturating_duration_since(at)),
+            ..Activity::default()
+        };
+        let mut problems = match facts.record.state {
+            KeyState::Retired { .. } => return KeyHealth { activity, ..KeyHealth::default() },
+            KeyState::Frozen { .. } => vec![Problem::critical(Kind::Frozen, &key, "frozen")],
+            KeyState::Quarantined { .. } => vec![Problem::critical(Kind::Quarantined, &key, "quarantined")],
+            KeyState::Active => self.assess_active(facts, &key, &mut activity, now),
+        };
+        problems.extend(facts.unapproved.map(|text| Problem::critical(Kind::SignedUnapproved, &key, text)));
+        let explains = |problem: &Problem| {
+            problem.severity == Severity::Critical || problem.kind == Kind::HolderNotHeard
+        };
+        let is_explained = facts.viewpoint == Viewpoint::Detached || problems.iter().any(explains);
+        if is_explained {
+            self.rhythm.interrupt();
+            self.explained_at = Some(now);
+        }
+        problems.extend(self.assess_silence(facts, &key, &activity, now));
+        let is_stopped = is_explained || problems.iter().any(explains);
+        let lately = self.silence_max(facts).unwrap_or(SILENCE_MIN) / 2;
+        activity.is_idle =
+            !is_stopped && !facts.has_identity_lease() && activity.signed_ago.is_none_or(|ago| ago > lately);
+        self.first_seen.date(&mut problems, |problem| problem.kind, now);
+        problems.sort();
+        let lost_holder = facts.holder.iter().filter(|holder| !holder.is_connected());
+        let signers = lost_holder.chain(facts.others);
+        let of_signers = signers.filter_map(|signer| assess_signer_of_key(facts, signer)).collect();
+        KeyHealth { problems, of_signers, activity }
+    }
+
+    fn assess_active(
+        &self,
+        facts: &KeyFacts<'_>,
+        key: &Subject,
+        activity: &mut Activity,
+        now: Instant,
+    ) -> Vec<Problem> {
+        let (record, mut found) = (facts.record, Vec::new());
+        if !record.policy.shared {
+            assess_holder(facts, key, &mut found);
+            if facts.is_all_paused || record.automation_paused.is_some() {
+                found.push(Problem::warning(Kind::Paused, key, "automatic failover is paused"));
+            }
+        }
+        found.extend(assess_reserve(facts, key));
+        if let Some((shares, problem)) = assess_shares(facts, key) {
+            activity.shares = Some(shares);
+            found.extend(problem);
+        }
+        // Refusals are the effect of the problems above, if there is one.
+        if !found.iter().any(|problem| problem.severity == Severity::Critical) {
+            let refused = refusals(facts).find(|(_, refusals)| self.loses_votes(facts, refusals, now));
+            found.extend(refused.map(|(by, refusals)| {
+                Problem::critical(Kind::Refused, key, format!("{by} refuses its requests: {}", refusals.text))
+            }));
+        }
+        let signed = activity.last_signature.map_or(record.watermark.height(), Position::height);
+        activity.heights = facts.chain_height.filter(|_| signed > 0).map(|chain| Heights { chain, signed });
+        found
+    }
+
+    fn loses_votes(&self, facts: &KeyFacts<'_>, refusals: &Refusals, now: Instant) -> bool {
+        let signed = self.signature.map(|signature| signature.position.height());
+        let asked = refusals.position.map(Position::height);
+        // Another signer of a shared key may have signed instead.
+        let is_covered = facts.record.policy.shared && signed.is_some() && asked <= signed;
+        let is_far_below = asked.is_some_and(|asked| Some(asked.saturating_add(BEHIND_MAX)) < signed);
+        let stands = self.new_height_at.is_none_or(|at| now.saturating_duration_since(at) >= LATE_AFTER);
+        refusals.lost >= REFUSALS_MIN && !is_covered
+            || refusals.count >= REFUSALS_MIN && is_far_below && stands && !facts.record.policy.shared
+    }
+
+    fn silence_max(&self, facts: &KeyFacts<'_>) -> Option<Duration> {
+        self.rhythm.silence_max(facts.record.chain.protocol())
+    }
+
+    /// Finds a key that is behind its chain, or has been silent for many of its usual intervals.
+    fn assess_silence(
+        &self,
+        facts: &KeyFacts<'_>,
+        key: &Subject,
+        activity: &Activity,
+        now: Instant,
+    ) -> Option<Problem> {
+        let limit = self.silence_max(facts);
+        // After another outage, the key gets some time for its next duty.
+        let grace = limit.unwrap_or(SILENCE_MIN) / 2;
+        let is_explained = self.explained_at.is_some_and(|at| now.saturating_duration_since(at) < grace);
+        let is_silent = match activity.signed_ago {
+            Some(ago) => limit.is_some_and(|limit| ago > limit),
+            None => facts.has_silence_alarm,
+        };
+        let is_silent = is_silent && !is_explained && !facts.has_identity_lease();
+        let behind = activity.heights.map_or(0, |heights| heights.chain.saturating_sub(heights.signed));
+        let is_behind = behind > BEHIND_MAX && facts.viewpoint != Viewpoint::Detached;
+        let (kind, mut text) = match activity.heights {
+            Some(Heights { signed, .. }) if is_behind || is_silent && behind > 1 => {
+                (Kind::NotVoting, format!("no signature after height {signed}, but the chain goes on"))
+            }
+            _ if is_silent => (Kind::Silent, format!("no signatures: {}", silence_causes(facts))),
+            _ => return None,
+        };
+        if let Some((by, refusals)) = refusals(facts).next() {
+            text += &format!("; {by} refused a request: {}", refusals.text);
+        }
+        Some(Problem::critical(kind, key, text).lasting(activity.signed_ago))
+    }
+}
+
+/// The refusals of those that may sign now, each with the name of who refused.
+fn refusals<'a>(facts: &KeyFacts<'a>) -> impl Iterator<Item = (String, &'a Refusals)> {
+    let sharing = if facts.record.policy.shared { facts.others } else { &[] };
+    let signers = facts.holder.into_iter().chain(sharing.iter().copied()).filter(SignerFacts::is_connected);
+    let reported = signers.filter_map(|signer| {
+        let refusals = signer.report?.refusals.as_ref()?;
+        Some((format!("signer {}", signer.name), refusals))
+    });
+    reported.chain(facts.denials.map(|denials| ("the guard cluster".to_owned(), denials)))
+}
+
+/// Why a healthy signer gets no requests. These causes look the same from here.
+fn silence_causes(facts: &KeyFacts<'_>) -> &'static str {
+    use interlock_core::Protocol;
+    match facts.record.chain.protocol() {
+        Protocol::Cometbft if facts.chain_height.is_some() => "halted chain, or no peers",
+        Protocol::Cometbft => "halted chain, or no peers, or not in the validator set",
+        Protocol::Ethereum => "no validator client asks, or the validator has exited",
+        Protocol::Tezos => "no baker asks, or it has no rights",
+        Protocol::Generic => "its program asks for no approvals",
+    }
+}

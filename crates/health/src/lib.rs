@@ -1,0 +1,41 @@
+//! The only code that decides what is healthy. It is pure, with time as data.
+//!
+//! Guard nodes, signers and commands gather facts and get [`Problem`]s back. `status`, `doctor`, the status page,
+//! metrics, the webhook and the probes only select and print them.
+//!
+//! A part is healthy if work went through it recently. If there was no work, it is idle. No result of this crate
+//! decides what may be signed, or when a lease moves.
+//!
+//! | Facts about | Gathered by | Judged by |
+//! |---|---|---|
+//! | a key and its signers | each guard node | [`KeyHistory::assess`] |
+//! | the guard nodes | each guard node | [`assess_cluster`] |
+//! | one process | that process | [`assess_node`], [`assess_signer`], [`node_probe`], [`signer_probe`] |
+//! | the answers to a command | the command | [`assess_answers`] |
+
+mod answers;
+mod assessment;
+mod cluster;
+mod key;
+mod probe;
+mod problem;
+mod process;
+mod report;
+mod rhythm;
+mod shares;
+mod signers;
+
+pub use answers::{AnswerFacts, Confirmation, NodeAnswer, assess_answers};
+pub use assessment::{Assessment, FirstSeen, LISTED_MAX};
+pub use cluster::{ClusterFacts, ClusterHealth, MemberFacts, assess_cluster};
+pub use key::{Activity, Heights, KeyFacts, KeyHealth, KeyHistory, Signature, Viewpoint};
+pub use probe::{
+    Check, Found, KeyCounts, SignerProbeFacts, node_probe, render, signer_probe, web3signer_probe,
+};
+pub use problem::{Delivery, Kind, Problem, Severity, Subject};
+pub use process::{Certificate, NodeFacts, ProcessFacts, assess_node, assess_signer};
+pub use report::{
+    COSIGNERS_MAX, Fault, KeyReport, REPORT_KEYS_MAX, Refusals, ShareAnswer, Shares, SignerReport, one_line,
+};
+pub use rhythm::LOOK_EVERY;
+pub use signers::{Link, SignerFacts};

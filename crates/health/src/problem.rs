@@ -1,0 +1,208 @@
+//! A problem, and the list of all kinds.
+
+use interlock_core::{KeyId, KeyName, SignerId};
+use std::fmt;
+use std::time::Duration;
+
+/// How serious a problem is, from worst to best.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Severity {
+    /// Votes are lost.
+    Critical,
+    /// The next failure may lose votes, or an operator chose this state.
+    Warning,
+    /// Only the leader knows.
+    Unknown,
+    Well,
+}
+
+impl Severity {
+    /// The name in APIs and metrics.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Warning => "warning",
+            Self::Unknown => "unknown",
+            Self::Well => "well",
+        }
+    }
+}
+
+/// How the webhook reports a kind of problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Delivery {
+    /// An alarm for each key.
+    Alarm,
+    /// One warning for all problems of this kind.
+    Warning,
+    /// No message: the failure detector or the command that caused it sends one, or the leader cannot know it.
+    None,
+}
+
+macro_rules! kinds {
+    ($($kind:ident $label:literal $delivery:ident $page:literal,)*) => {
+        /// What is wrong. Causes come before their effects.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        pub enum Kind { $($kind,)* }
+
+        impl Kind {
+            pub const ALL: &[Self] = &[$(Self::$kind,)*];
+
+            /// The name in APIs and metrics. It must not change.
+            #[must_use]
+            pub fn label(self) -> &'static str {
+                match self { $(Self::$kind => $label,)* }
+            }
+
+            #[must_use]
+            pub fn delivery(self) -> Delivery {
+                match self { $(Self::$kind => Delivery::$delivery,)* }
+            }
+
+            /// The page that helps: an alert, an error code, or a file of the manual.
+            #[must_use]
+            pub fn page(self) -> &'static str {
+                match self { $(Self::$kind => $page,)* }
+            }
+        }
+    };
+}
+
+kinds! {
+    TwoClusters "two_clusters" None "IL-0182",
+    Unconfirmed "unconfirmed" None "IL-0180",
+    NoLeader "no_leader" None "InterlockNoLeader",
+    NodeDown "node_down" Warning "InterlockNodeDown",
+    NodeStalled "node_stalled" Warning "InterlockNodeStalled",
+    NodeNotAdmitted "node_not_admitted" None "InterlockStateInDoubt",
+    NodeUnconfirmed "node_unconfirmed" None "InterlockStateInDoubt",
+    NodeBehind "node_behind" None "InterlockNodeBehind",
+    DiskAlmostFull "disk_almost_full" Warning "InterlockDiskAlmostFull",
+    MajorityAtRisk "majority_at_risk" Warning "InterlockMajorityAtRisk",
+    TooFewVoters "too_few_voters" None "InterlockTooFewVoters",
+    NoKeys "no_keys" None "docs/operating/keys.md",
+    OlderRelease "older_release" None "docs/operating/upgrading.md",
+    // The kinds of keys: see `Kind::is_about_key`.
+    SignedUnapproved "signed_unapproved" None "InterlockAlarm",
+    Frozen "frozen" None "InterlockKeyStopped",
+    Quarantined "quarantined" None "InterlockKeyStopped",
+    FutureWatermark "future_watermark" None "docs/operating/on-call.md",
+    TooFewShares "too_few_shares" Alarm "InterlockSharesMissing",
+    NoHolder "no_holder" None "InterlockHolderInTrouble",
+    HolderGone "holder_gone" None "InterlockHolderInTrouble",
+    HolderSilent "holder_silent" None "InterlockHolderInTrouble",
+    HolderUnfit "holder_unfit" None "InterlockHolderInTrouble",
+    HolderWithoutNode "holder_without_node" None "InterlockHolderInTrouble",
+    HolderCatchingUp "holder_catching_up" None "InterlockHolderInTrouble",
+    HolderNotHeard "holder_not_heard" None "InterlockHolderInTrouble",
+    NoSigner "no_signer" None "InterlockHolderInTrouble",
+    Refused "refused" Alarm "InterlockVotesRefused",
+    NotVoting "not_voting" Alarm "InterlockNotVoting",
+    Silent "silent" Alarm "InterlockKeySilent",
+    SharesMissing "shares_missing" Warning "InterlockSharesMissing",
+    NoStandby "no_standby" Warning "InterlockNoStandby",
+    Paused "paused" None "InterlockAutomationPaused",
+    SignerDisconnected "signer_disconnected" Warning "InterlockSignerWithoutGuard",
+    SignerUnfit "signer_unfit" Warning "InterlockSignerInTrouble",
+    SignerWithoutNode "signer_without_node" Warning "InterlockSignerWithoutNode",
+    SignerBehind "signer_behind" Warning "InterlockSignerInTrouble",
+    SignerMisconfigured "signer_misconfigured" Warning "InterlockSignerInTrouble",
+    KeysNotLoaded "keys_not_loaded" Warning "InterlockSignerInTrouble",
+    CertificateExpires "certificate_expires" None "InterlockCertificateExpires",
+    CertificateFilesWrong "certificate_files_wrong" None "InterlockCertificateFilesWrong",
+    RevocationsMissing "revocations_missing" None "IL-0096",
+    TokenExpires "token_expires" None "InterlockTokenExpires",
+    AlarmsUndelivered "alarms_undelivered" None "InterlockAlarmNotDelivered",
+}
+
+impl Kind {
+    /// `None`: only a later release knows this label.
+    #[must_use]
+    pub fn from_label(label: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|kind| kind.label() == label)
+    }
+
+    /// Whether the subject of this kind is a key.
+    #[must_use]
+    pub fn is_about_key(self) -> bool {
+        (Self::SignedUnapproved..=Self::Paused).contains(&self)
+    }
+}
+
+/// The part that has a problem.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Subject {
+    Cluster,
+    Node(u64),
+    Signer(SignerId),
+    Key(KeyName, KeyId),
+    /// Keys with the same kind of problem that are only counted.
+    MoreKeys(usize),
+}
+
+impl Subject {
+    /// How many parts it stands for.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        if let Self::MoreKeys(count) = self { *count } else { 1 }
+    }
+}
+
+impl fmt::Display for Subject {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Cluster => f.write_str("guard cluster"),
+            Self::Node(id) => write!(f, "guard node {id}"),
+            Self::Signer(name) => write!(f, "signer {name}"),
+            Self::Key(name, _) => write!(f, "key {name}"),
+            Self::MoreKeys(1) => f.write_str("1 more key"),
+            Self::MoreKeys(count) => write!(f, "{count} more keys"),
+        }
+    }
+}
+
+/// Something that an operator should fix. The most serious one is the smallest.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Problem {
+    pub severity: Severity,
+    pub kind: Kind,
+    pub subject: Subject,
+    /// The cause, in one line. It has no times, because each new text is a new message of the webhook.
+    pub text: String,
+    /// For at least how long it has existed. `None`: unknown.
+    pub lasted: Option<Duration>,
+}
+
+/// A problem must last this long before the webhook reports it. A failover or an election takes less.
+const ALARM_AFTER: Duration = Duration::from_secs(10);
+/// The same for a warning. The restart of a process takes less.
+const WARNING_AFTER: Duration = Duration::from_secs(20);
+
+impl Problem {
+    pub(crate) fn new(severity: Severity, kind: Kind, subject: &Subject, text: impl Into<String>) -> Self {
+        Self { severity, kind, subject: subject.clone(), text: text.into(), lasted: None }
+    }
+
+    pub(crate) fn critical(kind: Kind, subject: &Subject, text: impl Into<String>) -> Self {
+        Self::new(Severity::Critical, kind, subject, text)
+    }
+
+    pub(crate) fn warning(kind: Kind, subject: &Subject, text: impl Into<String>) -> Self {
+        Self::new(Severity::Warning, kind, subject, text)
+    }
+
+    pub(crate) fn lasting(self, lasted: Option<Duration>) -> Self {
+        Self { lasted, ..self }
+    }
+
+    /// Whether it has lasted long enough for a message to the webhook.
+    #[must_use]
+    pub fn is_due(&self) -> bool {
+        match self.kind.delivery() {
+            Delivery::Alarm => self.lasted >= Some(ALARM_AFTER),
+            Delivery::Warning => self.lasted >= Some(WARNING_AFTER),
+            Delivery::None => false,
+        }
+    }
+}

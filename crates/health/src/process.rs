@@ -1,0 +1,110 @@
+//! Judges one guard node or signer process by what it knows about itself.
+
+use crate::problem::{Kind, Problem, Severity, Subject};
+use interlock_core::SignerId;
+
+/// If a node lacks more committed entries than this, it is still catching up.
+const BEHIND_ENTRIES_MAX: u64 = 1_000;
+/// Room for some segments of the log and a snapshot. With less space, the next write could fail.
+const FREE_BYTES_MIN: u64 = 128 * MIB;
+pub(crate) const MIB: u64 = 1024 * 1024;
+/// A token that ends within this many days is a problem.
+const TOKEN_DAYS: i64 = 14;
+const DAY_SECONDS: i64 = 86_400;
+
+/// A certificate that must be renewed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Certificate {
+    pub warning: String,
+    pub has_expired: bool,
+}
+
+impl Certificate {
+    pub(crate) fn problem(&self, owner: &Subject) -> Problem {
+        let severity = if self.has_expired { Severity::Critical } else { Severity::Warning };
+        Problem::new(severity, Kind::CertificateExpires, owner, &self.warning)
+    }
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct NodeFacts {
+    pub id: u64,
+    pub consensus_error: Option<String>,
+    /// Why its peers have not accepted its data.
+    pub admission_error: Option<String>,
+    pub leader: Option<u64>,
+    /// Committed entries that it has not applied.
+    pub entries_behind: u64,
+    pub is_state_confirmed: bool,
+    /// `None`: the system does not report it.
+    pub free_bytes: Option<u64>,
+    /// Why its disk probe fails.
+    pub disk_error: Option<String>,
+    pub certificates: Vec<Certificate>,
+    /// Why it does not use its certificate files.
+    pub certificate_error: Option<String>,
+    /// Why alarms did not reach the webhook.
+    pub webhook_error: Option<String>,
+}
+
+impl NodeFacts {
+    #[must_use]
+    pub fn has_caught_up(&self) -> bool {
+        self.entries_behind <= BEHIND_ENTRIES_MAX
+    }
+}
+
+/// The problems of a guard node that only it knows. The others are in [`crate::assess_cluster`].
+#[must_use]
+pub fn assess_node(facts: &NodeFacts) -> Vec<Problem> {
+    let node = &Subject::Node(facts.id);
+    let critical = |kind, text: Option<String>| text.map(|text| Problem::critical(kind, node, text));
+    let warning = |kind, text: Option<String>| text.map(|text| Problem::warning(kind, node, text));
+    let with = |start: &str, error: &Option<String>| error.as_ref().map(|error| format!("{start}: {error}"));
+    let space = match facts.free_bytes {
+        Some(bytes) => (bytes < FREE_BYTES_MIN).then(|| format!("{} MiB free", bytes / MIB)),
+        None => Some("cannot read the free space".to_owned()),
+    };
+    let unconfirmed = "its state is unconfirmed: no majority has confirmed it yet";
+    let behind = format!("{} entries behind", facts.entries_behind);
+    let found = [
+        critical(Kind::NodeDown, with("consensus stopped", &facts.consensus_error)),
+        critical(Kind::NodeNotAdmitted, facts.admission_error.clone()),
+        critical(Kind::NodeUnconfirmed, (!facts.is_state_confirmed).then(|| unconfirmed.to_owned())),
+        warning(Kind::NodeBehind, (!facts.has_caught_up()).then_some(behind)),
+        critical(Kind::DiskAlmostFull, space),
+        warning(Kind::CertificateFilesWrong, with("new certificates not used", &facts.certificate_error)),
+        critical(Kind::AlarmsUndelivered, with("alarms did not reach the webhook", &facts.webhook_error)),
+    ];
+    let certificates = facts.certificates.iter().map(|certificate| certificate.problem(node));
+    found.into_iter().flatten().chain(certificates).collect()
+}
+
+/// A connected signer process, apart from its keys.
+#[derive(Debug, Clone)]
+pub struct ProcessFacts {
+    pub signer: SignerId,
+    /// Keys that it can never use, or a second process with its name.
+    pub mistakes: Vec<String>,
+    pub load_error: Option<String>,
+    pub certificate: Option<Certificate>,
+    /// Seconds until the token for its key store ends.
+    pub token_seconds: Option<i64>,
+}
+
+#[must_use]
+pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
+    let signer = &Subject::Signer(facts.signer.clone());
+    let mistakes =
+        facts.mistakes.iter().map(|text| Problem::warning(Kind::SignerMisconfigured, signer, text));
+    let load = facts.load_error.iter().map(|text| Problem::warning(Kind::KeysNotLoaded, signer, text));
+    let certificate = facts.certificate.iter().map(|certificate| certificate.problem(signer));
+    let token = facts.token_seconds.filter(|left| *left < TOKEN_DAYS * DAY_SECONDS).map(|left| {
+        let text = match left {
+            ..=0 => "the token for its key store has expired".to_owned(),
+            _ => format!("the token for its key store expires in {} day(s)", left / DAY_SECONDS),
+        };
+        Problem::warning(Kind::TokenExpires, signer, text)
+    });
+    mistakes.chain(load).chain(certificate).chain(token).collect()
+}

@@ -1,0 +1,58 @@
+//! Judges a split key: how many of its shares take part in signatures.
+
+use crate::key::{KeyFacts, Viewpoint};
+use crate::problem::{Kind, Problem, Subject};
+use crate::report::ShareAnswer;
+use crate::signers::SignerFacts;
+use interlock_core::SignerId;
+
+/// Returns the number of shares that answer, the number of all, and the problem. `None`: the key is not split, or the
+/// cosigners were not asked yet.
+pub(crate) fn assess_shares(
+    facts: &KeyFacts<'_>,
+    key: &Subject,
+) -> Option<((usize, usize), Option<Problem>)> {
+    // The answers to the holder count. Without one, no signer may be healthy, so any signer can name the cause.
+    let signers = facts.holder.iter().chain(facts.others).filter(|signer| signer.is_connected());
+    let (asker, shares) =
+        signers.filter_map(|signer| Some((signer.name, signer.report?.shares.as_ref()?))).next()?;
+    let mut faults = Vec::new();
+    for (name, answer) in &shares.cosigners {
+        faults.extend(fault(facts, name, (*answer)?).map(|fault| format!("{name} {fault}")));
+    }
+    let (all, needed) = (shares.cosigners.len() + 1, usize::from(shares.threshold));
+    let answering = all - faults.len();
+    let text = |effect: &str| {
+        format!(
+            "{answering} of {all} shares answer{effect}; at signer {asker}, cosigner {}",
+            faults.join(", ")
+        )
+    };
+    let problem = match answering {
+        _ if answering < needed => {
+            Some(Problem::critical(Kind::TooFewShares, key, text(&format!(", but {needed} must"))))
+        }
+        _ if answering == all => None,
+        _ if answering == needed => {
+            Some(Problem::warning(Kind::SharesMissing, key, text(", so one more failure stops the key")))
+        }
+        _ => Some(Problem::warning(Kind::SharesMissing, key, text(""))),
+    };
+    Some(((answering, all), problem))
+}
+
+/// Why a cosigner gives no part for a vote. A trial needs no approval, so it passes without the guard cluster.
+fn fault(facts: &KeyFacts<'_>, name: &SignerId, answer: ShareAnswer) -> Option<&'static str> {
+    let is_cut_off = |signer: &SignerFacts<'_>| signer.name == name && !signer.is_connected();
+    Some(match answer {
+        _ if !facts.record.is_registered(name) => "is not registered for the key",
+        ShareAnswer::Missing => "does not answer",
+        ShareAnswer::Refused => "refuses (see its log)",
+        ShareAnswer::Invalid => "has a wrong share",
+        ShareAnswer::Mismatch => "has a share that does not fit (either one may be wrong)",
+        ShareAnswer::Valid if facts.viewpoint == Viewpoint::Leader && facts.others.iter().any(is_cut_off) => {
+            "is not connected to the guard cluster"
+        }
+        ShareAnswer::Valid => return None,
+    })
+}

@@ -1,0 +1,162 @@
+//! Judges the signers of one key: its holder, its standbys, or the signers of a shared key.
+
+use crate::key::{KeyFacts, Viewpoint};
+use crate::problem::{Kind, Problem, Severity, Subject};
+use crate::report::{Fault, KeyReport};
+use interlock_core::{Protocol, SignerId};
+use std::time::Duration;
+
+/// One signer of a key, as a guard node sees it.
+#[derive(Debug, Clone, Copy)]
+pub struct SignerFacts<'a> {
+    pub name: &'a SignerId,
+    pub link: Link,
+    /// The answer of the failure detector: this signer would get the lease now.
+    pub is_ready: bool,
+    pub disk_failed: bool,
+    pub report: Option<&'a KeyReport>,
+}
+
+/// The session of a signer with this guard node. Each duration says for how long the state has lasted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Link {
+    /// This node knows no session.
+    None,
+    Closed(Duration),
+    Silent(Duration),
+    /// The signer is connected, but reports nothing about this key.
+    WithoutKey,
+    Open {
+        is_fit: bool,
+        node_gone: Option<Duration>,
+        catching_up: Option<Duration>,
+    },
+}
+
+impl SignerFacts<'_> {
+    pub(crate) fn is_connected(&self) -> bool {
+        matches!(self.link, Link::WithoutKey | Link::Open { .. })
+    }
+
+    fn is_cosigner_only(&self) -> bool {
+        self.report.is_some_and(|report| report.is_cosigner_only)
+    }
+
+    /// Why it cannot use the key. `None`: it can, or it is not connected.
+    fn fault(&self, facts: &KeyFacts<'_>) -> Option<&'static str> {
+        let is_split = self.report.is_some_and(|report| report.shares.is_some());
+        Some(match (self.link, self.report.and_then(|report| report.fault)) {
+            (Link::WithoutKey, _) => "it does not have this key",
+            (Link::None | Link::Closed(_) | Link::Silent(_) | Link::Open { is_fit: true, .. }, _) => {
+                return None;
+            }
+            (_, Some(Fault::Watermark)) => "it cannot write its local watermark",
+            _ if self.disk_failed => "its disk fails or hangs",
+            (_, Some(Fault::KeyStore)) if is_split => "too few cosigners answer it",
+            (_, Some(Fault::KeyStore)) => "its key store does not sign",
+            (_, Some(Fault::NoPrivateKey)) => "it has no private key",
+            _ if facts.has_identity_lease() => "its validator is not ready, see the log of its agent",
+            (_, None) => "it reports that it cannot sign, see its log",
+        })
+    }
+}
+
+impl KeyFacts<'_> {
+    /// A baker connects only for its duties. If even the holder has no requests, then the key is idle.
+    fn has_no_duties(&self) -> bool {
+        let is_alone = |holder: SignerFacts<'_>| matches!(holder.link, Link::Open { node_gone: Some(_), .. });
+        self.record.chain.protocol() == Protocol::Tezos && self.holder.is_some_and(is_alone)
+    }
+
+    /// Whether a validator node must be connected. An agent has none.
+    fn needs_node(&self) -> bool {
+        !self.has_identity_lease() && !self.has_no_duties()
+    }
+
+    /// The severity of a missing signer. Other nodes cannot know whether it reaches the leader.
+    fn if_leader(&self, severity: Severity) -> Severity {
+        if self.viewpoint == Viewpoint::Leader { severity } else { Severity::Unknown }
+    }
+}
+
+/// The problems of the holder of a lease.
+pub(crate) fn assess_holder(facts: &KeyFacts<'_>, key: &Subject, found: &mut Vec<Problem>) {
+    let Some(holder) = &facts.holder else {
+        return found.push(Problem::critical(Kind::NoHolder, key, "no signer holds the lease"));
+    };
+    let mut add = |severity, kind, what: &str, lasted| {
+        let text = format!("the holder {} {what}", holder.name);
+        found.push(Problem::new(severity, kind, key, text).lasting(lasted));
+    };
+    if !holder.is_connected() && facts.viewpoint != Viewpoint::Leader {
+        return add(Severity::Unknown, Kind::HolderNotHeard, "is not connected to this node", None);
+    }
+    let mut add = |kind, what: &str, lasted| add(Severity::Critical, kind, what, lasted);
+    if let Some(fault) = holder.fault(facts) {
+        add(Kind::HolderUnfit, &format!("is not healthy: {fault}"), None);
+    }
+    match holder.link {
+        Link::None => add(Kind::HolderNotHeard, "is not connected", None),
+        Link::Closed(lasted) => add(Kind::HolderGone, "has disconnected", Some(lasted)),
+        Link::Silent(lasted) => add(Kind::HolderSilent, "is unreachable", Some(lasted)),
+        Link::Open { node_gone: lasted @ Some(_), .. } if facts.needs_node() => {
+            add(Kind::HolderWithoutNode, "lost its validator node", lasted);
+        }
+        Link::Open { catching_up: lasted @ Some(_), .. } => {
+            add(Kind::HolderCatchingUp, "has a validator node that is catching up", lasted);
+        }
+        Link::Open { .. } | Link::WithoutKey => {}
+    }
+}
+
+/// Whether a signer could take over. A key with a single signer is not supposed to have a standby. All signers of a
+/// shared key sign, so the last one of several is like a holder without a standby.
+pub(crate) fn assess_reserve(facts: &KeyFacts<'_>, key: &Subject) -> Option<Problem> {
+    let standbys = facts.others.iter().filter(|signer| !signer.is_cosigner_only());
+    let ready = standbys.clone().filter(|signer| signer.is_ready).count();
+    let is_shared = facts.record.policy.shared;
+    let is_expected = standbys.count() > usize::from(facts.holder.is_none()) && !facts.has_no_duties();
+    let (severity, kind, who) = match ready {
+        0 if is_shared => (Severity::Critical, Kind::NoSigner, "signer"),
+        _ if is_expected && ready == usize::from(is_shared) => {
+            (Severity::Warning, Kind::NoStandby, "standby")
+        }
+        _ => return None,
+    };
+    let text = match facts.viewpoint {
+        Viewpoint::Leader => format!("no {who} is ready"),
+        _ => format!("this node knows no {who} that is ready"),
+    };
+    Some(Problem::new(facts.if_leader(severity), kind, key, text))
+}
+
+/// The problem of a signer that is not the holder, or that has disconnected.
+pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_>) -> Option<Problem> {
+    let problem = |kind, text: &str, lasted| {
+        Some(Problem::warning(kind, &Subject::Signer(signer.name.clone()), text).lasting(lasted))
+    };
+    if let Some(fault) = signer.fault(facts) {
+        return problem(Kind::SignerUnfit, fault, None);
+    }
+    let lasted = match signer.link {
+        Link::None | Link::WithoutKey => None,
+        Link::Closed(lasted) | Link::Silent(lasted) => Some(lasted),
+        Link::Open { .. } if signer.is_cosigner_only() || !facts.needs_node() => return None,
+        Link::Open { node_gone: lasted @ Some(_), .. } => {
+            return problem(Kind::SignerWithoutNode, "it has no connection to a validator node", lasted);
+        }
+        Link::Open { catching_up: lasted @ Some(_), .. } => {
+            return problem(Kind::SignerBehind, "its validator node is catching up", lasted);
+        }
+        Link::Open { .. } if signer.is_ready || !facts.is_active() => return None,
+        Link::Open { .. } => return problem(Kind::SignerBehind, "its validator node is behind", None),
+    };
+    let text = match facts.viewpoint {
+        Viewpoint::Leader => "not connected to the guard cluster",
+        // Agents call only the leader.
+        _ if facts.has_identity_lease() => return None,
+        _ => "not connected to this node",
+    };
+    let severity = facts.if_leader(Severity::Warning);
+    problem(Kind::SignerDisconnected, text, lasted).map(|problem| Problem { severity, ..problem })
+}

@@ -1,0 +1,195 @@
+//! Every fault of every type of key is named in time, and nothing is reported without a fault.
+
+use crate::world::{Fault, KeyType, World, position};
+use interlock_core::{KeyState, Reason};
+use interlock_health::{
+    Assessment, FirstSeen, KeyHistory, Kind, LISTED_MAX, Problem, Severity, Subject, Viewpoint,
+};
+use proptest::prelude::*;
+use proptest::sample::select;
+use std::time::{Duration, Instant};
+
+const TYPES: [KeyType; 5] =
+    [KeyType::Cometbft, KeyType::Split, KeyType::Tezos, KeyType::Ethereum, KeyType::Generic];
+
+/// A world whose duties come after these intervals, again and again.
+struct Run {
+    world: World,
+    intervals: std::iter::Cycle<std::vec::IntoIter<Duration>>,
+    next_duty: Instant,
+}
+
+impl Run {
+    fn new(key_type: KeyType, intervals: Vec<Duration>) -> Self {
+        let world = World::new(key_type);
+        Self { next_duty: world.now, world, intervals: intervals.into_iter().cycle() }
+    }
+
+    /// A key that has signed every 6 s for five minutes.
+    fn steady(key_type: KeyType) -> Self {
+        let mut run = Self::new(key_type, vec![Duration::from_secs(6)]);
+        assert_eq!(run.until(Duration::from_secs(300), |found| !found.is_empty()), None);
+        run
+    }
+
+    /// The problems of the first look that `accepts`, if there is one within `time`.
+    fn until(&mut self, time: Duration, accepts: impl Fn(&[Problem]) -> bool) -> Option<Vec<Problem>> {
+        let end = self.world.now + time;
+        while self.world.now < end {
+            let found = self.world.step(&mut self.next_duty, || self.intervals.next().unwrap());
+            if accepts(&found) {
+                return Some(found);
+            }
+        }
+        None
+    }
+
+    fn after(&mut self, seconds: u64) -> Vec<(Kind, Severity)> {
+        self.until(Duration::from_secs(seconds), |_| false);
+        self.world.look().problems.iter().map(|problem| (problem.kind, problem.severity)).collect()
+    }
+}
+
+proptest! {
+    #[test]
+    fn each_fault_is_named_in_time_and_ends_in_time(
+        key_type in select(&TYPES[..]),
+        usual_ms in prop_oneof![200..3_000_u64, 3_000..20_000_u64, Just(384_000)],
+        percents in prop::collection::vec(85..=115_u64, 1..9),
+        faults in prop::collection::vec((select(&Fault::ALL[..]), 0..3_u32), 1..4),
+    ) {
+        let intervals = percents.iter().map(|percent| Duration::from_millis(usual_ms * percent / 100));
+        let mut run = Run::new(key_type, intervals.collect());
+        let promised = Duration::from_millis(usual_ms * 10).max(Duration::from_secs(30));
+        for (fault, longer) in faults {
+            let Some((kind, words)) = fault.expected(key_type) else { continue };
+            prop_assert_eq!(run.until(promised * 2, |found| !found.is_empty()), None, "no fault");
+            run.world.fault = Some(fault);
+            let is_named = |found: &[Problem]| found.iter().any(|it| it.kind == kind && it.text.contains(words));
+            let named = run.until(promised, is_named);
+            prop_assert!(named.is_some(), "{fault:?}: {:?}", run.world.look());
+            prop_assert_eq!(run.until(promised * longer, |found| !is_named(found)), None, "it lasts");
+            run.world.fault = None;
+            prop_assert!(run.until(promised, <[Problem]>::is_empty).is_some(), "{fault:?} has ended");
+        }
+        prop_assert_eq!(run.until(promised, |found| !found.is_empty()), None, "no fault");
+    }
+
+    /// An attestation is due in a random slot of each epoch.
+    #[test]
+    fn the_duties_of_an_ethereum_key_are_no_problem(slots in prop::collection::vec(0..32_u64, 30)) {
+        let gap = |pair: &[u64]| Duration::from_secs((32 + pair[1] - pair[0]) * 12);
+        let mut run = Run::new(KeyType::Ethereum, slots.windows(2).map(gap).collect());
+        prop_assert_eq!(run.until(Duration::from_secs(29 * 384), |found| !found.is_empty()), None);
+    }
+
+    #[test]
+    fn a_key_that_is_used_now_and_then_is_no_problem(
+        key_type in select(&TYPES[..]),
+        minutes in prop::collection::vec(3..20_u64, 1..12),
+    ) {
+        let mut run = Run::new(key_type, minutes.iter().map(|it| Duration::from_secs(it * 60)).collect());
+        prop_assert_eq!(run.until(Duration::from_secs(4 * 3_600), |found| !found.is_empty()), None);
+    }
+}
+
+#[test]
+fn a_key_that_never_signed_is_idle() {
+    for key_type in TYPES {
+        let mut run = Run::new(key_type, vec![Duration::from_secs(6)]);
+        run.world.fault = Some(Fault::ChainHalts);
+        assert_eq!(run.after(3_600), [], "{key_type:?}");
+        assert!(run.world.look().activity.is_idle, "{key_type:?}");
+    }
+    assert!(!Run::steady(KeyType::Cometbft).world.look().activity.is_idle);
+}
+
+#[test]
+fn a_known_cause_is_not_also_reported_as_silence() {
+    let mut run = Run::steady(KeyType::Tezos);
+    run.world.fault = Some(Fault::HolderDies);
+    assert_eq!(run.after(600), [(Kind::HolderGone, Severity::Critical)]);
+    run.world.fault = Some(Fault::ChainHalts);
+    assert_eq!(run.after(10), [], "it gets some time for its next duty");
+    assert_eq!(run.after(10), [(Kind::Silent, Severity::Critical)]);
+}
+
+#[test]
+fn only_the_leader_knows_that_a_signer_is_missing() {
+    let mut run = Run::steady(KeyType::Tezos);
+    (run.world.viewpoint, run.world.fault) = (Viewpoint::Follower, Some(Fault::HolderDies));
+    assert_eq!(run.after(600), [(Kind::HolderNotHeard, Severity::Unknown)]);
+    run.world.fault = Some(Fault::StandbysDie);
+    assert_eq!(run.after(60), [(Kind::NoStandby, Severity::Unknown)]);
+    (run.world.viewpoint, run.world.fault) = (Viewpoint::Detached, Some(Fault::ChainHalts));
+    assert_eq!(run.after(600), [], "it does not see the signatures");
+}
+
+#[test]
+fn a_restart_of_all_nodes_does_not_end_a_silence() {
+    let mut run = Run::steady(KeyType::Cometbft);
+    run.world.fault = Some(Fault::ChainHalts);
+    run.world.history = KeyHistory::default();
+    run.world.signature.as_mut().unwrap().at = None;
+    assert_eq!(run.after(60), []);
+    run.world.has_silence_alarm = true;
+    assert_eq!(run.after(2), [(Kind::Silent, Severity::Critical)]);
+    run.world.fault = None;
+    assert_eq!(run.after(8), []);
+}
+
+#[test]
+fn the_last_signature_never_goes_backwards() {
+    let mut world = Run::steady(KeyType::Cometbft).world;
+    let last = world.look().activity.last_signature;
+    world.signature.as_mut().unwrap().position = position(1);
+    assert_eq!(world.look().activity.last_signature, last);
+    world.signature = None;
+    assert_eq!(world.look().activity.last_signature, last);
+}
+
+#[test]
+fn late_requests_are_a_problem_only_far_below_a_key_that_stands_still() {
+    for (below, is_problem) in [(1, false), (50, true)] {
+        let mut run = Run::steady(KeyType::Tezos);
+        let signed = run.world.signature.unwrap().position.height();
+        run.world.fault = Some(Fault::ChainHalts);
+        for height in signed - below - 2..=signed - below {
+            run.world.refusals.get_or_insert_default().add(Some(position(height)), true, "R10 too old");
+        }
+        assert_eq!(run.after(10).len(), usize::from(is_problem), "{below}");
+    }
+}
+
+#[test]
+fn the_states_of_a_key_have_their_severities() {
+    use Severity::{Critical, Warning};
+    let why = Reason::parse("test").unwrap();
+    let mut run = Run::steady(KeyType::Cometbft);
+    run.world.record.automation_paused = Some(why.clone());
+    assert_eq!(run.after(0), [(Kind::Paused, Warning)]);
+    run.world.record.holder = None;
+    assert_eq!(run.after(0), [(Kind::NoHolder, Critical), (Kind::Paused, Warning)]);
+    run.world.record.state = KeyState::Quarantined { reason: why, frozen: None };
+    assert_eq!(run.after(0), [(Kind::Quarantined, Critical)]);
+}
+
+#[test]
+fn the_list_is_limited_and_hides_no_kind_behind_another() {
+    let mut all = Assessment::default();
+    for (fault, count) in [(Fault::StandbysDie, LISTED_MAX + 5), (Fault::Frozen, 1)] {
+        let mut world = World::new(KeyType::Cometbft);
+        world.fault = Some(fault);
+        let health = world.look();
+        (0..count).for_each(|_| all.add_key(&world.record.name, health.clone()));
+    }
+    let found = all.problems(Vec::new(), &mut FirstSeen::default(), Instant::now());
+    assert_eq!((found[0].kind, all.count(Kind::NoStandby)), (Kind::Frozen, LISTED_MAX + 5));
+    assert_eq!(found.iter().filter(|problem| problem.subject == Subject::MoreKeys(5)).count(), 1);
+    let last = found.last().unwrap();
+    assert_eq!(found.len(), 1 + LISTED_MAX + 1 + 2, "each signer is named once");
+    assert_eq!(
+        last.text,
+        format!("not connected to the guard cluster (key val and {} more)", LISTED_MAX + 4)
+    );
+}

@@ -1,0 +1,80 @@
+//! Writes and syncs a small file regularly. An idle cluster writes nothing else, so a hung disk would show only when
+//! the quorum needs it.
+
+use interlock_disk::{Disk, DiskError};
+use interlock_store::identity::PROBE_FILE;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+const PROBE_EVERY: Duration = Duration::from_secs(5);
+/// A disk hangs if a probe takes longer. A busy disk can need some seconds.
+const HANGS_AFTER: Duration = Duration::from_secs(10);
+
+pub(crate) struct DiskProbe {
+    disk: Arc<dyn Disk>,
+    data_dir: PathBuf,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    running_since: Option<Instant>,
+    /// The error of the last probe.
+    error: Option<String>,
+}
+
+impl DiskProbe {
+    pub(crate) fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
+        Self { disk, data_dir: data_dir.to_owned(), state: Mutex::default() }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Each statement leaves the state consistent.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Why the disk does not work. Anyone may read the text, so it has no path.
+    pub(crate) fn error(&self, now: Instant) -> Option<String> {
+        let state = self.state();
+        let hangs =
+            state.running_since.is_some_and(|since| now.saturating_duration_since(since) >= HANGS_AFTER);
+        state.error.clone().or_else(|| hangs.then(|| "an fsync hangs".to_owned()))
+    }
+
+    /// Free space in bytes. `None`: the system does not report it.
+    pub(crate) fn free_bytes(&self) -> Option<u64> {
+        let stat = rustix::fs::statvfs(&self.data_dir).ok()?;
+        Some(stat.f_bavail.saturating_mul(stat.f_frsize))
+    }
+
+    pub(super) async fn run(&self) {
+        for number in 0_u64.. {
+            tokio::time::sleep(PROBE_EVERY).await;
+            self.probe(number).await;
+        }
+    }
+
+    pub(super) async fn probe(&self, number: u64) {
+        self.state().running_since = Some(Instant::now());
+        let (disk, path) = (Arc::clone(&self.disk), self.data_dir.join(PROBE_FILE));
+        let written = interlock_host::blocking(move || write(&*disk, &path, number)).await;
+        // The task fails only while the node stops.
+        let error = written.ok().and_then(Result::err);
+        let mut state = self.state();
+        if let Some(error) = error.as_ref().filter(|_| state.error.is_none()) {
+            tracing::error!("cannot write to the data directory: {error}");
+        }
+        *state =
+            State { running_since: None, error: error.map(|_| "a write failed, see its log".to_owned()) };
+    }
+}
+
+fn write(disk: &dyn Disk, path: &Path, number: u64) -> Result<(), DiskError> {
+    let file = match disk.open(path) {
+        Err(error) if error.is_not_found() => disk.create(path)?,
+        opened => opened?,
+    };
+    file.write_at(0, &number.to_le_bytes())?;
+    file.sync_data()
+}

@@ -1,0 +1,152 @@
+//! The facts about keys: their records, the sessions of their signers, and the answer of the failure detector.
+
+use super::Monitor;
+use crate::failover::AlarmKind;
+use crate::failover::detector::View;
+use crate::sessions::{Session, of_signer};
+use interlock_core::{KeyId, KeyRecord, Position, SignerId};
+use interlock_health::{KeyFacts, KeyHealth, KeyHistory, Link, Signature, SignerFacts, Viewpoint};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Instant;
+
+/// The data that is common to all keys of one look.
+pub(crate) struct KeyLook<'a> {
+    monitor: &'a Monitor,
+    viewpoint: Viewpoint,
+    silent_keys: BTreeSet<KeyId>,
+    unapproved: BTreeMap<KeyId, String>,
+}
+
+impl<'a> KeyLook<'a> {
+    pub(crate) fn new(monitor: &'a Monitor, viewpoint: Viewpoint) -> Self {
+        let alarms = &monitor.findings.alarms;
+        let (silent_keys, unapproved) = (alarms.silent_keys(), alarms.texts(AlarmKind::SignedUnapproved));
+        Self { monitor, viewpoint, silent_keys, unapproved }
+    }
+
+    fn histories(&self) -> MutexGuard<'a, HashMap<KeyId, KeyHistory>> {
+        // A history is consistent after each statement.
+        self.monitor.memory.keys.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Calls `each` for the keys that still exist. Heartbeats and `apply` wait meanwhile, so pass few keys.
+    pub(crate) fn check(&self, keys: &[KeyId], each: impl FnMut(&KeyFacts<'_>, KeyHealth)) {
+        self.check_at(Instant::now(), keys, each);
+    }
+
+    /// It takes the locks in the same order as the failure detector.
+    pub(super) fn check_at(
+        &self,
+        now: Instant,
+        keys: &[KeyId],
+        mut each: impl FnMut(&KeyFacts<'_>, KeyHealth),
+    ) {
+        let Monitor { sessions, settings, cluster, findings, .. } = self.monitor;
+        sessions.read(|sessions| {
+            let view = View { sessions, settings, now, watching_since: now };
+            cluster.state.read(|applied| {
+                let is_all_paused = applied.state.book().settings().automation_paused().is_some();
+                let (mut histories, mut denials) = (self.histories(), findings.denials.lock());
+                let mut others = Vec::new();
+                for (key, record) in keys.iter().filter_map(|key| Some((*key, applied.state.key(*key)?))) {
+                    let is_other =
+                        |name: &&SignerId| record.holder.as_ref().is_none_or(|it| it.signer != **name);
+                    others.clear();
+                    others.extend(
+                        record.signers.iter().filter(is_other).map(|name| other(&view, key, record, name)),
+                    );
+                    let facts = KeyFacts { is_all_paused, others: &others, ..self.facts(&view, key, record) };
+                    let history = histories.entry(key).or_default();
+                    if history.observe(&facts, now) {
+                        denials.remove(&key);
+                    }
+                    let facts = KeyFacts { denials: denials.get(&key), ..facts };
+                    each(&facts, history.assess(&facts, now));
+                }
+            });
+        });
+    }
+
+    fn facts<'b>(&'b self, view: &View<'b>, key: KeyId, record: &'b KeyRecord) -> KeyFacts<'b> {
+        let holder = record.holder.as_ref();
+        let mut facts = KeyFacts {
+            key,
+            record,
+            viewpoint: self.viewpoint,
+            is_all_paused: false,
+            holder: holder.map(|holder| signer(view, key, &holder.signer, view.sessions.get(holder))),
+            others: &[],
+            reports_signatures: false,
+            reported: None,
+            chain_height: None,
+            denials: None,
+            unapproved: self.unapproved.get(&key).map(String::as_str),
+            has_silence_alarm: self.silent_keys.contains(&key),
+        };
+        // Signers of shared keys report no positions. Processes that have ended still know what they signed.
+        let signers = record.signers.iter().filter(|_| !record.policy.shared);
+        for (_, session) in signers.flat_map(|name| of_signer(view.sessions, name)) {
+            let Some(health) = session.keys.get(&key) else { continue };
+            facts.reports_signatures |= health.asked.is_some() || health.signed.is_some();
+            let signed = health.signed.map(Position::Cometbft);
+            if signed > facts.reported.map(|newest| newest.position) {
+                facts.reported = signed.map(|position| Signature { position, at: health.signed_at });
+            }
+            facts.chain_height =
+                facts.chain_height.max(health.chain_height.filter(|_| is_live(view, session)));
+        }
+        facts
+    }
+
+    /// Forgets the keys that were removed. `count` is the number of present keys.
+    pub(super) fn forget_removed(&self, count: usize) {
+        self.monitor.cluster.state.read(|applied| {
+            let mut histories = self.histories();
+            if histories.len() > count {
+                histories.retain(|key, _| applied.state.key(*key).is_some());
+                self.monitor.findings.denials.lock().retain(|key, _| histories.contains_key(key));
+            }
+        });
+    }
+}
+
+fn is_live(view: &View<'_>, session: &Session) -> bool {
+    session.closed_at.is_none() && !view.is_silent(session)
+}
+
+/// A signer that is not the holder. Of several processes, the best one counts.
+fn other<'a>(view: &View<'a>, key: KeyId, record: &KeyRecord, name: &'a SignerId) -> SignerFacts<'a> {
+    let ready = view.ready_session(key, record, name);
+    let sessions = of_signer(view.sessions, name).map(|(_, session)| session);
+    let rank =
+        |session: &&Session| (is_live(view, session), session.keys.contains_key(&key), session.heard_at);
+    let session = ready.or_else(|| sessions.max_by_key(rank));
+    SignerFacts { is_ready: ready.is_some(), ..signer(view, key, name, session) }
+}
+
+fn signer<'a>(
+    view: &View<'_>,
+    key: KeyId,
+    name: &'a SignerId,
+    session: Option<&'a Session>,
+) -> SignerFacts<'a> {
+    let age = |since| view.now.saturating_duration_since(since);
+    let link = session.map_or(Link::None, |session| match (session.closed_at, session.keys.get(&key)) {
+        (Some(closed_at), _) => Link::Closed(age(closed_at)),
+        _ if view.is_silent(session) => Link::Silent(age(session.heard_at)),
+        (_, None) => Link::WithoutKey,
+        (_, Some(health)) => Link::Open {
+            is_fit: health.fit,
+            node_gone: health.node_gone_since.map(age),
+            catching_up: health.catching_up_since.map(age),
+        },
+    });
+    SignerFacts {
+        name,
+        link,
+        is_ready: false,
+        disk_failed: session.is_some_and(|session| session.report.disk_failed),
+        report: session.and_then(|session| session.report.keys.get(&key)),
+    }
+}

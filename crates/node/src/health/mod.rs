@@ -1,0 +1,192 @@
+//! Gathers the facts about this cluster, and lets [`interlock_health`] judge them. Nothing is decided here.
+//!
+//! One look reads all keys in small steps, so it delays no heartbeat. Every node looks regularly, to learn the rhythm
+//! of each key. The leader also turns the problems into alarms.
+
+mod alarms;
+mod disk_probe;
+mod keys;
+mod members;
+mod processes;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use disk_probe::DiskProbe;
+pub(crate) use keys::KeyLook;
+pub(crate) use processes::mistakes;
+
+use crate::cluster::Cluster;
+use crate::config::Failover;
+use crate::failover::Findings;
+use crate::metrics::Metrics;
+use crate::raft::Peers;
+use crate::sessions::{KEYS_AT_ONCE, Sessions};
+use interlock_core::KeyId;
+use interlock_health::{
+    Assessment, Certificate, ClusterFacts, FirstSeen, KeyHistory, Kind, LOOK_EVERY, MemberFacts, NodeFacts,
+    Problem, Subject, Viewpoint, assess_cluster, assess_node, assess_signer,
+};
+use interlock_tls::{Expiry, TlsMaterial, unix_seconds};
+use openraft::async_runtime::WatchReceiver as _;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Instant, SystemTime};
+use tokio::sync::watch;
+
+/// A look is reused for this many times its own duration. So readers cannot keep the node busy.
+const REUSE_FACTOR: u32 = 4;
+
+/// The sources of the facts, and what earlier looks have shown.
+pub(crate) struct Monitor {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) sessions: Arc<Sessions>,
+    pub(crate) settings: Failover,
+    pub(crate) findings: Arc<Findings>,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) tls: TlsMaterial,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) trusted: watch::Receiver<bool>,
+    pub(crate) disk: DiskProbe,
+    pub(crate) memory: Memory,
+}
+
+#[derive(Default)]
+pub(crate) struct Memory {
+    /// Lock it after the sessions and the state.
+    keys: Mutex<HashMap<KeyId, KeyHistory>>,
+    /// Only one look runs at a time.
+    looks: tokio::sync::Mutex<Looks>,
+}
+
+#[derive(Default)]
+struct Looks {
+    members: members::Members,
+    first_seen: FirstSeen<(Kind, Subject)>,
+    /// The last result, and until when it is reused.
+    last: Option<(Arc<Health>, Instant)>,
+}
+
+/// The result of one look.
+#[derive(Debug)]
+pub(crate) struct Health {
+    pub(crate) viewpoint: Viewpoint,
+    pub(crate) leader: Option<u64>,
+    /// The most serious one first.
+    pub(crate) problems: Vec<Problem>,
+    pub(crate) keys: Assessment,
+    pub(crate) members: Vec<MemberFacts>,
+    pub(crate) failures_survivable: Option<usize>,
+}
+
+impl Monitor {
+    /// What this node knows about itself.
+    pub(crate) async fn node_facts(&self) -> NodeFacts {
+        let leader = self.cluster.present_leader().await;
+        let raft = self.cluster.raft.metrics().borrow_watched().clone();
+        let [committed, applied] =
+            [raft.cluster_committed, raft.last_applied].map(|at| at.map_or(0, |at| at.index));
+        let (tls, now) = (self.tls.status(), Instant::now());
+        let (undelivered, why) = self.metrics.webhook.alarms.read(now);
+        NodeFacts {
+            id: self.cluster.local.node_id,
+            consensus_error: raft.running_state.err().map(|error| error.to_string()),
+            admission_error: self.peers.admission.check().err().map(|status| status.message().to_owned()),
+            leader,
+            entries_behind: committed.saturating_sub(applied),
+            is_state_confirmed: *self.trusted.borrow(),
+            free_bytes: self.disk.free_bytes(),
+            disk_error: self.disk.error(now),
+            certificates: tls.expiries.iter().filter_map(certificate).collect(),
+            certificate_error: tls.problem,
+            webhook_error: (undelivered > 0).then_some(why),
+        }
+    }
+
+    pub(crate) async fn viewpoint(&self) -> Viewpoint {
+        viewpoint(&self.node_facts().await)
+    }
+
+    /// Judges the whole cluster, or returns the result of a look that has just ended.
+    pub(crate) async fn look(&self) -> Arc<Health> {
+        let mut looks = self.memory.looks.lock().await;
+        let began = Instant::now();
+        if let Some((health, _)) = looks.last.as_ref().filter(|(_, until)| began < *until) {
+            return Arc::clone(health);
+        }
+        let node = self.node_facts().await;
+        let viewpoint = viewpoint(&node);
+        let scan_began = Instant::now();
+        let (keys, has_keys) = self.assess_keys(viewpoint).await;
+        let signers = processes::facts(self).await;
+        let now = Instant::now();
+        let members = looks.members.facts(self, viewpoint, now);
+        let cluster = ClusterFacts { has_leader: node.leader.is_some(), has_keys, members };
+        let of_cluster = assess_cluster(&cluster);
+        let mut others = [of_cluster.problems, assess_node(&node)].concat();
+        others.extend(signers.iter().flat_map(assess_signer));
+        let health = Arc::new(Health {
+            viewpoint,
+            leader: node.leader,
+            problems: keys.problems(others, &mut looks.first_seen, now),
+            keys,
+            members: cluster.members,
+            failures_survivable: of_cluster.failures_survivable,
+        });
+        let reuse = (now.saturating_duration_since(scan_began) * REUSE_FACTOR).min(LOOK_EVERY);
+        looks.last = Some((Arc::clone(&health), now + reuse));
+        health
+    }
+
+    /// Also returns whether there are any keys.
+    async fn assess_keys(&self, viewpoint: Viewpoint) -> (Assessment, bool) {
+        let look = KeyLook::new(self, viewpoint);
+        let (mut assessment, mut after, mut count) = (Assessment::default(), None, 0);
+        loop {
+            let some: Vec<KeyId> = self.cluster.state.read(|applied| {
+                applied.state.keys_after(after).take(KEYS_AT_ONCE).map(|(key, _)| key).collect()
+            });
+            look.check(&some, |facts, health| assessment.add_key(&facts.record.name, health));
+            count += some.len();
+            if some.len() < KEYS_AT_ONCE {
+                look.forget_removed(count);
+                return (assessment, count > 0);
+            }
+            after = some.last().copied();
+            tokio::task::yield_now().await;
+        }
+    }
+
+    /// Looks and probes the disk while the node runs. It never returns. The type of its result is that of other tasks,
+    /// which say why they ended.
+    pub(crate) async fn run(self: Arc<Self>) -> String {
+        let looking = async {
+            loop {
+                tokio::time::sleep(LOOK_EVERY).await;
+                let health = self.look().await;
+                // Without a quorum, a problem may disappear although it has not ended.
+                if health.viewpoint == Viewpoint::Leader {
+                    self.raise_alarms(&health.problems);
+                }
+            }
+        };
+        tokio::select! {
+            () = looking => {}
+            () = self.disk.run() => {}
+        }
+        "health monitor stopped".to_owned()
+    }
+}
+
+fn viewpoint(node: &NodeFacts) -> Viewpoint {
+    match node.leader {
+        Some(leader) if leader == node.id => Viewpoint::Leader,
+        Some(_) if node.has_caught_up() => Viewpoint::Follower,
+        _ => Viewpoint::Detached,
+    }
+}
+
+/// `None`: the certificate is valid for long enough.
+pub fn certificate(expiry: &Expiry) -> Option<Certificate> {
+    let now = unix_seconds(SystemTime::now());
+    Some(Certificate { warning: expiry.warning(now)?, has_expired: expiry.at_unix_seconds <= now })
+}

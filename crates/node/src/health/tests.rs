@@ -1,0 +1,105 @@
+//! The facts that a real node gathers, and the alarms that it makes of problems.
+
+use super::*;
+use crate::failover::testing::{CLUSTER, acquire, holder, position, report};
+use crate::sessions::KeyReport;
+use crate::test_services::LoneNode;
+use interlock_core::Policy;
+use interlock_disk::SimDisk;
+use interlock_health::{Refusals, Severity, SignerReport};
+use std::path::Path;
+use std::time::Duration;
+
+/// A leader with one key. Alpha holds its lease, and beta is a standby.
+async fn with_key() -> (LoneNode, KeyId) {
+    let node = LoneNode::leader().await;
+    let key = node.add_keys(1, Policy::default()).await[0];
+    node.apply(key, acquire(&holder("alpha", 1))).await;
+    for name in ["alpha", "beta"] {
+        node.connect(&holder(name, 1), &[key], report(Some(9)));
+    }
+    (node, key)
+}
+
+fn problems_at(node: &LoneNode, key: KeyId, now: Instant) -> Vec<Problem> {
+    let mut found = Vec::new();
+    KeyLook::new(&node.health, Viewpoint::Leader).check_at(now, &[key], |_, health| found = health.problems);
+    found
+}
+
+#[tokio::test]
+async fn the_heartbeats_of_the_signers_are_the_facts() {
+    let (node, key) = with_key().await;
+    let well = KeyReport { key, ..report(Some(9)) };
+    let unfit = KeyReport { fit: false, ..well };
+    for (own, standby, expected) in [
+        (well, well, &[][..]),
+        (well, unfit, &[Kind::NoStandby]),
+        (unfit, unfit, &[Kind::HolderUnfit, Kind::NoStandby]),
+        (KeyReport { catching_up: true, ..well }, well, &[Kind::HolderCatchingUp]),
+        (KeyReport { chain_height: Some(20), signed: Some(position(9)), ..well }, well, &[Kind::NotVoting]),
+    ] {
+        let now = Instant::now();
+        node.sessions.heard(&holder("alpha", 1), 1, &[own], now);
+        node.sessions.heard(&holder("beta", 1), 1, &[standby], now);
+        let kinds: Vec<Kind> = problems_at(&node, key, now).iter().map(|problem| problem.kind).collect();
+        assert_eq!(kinds, expected);
+    }
+}
+
+#[tokio::test]
+async fn a_key_that_stops_signing_becomes_an_alarm_although_all_are_connected() {
+    let ((node, key), start) = (with_key().await, Instant::now());
+    let at = |seconds| start + Duration::from_secs(seconds);
+    for height in 1..=6 {
+        let signed = KeyReport { key, signed: Some(position(height)), ..report(Some(height)) };
+        for name in ["alpha", "beta"] {
+            node.sessions.heard(&holder(name, 1), 1, &[signed], at(height * 3));
+        }
+        assert_eq!(problems_at(&node, key, at(height * 3)), []);
+    }
+    let alarms = alarms::select(&problems_at(&node, key, at(18 + 21)), KeyId::of_cluster(CLUSTER));
+    assert!(alarms.len() == 1 && alarms[&(key, Kind::Silent)].is_due);
+}
+
+#[tokio::test]
+async fn the_refusals_of_a_signer_are_a_problem_of_its_key() {
+    let (node, key) = with_key().await;
+    let refusals = Refusals { count: 3, lost: 3, position: None, text: "S7 too low".into() };
+    let mut report = SignerReport::default();
+    report.change(key, |key| key.refusals = Some(refusals));
+    node.sessions.report(&holder("alpha", 1), report);
+    let health = node.health.look().await;
+    let texts: Vec<&str> = health.problems.iter().map(|problem| problem.text.as_str()).collect();
+    assert!(texts.contains(&"signer alpha refuses its requests: S7 too low"), "{texts:?}");
+}
+
+#[test]
+fn the_problems_of_one_kind_are_one_warning_that_is_due_with_the_oldest() {
+    let cluster = KeyId::of_cluster(CLUSTER);
+    let down = |id| Problem {
+        severity: Severity::Warning,
+        kind: Kind::NodeDown,
+        subject: Subject::Node(id),
+        text: "down".into(),
+        lasted: Some(Duration::from_secs(id * 5)),
+    };
+    let warning = |count| {
+        let problems: Vec<Problem> = (1..=count).map(down).collect();
+        alarms::select(&problems, cluster).remove(&(cluster, Kind::NodeDown)).unwrap()
+    };
+    assert!(!warning(3).is_due && warning(4).is_due);
+    assert!(warning(4).text.ends_with("guard node 3: down; more in `interlock status`"));
+}
+
+#[tokio::test]
+async fn a_disk_that_fails_is_an_error_until_it_works_again() {
+    let disk = Arc::new(SimDisk::new());
+    let probe = DiskProbe::new(disk.clone(), Path::new("/"));
+    disk.cut_after(0);
+    probe.probe(1).await;
+    assert!(probe.error(Instant::now()).is_some());
+    disk.power_cut(1);
+    probe.probe(2).await;
+    assert_eq!(probe.error(Instant::now() + Duration::from_secs(60)), None);
+}
