@@ -263,7 +263,9 @@ impl KeyHistory {
             _ if is_silent => (Kind::Silent, format!("no signatures: {}", silence_causes(facts))),
             _ => return None,
         };
-        if let Some((by, refusals)) = refusals(facts).next() {
+        // A single late request is normal, and says nothing about the cause.
+        if let Some((by, refusals)) = refusals(facts).find(|(_, it)| it.lost > 0 || it.count >= REFUSALS_MIN)
+        {
             text += &format!("; {by} refused a request: {}", refusals.text);
         }
         Some(Problem::critical(kind, key, text).lasting(activity.signed_ago))

@@ -3,7 +3,7 @@
 use interlock_core::Protocol;
 use std::time::{Duration, Instant};
 
-/// How often a guard node looks at all keys. A measured interval can be too long by this much.
+/// How often a guard node looks at all keys, unless it has very many. A measured interval can be too long by this much.
 pub const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// Heights that follow each other faster are one interval. So a short burst teaches no rhythm.
 const INTERVAL_MIN: Duration = Duration::from_millis(1_500);

@@ -46,7 +46,7 @@ impl SignerFacts<'_> {
     fn fault(&self, facts: &KeyFacts<'_>) -> Option<&'static str> {
         let is_split = self.report.is_some_and(|report| report.shares.is_some());
         Some(match (self.link, self.report.and_then(|report| report.fault)) {
-            (Link::WithoutKey, _) => "it does not have this key",
+            (Link::WithoutKey, _) => "none of its connected processes has this key",
             (Link::None | Link::Closed(_) | Link::Silent(_) | Link::Open { is_fit: true, .. }, _) => {
                 return None;
             }
@@ -151,7 +151,9 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
         Link::Open { .. } if signer.is_ready || !facts.is_active() => return None,
         Link::Open { .. } => return problem(Kind::SignerBehind, "its validator node is behind", None),
     };
+    let lost_disk = signer.disk_failed || signer.report.is_some_and(|it| it.fault == Some(Fault::Watermark));
     let text = match facts.viewpoint {
+        Viewpoint::Leader if lost_disk => "not connected to the guard cluster, after its disk failed",
         Viewpoint::Leader => "not connected to the guard cluster",
         // Agents call only the leader.
         _ if facts.has_identity_lease() => return None,

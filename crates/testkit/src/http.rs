@@ -50,7 +50,15 @@ impl Page {
 /// # Errors
 /// If there is no answer, or the answer is not HTTP.
 pub fn get(address: SocketAddr, path: &str) -> io::Result<Page> {
-    exchange(address, &format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n"))
+    get_within(address, path, TIMEOUT)
+}
+
+/// The same for a server that may hang.
+///
+/// # Errors
+/// As [`get`].
+pub fn get_within(address: SocketAddr, path: &str, timeout: Duration) -> io::Result<Page> {
+    exchange(address, timeout, &format!("GET {path} HTTP/1.0\r\nHost: {address}\r\n\r\n"))
 }
 
 /// The same with a body of JSON.
@@ -61,16 +69,17 @@ pub fn post(address: SocketAddr, path: &str, body: &str) -> io::Result<Page> {
     let length = body.len();
     exchange(
         address,
+        TIMEOUT,
         &format!(
             "POST {path} HTTP/1.0\r\nHost: {address}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{body}"
         ),
     )
 }
 
-fn exchange(address: SocketAddr, request: &str) -> io::Result<Page> {
-    let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
+fn exchange(address: SocketAddr, timeout: Duration, request: &str) -> io::Result<Page> {
+    let mut stream = TcpStream::connect_timeout(&address, timeout)?;
+    stream.set_read_timeout(Some(timeout))?;
+    stream.set_write_timeout(Some(timeout))?;
     stream.write_all(request.as_bytes())?;
     let mut answer = String::new();
     stream.take(ANSWER_BYTES_MAX).read_to_string(&mut answer)?;

@@ -37,9 +37,13 @@ fn kinds(fault: &Fault) -> &'static [&'static str] {
             Validator => &["signer_without_node"],
         },
         Fault::Disk(_, DiskTrouble::Slow(sync)) if *sync < HANGS_AFTER => &[],
-        // A guard node stops if a write fails.
+        Fault::Disk(Leader | Node, DiskTrouble::Slow(_)) => &["node_stalled"],
+        Fault::Disk(Holder | Signer | AllSigners, DiskTrouble::Slow(_)) => &["signer_unfit", "holder_unfit"],
+        // A process stops if a write that it needs fails.
         Fault::Disk(Leader | Node, _) => &["node_stalled", "node_down"],
-        Fault::Disk(Holder | Signer | AllSigners, _) => &["signer_unfit", "holder_unfit"],
+        Fault::Disk(Holder | Signer | AllSigners, _) => {
+            &["signer_unfit", "holder_unfit", "signer_disconnected"]
+        }
         Fault::Partition(Shape::IsolateNode | Shape::IsolateLeader | Shape::DeafNode | Shape::MuteNode) => {
             &["node_down"]
         }

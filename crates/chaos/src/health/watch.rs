@@ -11,6 +11,8 @@ use crate::error::ChaosError;
 use crate::world::{Supervisor, World};
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// The node may be paused just after `status` named it.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Looks regularly until the supervisor stops.
 pub(crate) fn watch(world: &World, supervisor: &Supervisor) -> Vec<Look> {
@@ -51,7 +53,8 @@ fn look(world: &World) -> Look {
     let get = |path| {
         let index = usize::try_from(node?).ok()?.checked_sub(1)?;
         let (host, address) = (world.nodes.get(index)?.host(), world.files.members().get(index)?.http?);
-        let page = world.lab.host(host).ok()?.within(|| http::get(address, path)).ok()?.ok()?;
+        let page =
+            world.lab.host(host).ok()?.within(|| http::get_within(address, path, PAGE_TIMEOUT)).ok()?.ok()?;
         page.is_ok().then_some(page.body)
     };
     let page = get("/page/overview").and_then(|body| serde_json::from_str::<Value>(&body).ok());

@@ -70,7 +70,7 @@ fn slow_down(scenario: &mut Scenario) {
 
 fn good_run(name: &str, seconds: u64, seed: u64) -> Outcome {
     let mut scenario = preset(name).unwrap().scenario();
-    // With longer heights, the promised time would be longer than the faults of `health`.
+    // `health` is slow already. With longer heights, the promised time would be longer than its faults.
     if name != "health" {
         slow_down(&mut scenario);
     }

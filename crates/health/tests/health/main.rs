@@ -1,4 +1,5 @@
 //! Tests of the judgment, with a clock that only the test changes.
+#![allow(clippy::unwrap_used, reason = "a test")]
 
 mod cluster;
 mod keys;

@@ -22,11 +22,13 @@ struct State {
     running_since: Option<Instant>,
     /// The error of the last probe.
     error: Option<String>,
+    free_bytes: Option<u64>,
 }
 
 impl DiskProbe {
     pub(crate) fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
-        Self { disk, data_dir: data_dir.to_owned(), state: Mutex::default() }
+        let state = State { free_bytes: free_bytes(data_dir), ..State::default() };
+        Self { disk, data_dir: data_dir.to_owned(), state: Mutex::new(state) }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -42,10 +44,9 @@ impl DiskProbe {
         state.error.clone().or_else(|| hangs.then(|| "an fsync hangs".to_owned()))
     }
 
-    /// Free space in bytes. `None`: the system does not report it.
+    /// Free space at the last probe. `None`: the system does not report it.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
-        let stat = rustix::fs::statvfs(&self.data_dir).ok()?;
-        Some(stat.f_bavail.saturating_mul(stat.f_frsize))
+        self.state().free_bytes
     }
 
     pub(super) async fn run(&self) {
@@ -57,17 +58,23 @@ impl DiskProbe {
 
     pub(super) async fn probe(&self, number: u64) {
         self.state().running_since = Some(Instant::now());
-        let (disk, path) = (Arc::clone(&self.disk), self.data_dir.join(PROBE_FILE));
-        let written = interlock_host::blocking(move || write(&*disk, &path, number)).await;
+        let (disk, dir) = (Arc::clone(&self.disk), self.data_dir.clone());
+        let probe = move || (write(&*disk, &dir.join(PROBE_FILE), number).err(), free_bytes(&dir));
         // The task fails only while the node stops.
-        let error = written.ok().and_then(Result::err);
+        let Ok((error, free_bytes)) = interlock_host::blocking(probe).await else { return };
         let mut state = self.state();
         if let Some(error) = error.as_ref().filter(|_| state.error.is_none()) {
             tracing::error!("cannot write to the data directory: {error}");
         }
-        *state =
-            State { running_since: None, error: error.map(|_| "a write failed, see its log".to_owned()) };
+        let error = error.map(|_| "a write failed, see its log".to_owned());
+        *state = State { running_since: None, error, free_bytes };
     }
+}
+
+/// It blocks while the disk hangs.
+fn free_bytes(dir: &Path) -> Option<u64> {
+    let stat = rustix::fs::statvfs(dir).ok()?;
+    Some(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
 fn write(disk: &dyn Disk, path: &Path, number: u64) -> Result<(), DiskError> {

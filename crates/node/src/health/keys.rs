@@ -119,8 +119,11 @@ fn is_live(view: &View<'_>, session: &Session) -> bool {
 fn other<'a>(view: &View<'a>, key: KeyId, record: &KeyRecord, name: &'a SignerId) -> SignerFacts<'a> {
     let ready = view.ready_session(key, record, name);
     let sessions = of_signer(view.sessions, name).map(|(_, session)| session);
-    let rank =
-        |session: &&Session| (is_live(view, session), session.keys.contains_key(&key), session.heard_at);
+    // A process without the key may serve other keys. It counts only if it replaced the last one with the key.
+    let rank = |session: &&Session| match session.keys.contains_key(&key) {
+        true => (is_live(view, session), session.heard_at),
+        false => (false, session.opened_at),
+    };
     let session = ready.or_else(|| sessions.max_by_key(rank));
     SignerFacts { is_ready: ready.is_some(), ..signer(view, key, name, session) }
 }

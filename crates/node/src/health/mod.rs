@@ -20,7 +20,7 @@ use crate::config::Failover;
 use crate::failover::Findings;
 use crate::metrics::Metrics;
 use crate::raft::Peers;
-use crate::sessions::{KEYS_AT_ONCE, Sessions};
+use crate::sessions::Sessions;
 use interlock_core::KeyId;
 use interlock_health::{
     Assessment, Certificate, ClusterFacts, FirstSeen, KeyHistory, Kind, LOOK_EVERY, MemberFacts, NodeFacts,
@@ -30,11 +30,14 @@ use interlock_tls::{Expiry, TlsMaterial, unix_seconds};
 use openraft::async_runtime::WatchReceiver as _;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
-use std::time::{Instant, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
 
-/// A look is reused for this many times its own duration. So readers cannot keep the node busy.
-const REUSE_FACTOR: u32 = 4;
+/// Keys in one step. All tasks share one thread, so a large heartbeat waits for one step after each of its own.
+pub(crate) const KEYS_AT_ONCE: usize = 128;
+/// With many keys, the pause after a look is this many times its duration, up to [`PAUSE_MAX`].
+const PAUSE_FACTOR: u32 = 10;
+const PAUSE_MAX: Duration = Duration::from_secs(4);
 
 /// The sources of the facts, and what earlier looks have shown.
 pub(crate) struct Monitor {
@@ -56,14 +59,14 @@ pub(crate) struct Memory {
     keys: Mutex<HashMap<KeyId, KeyHistory>>,
     /// Only one look runs at a time.
     looks: tokio::sync::Mutex<Looks>,
+    /// The last result, and until when readers get it instead of a new look.
+    last: watch::Sender<Option<(Arc<Health>, Instant)>>,
 }
 
 #[derive(Default)]
 struct Looks {
     members: members::Members,
     first_seen: FirstSeen<(Kind, Subject)>,
-    /// The last result, and until when it is reused.
-    last: Option<(Arc<Health>, Instant)>,
 }
 
 /// The result of one look.
@@ -106,13 +109,21 @@ impl Monitor {
         viewpoint(&self.node_facts().await)
     }
 
-    /// Judges the whole cluster, or returns the result of a look that has just ended.
+    /// Judges the whole cluster. With many keys, it returns the last result, so that readers cannot keep the node busy.
     pub(crate) async fn look(&self) -> Arc<Health> {
-        let mut looks = self.memory.looks.lock().await;
-        let began = Instant::now();
-        if let Some((health, _)) = looks.last.as_ref().filter(|(_, until)| began < *until) {
-            return Arc::clone(health);
+        let recent = || self.memory.last.borrow().clone().filter(|(_, until)| Instant::now() < *until);
+        if let Some((health, _)) = recent() {
+            return health;
         }
+        let mut looks = self.memory.looks.lock().await;
+        match recent() {
+            Some((health, _)) => health,
+            None => self.look_now(&mut looks).await.0,
+        }
+    }
+
+    /// Also returns the shortest pause before the next look.
+    async fn look_now(&self, looks: &mut Looks) -> (Arc<Health>, Duration) {
         let node = self.node_facts().await;
         let viewpoint = viewpoint(&node);
         let scan_began = Instant::now();
@@ -132,9 +143,10 @@ impl Monitor {
             members: cluster.members,
             failures_survivable: of_cluster.failures_survivable,
         });
-        let reuse = (now.saturating_duration_since(scan_began) * REUSE_FACTOR).min(LOOK_EVERY);
-        looks.last = Some((Arc::clone(&health), now + reuse));
-        health
+        let pause = (now.saturating_duration_since(scan_began) * PAUSE_FACTOR).min(PAUSE_MAX);
+        // The result must outlast the pause and the next look.
+        self.memory.last.send_replace(Some((Arc::clone(&health), now + pause * 3 / 2)));
+        (health, pause)
     }
 
     /// Also returns whether there are any keys.
@@ -160,9 +172,11 @@ impl Monitor {
     /// which say why they ended.
     pub(crate) async fn run(self: Arc<Self>) -> String {
         let looking = async {
+            let mut pause = Duration::ZERO;
             loop {
-                tokio::time::sleep(LOOK_EVERY).await;
-                let health = self.look().await;
+                tokio::time::sleep(pause.max(LOOK_EVERY)).await;
+                let health;
+                (health, pause) = self.look_now(&mut *self.memory.looks.lock().await).await;
                 // Without a quorum, a problem may disappear although it has not ended.
                 if health.viewpoint == Viewpoint::Leader {
                     self.raise_alarms(&health.problems);

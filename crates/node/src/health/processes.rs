@@ -1,7 +1,7 @@
 //! The facts about signer processes, apart from their single keys.
 
-use super::{Monitor, certificate};
-use crate::sessions::{KEYS_AT_ONCE, Table, of_signer, side_by_side};
+use super::{KEYS_AT_ONCE, Monitor, certificate};
+use crate::sessions::{Table, of_signer, side_by_side};
 use interlock_core::{Holder, KeyId, State};
 use interlock_health::ProcessFacts;
 use interlock_tls::{Expiry, Of, unix_seconds};

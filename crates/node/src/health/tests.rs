@@ -63,6 +63,23 @@ async fn a_key_that_stops_signing_becomes_an_alarm_although_all_are_connected() 
 }
 
 #[tokio::test]
+async fn another_process_of_a_signer_does_not_hide_that_one_has_gone() {
+    let (node, key) = with_key().await;
+    let (now, second) = (Instant::now(), Duration::from_secs(1));
+    let of_beta = || {
+        let mut found = Vec::new();
+        KeyLook::new(&node.health, Viewpoint::Leader).check(&[key], |_, health| found = health.of_signers);
+        found.iter().map(|problem| problem.kind).collect::<Vec<_>>()
+    };
+    node.sessions.open(&holder("beta", 2), 1, "", now).unwrap();
+    node.sessions.heard(&holder("beta", 1), 1, &[KeyReport { key, ..report(Some(9)) }], now + second);
+    node.sessions.closed(&holder("beta", 1), 1, now + second);
+    assert_eq!(of_beta(), [Kind::SignerDisconnected]);
+    node.sessions.open(&holder("beta", 3), 1, "", now + second * 2).unwrap();
+    assert_eq!(of_beta(), [Kind::SignerUnfit], "it restarted without the key");
+}
+
+#[tokio::test]
 async fn the_refusals_of_a_signer_are_a_problem_of_its_key() {
     let (node, key) = with_key().await;
     let refusals = Refusals { count: 3, lost: 3, position: None, text: "S7 too low".into() };

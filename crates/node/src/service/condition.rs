@@ -1,8 +1,7 @@
 //! Adds the health of keys to their committed data.
 
-use crate::health::KeyLook;
+use crate::health::{KEYS_AT_ONCE, KeyLook};
 use crate::service::Shared;
-use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::{KeyId, KeyState, Position};
 use interlock_health::{Activity, KeyFacts, KeyHealth, Viewpoint};
 use interlock_proto::{millis, position_to_wire, v1};

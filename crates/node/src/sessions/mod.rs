@@ -52,7 +52,7 @@ const SIGNED_WAITING_MAX: usize = 1_024;
 #[derive(Debug, Clone)]
 pub(crate) struct Session {
     /// When the process connected.
-    opened_at: Instant,
+    pub(crate) opened_at: Instant,
     /// When its last message arrived.
     pub(crate) heard_at: Instant,
     /// When its stream ended; `None` while it is open.
