@@ -123,7 +123,12 @@ pub(crate) fn good() -> Outcome {
             faults: vec![("kill".to_owned(), 2), ("partition".to_owned(), 2)],
         },
         faults,
-        health: vec![HealthRecord { fault: 1, reported_after_ms: Some(5_200), text: Some("guard node 1: it does not answer".to_owned()), well_after_ms: Some(900) }],
+        health: vec![HealthRecord {
+            fault: 1,
+            reported_after_ms: Some(5_200),
+            text: Some("guard node 1: it does not answer".to_owned()),
+            well_after_ms: Some(900),
+        }],
         not_possible: vec![NotPossible {
             kind: "clock".to_owned(),
             reason: "the wall clock belongs to the whole machine; nothing but a virtual machine of its own has one".to_owned(),

@@ -78,11 +78,11 @@ impl Finding {
         Self::good(part, check, about, error).wrong(&error.hint(), &error.code().to_string())
     }
 
-    /// A problem of the cluster, as `interlock status` shows it.
+    /// A problem of the cluster, as `interlock status` shows it. It is only a warning: scripts check a machine before
+    /// they start the signer that would end the problem.
     pub(super) fn of_problem(part: &'static str, found: Problem) -> Self {
-        let result = if found.is_critical() { WRONG } else { WARNING };
         let (fix, page) = ("follow its page".to_owned(), Some(found.page));
-        Self { result, part, check: "health", about: found.about, message: found.problem, fix, page }
+        Self { result: WARNING, part, check: "health", about: found.about, message: found.problem, fix, page }
     }
 
     /// A finding of the signer's own doctor.

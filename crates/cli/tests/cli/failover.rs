@@ -170,7 +170,7 @@ fn a_drill_without_a_healthy_standby_moves_nothing() {
     let explained = guard.scratch.run("key explain val --config viewer.toml").stdout;
     assert!(explained.contains("but the key cannot sign now"), "{explained}");
     let status = guard.scratch.run("cluster status --config viewer.toml");
-    assert_eq!((status.code, status.stdout.matches("not connected").count()), (0, 2), "{status:?}");
+    assert_eq!((status.code, status.stdout.matches("not connected  ").count()), (0, 2), "{status:?}");
 }
 
 #[test]

@@ -31,7 +31,10 @@ fn every_part_of_a_machine_is_checked_as_a_start_would() {
     let fresh = scratch.run(all);
     assert!(fresh.code == 1 && fresh.stderr.contains("IL-0130"), "{fresh:?}");
     assert_eq!(about(&fresh, "node"), good(&["configuration", "data", "process"]));
-    assert_eq!(about(&fresh, "operator"), good(&["configuration", "guard"]));
+    let mut of_operator = about(&fresh, "operator");
+    of_operator.dedup();
+    assert_eq!(of_operator[..2], good(&["configuration", "guard"]));
+    assert_eq!(of_operator[2..], [("warning".to_owned(), "health".to_owned())], "the key has no holder");
     let wrong = about(&fresh, "signer").into_iter().filter(|(result, _)| result == "WRONG");
     assert_eq!(wrong.map(|(_, check)| check).collect::<Vec<_>>(), ["state-dir", "watermark"], "{fresh:?}");
     assert!(fresh.stdout.contains("\"page\":\"interlock explain IL-0030\""), "{fresh:?}");

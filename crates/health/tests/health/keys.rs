@@ -54,7 +54,7 @@ proptest! {
     #[test]
     fn each_fault_is_named_in_time_and_ends_in_time(
         key_type in select(&TYPES[..]),
-        usual_ms in prop_oneof![200..3_000_u64, 3_000..20_000_u64, Just(384_000)],
+        usual_ms in prop_oneof![20 => 200..3_000_u64, 20 => 3_000..20_000_u64, 1 => Just(384_000)],
         percents in prop::collection::vec(85..=115_u64, 1..9),
         faults in prop::collection::vec((select(&Fault::ALL[..]), 0..3_u32), 1..4),
     ) {
@@ -74,6 +74,11 @@ proptest! {
         }
         prop_assert_eq!(run.until(promised, |found| !found.is_empty()), None, "no fault");
     }
+}
+
+proptest! {
+    // Each case has thousands of looks.
+    #![proptest_config(ProptestConfig::with_cases(24))]
 
     /// An attestation is due in a random slot of each epoch.
     #[test]

@@ -202,7 +202,7 @@ async fn signers_and_agents_say_when_their_certificate_ends_and_older_ones_count
     let left = eventually("the end of alpha's token", async || metric(http, token_ends_in).await).await;
     assert!((820_000.0..=820_800.0).contains(&left), "{left}");
     let page = get(http, "/page/overview").await.unwrap();
-    assert!(page.contains("The key store token of signer alpha expires in 9 days."), "{page}");
+    assert!(page.contains("the token for its key store expires in 9 day(s)"), "{page}");
 
     // The certificate is renewed while the session and its connection stay open.
     cluster.authority.issue_until(&name("alpha"), "alpha", YEAR);

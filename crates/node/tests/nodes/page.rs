@@ -42,7 +42,9 @@ async fn json(cluster: &Cluster, index: usize, path: &str) -> Value {
 
 fn concerns(overview: &Value) -> Vec<String> {
     let lines = overview["concerns"].as_array().unwrap().iter();
-    lines.map(|line| line["text"].as_str().unwrap().to_owned()).collect()
+    lines
+        .map(|line| format!("{}: {}", line["about"].as_str().unwrap(), line["text"].as_str().unwrap()))
+        .collect()
 }
 
 /// Creates a key. Alpha signs with it, and beta is ready.
@@ -145,14 +147,14 @@ async fn without_a_leader_the_page_says_so_first() {
     })
     .await;
     assert_eq!(overview["severity"], "critical");
-    assert_eq!(concerns(&overview)[0], "No leader: the guard cluster approves nothing.");
+    assert_eq!(concerns(&overview)[0], "guard cluster: no leader: it approves nothing");
     assert!(overview["alarms"].is_null(), "nobody knows them now: {overview}");
     let status =
         cluster.operator(leader).node_status(v1::NodeStatusRequest::default()).await.unwrap().into_inner();
     assert_eq!((status.leader, status.leader_heard), (Some(leader as u64 + 1), Some(false)), "{status:?}");
     eventually("the others as silent", async || {
         let told = concerns(&json(&cluster, leader, "/page/overview").await);
-        (told.iter().filter(|line| line.ends_with("does not answer this node.")).count() == 2).then_some(())
+        (told.iter().filter(|line| line.ends_with("does not answer")).count() == 2).then_some(())
     })
     .await;
 }
@@ -174,7 +176,7 @@ async fn what_operators_write_stays_text_and_keys_are_found_and_paged() {
     })
     .await;
     assert!(overview["changes"][0]["text"].as_str().unwrap().contains(HOSTILE), "{overview}");
-    assert!(concerns(&overview).contains(&"1 key, frozen: val".to_owned()), "{overview}");
+    assert!(concerns(&overview).contains(&"key val: frozen".to_owned()), "{overview}");
     let (head, _) = get(&cluster, leader, "/page/overview", "Host: 127.0.0.1\r\n").await;
     assert!(head.contains("content-type: application/json") && head.contains("nosniff"), "{head}");
     for (query, matching) in

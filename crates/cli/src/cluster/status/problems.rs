@@ -36,7 +36,7 @@ impl Problem {
         Self { about, problem: text, page: shown_by(&page), kind, severity, lasted_ms }
     }
 
-    pub(crate) fn is_critical(&self) -> bool {
+    fn is_critical(&self) -> bool {
         self.severity == Severity::Critical.name()
     }
 }

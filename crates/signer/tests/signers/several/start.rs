@@ -156,7 +156,7 @@ async fn each_key_has_its_own_metrics_and_one_bad_key_does_not_make_the_signer_u
     second.accept().await;
     second.vote(prevote(21, 1)).await.unwrap();
     let unconnected = "[!] node_connected: 1 of 2 keys have no validator node connected";
-    assert_eq!(shows(address, "/readyz", &[unconnected]).await, 200);
+    assert_eq!(shows(address, "/readyz", &[unconnected, "ok"]).await, 200);
     first.accept().await;
     assert_eq!(shows(address, "/readyz", &["ok"]).await, 200, "one guard node may be down");
     world.fail("two.watermark");
