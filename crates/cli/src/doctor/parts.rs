@@ -170,7 +170,8 @@ async fn check_operator(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
     findings.extend(expiries(OPERATOR, &config.tls));
     if !args.offline {
         let asked = async {
-            let cluster = status::ask(&operator::connect(&named)?, Duration::ZERO, true).await?;
+            let cluster =
+                status::ask(&operator::connect(&named)?, Duration::ZERO, status::Detail::Few).await?;
             cluster.confirm().map(|()| cluster)
         };
         match asked.await {

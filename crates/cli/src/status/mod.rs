@@ -95,7 +95,9 @@ struct SignerView {
 pub(crate) async fn run(args: &StatusArgs) -> Result<(), CliError> {
     let path = ConfigKind::Operator.path(args.operator.config.as_deref())?;
     let signer = signer_beside(&path)?;
-    let cluster = status::ask(&operator::connect(&args.operator)?, WAIT, true).await?;
+    let detail =
+        if matches!(args.output, OutputFormat::Json) { status::Detail::Keys } else { status::Detail::Few };
+    let cluster = status::ask(&operator::connect(&args.operator)?, WAIT, detail).await?;
     if cluster.keys.is_some() && cluster.idle_keys.is_none() {
         output::note(
             "signatures and refusals are not judged: the leader runs an older release, or does not answer",

@@ -9,8 +9,6 @@ use interlock_proto::v1;
 use serde::Serialize;
 use std::time::Duration;
 
-/// How long this command reads keys. `interlock key list` reads all of them.
-const READ_TIME_MAX: Duration = Duration::from_secs(1);
 /// Most keys in the table.
 const ROWS_MAX: usize = 20;
 
@@ -31,9 +29,9 @@ pub(super) struct Keys {
 }
 
 /// Reads the keys from the leader. If it does not answer, a note gives the reason.
-pub(super) async fn read(client: &OperatorClient, signers: &[SignerView]) -> Keys {
+pub(super) async fn read(client: &OperatorClient, signers: &[SignerView], time: Duration) -> Keys {
     let listed = async {
-        let listed = client.list_keys_within(READ_TIME_MAX).await?;
+        let listed = client.list_keys_within(time).await?;
         let keys = listed.keys.iter().map(|key| KeyStatus::of(key, signers));
         Ok::<_, CliError>(Keys { keys: Some(keys.collect::<Result<_, _>>()?), more: listed.more })
     };

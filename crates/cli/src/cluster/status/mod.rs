@@ -131,20 +131,30 @@ pub(crate) struct DisconnectedView {
     key_ids: Vec<String>,
 }
 
+/// How much a command needs to know about single keys. The problems are always complete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Detail {
+    /// The first keys, for a short table.
+    Few,
+    /// As many keys as can be read in a second.
+    Keys,
+    /// Also the keys of each signer.
+    KeysOfSigners,
+}
+
 pub(crate) async fn status(args: &ClusterStatusArgs) -> Result<(), CliError> {
-    let view = ask(&connect(&args.operator)?, Duration::from_secs(args.wait), false).await?;
+    let view = ask(&connect(&args.operator)?, Duration::from_secs(args.wait), Detail::KeysOfSigners).await?;
     output::show(args.output, &view, draw)?;
     view.confirm()
 }
 
-/// Asks all nodes, and the leader for the keys. Waits up to `wait` until a majority confirms the answer. A brief
-/// answer lacks the keys of each signer.
+/// Asks all nodes, and the leader for the keys. Waits up to `wait` until a majority confirms the answer.
 pub(crate) async fn ask(
     client: &OperatorClient,
     wait: Duration,
-    brief: bool,
+    detail: Detail,
 ) -> Result<ClusterView, CliError> {
-    let request = v1::NodeStatusRequest { with_health: true, brief };
+    let request = v1::NodeStatusRequest { with_health: true, brief: detail != Detail::KeysOfSigners };
     let until = Instant::now() + wait;
     let mut reports = client.node_status_with(request).await;
     while !is_confirmed(&reports) && Instant::now() < until {
@@ -165,7 +175,8 @@ pub(crate) async fn ask(
     }
     let mut view = read(reports)?;
     if view.confirmed {
-        let found = keys::read(client, &view.signers).await;
+        let time = Duration::from_millis(if detail == Detail::Few { 200 } else { 1_000 });
+        let found = keys::read(client, &view.signers, time).await;
         (view.keys, view.more_keys) = (found.keys, found.more);
     }
     view.problems = problems::find(&view, None);
