@@ -103,7 +103,7 @@ function holder(key) {
 }
 
 function standbys(key) {
-  const others = key.signers;
+  const others = key.signers.filter((signer) => key.holder === null || !key.holder.name.startsWith(`${signer.name}/`));
   if (others.length === 0) return el("span", "soft", "none registered");
   return el("span", "", ...others.map((signer) => el("span", "line", signer.name, " ", signer.ready ? chip("well", "ready") : chip("unknown", "not ready"))));
 }

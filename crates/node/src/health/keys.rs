@@ -4,11 +4,11 @@ use super::Monitor;
 use crate::failover::AlarmKind;
 use crate::failover::detector::View;
 use crate::sessions::{Session, of_signer};
-use interlock_core::{KeyId, KeyRecord, Position, SignerId};
+use interlock_core::{Holder, KeyId, KeyRecord, Position, SignerId};
 use interlock_health::{KeyFacts, KeyHealth, KeyHistory, Link, Signature, SignerFacts, Viewpoint};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// The data that is common to all keys of one look.
 pub(crate) struct KeyLook<'a> {
@@ -75,7 +75,10 @@ impl<'a> KeyLook<'a> {
             record,
             viewpoint: self.viewpoint,
             is_all_paused: false,
-            holder: holder.map(|holder| signer(view, key, &holder.signer, view.sessions.get(holder))),
+            holder: holder.map(|holder| SignerFacts {
+                is_ready: view.ready_session(key, record, &holder.signer).is_some(),
+                ..signer(view, key, &holder.signer, view.sessions.get(holder))
+            }),
             others: &[],
             reports_signatures: false,
             reported: None,
@@ -97,6 +100,11 @@ impl<'a> KeyLook<'a> {
                 facts.chain_height.max(health.chain_height.filter(|_| is_live(view, session)));
         }
         facts
+    }
+
+    /// Time since the last message of a process. Do not call this inside [`Self::check`].
+    pub(crate) fn silence_of(&self, process: &Holder) -> Option<Duration> {
+        self.monitor.sessions.read(|table| Some(table.get(process)?.heard_at.elapsed()))
     }
 
     /// Forgets the keys that were removed. `count` is the number of present keys.

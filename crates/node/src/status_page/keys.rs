@@ -100,7 +100,6 @@ struct Row {
     window_height: Option<u64>,
     /// When this node applied the newest approval or reservation. `None`: it has not seen one.
     approved_at_ms: Option<u64>,
-    /// All signers except the holder.
     signers: Vec<SignerRow>,
 }
 
@@ -259,24 +258,31 @@ impl Filter {
 
 fn row(checks: &KeyLook<'_>, status_page: &StatusPage, key: KeyId) -> Option<Row> {
     let approved_at_ms = status_page.history().approved_at_ms(key);
-    let mut row = None;
-    checks.check(&[key], |facts, health| row = Some(Row { approved_at_ms, ..describe(facts, health) }));
-    row
+    let mut found = None;
+    checks
+        .check(&[key], |facts, health| found = Some((describe(facts, health), facts.record.holder.clone())));
+    let (mut row, process) = found?;
+    if let Some((holder, process)) = row.holder.as_mut().zip(process) {
+        holder.silent_ms = checks.silence_of(&process).map(millis);
+    }
+    Some(Row { approved_at_ms, ..row })
 }
 
 fn describe(facts: &KeyFacts<'_>, health: KeyHealth) -> Row {
     let &KeyFacts { key, record, .. } = facts;
     let holder = record.holder.as_ref().zip(facts.holder).map(|(process, holder)| {
-        let (heard, silent) = match holder.link {
-            Link::None => ("never", None),
-            Link::Closed(_) => ("closed", None),
-            Link::Silent(lasted) => ("silent", Some(lasted)),
-            Link::WithoutKey | Link::Open { .. } => ("now", None),
+        let heard = match holder.link {
+            Link::None => "never",
+            Link::Closed(_) => "closed",
+            Link::Silent(_) => "silent",
+            Link::WithoutKey | Link::Open { .. } => "now",
         };
-        HolderRow { name: process.to_string(), heard, silent_ms: silent.map(millis) }
+        HolderRow { name: process.to_string(), heard, silent_ms: None }
     });
     let signer =
         |signer: &SignerFacts<'_>| SignerRow { name: signer.name.to_string(), ready: signer.is_ready };
+    let mut signers: Vec<_> = facts.holder.iter().chain(facts.others).collect();
+    signers.sort_by_key(|signer| signer.name);
     Row {
         name: record.name.to_string(),
         id: key.to_string(),
@@ -294,7 +300,7 @@ fn describe(facts: &KeyFacts<'_>, health: KeyHealth) -> Row {
         approved: record.watermark.marks().map(|(position, _)| position.to_string()).collect(),
         window_height: record.window_height,
         approved_at_ms: None,
-        signers: facts.others.iter().map(signer).collect(),
+        signers: signers.into_iter().map(signer).collect(),
     }
 }
 

@@ -118,6 +118,9 @@ struct Signer {
     certificate_expires_in_seconds: Option<i64>,
     closed: bool,
     keys: usize,
+    unfit: usize,
+    without_node: usize,
+    catching_up: usize,
     /// Its most serious problem.
     problem: Option<Concern>,
 }
@@ -215,6 +218,9 @@ fn signers(shared: &Shared, health: &Health) -> (Vec<Signer>, usize) {
                 .map(|at| at.saturating_sub(unix_seconds)),
             closed: session.closed_at.is_some(),
             keys: session.keys.len(),
+            unfit: session.keys.values().filter(|key| !key.fit).count(),
+            without_node: session.keys.values().filter(|key| key.node_gone_since.is_some()).count(),
+            catching_up: session.keys.values().filter(|key| key.catching_up_since.is_some()).count(),
             problem: Concern::worst_of(health, &Subject::Signer(holder.signer.clone())),
         });
         (listed.collect(), table.len().saturating_sub(SIGNERS_LISTED))
