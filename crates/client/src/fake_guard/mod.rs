@@ -101,6 +101,8 @@ pub struct Inner {
     /// Accepts every Hello, and answers with this cluster instead of its own.
     pub welcome_cluster: Option<ClusterId>,
     pub sessions: BTreeMap<(u64, String), (Incarnation, Vec<v1::KeyHealth>)>,
+    /// The newest report of each signer.
+    pub reports: BTreeMap<String, v1::SignerReport>,
     /// Number of heartbeats to all nodes together.
     pub heartbeats: usize,
     /// Number of keys in the heartbeats to all nodes together.
@@ -219,6 +221,7 @@ impl FakeGuard {
             silent: BTreeSet::new(),
             welcome_cluster: None,
             sessions: BTreeMap::new(),
+            reports: BTreeMap::new(),
             heartbeats: 0,
             mentioned: 0,
         };

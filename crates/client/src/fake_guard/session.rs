@@ -46,6 +46,7 @@ pub async fn run_session(
                 let (silent, leader, signed) = {
                     let mut inner = shared.inner();
                     inner.heartbeats += 1;
+                    inner.reports.extend(heartbeat.report.map(|report| (signer.clone(), report)));
                     inner.mentioned += heartbeat.keys.len();
                     let is_new = take_signatures(&mut inner, &holder, &heartbeat.keys);
                     let health = inner.sessions.entry((node_id, signer.clone()));

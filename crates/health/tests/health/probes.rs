@@ -41,6 +41,18 @@ fn a_signer_without_a_quorum_is_down_but_an_election_is_too_short_for_that() {
 }
 
 #[test]
+fn a_failed_disk_and_an_expired_certificate_stop_all_keys() {
+    let well = signer(KeyCounts { all: 2, usable: 2, ..KeyCounts::default() });
+    for (facts, name) in [
+        (SignerProbeFacts { disk_failed: true, ..well.clone() }, "disk"),
+        (SignerProbeFacts { has_expired_certificate: true, ..well }, "certificates"),
+    ] {
+        let (is_ready, text) = render(&signer_probe(&facts), false);
+        assert!(!is_ready && text.starts_with(&format!("[-] {name}:")), "{text}");
+    }
+}
+
+#[test]
 fn a_key_that_is_not_loaded_degrades_a_signer_of_ethereum_keys() {
     let keys = KeyCounts { all: 1, usable: 1, missing: 1, ..KeyCounts::default() };
     let facts = SignerProbeFacts { load_error: Some("1 keystore".into()), ..signer(keys) };

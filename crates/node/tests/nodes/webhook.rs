@@ -4,7 +4,7 @@
 use crate::shared::ethereum_key;
 use crate::support::actor::{Actor, Script};
 use crate::support::caller::raise_rules;
-use crate::support::signer::{Signer, add_key, approved, committed, prevote};
+use crate::support::signer::{Signer, add_key, approved, committed, denied_rule, prevote};
 use crate::support::{Cluster, DEADLINE, eventually};
 use interlock_node::config::{Webhook, WebhookError};
 use interlock_node::{StartError, start};
@@ -142,6 +142,25 @@ async fn a_pause_that_holds_a_lease_back_is_an_alarm_until_it_is_lifted() {
     assert_eq!((ended.raised_at_ms, ended.ended_at_ms), (over.raised_at_ms, over.ended_at_ms));
     assert!(then.iter().all(|event| event.kind() != EventKind::Alarm), "{then:?}");
     beta.wait_for_lease().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refused_votes_become_an_alarm_and_a_missing_standby_a_warning() {
+    let receiver = Receiver::answering(&[]);
+    let cluster = cluster_with(&receiver.url(), 60_000).await;
+    let key = add_key(&cluster).await;
+    let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    let epoch = alpha.wait_for_lease(1).await;
+    for height in 1_000_000..1_000_003 {
+        assert_eq!(denied_rule(&alpha.approve(&cluster, epoch, &prevote(height, 1, 100)).await), 13);
+    }
+    let alarm = receiver.wait_for("alarm", "R13").await;
+    assert_eq!((&alarm["alarm"], &alarm["key"]), (&"refused".into(), &"val".into()), "{alarm}");
+    alpha.heartbeat(1).await;
+    let warning = receiver.wait_for("warning", "key val: no standby is ready").await;
+    assert_eq!((&warning["alarm"], &warning["key"]), (&"no_standby".into(), &Value::Null), "{warning}");
+    let _beta = Actor::start(&cluster, "beta", Script::new(&key, 2));
+    receiver.wait_for("warning_over", "no standby is ready").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

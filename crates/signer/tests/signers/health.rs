@@ -1,4 +1,4 @@
-//! What a signer reports to the guard cluster about the chain of its validator node.
+//! What a signer reports to the guard cluster about its refusals, and about the chain of its validator node.
 
 use crate::rig::{CHAIN, Node, Rig, prevote};
 use interlock_client::fake_guard::{Answer, Inner};
@@ -103,4 +103,19 @@ async fn without_an_rpc_address_nothing_is_said_of_the_chain() {
     let (_signer, _node) = rig.start_holder("alpha").await;
     let health = wait(&rig, "a connected node", |key| key.node_connected).await;
     assert!(health.chain_height.is_none() && !health.catching_up);
+}
+
+#[tokio::test]
+async fn refused_votes_are_reported_with_their_rule_until_a_new_height_is_signed() {
+    let rig = Rig::new().await;
+    let (_signer, mut node) = rig.start_holder("alpha").await;
+    node.vote(prevote(50, 1)).await.unwrap();
+    for height in 5..8 {
+        node.vote(prevote(height, 1)).await.unwrap_err();
+    }
+    let refusals = |inner: &Inner| inner.reports.get("alpha")?.keys.first()?.refusals.clone();
+    let reported = rig.guard.wait("three refusals", |inner| refusals(inner).filter(|it| it.count == 3)).await;
+    assert!(reported.text.starts_with("S7") && reported.lost == 0, "{reported:?}");
+    node.vote(prevote(51, 1)).await.unwrap();
+    rig.guard.wait("their end", |inner| refusals(inner).is_none().then_some(())).await;
 }

@@ -26,6 +26,18 @@ async fn a_signer_is_healthy_while_the_leader_is_connected() {
 }
 
 #[tokio::test]
+async fn a_refused_attestation_is_reported_until_the_key_signs_again() {
+    let world = World::new().await;
+    let signer = start(&world.enrolled().await).await;
+    assert_eq!(status_of(&signer, 0, &attestation(EPOCH, 1)).await, 200);
+    assert_refused_here(&signer, 0, &attestation(EPOCH, 2)).await;
+    let refusals = |inner: &Inner| inner.reports.values().next()?.keys.first()?.refusals.clone();
+    assert!(world.guard.wait("the refusal", refusals).await.text.starts_with("S7"));
+    assert_eq!(status_of(&signer, 0, &attestation(EPOCH + 1, 1)).await, 200);
+    world.guard.wait("its end", |inner| refusals(inner).is_none().then_some(())).await;
+}
+
+#[tokio::test]
 async fn a_signer_is_unhealthy_while_its_disk_fails() {
     let world = World::new().await;
     let (disk, config, signer) = world.simulated().await;

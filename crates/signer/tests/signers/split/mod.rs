@@ -237,3 +237,18 @@ async fn a_wrong_share_stops_no_signature_and_is_in_none() {
     let refused = node.vote(prevote(10, 1)).await.unwrap_err();
     assert!(refused.contains("too few cosigners answer"), "{refused}");
 }
+
+#[tokio::test]
+async fn an_idle_signer_reports_which_cosigner_has_a_wrong_share() {
+    use interlock_proto::v1::ShareAnswer::{Invalid, Valid};
+    let world = World::new().await;
+    world.split_for(&["gamma"]);
+    let _others = (world.start("beta", None).await, world.start("gamma", None).await);
+    let _alpha = world.start("alpha", None).await;
+    let is_named = |inner: &Inner| {
+        let cosigners = inner.reports.get("alpha")?.keys.first()?.cosigners.iter();
+        let answers = cosigners.map(|cosigner| (cosigner.signer.as_str(), cosigner.answer()));
+        answers.eq([("beta", Valid), ("gamma", Invalid)]).then_some(())
+    };
+    world.rig.guard.wait("a report of the wrong share", is_named).await;
+}
