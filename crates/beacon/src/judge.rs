@@ -5,7 +5,7 @@ use crate::block::Block;
 use crate::network::{Duty, TestNetwork, Work, hexed};
 use blst::BLST_ERROR;
 use blst::min_pk::{PublicKey, Signature};
-use interlock_chains::ethereum::{Network, NetworkError, SignRequest, SigningRoot};
+use interlock_messages::ethereum::{Network, NetworkError, SignRequest, SigningRoot};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

@@ -1,8 +1,8 @@
 //! The network: its time, its validators and their duties. All forks up to Fulu are active since its first slot.
 
 use blst::min_pk::SecretKey;
-use interlock_chains::ethereum::{Network, NetworkError};
 use interlock_core::Digest;
+use interlock_messages::ethereum::{Network, NetworkError};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::time::{Duration, SystemTime};

@@ -1,7 +1,7 @@
 //! Reads files that operators give to a command, up to a size limit.
 
 use crate::error::CliError;
-use interlock_chains::document;
+use interlock_document as document;
 use std::borrow::Cow;
 use std::path::Path;
 

@@ -6,27 +6,39 @@
 //! case, they are length-delimited [`Message`]s, one request at a time.
 //!
 //! This crate has no rules about what may be signed. It knows the format of a vote, but never decides whether to sign
-//! it.
+//! it. Without the feature `connection`, it has only the messages and their sign bytes, and no network.
 
+#[cfg(feature = "connection")]
 mod address;
+#[cfg(feature = "connection")]
 mod connection;
+#[cfg(feature = "connection")]
 mod framing;
 mod messages;
+#[cfg(feature = "connection")]
 mod noise;
+#[cfg(feature = "connection")]
 mod peer_id;
+#[cfg(feature = "connection")]
 mod secret_connection;
 mod sign_bytes;
 
+#[cfg(feature = "connection")]
 pub use address::{Address, AddressError};
+#[cfg(feature = "connection")]
 pub use connection::{AcceptError, BindError, Connection, DialError, Listener};
+#[cfg(feature = "connection")]
 pub use framing::{MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, MessageStream, RecvError, SendError};
 pub use messages::{
     BlockId, Message, PartSetHeader, PingRequest, PingResponse, Proposal, PubKeyRequest, PubKeyResponse,
     PublicKey, PublicKeyKind, RemoteSignerError, SignBytesRequest, SignBytesResponse, SignProposalRequest,
     SignVoteRequest, SignedMsgType, SignedProposalResponse, SignedVoteResponse, Timestamp, Vote,
 };
+#[cfg(feature = "connection")]
 pub use noise::{NoiseConnection, NoiseId, NoiseIdError};
+#[cfg(feature = "connection")]
 pub use peer_id::PeerId;
+#[cfg(feature = "connection")]
 pub use secret_connection::{HandshakeError, SecretConnection};
 pub use sign_bytes::{
     CanonicalExtension, CanonicalProposal, CanonicalVote, SignBytesError, decode_canonical_extension,

@@ -59,6 +59,7 @@ impl Message {
 
 /// The outer message, with one member of the oneof. After decoding, `None` means an unknown message.
 #[derive(Clone, PartialEq, prost::Message)]
+#[cfg_attr(not(feature = "connection"), allow(dead_code, reason = "only connections send it"))]
 pub(crate) struct Envelope {
     #[prost(oneof = "Message", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10")]
     pub(crate) message: Option<Message>,

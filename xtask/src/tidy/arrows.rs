@@ -27,7 +27,9 @@ const fn arrow(
 }
 
 const CORE: &str = "interlock-core";
-const CHAINS: &str = "interlock-chains";
+const DOCUMENT: &str = "interlock-document";
+const MESSAGES: &str = "interlock-messages";
+const HISTORY: &str = "interlock-history";
 const PRIVVAL: &str = "interlock-privval";
 const DISK: &str = "interlock-disk";
 const HEALTH: &str = "interlock-health";
@@ -54,11 +56,13 @@ const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 const STAND_IN: &str = "base2histogram";
 
-const ARROWS: [Arrow; 30] = [
+const ARROWS: [Arrow; 32] = [
     // Replaces an external crate, only for openraft.
     arrow(STAND_IN, &[], &[]),
     arrow(CORE, &[], &[]),
-    arrow(CHAINS, &[CORE, PRIVVAL], &[TESTKIT]),
+    arrow(DOCUMENT, &[], &[]),
+    arrow(MESSAGES, &[CORE, PRIVVAL], &[TESTKIT]),
+    arrow(HISTORY, &[CORE, DOCUMENT, MESSAGES, PRIVVAL], &[TESTKIT]),
     arrow(PRIVVAL, &[HOST], &[TESTKIT]),
     arrow(DISK, &[], &[TESTKIT]),
     arrow(HOST, &[], &[TESTKIT]),
@@ -73,13 +77,16 @@ const ARROWS: [Arrow; 30] = [
     arrow(CLIENT, &[CORE, HEALTH, PROTO, TLS], &[NODE, DISK, STORE, TESTKIT]),
     arrow(
         SIGNER,
-        &[CORE, CHAINS, PRIVVAL, DISK, HEALTH, HOST, HTTP, CLIENT, PROTO, TELEMETRY, SHARES, TLS],
+        &[
+            CORE, DOCUMENT, MESSAGES, HISTORY, PRIVVAL, DISK, HEALTH, HOST, HTTP, CLIENT, PROTO, TELEMETRY,
+            SHARES, TLS,
+        ],
         &[NODE, STORE, TOYCHAIN, TESTKIT, CHECKER],
     ),
     arrow(AGENT, &[CORE, CLIENT, PROTO], &[TESTKIT]),
     arrow(TOYCHAIN, &[PRIVVAL], &[TESTKIT]),
     arrow(TESTKIT, &[CHECKER], &[]),
-    arrow(BEACON, &[CORE, CHAINS], &[TESTKIT]),
+    arrow(BEACON, &[CORE, MESSAGES], &[TESTKIT]),
     // The crates that judge the product must not share code with it.
     arrow(CHECKER, &[], &[]),
     arrow(CHAOS, &[CHECKER, NODE, CORE, TESTKIT, PRIVVAL, TOYCHAIN, HTTP], &[]),
@@ -87,12 +94,12 @@ const ARROWS: [Arrow; 30] = [
     arrow(
         CLI,
         &[
-            CORE, CHAINS, DISK, PROTO, NODE, CLIENT, SIGNER, AGENT, TOYCHAIN, BENCH, CHAOS, CHECKER,
-            TELEMETRY, TLS, HTTP, HEALTH,
+            CORE, DOCUMENT, MESSAGES, HISTORY, DISK, PROTO, NODE, CLIENT, SIGNER, AGENT, TOYCHAIN, BENCH,
+            CHAOS, CHECKER, TELEMETRY, TLS, HTTP, HEALTH,
         ],
         &[PRIVVAL, STORE, TESTKIT],
     ),
-    arrow(COMPARE, &[BENCH, CHAINS, CORE, CLIENT, HOST, TLS, TESTKIT], &[]),
+    arrow(COMPARE, &[BENCH, MESSAGES, CORE, CLIENT, HOST, TLS, TESTKIT], &[]),
     arrow(
         "chaos-tests",
         &[CORE, TESTKIT],
@@ -104,7 +111,7 @@ const ARROWS: [Arrow; 30] = [
         &[CORE, DISK, HOST, PROTO, STORE, NODE, CLIENT, SIGNER, HTTP, TLS, TOYCHAIN, CHECKER, CHAOS, TESTKIT],
         &[],
     ),
-    arrow(FUZZ, &[CORE, CHAINS, PRIVVAL, PROTO, STORE, DISK, NODE, SIGNER, TLS, SHARES], &[]),
+    arrow(FUZZ, &[CORE, MESSAGES, HISTORY, PRIVVAL, PROTO, STORE, DISK, NODE, SIGNER, TLS, SHARES], &[]),
     arrow("xtask", &[TESTKIT, BEACON, PRIVVAL, TOYCHAIN], &[]),
 ];
 

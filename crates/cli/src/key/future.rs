@@ -2,9 +2,9 @@
 //! they do not know the time of a network.
 
 use crate::audit::time_of;
-use interlock_chains::ethereum::Network;
 use interlock_client::{KeyState, unix_seconds};
 use interlock_core::Digest;
+use interlock_messages::ethereum::Network;
 use interlock_proto::{ethereum_record_from_wire, v1};
 use std::time::SystemTime;
 

@@ -9,12 +9,12 @@ use crate::operator::{connect, read_key, reason};
 use crate::output;
 use crate::signing_history::state_files::{StateFile, newest};
 use crate::signing_history::{KeyClaim, claim, protocol, reach, read_interchange, tezos_files};
-use interlock_chains::cometbft::{StateForm, end_of_height, write_state_file};
-use interlock_chains::ethereum::interchange::{HistoryClaims, Interchange};
-use interlock_chains::tezos;
 use interlock_client::{KeyState, OperatorClient};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::{Claim, Digest, Protocol, PublicKey};
+use interlock_history::cometbft::{StateForm, end_of_height, write_state_file};
+use interlock_history::ethereum::{HistoryClaims, Interchange};
+use interlock_messages::tezos;
 use interlock_proto::{claim_to_wire, ethereum_record_from_wire, v1};
 use interlock_signer::claim_of;
 use std::path::{Path, PathBuf};
@@ -193,7 +193,7 @@ fn interchange(key: &v1::Key) -> Result<String, CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use interlock_chains::cometbft::read_state_file;
+    use interlock_history::cometbft::read_state_file;
 
     #[test]
     fn a_state_file_covers_the_reach_of_a_key_that_stays_stopped() {

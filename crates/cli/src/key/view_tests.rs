@@ -98,7 +98,7 @@ fn an_answer_without_lease_is_an_error() {
 
 #[test]
 fn a_watermark_in_the_future_is_critical_whatever_the_node_reports() {
-    let network = interlock_chains::ethereum::Network::named("mainnet").unwrap();
+    let network = interlock_messages::ethereum::Network::named("mainnet").unwrap();
     let position = interlock_core::Position::EthereumBlock { slot: 900_000_000 };
     let position = Some(interlock_proto::any_position_to_wire(position));
     let warning = v1::KeyTrouble { kind: "no_standby".into(), severity: "warning".into(), text: "t".into() };

@@ -3,11 +3,11 @@
 use super::sources::Evidence;
 use crate::error::CliError;
 use crate::output::table;
-use interlock_chains::ethereum::Network;
 use interlock_core::ethereum::EthereumClaim;
 use interlock_core::{
     ChainIdentity, Claim, Digest, KeyId, KeyRecord, KeyState, SignerId, State, StateName, Watermark,
 };
+use interlock_messages::ethereum::Network;
 use interlock_node::{FloorSource, KeyFloor, Outlook};
 use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,8 +4,8 @@
 
 use crate::setup::args::{GuardArg, KeyArg, SignerArg};
 use crate::setup::other_signer::quoted;
-use interlock_chains::tezos::parse_chain_id;
 use interlock_core::ClusterId;
+use interlock_messages::tezos::parse_chain_id;
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
 use std::path::Path;

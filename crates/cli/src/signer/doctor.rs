@@ -5,7 +5,7 @@ use crate::config::location::ConfigKind;
 use crate::error::CliError;
 use crate::output::{self, OutputFormat};
 use crate::signer::args::SignerDoctorArgs;
-use interlock_chains::cometbft::StateForm;
+use interlock_history::cometbft::StateForm;
 use interlock_signer::{Finding, Severity, SignerConfig, Surroundings, check_examined, examine};
 use serde::Serialize;
 use std::fmt::Write as _;

@@ -2,8 +2,8 @@
 
 use crate::error::CliError;
 use crate::output;
-use interlock_chains::ethereum::Network;
-use interlock_chains::ethereum::interchange::Interchange;
+use interlock_history::ethereum::Interchange;
+use interlock_messages::ethereum::Network;
 use interlock_signer::{EnrollError, EnrolledKeys, NotGuarded, RefusedKey};
 use std::path::Path;
 

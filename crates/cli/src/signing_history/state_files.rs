@@ -7,7 +7,7 @@
 use crate::error::CliError;
 use crate::input_file::{read_text, wrong};
 use crate::output;
-use interlock_chains::cometbft::{LastSigned, SignerState, StateForm, StateWriter, read_state_file};
+use interlock_history::cometbft::{LastSigned, SignerState, StateForm, StateWriter, read_state_file};
 use interlock_signer::is_by;
 use std::path::{Path, PathBuf};
 

@@ -6,8 +6,9 @@
 use crate::error::CliError;
 use crate::input_file::{read_text, wrong};
 use crate::output;
-use interlock_chains::tezos::{Address, Marks, WatermarkFile, WatermarkFileError, format_chain_id};
 use interlock_core::tezos::TezosClaim;
+use interlock_history::tezos::{Marks, WatermarkFile, WatermarkFileError};
+use interlock_messages::tezos::{Address, format_chain_id};
 use std::path::{Path, PathBuf};
 
 /// Far above the file of any signer.
@@ -101,7 +102,7 @@ mod tests {
     const CHAIN: &str = "NetXxkAx4woPLyu";
 
     fn read_all(paths: &[PathBuf]) -> Result<TezosClaim, String> {
-        let chain = interlock_chains::tezos::parse_chain_id(CHAIN).unwrap();
+        let chain = interlock_messages::tezos::parse_chain_id(CHAIN).unwrap();
         read(paths, chain, &KEY.parse().unwrap()).map_err(|error| error.to_string())
     }
 

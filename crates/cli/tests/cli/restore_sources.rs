@@ -129,7 +129,7 @@ fn a_source_that_fails_ends_the_restore_although_another_covers_the_key() {
 #[test]
 fn no_command_trusts_a_clock_that_is_behind_the_backup() {
     let genesis_validators_root =
-        interlock_chains::ethereum::Network::named("mainnet").unwrap().genesis_validators_root();
+        interlock_messages::ethereum::Network::named("mainnet").unwrap().genesis_validators_root();
     let key = (
         "eth",
         ChainIdentity::Ethereum { genesis_validators_root },

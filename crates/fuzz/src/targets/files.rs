@@ -1,9 +1,9 @@
 //! Files from operators: configuration, imports, certificates.
 
 use crate::targets::{Target, said};
-use interlock_chains::cometbft::{StateForm, read_state_file, write_state_file};
-use interlock_chains::ethereum::interchange::Interchange;
 use interlock_core::Digest;
+use interlock_history::cometbft::{StateForm, read_state_file, write_state_file};
+use interlock_history::ethereum::Interchange;
 use interlock_node::NodeConfig;
 use interlock_shares::Share;
 use interlock_signer::SignerConfig;

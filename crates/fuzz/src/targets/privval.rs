@@ -2,8 +2,8 @@
 
 use crate::targets::{Target, said};
 use ed25519_dalek::SigningKey;
-use interlock_chains::cometbft::{parse_sign_bytes, parse_sign_proposal, parse_sign_vote};
 use interlock_core::{ChainId, NodeName};
+use interlock_messages::cometbft::{parse_sign_bytes, parse_sign_proposal, parse_sign_vote};
 use interlock_privval::{
     BlockId, MAX_REQUEST_BYTES, Message, MessageStream, PartSetHeader, PingRequest, Proposal, PubKeyRequest,
     SecretConnection, SignBytesRequest, SignProposalRequest, SignVoteRequest, SignedMsgType, Timestamp, Vote,

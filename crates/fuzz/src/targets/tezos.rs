@@ -1,7 +1,8 @@
 //! What Tezos bakers and their operators send.
 
 use crate::targets::{Target, said};
-use interlock_chains::tezos::{MessageToSign, PublicKey, SecretKeyText, WatermarkFile, format_chain_id};
+use interlock_history::tezos::WatermarkFile;
+use interlock_messages::tezos::{MessageToSign, PublicKey, SecretKeyText, format_chain_id};
 
 /// Sign requests.
 pub(super) const MESSAGES: Target = Target { name: "tezos", seeds: messages, run: read_message };

@@ -1,7 +1,7 @@
 //! Sign requests of Ethereum validator clients.
 
 use crate::targets::{Target, said};
-use interlock_chains::ethereum::{Network, SignRequest};
+use interlock_messages::ethereum::{Network, SignRequest};
 
 /// Bodies in the form of Web3Signer's API.
 pub(super) const REQUESTS: Target = Target { name: "web3signer", seeds: requests, run: read_request };

@@ -6,8 +6,8 @@ use crate::key::{
     AwsLogin, AwsSecrets, AzureLogin, AzureSecrets, CloudSecrets, CloudStore, GoogleLogin, GoogleSecrets,
     KeyFolder, Passwords,
 };
-use interlock_chains::ethereum::{ForkDate, Network};
 use interlock_core::Digest;
+use interlock_messages::ethereum::{ForkDate, Network};
 use std::time::Duration;
 
 const KEYS: &str = "[ethereum]\nkey_configurations = 'keys'\n";

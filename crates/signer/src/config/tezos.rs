@@ -1,7 +1,7 @@
 //! `[tezos]` of `signer.toml`: the server for bakers.
 
 use super::{ConfigError, HttpsConfig, HttpsFiles, KeyConfig, Undecided};
-use interlock_chains::tezos::{PublicKey, parse_chain_id};
+use interlock_messages::tezos::{PublicKey, parse_chain_id};
 use interlock_telemetry::http::is_here;
 use serde::Deserialize;
 use std::net::{Ipv4Addr, SocketAddr};

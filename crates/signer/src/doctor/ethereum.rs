@@ -10,10 +10,10 @@ use crate::doctor::{Finding, Severity, fork};
 use crate::ethereum::guarded::{Guarded, NotGuarded, read};
 use crate::watermark::JournalError;
 use crate::watermark::validators::{Marks, MarksError, Owner, journal_path, read_file};
-use interlock_chains::ethereum::Network;
 use interlock_client::{Channels, GetKeyError, KeyState, LeaderClient, TlsMaterial};
 use interlock_core::{Digest, KeyId, SignerId};
 use interlock_disk::RealDisk;
+use interlock_messages::ethereum::Network;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
@@ -184,10 +184,10 @@ mod tests {
     use super::*;
     use crate::config::EthereumConfig;
     use crate::watermark::validators::Journal;
-    use interlock_chains::ethereum::ForkDate;
     use interlock_client::fake_guard::Pki;
     use interlock_core::ClusterId;
     use interlock_core::ethereum::{BlockMark, EthereumRecord};
+    use interlock_messages::ethereum::ForkDate;
     use interlock_proto::Role;
 
     const CLUSTER: ClusterId = ClusterId([1; 16]);

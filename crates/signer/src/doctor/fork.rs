@@ -1,7 +1,7 @@
 //! Checks whether this release knows when the network of Ethereum keys forks next. The current time is an argument.
 
 use crate::doctor::Finding;
-use interlock_chains::ethereum::{ForkDate, Network};
+use interlock_messages::ethereum::{ForkDate, Network};
 use time::OffsetDateTime;
 
 pub(super) const FORK: &str = "fork";

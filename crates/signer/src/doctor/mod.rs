@@ -16,9 +16,9 @@ pub use ethereum::fork_warning;
 
 use crate::config::{ConfigError, SignerConfig};
 use crate::key::SchemeKey;
-use interlock_chains::cometbft::StateForm;
 use interlock_core::cometbft::Position;
 use interlock_core::{ClusterId, KeyId};
+use interlock_history::cometbft::StateForm;
 use std::path::PathBuf;
 
 /// How serious a finding is.

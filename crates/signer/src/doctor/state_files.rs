@@ -2,7 +2,7 @@
 
 use crate::doctor::{Finding, OwnKey};
 use crate::validator::read_text;
-use interlock_chains::cometbft::{LastSigned, StateFileError, StateForm, read_state_file};
+use interlock_history::cometbft::{LastSigned, StateFileError, StateForm, read_state_file};
 use std::path::Path;
 
 const STATE_FILE: &str = "state-file";

@@ -8,13 +8,13 @@ use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
 use crate::key::Key;
 use crate::sign::{Refused, SignatureLog};
 use axum::http::StatusCode;
-use interlock_chains::ethereum::{
-    REQUEST_MAX_BYTES, SignRequest, SlashableMessage, exact_message, parse_identifier,
-};
 use interlock_client::Refusal;
 use interlock_core::{Intent, KeyId, Position, Rule};
 use interlock_disk::Disk;
 use interlock_health::{Found, KeyCounts, SignerProbeFacts, web3signer_probe};
+use interlock_messages::ethereum::{
+    REQUEST_MAX_BYTES, SignRequest, SlashableMessage, exact_message, parse_identifier,
+};
 use interlock_telemetry::metrics::Counter;
 use std::fmt::Display;
 use std::sync::Arc;

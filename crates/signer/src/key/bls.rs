@@ -80,7 +80,7 @@ mod tests {
     /// Another library made the signatures of the vectors.
     #[test]
     fn signatures_are_those_of_the_vectors() {
-        let text = include_str!("../../../chains/tests/ethereum/vectors/requests.json");
+        let text = include_str!("../../../messages/tests/ethereum/vectors/requests.json");
         let vectors: Vec<Vector> = serde_json::from_str(text).unwrap();
         for (number, vector) in vectors.iter().enumerate() {
             let key = secret_key(number % 5);

@@ -5,8 +5,8 @@
 
 use super::folder::read_text;
 use super::web3signer::Hidden;
-use interlock_chains::ethereum::parse_identifier;
 use interlock_core::PublicKey;
+use interlock_messages::ethereum::parse_identifier;
 use serde::Deserialize;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -10,7 +10,7 @@ use super::{KeyError, Opened};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::SigningKey;
-use interlock_chains::document;
+use interlock_document as document;
 use interlock_host::credentials;
 use interlock_shares::{Share, WholeKey};
 use k256::ecdsa;

@@ -5,9 +5,10 @@
 use super::scheme::SecretKey;
 use aes::cipher::{KeyIvInit as _, StreamCipher as _};
 use blst::min_pk as bls;
-use interlock_chains::document::{self, JsonError};
-use interlock_chains::ethereum::parse_identifier;
 use interlock_core::PublicKey;
+use interlock_document as document;
+use interlock_document::JsonError;
+use interlock_messages::ethereum::parse_identifier;
 use serde::Deserialize;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};

@@ -6,9 +6,9 @@
 use super::client_list::{self, Listed};
 use super::folder::{KeyFailure, PasswordFile, name, read_text, sorted};
 use super::parallel::on_all_processors;
-use interlock_chains::document;
-use interlock_chains::ethereum::parse_identifier;
 use interlock_core::PublicKey;
+use interlock_document as document;
+use interlock_messages::ethereum::parse_identifier;
 use serde::de::IgnoredAny;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -65,11 +65,11 @@ pub use share::{
 };
 pub use web3signer::Hidden;
 
-use interlock_chains::cometbft::{ExtensionSignBytes, RawSignBytes};
-use interlock_chains::ethereum::HarmlessMessage;
 use interlock_client::Permit;
 use interlock_core::cometbft::Timestamp;
 use interlock_core::{ChainId, ChainIdentity, Digest, Intent, KeyId, Position};
+use interlock_messages::cometbft::{ExtensionSignBytes, RawSignBytes};
+use interlock_messages::ethereum::HarmlessMessage;
 use sha2::{Digest as _, Sha256};
 use std::fmt;
 use std::sync::Arc;
@@ -157,7 +157,7 @@ pub(crate) trait ToSign: fmt::Debug + Send + Sync {
     }
 }
 
-/// A message that needs no permit, because it cannot cause slashing. Only the parsers of `interlock_chains` create its
+/// A message that needs no permit, because it cannot cause slashing. Only the parsers of `interlock_messages` create its
 /// contents.
 #[derive(Debug)]
 pub(crate) enum Harmless {

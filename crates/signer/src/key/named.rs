@@ -4,8 +4,8 @@ use super::folder::{Content, KeyFailure, KeyFolder, PasswordFile, read_keystore}
 use super::keystore::named_key;
 use super::keystore_files::FoundFiles;
 use super::web3signer::Entry;
-use interlock_chains::ethereum::parse_identifier;
 use interlock_core::PublicKey;
+use interlock_messages::ethereum::parse_identifier;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;

@@ -33,7 +33,7 @@ pub(crate) enum SchemeKey {
     /// As Ethereum validators sign: keys in G1, signatures in G2, 96 bytes.
     Bls12381([u8; 48]),
     /// A key of any type, as Tezos bakers sign.
-    Tezos(interlock_chains::tezos::PublicKey),
+    Tezos(interlock_messages::tezos::PublicKey),
 }
 
 impl SchemeKey {
@@ -55,7 +55,7 @@ impl SchemeKey {
     /// Parses the result of [`Self::as_bytes`] for a key of this chain.
     pub(crate) fn of_chain(chain: &ChainIdentity, bytes: &[u8]) -> Option<Self> {
         match chain.protocol() {
-            Protocol::Tezos => interlock_chains::tezos::PublicKey::from_bytes(bytes).map(Self::Tezos),
+            Protocol::Tezos => interlock_messages::tezos::PublicKey::from_bytes(bytes).map(Self::Tezos),
             _ => Self::from_bytes(bytes),
         }
     }

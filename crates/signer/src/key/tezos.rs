@@ -4,8 +4,8 @@ use super::bls;
 use super::{KeyStore, Opened, SchemeKey, SecretKey, StoreError};
 use blst::{BLST_ERROR, min_pk};
 use ed25519_dalek::{Signer as _, SigningKey, VerifyingKey};
-use interlock_chains::tezos::{Curve, PublicKey, digest};
 use interlock_core::{ChainIdentity, Protocol};
+use interlock_messages::tezos::{Curve, PublicKey, digest};
 use k256::ecdsa::signature::hazmat::{PrehashSigner as _, PrehashVerifier as _};
 
 /// The suite of proofs of possession, which no other message has.
@@ -150,8 +150,8 @@ impl KeyStore for BakingStore {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use interlock_chains::tezos::{SecretKeyText, parse_signature};
     use interlock_core::ChainId;
+    use interlock_messages::tezos::{SecretKeyText, parse_signature};
 
     fn key(text: &str) -> BakingKey {
         let Ok(SecretKeyText::Plain { curve, secret }) = SecretKeyText::parse(text) else { panic!("{text}") };

@@ -3,8 +3,8 @@
 use super::*;
 use crate::adapter::cometbft::Request;
 use ed25519_dalek::{Signer as _, SigningKey};
-use interlock_chains::cometbft::{parse_sign_proposal, parse_sign_vote};
 use interlock_core::{ChainId, NodeName};
+use interlock_messages::cometbft::{parse_sign_proposal, parse_sign_vote};
 use interlock_privval::{
     BlockId, Message, PartSetHeader, Proposal, SignProposalRequest, SignVoteRequest, SignedMsgType,
     Timestamp, Vote,

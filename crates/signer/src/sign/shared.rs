@@ -13,11 +13,11 @@ use super::metrics::SignMetrics;
 use crate::key::{Harmless, Key};
 use crate::watermark::LocalRefusal;
 use crate::watermark::validators::{Journal, KeyNotes, Marks, check, with};
-use interlock_chains::ethereum::{AHEAD_MAX_S, HarmlessMessage, Network, SlashableMessage};
 use interlock_client::{Guard, Refusal, unix_seconds};
 use interlock_core::ethereum::{EthereumIntent, EthereumRecord};
 use interlock_core::{Epoch, Intent, KeyId};
 use interlock_host::{Worker, processors, rest, yield_to_others};
+use interlock_messages::ethereum::{AHEAD_MAX_S, HarmlessMessage, Network, SlashableMessage};
 use interlock_telemetry::metrics::Histogram;
 use std::io;
 use std::sync::Arc;
@@ -307,8 +307,8 @@ async fn sign_bulk(received: Arc<Mutex<mpsc::Receiver<BulkRequest>>>, urgent: Ar
 mod tests {
     use super::*;
     use crate::key::SecretKey;
-    use interlock_chains::ethereum::SignRequest;
     use interlock_core::ChainIdentity;
+    use interlock_messages::ethereum::SignRequest;
 
     #[test]
     fn a_message_from_the_far_future_is_refused() {

@@ -13,13 +13,13 @@ pub use public_key::{PublicKeyError, parse_public_key};
 use crate::key::{KeyFileError, SchemeKey, public_half};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_chains::cometbft::{
-    KeptSignature, LastSigned, StateFileError, StateForm, claimed_message, read_state_file,
-};
-use interlock_chains::document::{self, JsonError};
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Step};
 use interlock_core::text::TextError;
 use interlock_core::{ChainId, PublicKey};
+use interlock_document as document;
+use interlock_document::JsonError;
+use interlock_history::cometbft::{KeptSignature, LastSigned, StateFileError, StateForm, read_state_file};
+use interlock_messages::cometbft::claimed_message;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::io;

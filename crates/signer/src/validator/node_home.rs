@@ -2,7 +2,7 @@
 //!
 //! This module only reads. The locks of the node's databases show whether it is running.
 
-use interlock_chains::document;
+use interlock_document as document;
 use serde::Deserialize;
 use std::fs::File;
 use std::io::{self, BufReader, Read as _};

@@ -6,8 +6,8 @@ use crate::key::SchemeKey;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ed25519_dalek::VerifyingKey;
-use interlock_chains::document;
 use interlock_core::PublicKey;
+use interlock_document as document;
 use serde::Deserialize;
 
 /// The first bytes of a public key in protobuf, as Horcrux writes it.

@@ -2,8 +2,8 @@
 
 use super::*;
 use ed25519_dalek::{Signer as _, SigningKey};
-use interlock_chains::cometbft::parse_sign_vote;
 use interlock_core::NodeName;
+use interlock_messages::cometbft::parse_sign_vote;
 use interlock_privval::{
     BlockId, PartSetHeader, SignVoteRequest, SignedMsgType, Timestamp, Vote, vote_sign_bytes,
 };

@@ -2,11 +2,13 @@
 
 use crate::rig::Rig;
 use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
-use interlock_chains::tezos::{Curve, MESSAGE_MAX_BYTES, PublicKey, digest, parse_chain_id, parse_signature};
 use interlock_client::fake_guard::{Answer, Inner, PATIENCE};
 use interlock_core::command::AddKey;
 use interlock_core::tezos::TezosClaim;
 use interlock_core::{ChainIdentity, Claim, KeyId, Policy};
+use interlock_messages::tezos::{
+    Curve, MESSAGE_MAX_BYTES, PublicKey, digest, parse_chain_id, parse_signature,
+};
 use interlock_proto::v1::KeyHealth;
 use interlock_signer::{HttpsConfig, Signer, TezosConfig};
 use interlock_testkit::tezos::{CHAIN, attestation, block, transfer};

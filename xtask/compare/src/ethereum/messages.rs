@@ -2,8 +2,8 @@
 
 use super::keys::ValidatorKeys;
 use crate::Outcome;
-use interlock_chains::ethereum::{Network, SignRequest};
 use interlock_core::{Digest, Intent};
+use interlock_messages::ethereum::{Network, SignRequest};
 use interlock_testkit::ethereum::{Attestation, MAINNET_ROOT, SLOTS_PER_EPOCH, selection_proof, sign_path};
 use serde_json::Value;
 use std::iter::StepBy;

@@ -3,8 +3,8 @@
 use super::DemoError;
 use blst::BLST_ERROR;
 use blst::min_pk::{PublicKey, SecretKey, Signature};
-use interlock_chains::ethereum::{Network, SignRequest};
 use interlock_http::{Client, Request, Settings, StatusCode, header};
+use interlock_messages::ethereum::{Network, SignRequest};
 use serde_json::Value;
 use std::fmt::Write as _;
 use std::sync::Arc;

@@ -3,9 +3,9 @@
 use crate::error::CliError;
 use crate::input_file::{read_text, wrong};
 use crate::output;
-use interlock_chains::document;
-use interlock_chains::ethereum::interchange::PUBLIC_KEY_BYTES;
 use interlock_core::PublicKey;
+use interlock_document as document;
+use interlock_messages::ethereum::PUBLIC_KEY_BYTES;
 use interlock_signer::KeystoreFolder;
 use serde_json::Value;
 use std::collections::BTreeSet;

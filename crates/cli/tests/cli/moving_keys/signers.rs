@@ -4,7 +4,7 @@ use super::{done, restore};
 use crate::guard::{Guard, Running, tls};
 use crate::lost_watermark::without_signal;
 use crate::validator::{CHAIN, Validator, write_key, write_signer};
-use interlock_chains::ethereum::Network;
+use interlock_messages::ethereum::Network;
 use interlock_testkit::ethereum::{Attestation, sign_path};
 use interlock_testkit::http;
 use interlock_testkit::ports::free_port;

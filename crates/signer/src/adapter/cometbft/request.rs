@@ -3,12 +3,12 @@
 use crate::config::Undecided;
 use crate::key::{Harmless, SchemeKey, ToSign};
 use crate::sign::{LeasedSigner, Refused, SignedReport};
-use interlock_chains::cometbft::{
+use interlock_core::cometbft::{CometbftIntent, Timestamp};
+use interlock_core::{Intent, NodeName};
+use interlock_messages::cometbft::{
     ProposalToSign, ReplyError, RequestError, RequestKind, VoteToSign, error_reply, parse_sign_bytes,
     parse_sign_proposal, parse_sign_vote,
 };
-use interlock_core::cometbft::{CometbftIntent, Timestamp};
-use interlock_core::{Intent, NodeName};
 use interlock_privval::{
     Message, PingResponse, PubKeyResponse, PublicKey, PublicKeyKind, SignBytesRequest, SignBytesResponse,
 };

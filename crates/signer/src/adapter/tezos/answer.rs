@@ -3,7 +3,7 @@
 use crate::http_server::Reply;
 use crate::sign::Refused;
 use axum::http::StatusCode;
-use interlock_chains::tezos::MessageError;
+use interlock_messages::tezos::MessageError;
 use serde_json::{Value, json};
 
 pub(super) fn found(name: &str, value: Value) -> Reply {

@@ -5,12 +5,12 @@ use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
 use crate::key::{SchemeKey, ToSign};
 use crate::sign::{LeasedSigner, Refused};
 use axum::http::{Method, StatusCode};
-use interlock_chains::tezos::{
-    Address, MESSAGE_MAX_BYTES, MessageToSign, PublicKey, parse_chain_id, parse_signature,
-};
 use interlock_core::Intent;
 use interlock_core::cometbft::{Position, Step, Timestamp};
 use interlock_core::tezos::{self, Kind};
+use interlock_messages::tezos::{
+    Address, MESSAGE_MAX_BYTES, MessageToSign, PublicKey, parse_chain_id, parse_signature,
+};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -218,7 +218,7 @@ impl Handler for BakerApi {
 mod tests {
     use super::*;
     use ed25519_dalek::{Signer as _, SigningKey};
-    use interlock_chains::tezos::{Curve, digest};
+    use interlock_messages::tezos::{Curve, digest};
 
     #[test]
     fn only_an_authorized_key_authenticates_this_message_for_this_key() {

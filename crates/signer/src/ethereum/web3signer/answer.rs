@@ -3,8 +3,8 @@
 use crate::http_server::Reply;
 use crate::sign::Refused;
 use axum::http::StatusCode;
-use interlock_chains::ethereum::RequestError;
 use interlock_core::PublicKey;
+use interlock_messages::ethereum::RequestError;
 use serde::Serialize;
 use serde_json::{Value, json};
 

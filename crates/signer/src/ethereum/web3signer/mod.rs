@@ -1,6 +1,6 @@
 //! The API of Web3Signer for Ethereum validator clients, from a request to its answer.
 //!
-//! [`route()`] finds what a request wants. [`interlock_chains::ethereum::SignRequest`] reads the message to sign.
+//! [`route()`] finds what a request wants. [`interlock_messages::ethereum::SignRequest`] reads the message to sign.
 //! [`Answer`] renders the result. Its status codes, content types and bodies are those of Web3Signer 26.10, because
 //! clients use them to decide whether to retry. [`crate::http_server`] handles connections.
 
@@ -13,8 +13,8 @@ pub(crate) use key_manager::{DeleteRequest, DeleteResult, ImportRequest, ImportR
 pub(crate) use route::{Route, route};
 
 use crate::key::ToSign;
-use interlock_chains::ethereum::SlashableMessage;
 use interlock_core::cometbft::Timestamp;
+use interlock_messages::ethereum::SlashableMessage;
 
 impl ToSign for SlashableMessage {
     fn sign_bytes(&self, _: Timestamp) -> Vec<u8> {
@@ -25,13 +25,13 @@ impl ToSign for SlashableMessage {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use interlock_chains::ethereum::{Network, SignRequest};
+    use interlock_messages::ethereum::{Network, SignRequest};
     use serde_json::Value;
 
     /// The guard cluster approves a payload. The key signs these bytes only if they match it.
     #[test]
     fn what_is_signed_is_the_payload_of_the_intent() {
-        let vectors = include_str!("../../../../chains/tests/ethereum/vectors/requests.json");
+        let vectors = include_str!("../../../../messages/tests/ethereum/vectors/requests.json");
         let vectors: Vec<Value> = serde_json::from_str(vectors).unwrap();
         let mainnet = Network::named("mainnet").unwrap();
         let mut slashable = 0;

@@ -13,12 +13,12 @@ use crate::health::boards;
 use crate::key::{Harmless, Key, SecretKey};
 use crate::watermark::{LocalRefusal, Mark, NewWatermark, Watermark};
 use ed25519_dalek::SigningKey;
-use interlock_chains::cometbft::{parse_sign_bytes, parse_sign_vote};
 use interlock_client::fake_guard::{Answer, CLUSTER, FakeGuard, PATIENCE};
 use interlock_client::{Channels, DrainOrder, Guard, KeyHealth, KeyView, LeaderClient, Window};
 use interlock_core::{ChainId, ChainIdentity, Epoch, Holder, Incarnation, Intent, KeyId, Protocol};
 use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
 use interlock_disk::{DirectoryLock, Disk as _, Operation, SimDisk};
+use interlock_messages::cometbft::{parse_sign_bytes, parse_sign_vote};
 use interlock_privval::{
     BlockId, PartSetHeader, SignBytesRequest, SignVoteRequest, SignedMsgType, Timestamp, Vote,
 };

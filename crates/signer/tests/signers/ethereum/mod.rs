@@ -34,7 +34,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
 const MAINNET: &str = "4b363db94e286120d76eb905340fdd4e54bfe9f06bf33ff6cf5ad27f511bfe95";
-const VECTORS: &str = include_str!("../../../../chains/tests/ethereum/vectors/requests.json");
+const VECTORS: &str = include_str!("../../../../messages/tests/ethereum/vectors/requests.json");
 const KEYS: usize = 5;
 /// A keystore with another key, and with few rounds.
 const KEYSTORE: &str = r#"{"crypto": {

@@ -4,9 +4,9 @@ use super::absent::{reload, wait_for_health};
 use super::health::{ENROLLED, LOADING};
 use super::support::*;
 use super::*;
-use interlock_chains::ethereum::Network;
 use interlock_disk::Operation;
 use interlock_disk::sim::{Fault, FaultKind};
+use interlock_messages::ethereum::Network;
 use std::time::{Instant, SystemTime};
 
 pub(super) async fn assert_missing(signer: &EthereumSigner, missing: usize) {

@@ -2,8 +2,8 @@
 
 use super::support::*;
 use super::*;
-use interlock_chains::ethereum::REQUEST_MAX_BYTES;
 use interlock_client::fake_guard::Pki;
+use interlock_messages::ethereum::REQUEST_MAX_BYTES;
 use interlock_proto::Identity;
 use interlock_signer::{HttpsConfig, check_start_ethereum};
 use std::sync::Arc;

@@ -5,7 +5,7 @@ use super::*;
 use aes::cipher::{KeyIvInit as _, StreamCipher as _};
 use blst::min_pk::{PublicKey as BlsKey, SecretKey, Signature};
 use blstrs::{G2Affine, G2Projective, Scalar};
-use interlock_chains::ethereum::{Network, SignRequest};
+use interlock_messages::ethereum::{Network, SignRequest};
 
 const SUITE: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_POP_";
 pub(super) const PASSWORD: &str = "00112233445566778899aabbccddeeff";

@@ -1,10 +1,10 @@
 //! Tezos keys beside a CometBFT key: enrollment by level, and one server for all bakers.
 
 use super::{World, get, http, reason, write_private};
-use interlock_chains::tezos::{PublicKey, parse_chain_id};
 use interlock_core::command::AddKey;
 use interlock_core::tezos::TezosClaim;
 use interlock_core::{Action, ChainIdentity, Claim, Policy, Protocol};
+use interlock_messages::tezos::{PublicKey, parse_chain_id};
 use interlock_signer::{EnrollError, Signer, TezosConfig, enroll_on};
 
 const MAINNET: &str = "NetXdQprcVkpaWU";

@@ -1,0 +1,221 @@
+//! Reads files that operators provide: converts bytes to text, and text to JSON.
+//!
+//! Editors and shells may save text with a byte-order mark, in UTF-16, or with other line ends. Invariant: an error
+//! states the reason and the position. It never quotes the file, which may contain a private key.
+
+mod stream;
+
+pub use stream::json_stream;
+
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::error::Category;
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt;
+
+const UTF8_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
+
+/// The bytes are not text.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the file is not text: save it as UTF-8")]
+pub struct NoText;
+
+/// Decodes UTF-8 and UTF-16, with or without a byte-order mark.
+///
+/// # Errors
+/// If it is neither. UTF-16 text is decoded without reallocation, so that no copies of a secret stay in memory.
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NoText> {
+    match bytes {
+        [0xff, 0xfe, text @ ..] => utf16(text, u16::from_le_bytes),
+        [0xfe, 0xff, text @ ..] => utf16(text, u16::from_be_bytes),
+        // These files start with an ASCII character, which has no zero byte in UTF-8.
+        [(1..), 0, ..] => utf16(bytes, u16::from_le_bytes),
+        [0, (1..), ..] => utf16(bytes, u16::from_be_bytes),
+        _ => {
+            let text = bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes);
+            std::str::from_utf8(text).map(Cow::Borrowed).map_err(|_| NoText)
+        }
+    }
+}
+
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<Cow<'_, str>, NoText> {
+    let (units, []) = bytes.as_chunks::<2>() else { return Err(NoText) };
+    // A unit needs at most three bytes.
+    let mut text = String::with_capacity(units.len() * 3);
+    for character in char::decode_utf16(units.iter().map(|bytes| unit(*bytes))) {
+        text.push(character.map_err(|_| NoText)?);
+    }
+    Ok(Cow::Owned(text))
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{problem}{}", looks_like(.found.as_ref()))]
+pub struct JsonError {
+    problem: Problem,
+    /// The actual type of the file, if it is known.
+    found: Option<&'static str>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Problem {
+    Unreadable { reason: String },
+    Empty,
+    Cut { line: usize },
+    NoJson { line: usize, column: usize },
+    Missing { field: String },
+    Twice { field: String },
+    Shape { line: usize, column: usize },
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Unreadable { reason } => write!(f, "the file cannot be read: {reason}"),
+            Self::Empty => write!(f, "the file is empty"),
+            Self::Cut { line } => write!(f, "the file is incomplete, it ends in line {line}: copy it again"),
+            Self::NoJson { line, column } => write!(f, "wrong JSON at line {line} column {column}"),
+            Self::Missing { field } => write!(f, "the field {field} is missing"),
+            Self::Twice { field } => write!(f, "the field {field} is repeated"),
+            Self::Shape { line, column } => {
+                write!(f, "wrong field or value at line {line} column {column}")
+            }
+        }
+    }
+}
+
+fn looks_like(found: Option<&&str>) -> String {
+    found.map(|found| format!("; the file looks like {found}")).unwrap_or_default()
+}
+
+/// Parses JSON.
+///
+/// # Errors
+/// See [`JsonError`]. The parser's own text is not used, because it quotes the file.
+pub fn json<T: DeserializeOwned>(text: &str) -> Result<T, JsonError> {
+    serde_json::from_str(text).map_err(|error| explain(text, &error))
+}
+
+impl JsonError {
+    /// The error for a required field that the parser treats as optional.
+    pub fn missing(field: &str) -> Self {
+        Self { problem: Problem::Missing { field: field.to_owned() }, found: None }
+    }
+
+    fn unreadable(error: &std::io::Error) -> Self {
+        Self { problem: Problem::Unreadable { reason: error.to_string() }, found: None }
+    }
+}
+
+fn explain(text: &str, error: &serde_json::Error) -> JsonError {
+    JsonError { problem: problem_of(text.trim().is_empty(), error), found: what_is(text) }
+}
+
+fn problem_of(is_blank: bool, error: &serde_json::Error) -> Problem {
+    let (line, column) = (error.line(), error.column());
+    match error.classify() {
+        Category::Io => Problem::Unreadable { reason: error.to_string() },
+        _ if is_blank => Problem::Empty,
+        Category::Eof => Problem::Cut { line },
+        Category::Syntax => Problem::NoJson { line, column },
+        Category::Data => {
+            let words = error.to_string();
+            match (field_in(&words, "missing field `"), field_in(&words, "duplicate field `")) {
+                (Some(field), _) => Problem::Missing { field },
+                (None, Some(field)) => Problem::Twice { field },
+                (None, None) => Problem::Shape { line, column },
+            }
+        }
+    }
+}
+
+/// The field that the parser names after `before`. Only fields that this program knows are returned, whatever the file
+/// contains.
+fn field_in(words: &str, before: &str) -> Option<String> {
+    let (field, _) = words.strip_prefix(before)?.split_once('`')?;
+    Some(field.to_owned())
+}
+
+/// Known file types, each with fields that no other type has.
+const KNOWN: [(&[&str], &str); 11] = [
+    (&["privateShard"], "a key shard of Horcrux"),
+    (&["priv_key", "pub_key"], "the key file of a validator"),
+    (&["priv_key"], "a private key file of a CometBFT node"),
+    (&["height", "round", "step"], "the state file of a CometBFT signer"),
+    (&["slashing_protection"], "the reply of an Ethereum key manager"),
+    (&["metadata", "data"], "the slashing protection history of an Ethereum client"),
+    (&["crypto", "version"], "an Ethereum keystore"),
+    (&["genesis_time"], "the genesis file of a chain"),
+    (&["public_key", "last_signed"], "the answer of `interlock key read-validator`"),
+    (&["jsonrpc"], "the answer of a node's RPC"),
+    (&["@type", "key"], "a public key as `show-validator` prints it"),
+];
+
+/// The type of a JSON file, from its field names. Their values are ignored. `None`: it is not known.
+#[must_use]
+pub fn what_is(text: &str) -> Option<&'static str> {
+    #[derive(Deserialize)]
+    struct Fields(BTreeMap<String, IgnoredAny>);
+    let Fields(fields) = serde_json::from_str(text).ok()?;
+    looks_like_by_names(|name| fields.contains_key(name))
+}
+
+fn looks_like_by_names(has: impl Fn(&str) -> bool) -> Option<&'static str> {
+    KNOWN.iter().find(|(names, _)| names.iter().all(|name| has(name))).map(|(_, what)| *what)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug, PartialEq, Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Sample {
+        height: String,
+    }
+
+    const TEXT: &str = "{\"height\": \"7 \u{20ac}\"}\r\n";
+
+    #[test]
+    fn text_is_read_as_editors_and_shells_save_it() {
+        let utf16 = |unit: fn(u16) -> [u8; 2], mark: &[u8]| {
+            [mark, &TEXT.encode_utf16().flat_map(unit).collect::<Vec<u8>>()].concat()
+        };
+        for bytes in [
+            TEXT.as_bytes().to_vec(),
+            [UTF8_MARK, TEXT.as_bytes()].concat(),
+            utf16(u16::to_le_bytes, &[0xff, 0xfe]),
+            utf16(u16::to_be_bytes, &[0xfe, 0xff]),
+            utf16(u16::to_le_bytes, &[]),
+            utf16(u16::to_be_bytes, &[]),
+        ] {
+            let text = decode(&bytes).unwrap();
+            assert_eq!(json::<Sample>(&text).unwrap().height, "7 \u{20ac}", "{bytes:?}");
+        }
+        for bytes in [&[0xff, 0xfe, b'{'][..], &[b'{', 0x80], &[0xff, 0xfe, 0x00, 0xd8]] {
+            assert_eq!(decode(bytes), Err(NoText), "{bytes:?}");
+        }
+        assert_eq!(decode(&[]).unwrap(), "");
+    }
+
+    #[test]
+    fn an_error_names_the_cause_and_never_the_content() {
+        for (text, part) in [
+            ("", "is empty"),
+            (" \n", "is empty"),
+            ("{\"height\": \"sEcReT", "ends in line 1"),
+            ("sEcReT", "wrong JSON at line 1"),
+            ("{\"height\": \"1\"}\n{\"height\": \"sEcReT\"}", "wrong JSON at line 2"),
+            ("{}", "field height is missing"),
+            ("{\"height\": \"sEcReT\", \"height\": \"1\"}", "field height is repeated"),
+            ("{\"height\": \"1\",\n\"sEcReT\": 1}", "line 2"),
+            ("{\"height\": {\"sEcReT\": 1}}", "line 1"),
+            ("{\"priv_key\": \"sEcReT\"}", "looks like a private key file"),
+            ("{\"priv_key\": \"sEcReT\", \"pub_key\": 1}", "the key file of a validator"),
+        ] {
+            let error = json::<Sample>(text).unwrap_err();
+            assert!(error.to_string().contains(part), "{text}: {error}");
+            assert!(!format!("{error} {error:?}").contains("sEcReT"), "{error:?}");
+        }
+    }
+}

@@ -1,0 +1,379 @@
+//! Sign requests in the form of Web3Signer's `POST /api/v1/eth2/sign/{identifier}`.
+
+mod exact;
+
+pub use exact::exact_message;
+
+use super::forms::{Danger, FORMS, Form, SOURCE_EPOCH, Shape, Version};
+use super::network::Network;
+use super::signing_root::{ForkVersion, SigningRoot, domain};
+use super::ssz::{Chunk, Hex, Kind, Member, Number, Path, Reader};
+use super::{containers, request_error::RequestError};
+use interlock_core::ethereum::EthereumIntent;
+use interlock_core::{Digest, Intent, PublicKey};
+use serde::Deserialize;
+use serde::de::{DeserializeSeed, IgnoredAny};
+use std::borrow::Cow;
+use std::marker::PhantomData;
+
+/// Longest body, bytes. A payload envelope has every transaction of a block in hexadecimal.
+pub const REQUEST_MAX_BYTES: usize = 32 * 1024 * 1024;
+
+/// Length of a BLS public key, bytes.
+pub const PUBLIC_KEY_BYTES: usize = 48;
+
+/// The field with a block that is given only by its header.
+const BLOCK_HEADER: &str = "block_header";
+
+/// A request that was parsed completely.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SignRequest {
+    /// A block or an attestation. It may be signed only after an approval of its intent.
+    Slashable(SlashableMessage),
+    /// Any other message. A second signature cannot cause slashing.
+    Harmless(HarmlessMessage),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SlashableMessage {
+    intent: EthereumIntent,
+    signing_root: SigningRoot,
+}
+
+/// A message that needs no approval.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HarmlessMessage {
+    type_name: &'static str,
+    signing_root: SigningRoot,
+}
+
+#[derive(Deserialize)]
+struct Header<'a> {
+    #[serde(rename = "type", borrow)]
+    type_name: Cow<'a, str>,
+    fork_info: Option<ForkInfo>,
+    signing_root: Option<Hex<32>>,
+    /// Some clients send both spellings.
+    #[serde(rename = "signingRoot")]
+    signing_root_in_camel_case: Option<Hex<32>>,
+}
+
+#[derive(Deserialize)]
+struct ForkInfo {
+    fork: Fork,
+    genesis_validators_root: Hex<32>,
+}
+
+#[derive(Deserialize)]
+struct Fork {
+    previous_version: Hex<4>,
+    current_version: Hex<4>,
+    epoch: Number,
+}
+
+impl<'a> Header<'a> {
+    fn read(body: &'a [u8]) -> Result<Self, RequestError> {
+        if body.len() > REQUEST_MAX_BYTES {
+            return Err(RequestError::TooLong { bytes: body.len() });
+        }
+        read(body, PhantomData).map_err(RequestError::malformed)
+    }
+}
+
+impl Fork {
+    fn version_at(&self, epoch: u64) -> ForkVersion {
+        let before = epoch < self.epoch.0;
+        ForkVersion(if before { self.previous_version.0 } else { self.current_version.0 })
+    }
+}
+
+impl SignRequest {
+    /// Parses the body of a request to a signer of this network.
+    ///
+    /// # Errors
+    /// See [`RequestError`]. It also has the status code of Web3Signer's answer.
+    pub fn parse(body: &[u8], network: &Network) -> Result<Self, RequestError> {
+        let header = Header::read(body)?;
+        let request = Message::new(body, network, &header)?.read()?;
+        let computed = *request.signing_root();
+        for Hex(given) in [header.signing_root, header.signing_root_in_camel_case].into_iter().flatten() {
+            if given != *computed.as_bytes() {
+                return Err(RequestError::SigningRoot { given: Digest(given), computed });
+            }
+        }
+        Ok(request)
+    }
+
+    #[must_use]
+    pub fn signing_root(&self) -> &SigningRoot {
+        match self {
+            Self::Slashable(message) => &message.signing_root,
+            Self::Harmless(message) => &message.signing_root,
+        }
+    }
+}
+
+impl SlashableMessage {
+    /// The request to the guard cluster. Its payload is the signing root.
+    #[must_use]
+    pub fn intent(&self) -> Intent {
+        Intent::Ethereum(self.intent)
+    }
+
+    /// What the key signs after the approval.
+    #[must_use]
+    pub fn signing_root(&self) -> &SigningRoot {
+        &self.signing_root
+    }
+}
+
+impl HarmlessMessage {
+    /// Its type, as Web3Signer names it.
+    #[must_use]
+    pub fn type_name(&self) -> &'static str {
+        self.type_name
+    }
+
+    #[must_use]
+    pub fn signing_root(&self) -> &SigningRoot {
+        &self.signing_root
+    }
+}
+
+/// Parses the public key in a path, in any case, with or without `0x`.
+///
+/// # Errors
+/// If it is not a public key. As in Web3Signer, the answer is the same as for an unknown key.
+pub fn parse_identifier(identifier: &str) -> Result<PublicKey, RequestError> {
+    let digits = identifier.strip_prefix("0x").unwrap_or(identifier);
+    let bytes = hex::decode(digits).ok().filter(|bytes| bytes.len() == PUBLIC_KEY_BYTES);
+    bytes.and_then(|bytes| PublicKey::new(&bytes).ok()).ok_or(RequestError::NoPublicKey)
+}
+
+/// Reads the whole body as one value.
+fn read<'de, S: DeserializeSeed<'de>>(body: &'de [u8], seed: S) -> Result<S::Value, serde_json::Error> {
+    let mut json = serde_json::Deserializer::from_slice(body);
+    let value = seed.deserialize(&mut json)?;
+    json.end()?;
+    Ok(value)
+}
+
+/// A message whose signing root is not computed yet.
+struct Message<'a> {
+    body: &'a [u8],
+    network: &'a Network,
+    form: &'static Form,
+    fork_info: Option<&'a ForkInfo>,
+}
+
+/// A message whose content was hashed.
+struct MessageHash {
+    root: Chunk,
+    /// The value that determines the fork: a slot, an epoch or a version.
+    moment: Option<Chunk>,
+    /// The epoch of the source, if this is an attestation.
+    source_epoch: Option<Chunk>,
+}
+
+/// The fields that show the structure of an aggregate, and its fork.
+#[derive(Deserialize)]
+struct Outline<'a> {
+    #[serde(borrow)]
+    version: Option<Cow<'a, str>>,
+    data: Option<OutlineData>,
+    aggregate: Option<Aggregate>,
+}
+
+#[derive(Deserialize)]
+struct OutlineData {
+    aggregate: Option<Aggregate>,
+}
+
+#[derive(Deserialize)]
+struct Aggregate {
+    committee_bits: Option<IgnoredAny>,
+}
+
+impl<'a> Message<'a> {
+    fn new(body: &'a [u8], network: &'a Network, header: &'a Header<'_>) -> Result<Self, RequestError> {
+        let form = FORMS.iter().find(|form| form.name.eq_ignore_ascii_case(&header.type_name));
+        let form = form.ok_or_else(|| RequestError::unknown_type(&header.type_name))?;
+        Ok(Self { body, network, form, fork_info: header.fork_info.as_ref() })
+    }
+
+    fn read(&self) -> Result<SignRequest, RequestError> {
+        let hashed = match self.form.shape {
+            Shape::Plain(kind) => self.hash(None, kind)?,
+            Shape::Block => {
+                let (inner, kind) = self.block()?;
+                self.hash(Some(inner), kind)?
+            }
+            Shape::Aggregate => self.hash_aggregate()?,
+            Shape::SinceGloas(kind) => {
+                let version = self.outline()?.version;
+                if !version.as_deref().is_some_and(|version| version.eq_ignore_ascii_case("GLOAS")) {
+                    return Err(self.unknown_version(version, "GLOAS"));
+                }
+                self.hash(Some("data"), kind)?
+            }
+        };
+        let signing_root = SigningRoot::new(&hashed.root, &self.domain(hashed.moment)?);
+        let payload = signing_root.digest();
+        let (intent, epoch) = match self.form.danger {
+            Danger::None => {
+                return Ok(SignRequest::Harmless(HarmlessMessage {
+                    type_name: self.form.name,
+                    signing_root,
+                }));
+            }
+            Danger::Block => {
+                let slot = self.number(hashed.moment)?;
+                (EthereumIntent::Block { slot, signing_root: payload }, self.network.epoch_of(slot))
+            }
+            Danger::Attestation => {
+                let source_epoch = self.number(hashed.source_epoch)?;
+                let target_epoch = self.number(hashed.moment)?;
+                let intent =
+                    EthereumIntent::Attestation { source_epoch, target_epoch, signing_root: payload };
+                (intent, target_epoch)
+            }
+        };
+        self.check_network()?;
+        let fork = self.fork()?;
+        self.network.check_fork(fork.version_at(epoch), fork.epoch.0, epoch)?;
+        Ok(SignRequest::Slashable(SlashableMessage { intent, signing_root }))
+    }
+
+    /// Hashes the message as a value of this kind. The message is in the field of its form, or one level deeper, in
+    /// `inner`.
+    fn hash(&self, inner: Option<&'static str>, kind: &'static Kind) -> Result<MessageHash, RequestError> {
+        let source = if self.form.danger == Danger::Attestation { SOURCE_EPOCH } else { &[] };
+        let (root, [moment, source_epoch]) = self.leaves(inner, kind, [self.form.version.path(), source])?;
+        Ok(MessageHash { root, moment, source_epoch })
+    }
+
+    /// Returns the root of the message, and the leaves of the wanted values.
+    fn leaves<const WANTED: usize>(
+        &self,
+        inner: Option<&'static str>,
+        kind: &'static Kind,
+        wanted: [Path; WANTED],
+    ) -> Result<(Chunk, [Option<Chunk>; WANTED]), RequestError> {
+        let reader = Reader::new(self.network.sizes(), wanted);
+        let (name, value) = (self.form.field, reader.value(kind));
+        let root = match inner {
+            None => read(self.body, Member { name, seed: value }),
+            Some(inner) => read(self.body, Member { name, seed: Member { name: inner, seed: value } }),
+        };
+        let root = root.map_err(|error| {
+            let place: Vec<&str> = [name].into_iter().chain(inner).chain(reader.place_of_error()).collect();
+            RequestError::Field { place: place.join("."), reason: error.to_string() }
+        })?;
+        Ok((root, reader.found()))
+    }
+
+    /// Unwraps a leaf. The table of the message contains its field, so it was found.
+    fn found(&self, leaf: Option<Chunk>) -> Result<Chunk, RequestError> {
+        leaf.ok_or(RequestError::Incomplete { field: self.form.field })
+    }
+
+    fn number(&self, leaf: Option<Chunk>) -> Result<u64, RequestError> {
+        let [a, b, c, d, e, f, g, h, ..] = self.found(leaf)?;
+        Ok(u64::from_le_bytes([a, b, c, d, e, f, g, h]))
+    }
+
+    fn outline(&self) -> Result<Outline<'_>, RequestError> {
+        let seed = Member { name: self.form.field, seed: PhantomData };
+        read(self.body, seed).map_err(RequestError::malformed)
+    }
+
+    /// The field of a block, and its kind. Web3Signer accepts this version only in capitals.
+    fn block(&self) -> Result<(&'static str, &'static Kind), RequestError> {
+        let version = self.outline()?.version;
+        match version.as_deref() {
+            Some("PHASE0") => Ok(("block", &containers::BEACON_BLOCK_PHASE0)),
+            Some("ALTAIR") => Ok(("block", &containers::BEACON_BLOCK_ALTAIR)),
+            Some("BELLATRIX" | "CAPELLA" | "DENEB" | "ELECTRA" | "FULU" | "GLOAS") => {
+                Ok((BLOCK_HEADER, &containers::BEACON_BLOCK_HEADER))
+            }
+            _ => Err(self.unknown_version(version, "one from PHASE0 to GLOAS in capitals")),
+        }
+    }
+
+    /// Most clients omit the version. As in Web3Signer, a version before Gloas has no effect, so it may be wrong.
+    /// Committee bits distinguish Electra from earlier forks. The fork version distinguishes Gloas from Electra.
+    fn hash_aggregate(&self) -> Result<MessageHash, RequestError> {
+        let Outline { version, data, aggregate } = self.outline()?;
+        let inner = data.is_some().then_some("data");
+        let name = version.as_deref().map(str::to_ascii_uppercase);
+        match name.as_deref() {
+            None | Some("PHASE0" | "ALTAIR" | "BELLATRIX" | "CAPELLA" | "DENEB" | "ELECTRA" | "FULU") => {}
+            Some("GLOAS") => return self.hash(inner, &containers::AGGREGATE_AND_PROOF_GLOAS),
+            Some(_) => return Err(self.unknown_version(version, "one from PHASE0 to GLOAS")),
+        }
+        let aggregate = data.map_or(aggregate, |data| data.aggregate);
+        if aggregate.is_none_or(|aggregate| aggregate.committee_bits.is_none()) {
+            return self.hash(inner, &containers::AGGREGATE_AND_PROOF_PHASE0);
+        }
+        let hashed = self.hash(inner, &containers::AGGREGATE_AND_PROOF_ELECTRA)?;
+        let epoch = self.network.epoch_of(self.number(hashed.moment)?);
+        if self.network.has_gloas(self.fork()?.version_at(epoch), epoch) {
+            return self.hash(inner, &containers::AGGREGATE_AND_PROOF_GLOAS);
+        }
+        Ok(hashed)
+    }
+
+    fn unknown_version(&self, found: Option<Cow<'_, str>>, expected: &'static str) -> RequestError {
+        RequestError::unknown_version(self.form.field, found.as_deref(), expected)
+    }
+
+    fn fork_info(&self) -> Result<&ForkInfo, RequestError> {
+        self.fork_info.ok_or(RequestError::Incomplete { field: "fork_info" })
+    }
+
+    fn fork(&self) -> Result<&Fork, RequestError> {
+        Ok(&self.fork_info()?.fork)
+    }
+
+    fn domain(&self, moment: Option<Chunk>) -> Result<Chunk, RequestError> {
+        let any_chain = Digest([0; 32]);
+        let (version, genesis_validators_root) = match self.form.version {
+            Version::Genesis => (self.network.genesis_version(), any_chain),
+            Version::Stated(_) => {
+                let [a, b, c, d, ..] = self.found(moment)?;
+                (ForkVersion([a, b, c, d]), any_chain)
+            }
+            Version::AtSlot(_) | Version::AtEpoch(_) | Version::OfExit(_) => {
+                let ForkInfo { fork, genesis_validators_root } = self.fork_info()?;
+                let number = self.number(moment)?;
+                let version = match self.form.version {
+                    Version::AtSlot(_) => fork.version_at(self.network.epoch_of(number)),
+                    Version::OfExit(_) => {
+                        let newest = number.max(fork.epoch.0);
+                        self.network.exit_version(fork.version_at(number), newest)
+                    }
+                    _ => fork.version_at(number),
+                };
+                (version, Digest(genesis_validators_root.0))
+            }
+        };
+        Ok(domain(self.form.purpose, version, genesis_validators_root))
+    }
+
+    /// The record of a key is only for one network.
+    fn check_network(&self) -> Result<(), RequestError> {
+        let (ours, asked) =
+            (self.network.genesis_validators_root(), Digest(self.fork_info()?.genesis_validators_root.0));
+        if ours == asked { Ok(()) } else { Err(RequestError::OtherNetwork { ours, asked }) }
+    }
+}
+
+impl Version {
+    /// The path of the value that determines the version; empty if there is none.
+    fn path(&self) -> Path {
+        match self {
+            Self::AtSlot(path) | Self::AtEpoch(path) | Self::OfExit(path) | Self::Stated(path) => path,
+            Self::Genesis => &[],
+        }
+    }
+}
