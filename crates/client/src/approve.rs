@@ -5,10 +5,10 @@
 //! by their order. An answer with a different number of outcomes decides nothing.
 
 use crate::channels::status_text;
-use crate::guard::{Guard, Refusal, UnknownCause};
+use crate::guard::{Guard, UnknownCause};
 use crate::leader::CallOutcome;
-use crate::permit::{ExpectedApproval, Permit};
-use interlock_core::{Approved, Epoch, Intent, KeyId};
+use interlock_core::{Approved, Epoch, Intent, KeyId, Refusal};
+use interlock_permit::{ExpectedApproval, Permit};
 use interlock_proto::v1::approve_response;
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
 use interlock_proto::v1::item_outcome::Outcome;
@@ -207,8 +207,7 @@ impl Guard {
             Ok(approved) => whole.insert(approved).clone(),
             Err(error) => return ApproveOutcome::Unknown(UnknownCause::Malformed(error)),
         };
-        match Permit::new(&ExpectedApproval::new(self.cluster, item.key, item.epoch, &item.intent), approved)
-        {
+        match ExpectedApproval::new(self.cluster, item.key, item.epoch, &item.intent).permit(approved) {
             Ok(permit) => ApproveOutcome::Permitted(permit),
             Err(mismatch) => {
                 tracing::error!(%mismatch, "the approval does not match the request; not signed");

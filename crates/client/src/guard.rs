@@ -2,42 +2,14 @@
 
 use crate::leader::{CallLimits, CallOutcome, LeaderClient, Repeat};
 use crate::operator::KeySelector;
-use crate::permit::EchoMismatch;
 use crate::together::SharedCalls;
-use interlock_core::{ClusterId, Incarnation, Rule};
+use interlock_core::{ClusterId, Incarnation};
+use interlock_permit::EchoMismatch;
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
 use interlock_proto::{ConversionError, v1};
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-
-/// A refusal by an approval rule. It is committed, final, and equal on every node.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
-    pub rule: u32,
-    /// One line that starts with the name of the rule.
-    pub message: String,
-}
-
-impl Refusal {
-    #[must_use]
-    pub fn is(&self, rule: Rule) -> bool {
-        self.rule == rule.number()
-    }
-}
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl From<v1::Denied> for Refusal {
-    fn from(denied: v1::Denied) -> Self {
-        Self { rule: denied.rule, message: denied.message }
-    }
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UnknownCause {

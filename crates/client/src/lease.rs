@@ -3,10 +3,10 @@
 //! Invariant: as in `approve`, certainly not committed and unknown are never mixed. A renewal commits nothing, so it is
 //! either confirmed or not. Its answer describes a state after it was sent.
 
-use crate::guard::{Guard, Refusal};
+use crate::guard::Guard;
 use crate::key_health::KeyHealth;
 use crate::leader::CallOutcome;
-use interlock_core::{Epoch, Holder, KeyId};
+use interlock_core::{Epoch, Holder, KeyId, Refusal};
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
 use interlock_proto::v1::{self, acquire_response};
 use interlock_proto::{ConversionError, holder_from_wire};

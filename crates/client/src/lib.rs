@@ -1,4 +1,4 @@
-//! Client of the guard cluster: it finds the leader, and has the sessions and permits.
+//! Client of the guard cluster: it finds the leader, has the sessions, and converts approvals into permits.
 //!
 //! Signers and operators send all their requests through this crate. It separates the three outcomes without an
 //! approval (refused, certainly not committed, unknown), and no later code mixes them. Keys, rules and durable state do
@@ -21,13 +21,11 @@ mod operator_audit;
 mod operator_failover;
 mod operator_keys;
 mod operator_many;
-mod permit;
 mod report;
 mod reserve;
 mod session;
 mod together;
 mod view;
-mod window;
 
 pub use approve::{ApproveOutcome, BatchItem};
 pub use channels::{Channels, ChannelsError, GUARD_NODES_MAX};
@@ -35,8 +33,11 @@ pub use config::{
     Expiry, GuardEndpoint, LOOK_EVERY, Of, TlsError, TlsFiles, TlsMaterial, Urgency, host_and_port,
     unix_seconds,
 };
-pub use guard::{GetKeyError, Guard, Refusal, UnknownCause, get_key};
+pub use guard::{GetKeyError, Guard, UnknownCause, get_key};
 pub use guard_sessions::GuardSessions;
+pub use interlock_core::Refusal;
+pub use interlock_permit::{Closed, NoPermit, Reservation, Window};
+pub use interlock_permit::{EchoMismatch, Permit};
 pub use key_health::KeyHealth;
 pub use key_state::{KeyState, frozen_reason};
 pub use leader::{CallLimits, CallOutcome, LeaderClient, Repeat};
@@ -45,9 +46,7 @@ pub use operator::{Change, KeySelector, NodeReport, OperatorClient, OperatorErro
 pub use operator_failover::{Events, Moved};
 pub use operator_keys::Rules;
 pub use operator_many::Changes;
-pub use permit::{EchoMismatch, Permit};
 pub use report::{report, takes_reports};
 pub use reserve::{ReleaseOutcome, ReserveOutcome};
 pub use session::{DrainOrder, SessionIdentity, SessionSettings, Sessions};
 pub use view::KeyView;
-pub use window::{Closed, NoPermit, Reservation, Window};

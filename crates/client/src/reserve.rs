@@ -4,10 +4,10 @@
 //! The guard cluster may have opened it, and then returns it again for the next request.
 
 use crate::channels::status_text;
-use crate::guard::{Guard, Refusal, UnknownCause};
+use crate::guard::{Guard, UnknownCause};
 use crate::leader::CallOutcome;
-use crate::window::{AskedWindow, Closed, Reservation};
-use interlock_core::{Epoch, KeyId, Watermark};
+use interlock_core::{Epoch, KeyId, Refusal, Watermark};
+use interlock_permit::{Closed, ExpectedWindow, Reservation};
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
 use interlock_proto::v1::{self, release_response, reserve_response};
 use interlock_proto::{reserved_from_wire, watermark_to_wire};
@@ -52,7 +52,7 @@ impl Guard {
         deadline: Instant,
     ) -> ReserveOutcome {
         let (cluster, incarnation) = (self.cluster(), self.incarnation());
-        let asked = AskedWindow { cluster, key, incarnation, epoch, up_to_height };
+        let asked = ExpectedWindow { cluster, key, incarnation, epoch, up_to_height };
         let request = v1::ReserveRequest {
             cluster_id: cluster.0.to_vec(),
             key_id: key.0.to_vec(),
@@ -78,7 +78,7 @@ impl Guard {
 
     /// Gives a lease back, with the approvals inside its window. Repeating it with the same `closed` is harmless.
     pub async fn give_back(&self, key: KeyId, closed: &Closed, deadline: Instant) -> ReleaseOutcome {
-        self.send_release(key, closed.epoch, closed.give_back.as_ref(), deadline).await
+        self.send_release(key, closed.epoch(), interlock_permit::give_back(closed), deadline).await
     }
 
     /// Gives a lease back. Only for holders that never reserve: with an open window, the floor would rise to its end.
@@ -119,7 +119,7 @@ impl Guard {
     }
 }
 
-fn verdict(asked: &AskedWindow, answer: v1::ReserveResponse, after_unknown: bool) -> ReserveOutcome {
+fn verdict(asked: &ExpectedWindow, answer: v1::ReserveResponse, after_unknown: bool) -> ReserveOutcome {
     let reserved = match answer.outcome {
         Some(reserve_response::Outcome::Reserved(reserved)) => reserved,
         Some(reserve_response::Outcome::Denied(denied)) => {
@@ -131,7 +131,7 @@ fn verdict(asked: &AskedWindow, answer: v1::ReserveResponse, after_unknown: bool
         Ok(reserved) => reserved,
         Err(error) => return ReserveOutcome::Unknown(error.into()),
     };
-    match Reservation::new(asked, reserved) {
+    match asked.reservation(reserved) {
         Ok(reservation) => ReserveOutcome::Reserved(reservation),
         Err(mismatch) => {
             tracing::error!(%mismatch, "the reserved window does not match the request; not used");

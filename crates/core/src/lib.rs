@@ -30,6 +30,7 @@ pub mod key;
 mod lease;
 mod names;
 mod operator;
+mod refusal;
 pub mod rule;
 mod shared;
 mod signing;
@@ -48,6 +49,7 @@ pub use ids::{ClusterId, Digest, Epoch, Holder, Incarnation, KeyId, LogPosition}
 pub use intent::{Claim, Intent, Position, Watermark};
 pub use invariant::Invariant;
 pub use key::{ChainIdentity, KeyRecord, KeyState, Policy, Protocol, PublicKey, StateName};
+pub use refusal::Refusal;
 pub use rule::Rule;
 pub use state::State;
 pub use text::{ChainId, KeyName, NodeName, Reason, SignerId};

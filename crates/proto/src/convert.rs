@@ -9,7 +9,7 @@ use interlock_core::ethereum::{AttestationMark, BlockMark, EthereumRecord};
 use interlock_core::text::TextError;
 use interlock_core::{
     Approval, Approved, ClusterId, Denial, Digest, Epoch, Holder, Incarnation, KeyId, KeyRecord, KeyState,
-    LogPosition, Position, SignerId,
+    LogPosition, Position, Refusal, SignerId,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -149,6 +149,12 @@ pub fn approved_to_wire(approved: &Approved) -> v1::Approved {
 pub fn denied_to_wire(denial: &Denial) -> v1::Denied {
     let rule = denial.rule();
     v1::Denied { rule: rule.number(), rule_name: rule.name().to_owned(), message: denial.to_string() }
+}
+
+impl From<v1::Denied> for Refusal {
+    fn from(denied: v1::Denied) -> Self {
+        Self { rule: denied.rule, message: denied.message }
+    }
 }
 
 #[must_use]

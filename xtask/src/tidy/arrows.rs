@@ -29,6 +29,7 @@ const fn arrow(
 const CORE: &str = "interlock-core";
 const DOCUMENT: &str = "interlock-document";
 const MESSAGES: &str = "interlock-messages";
+const PERMIT: &str = "interlock-permit";
 const HISTORY: &str = "interlock-history";
 const PRIVVAL: &str = "interlock-privval";
 const DISK: &str = "interlock-disk";
@@ -56,13 +57,15 @@ const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 const STAND_IN: &str = "base2histogram";
 
-const ARROWS: [Arrow; 32] = [
+const ARROWS: [Arrow; 33] = [
     // Replaces an external crate, only for openraft.
     arrow(STAND_IN, &[], &[]),
     arrow(CORE, &[], &[]),
     arrow(DOCUMENT, &[], &[]),
     arrow(MESSAGES, &[CORE, PRIVVAL], &[TESTKIT]),
     arrow(HISTORY, &[CORE, DOCUMENT, MESSAGES, PRIVVAL], &[TESTKIT]),
+    // A crate that depends on this one can create permits.
+    arrow(PERMIT, &[CORE], &[]),
     arrow(PRIVVAL, &[HOST], &[TESTKIT]),
     arrow(DISK, &[], &[TESTKIT]),
     arrow(HOST, &[], &[TESTKIT]),
@@ -74,7 +77,7 @@ const ARROWS: [Arrow; 32] = [
     arrow(TELEMETRY, &[HTTP], &[TESTKIT]),
     arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
     arrow(NODE, &[CORE, DISK, HEALTH, HOST, PROTO, STORE, TELEMETRY, TLS], &[AGENT, CLIENT, TESTKIT]),
-    arrow(CLIENT, &[CORE, HEALTH, PROTO, TLS], &[NODE, DISK, STORE, TESTKIT]),
+    arrow(CLIENT, &[CORE, HEALTH, PERMIT, PROTO, TLS], &[NODE, DISK, STORE, TESTKIT]),
     arrow(
         SIGNER,
         &[

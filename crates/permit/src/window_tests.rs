@@ -11,8 +11,8 @@ fn me() -> Holder {
     Holder { signer: SignerId::parse("alpha").unwrap(), incarnation: Incarnation([3; 16]) }
 }
 
-fn asked() -> AskedWindow {
-    AskedWindow {
+fn asked() -> ExpectedWindow {
+    ExpectedWindow {
         cluster: CLUSTER,
         key: KEY,
         incarnation: me().incarnation,

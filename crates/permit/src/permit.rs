@@ -2,7 +2,7 @@
 //!
 //! Only this file can create a permit. A permit cannot be copied, and signing consumes it. It is created only from an
 //! approval that matches the request in every field (S2). This approval comes from the guard cluster, or from a window
-//! that a committed reservation opened in this process ([`crate::window`]).
+//! that a committed reservation opened in this process ([`crate::Window`]).
 
 use interlock_core::cometbft::Timestamp;
 use interlock_core::{
@@ -11,21 +11,30 @@ use interlock_core::{
 
 /// The request, with the values that the approval must repeat.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct ExpectedApproval {
-    pub(crate) cluster: ClusterId,
-    pub(crate) key: KeyId,
-    pub(crate) epoch: Epoch,
-    pub(crate) position: Position,
-    pub(crate) payload: Digest,
+pub struct ExpectedApproval {
+    cluster: ClusterId,
+    key: KeyId,
+    epoch: Epoch,
+    position: Position,
+    payload: Digest,
     /// Whether the protocol compares payloads without a timestamp. Then the approval must contain the timestamp to sign
     /// with.
-    pub(crate) has_timestamp: bool,
+    has_timestamp: bool,
 }
 
 impl ExpectedApproval {
-    pub(crate) fn new(cluster: ClusterId, key: KeyId, epoch: Epoch, intent: &Intent) -> Self {
+    #[must_use]
+    pub fn new(cluster: ClusterId, key: KeyId, epoch: Epoch, intent: &Intent) -> Self {
         let has_timestamp = intent.timestamp().is_some();
         Self { cluster, key, epoch, position: intent.position(), payload: intent.payload(), has_timestamp }
+    }
+
+    /// Converts the answer of the guard cluster into a permit.
+    ///
+    /// # Errors
+    /// If the answer differs from the request in any field.
+    pub fn permit(&self, approved: Approved) -> Result<Permit, EchoMismatch> {
+        Permit::new(self, approved)
     }
 }
 
@@ -70,7 +79,7 @@ pub struct Permit {
 }
 
 impl Permit {
-    pub(crate) fn new(asked: &ExpectedApproval, approved: Approved) -> Result<Self, EchoMismatch> {
+    fn new(asked: &ExpectedApproval, approved: Approved) -> Result<Self, EchoMismatch> {
         if approved.cluster != asked.cluster {
             return Err(EchoMismatch::Cluster { asked: asked.cluster, answered: approved.cluster });
         }

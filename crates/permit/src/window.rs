@@ -4,21 +4,30 @@
 //! the rules allow the payload (S2). A closed window never gives a permit. A lease is given back only with the proof
 //! that its window was closed before. This module does not decide when to reserve, and stores nothing on disk.
 
-use crate::guard::Refusal;
 use crate::permit::{EchoMismatch, ExpectedApproval, Permit};
 use interlock_core::window::WindowRefused;
 use interlock_core::{
-    ClusterId, Denial, Epoch, Holder, Incarnation, Intent, KeyId, Reserved, Watermark, Windows,
+    ClusterId, Epoch, Holder, Incarnation, Intent, KeyId, Refusal, Reserved, Watermark, Windows,
 };
 
 /// The request, with the values that the reservation must repeat.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct AskedWindow {
-    pub(crate) cluster: ClusterId,
-    pub(crate) key: KeyId,
-    pub(crate) incarnation: Incarnation,
-    pub(crate) epoch: Epoch,
-    pub(crate) up_to_height: u64,
+pub struct ExpectedWindow {
+    pub cluster: ClusterId,
+    pub key: KeyId,
+    pub incarnation: Incarnation,
+    pub epoch: Epoch,
+    pub up_to_height: u64,
+}
+
+impl ExpectedWindow {
+    /// Converts the answer of the guard cluster into a reservation.
+    ///
+    /// # Errors
+    /// If the answer does not match the request.
+    pub fn reservation(&self, reserved: Reserved) -> Result<Reservation, EchoMismatch> {
+        Reservation::new(self, reserved)
+    }
 }
 
 /// A window that the guard cluster reserved for this process. Created only from a committed answer that matches the
@@ -30,7 +39,7 @@ pub struct Reservation {
 }
 
 impl Reservation {
-    pub(crate) fn new(asked: &AskedWindow, reserved: Reserved) -> Result<Self, EchoMismatch> {
+    fn new(asked: &ExpectedWindow, reserved: Reserved) -> Result<Self, EchoMismatch> {
         if reserved.cluster != asked.cluster {
             return Err(EchoMismatch::Cluster { asked: asked.cluster, answered: reserved.cluster });
         }
@@ -73,11 +82,11 @@ pub enum NoPermit {
 }
 
 /// Proof that a window is permanently closed, or that none can be opened under the lease any more. It contains what to
-/// give back to the guard cluster. [`crate::Guard::give_back`] requires it.
+/// give back to the guard cluster. The client requires it to return a lease.
 #[derive(Debug)]
 pub struct Closed {
-    pub(crate) epoch: Epoch,
-    pub(crate) give_back: Option<Watermark>,
+    epoch: Epoch,
+    give_back: Option<Watermark>,
 }
 
 impl Closed {
@@ -91,6 +100,12 @@ impl Closed {
     pub fn had_window(&self) -> bool {
         self.give_back.is_some()
     }
+}
+
+/// What was approved in the closed window. `None`: no window was open.
+#[must_use]
+pub fn give_back(closed: &Closed) -> Option<&Watermark> {
+    closed.give_back.as_ref()
 }
 
 /// The windows of one key in this process, while it runs. They are not on disk, because a restarted process is a new
@@ -149,8 +164,8 @@ impl Window {
         let epoch = self.windows.epoch()?;
         let asked = ExpectedApproval::new(self.cluster, self.key, epoch, intent);
         Some(match self.windows.approve(intent)? {
-            Ok(approved) => Permit::new(&asked, approved).map_err(NoPermit::from),
-            Err(denial) => Err(NoPermit::Denied(refusal(&denial))),
+            Ok(approved) => asked.permit(approved).map_err(NoPermit::from),
+            Err(denial) => Err(NoPermit::Denied(Refusal::from(&denial))),
         })
     }
 
@@ -158,10 +173,6 @@ impl Window {
     pub fn close(&mut self, epoch: Epoch) -> Closed {
         Closed { epoch, give_back: self.windows.close(epoch) }
     }
-}
-
-fn refusal(denial: &Denial) -> Refusal {
-    Refusal { rule: denial.rule().number(), message: denial.to_string() }
 }
 
 #[cfg(test)]
