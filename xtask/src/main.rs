@@ -11,6 +11,7 @@ mod ethereum;
 mod fuzz;
 mod go;
 mod helm;
+mod misuse;
 mod mutation;
 mod no_std;
 mod packages;
@@ -84,6 +85,8 @@ enum Task {
     /// Real processes with random faults: all presets in turn, with increasing seeds, and the simulation. Keeps the
     /// reports of failures. Needs root or user namespaces, and /dev/net/tun
     Soak(soak::Options),
+    /// Check that signing without a permit and a synced watermark does not compile
+    Misuse,
     /// Core builds and links without std
     NoStd {
         /// Build for a processor without an operating system, not for this one. Installs that target with rustup
@@ -137,6 +140,7 @@ fn main() -> ExitCode {
         Task::Ethereum(options) => ethereum::run(&options),
         Task::Solana(options) => solana::run(&options).and_then(whole),
         Task::Soak(options) => soak::run(&options),
+        Task::Misuse => misuse::run(),
         Task::NoStd { bare } => no_std::run(bare),
         Task::PowerCut(options) => power_cut::run(&options),
         Task::Upgrade(options) => upgrade::run(&options),

@@ -1,16 +1,13 @@
 //! The signer. It checks each request of a validator node against its local watermark, gets the approval of the
 //! guard cluster, and signs.
 //!
-//! No other crate holds validator keys. A message that can cause slashing is signed only with a
-//! [`interlock_client::Permit`], and only if the local watermark on this signer's disk allows it. Approval rules belong
-//! in `core`, message formats of chains in `chains`, and connections to the guard cluster in `client`.
+//! This crate cannot sign. It brings a parsed message, a permit and a synced mark to [`interlock_gate`]. Approval rules
+//! belong in `core`, message formats of chains in `messages`, and connections to the guard cluster in `client`.
 
 // Each request passes through these modules.
 mod adapter;
 mod http_server;
-mod key;
 mod sign;
-mod watermark;
 // Settings, start, stop and health of the process, and the signer of Ethereum keys.
 mod config;
 mod ethereum;
@@ -20,10 +17,6 @@ mod run;
 mod doctor;
 mod enroll;
 mod validator;
-
-// Unit tests use `tests/signers/rig`, which imports this crate by its public name.
-#[cfg(test)]
-extern crate self as interlock_signer;
 
 pub use interlock_privval::Address;
 
@@ -43,9 +36,11 @@ pub use ethereum::{
 };
 pub use health::WatermarkLost;
 pub use http_server::HttpsError;
-pub use key::{
+pub use interlock_gate::StoreError;
+pub use interlock_gate::watermark::{FoundWatermark, WatermarkError, read_watermark, read_watermarks};
+pub use interlock_keystores::{
     DealingError, EncryptedKey, Hidden, KeyError, KeyFileError, KeystoreFolder, NewKeyFiles, NewShare,
-    SharesError, StoreError, TrialError, Wanted, check_share_files, encrypt_key_file, join_share_files,
+    SharesError, TrialError, Wanted, check_share_files, encrypt_key_file, join_share_files,
     open_encrypted_key_file, split_key_file,
 };
 pub use run::{
@@ -55,4 +50,3 @@ pub use sign::SignatureLogError;
 pub use validator::{
     PublicKeyError, Validator, ValidatorError, claim_of, comet_address, is_by, parse_public_key,
 };
-pub use watermark::{FoundWatermark, WatermarkError, read_watermark, read_watermarks};

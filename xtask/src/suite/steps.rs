@@ -51,6 +51,7 @@ pub(super) fn all(day: u64) -> Vec<Step> {
         ci("lints", Work::Cargo("clippy --workspace --all-targets -- -D warnings")),
         ci("documentation", Work::Cargo("doc --workspace --no-deps --document-private-items")),
         ci("no-std", task("no-std")),
+        ci("misuse", task("misuse")),
         ci("slow-tests", tests(Tier::Ci)),
         // Without Go, this step fails: CI must not pass without a real chain.
         ci("chain", task("real-chain")),

@@ -30,6 +30,8 @@ const CORE: &str = "interlock-core";
 const DOCUMENT: &str = "interlock-document";
 const MESSAGES: &str = "interlock-messages";
 const PERMIT: &str = "interlock-permit";
+const GATE: &str = "interlock-gate";
+const KEYSTORES: &str = "interlock-keystores";
 const HISTORY: &str = "interlock-history";
 const PRIVVAL: &str = "interlock-privval";
 const DISK: &str = "interlock-disk";
@@ -57,7 +59,7 @@ const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 const STAND_IN: &str = "base2histogram";
 
-const ARROWS: [Arrow; 33] = [
+const ARROWS: [Arrow; 35] = [
     // Replaces an external crate, only for openraft.
     arrow(STAND_IN, &[], &[]),
     arrow(CORE, &[], &[]),
@@ -78,13 +80,20 @@ const ARROWS: [Arrow; 33] = [
     arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
     arrow(NODE, &[CORE, DISK, HEALTH, HOST, PROTO, STORE, TELEMETRY, TLS], &[AGENT, CLIENT, TESTKIT]),
     arrow(CLIENT, &[CORE, HEALTH, PERMIT, PROTO, TLS], &[NODE, DISK, STORE, TESTKIT]),
+    arrow(GATE, &[CORE, DISK, MESSAGES, PERMIT, SHARES], &[HOST, PRIVVAL]),
+    arrow(
+        KEYSTORES,
+        &[CORE, DISK, DOCUMENT, GATE, MESSAGES, SHARES, HOST, HTTP, CLIENT, HEALTH, PROTO, TELEMETRY, TLS],
+        &[PRIVVAL, TESTKIT],
+    ),
+    // Not PERMIT and not SHARES: this crate must not create permits or sign.
     arrow(
         SIGNER,
         &[
-            CORE, DOCUMENT, MESSAGES, HISTORY, PRIVVAL, DISK, HEALTH, HOST, HTTP, CLIENT, PROTO, TELEMETRY,
-            SHARES, TLS,
+            CORE, DOCUMENT, MESSAGES, HISTORY, GATE, KEYSTORES, PRIVVAL, DISK, HEALTH, HOST, HTTP, CLIENT,
+            PROTO, TELEMETRY, TLS,
         ],
-        &[NODE, STORE, TOYCHAIN, TESTKIT, CHECKER],
+        &[NODE, STORE, SHARES, TOYCHAIN, TESTKIT, CHECKER],
     ),
     arrow(AGENT, &[CORE, CLIENT, PROTO], &[TESTKIT]),
     arrow(TOYCHAIN, &[PRIVVAL], &[TESTKIT]),
@@ -126,11 +135,11 @@ const HOMES: [(&str, &[&str]); 10] = [
     ("tonic-prost", &[PROTO, COMPARE]),
     ("tonic-prost-build", &[PROTO]),
     ("protox", &[PROTO]),
-    ("tonic", &[PROTO, NODE, CLIENT, COMPARE, SIGNER]),
+    ("tonic", &[PROTO, NODE, CLIENT, COMPARE, KEYSTORES]),
     // A program that links the second crate replaces the clock and the random numbers of its whole process.
     ("turmoil", &[HOST, TURMOIL]),
     ("mad-turmoil", &[TURMOIL]),
-    ("ed25519-dalek", &[SIGNER, PRIVVAL, TOYCHAIN, TESTKIT, CHECKER, FUZZ, SHARES]),
+    ("ed25519-dalek", &[GATE, KEYSTORES, SIGNER, PRIVVAL, TOYCHAIN, TESTKIT, CHECKER, FUZZ, SHARES]),
 ];
 
 /// The feature of [`HOST`] for simulated hosts.

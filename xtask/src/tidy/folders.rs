@@ -31,8 +31,7 @@ const ORDERS: [Order; 2] = [
     Order {
         source: "crates/signer/src/",
         layers: &[
-            &["health", "watermark"],
-            &["key"],
+            &["health"],
             &["config", "validator"],
             &["http_server", "sign"],
             &["adapter"],
@@ -108,7 +107,7 @@ impl Order {
 }
 
 /// Whether a file, with its path relative to `src`, is neither the root of its crate nor a test.
-fn is_product(path: &str) -> bool {
+pub(super) fn is_product(path: &str) -> bool {
     let is_test = |part: &str| part == "testing" || part.starts_with("test") || part.ends_with("_tests");
     path != "lib.rs" && !path.split(['/', '.']).any(is_test)
 }

@@ -7,6 +7,7 @@ mod arrows;
 mod comments;
 mod folders;
 mod functions;
+mod gate;
 mod links;
 mod logs;
 mod manifests;
@@ -78,6 +79,7 @@ fn problems(root: &Path) -> Outcome<Vec<Problem>> {
         }
     }
     problems.extend(arrows::check_core_is_no_std(&files));
+    problems.extend(gate::check(&files));
     problems.extend(folders::check(&files));
     problems.extend(rules::check(&files));
     problems.extend(logs::check(&files));

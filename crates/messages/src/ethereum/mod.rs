@@ -15,7 +15,7 @@
 //!     // Ask the guard cluster for message.intent(), then sign message.signing_root().
 //!     Ok(SignRequest::Slashable(message)) => println!("{}", message.intent()),
 //!     // Sign message.signing_root().
-//!     Ok(SignRequest::Harmless(message)) => println!("{}", message.type_name()),
+//!     Ok(SignRequest::Unslashable(message)) => println!("{}", message.type_name()),
 //!     // Answer error.status(), and say why.
 //!     Err(error) => println!("{} {error}", error.status()),
 //! }
@@ -37,7 +37,7 @@ mod ssz;
 
 pub use network::{AHEAD_MAX_S, ForkDate, Network, NetworkError};
 pub use request::{
-    HarmlessMessage, PUBLIC_KEY_BYTES, REQUEST_MAX_BYTES, SignRequest, SlashableMessage, exact_message,
+    PUBLIC_KEY_BYTES, REQUEST_MAX_BYTES, SignRequest, SlashableMessage, UnslashableMessage, exact_message,
     parse_identifier,
 };
 pub use request_error::RequestError;

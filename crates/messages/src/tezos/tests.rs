@@ -55,6 +55,14 @@ fn an_intent_has_the_position_of_its_message_and_the_digest_of_all_its_bytes() {
 }
 
 #[test]
+fn a_round_has_the_order_of_its_messages() {
+    let at = |bytes: &[u8]| crate::BftMessage::Tezos(MessageToSign::parse(bytes, CHAIN).unwrap()).position();
+    let [block, preattestation, _, attestation, ..] = messages().map(|(_, bytes)| at(&bytes));
+    assert!(block < preattestation && preattestation < attestation);
+    assert_eq!((block.height, block.round), (LEVEL.into(), ROUND));
+}
+
+#[test]
 fn a_message_of_another_type_or_chain_is_refused() {
     for (_, bytes) in messages() {
         for found in (0..=u8::MAX).filter(|found| *found != bytes[0]) {

@@ -87,7 +87,7 @@ fn check(vector: &Vector, recorded: Option<&RecordedNetwork>) {
     assert_eq!(&parsed.signing_root().to_string(), root, "{name}");
     let intent = match parsed {
         SignRequest::Slashable(message) => Some(message.intent()),
-        SignRequest::Harmless(_) => None,
+        SignRequest::Unslashable(_) => None,
     };
     assert_eq!(intent, expected_intent(&vector.request, parsed.signing_root().digest()), "{name}");
 

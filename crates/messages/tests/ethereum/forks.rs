@@ -286,7 +286,7 @@ fn an_intent_has_the_whole_numbers_of_its_message() {
     let fork = fork_info(&network, [1, 2], 5);
     let intent = |request: Value| match parse(&request, &network).unwrap() {
         SignRequest::Slashable(message) => (message.intent(), message.signing_root().digest()),
-        SignRequest::Harmless(message) => panic!("{message:?}"),
+        SignRequest::Unslashable(message) => panic!("{message:?}"),
     };
     let [slot, source_epoch, target_epoch] = [0x0102_0304_0506_0708, 0x1112_1314_1516_1718, u64::MAX - 1];
     let (found, signing_root) = intent(block(slot, &fork));

@@ -29,7 +29,7 @@ fn quotes_and_the_case_of_the_type_change_nothing() {
         let parsed = parse(&request, &network).unwrap();
         assert_eq!(parsed.signing_root().to_string(), expected, "{name}");
         match parsed {
-            SignRequest::Harmless(message) => assert_eq!(message.type_name(), type_name),
+            SignRequest::Unslashable(message) => assert_eq!(message.type_name(), type_name),
             SignRequest::Slashable(_) => assert!(["ATTESTATION", "BLOCK", "BLOCK_V2"].contains(&&*type_name)),
         }
     }

@@ -163,7 +163,7 @@ fn whole_payloads_are_read_and_longer_bodies_are_not() {
     *transactions = json!(vec![format!("0x{}", "ab".repeat(1024)); 1024]);
     let text = request.to_string();
     assert!(text.len() > 2 * 1024 * 1024);
-    assert!(matches!(parse(&text), Ok(SignRequest::Harmless(_))));
+    assert!(matches!(parse(&text), Ok(SignRequest::Unslashable(_))));
     let error = parse(&" ".repeat(REQUEST_MAX_BYTES + 1)).unwrap_err();
     assert_eq!(error.status(), 413, "{error}");
 }

@@ -2,7 +2,7 @@
 
 use crate::config::ConfigError;
 use crate::config::ethereum::wrong;
-use crate::key::{
+use interlock_keystores::{
     AwsLogin, AwsSecrets, AzureLogin, AzureSecrets, CloudSecrets, CloudStore, GoogleLogin, GoogleSecrets,
     Hidden, KeyFolder,
 };

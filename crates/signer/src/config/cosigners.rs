@@ -1,11 +1,10 @@
 //! `[[cosigner]]`: the other signers of split keys.
 
 use super::{ConfigError, KeyConfig, SignerConfig, parsed};
-use crate::key::KeyPlace;
 use interlock_client::host_and_port;
 use interlock_core::SignerId;
+use interlock_keystores::{KeyPlace, check_threshold};
 use interlock_proto::{Identity, Role};
-use interlock_shares::check_threshold;
 use serde::Deserialize;
 use std::collections::BTreeSet;
 

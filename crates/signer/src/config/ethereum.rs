@@ -2,8 +2,8 @@
 
 use crate::config::clouds::{AwsSecretsConfig, AzureSecretsConfig, GoogleSecretsConfig};
 use crate::config::{ConfigError, SignerConfig};
-use crate::key::{KeyFolder, Passwords};
 use interlock_core::Digest;
+use interlock_keystores::{KeyFolder, Passwords};
 use interlock_messages::ethereum::Network;
 use serde::Deserialize;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -2,11 +2,11 @@
 
 use super::limits_tests::{key, parse};
 use super::*;
-use crate::key::{
+use interlock_core::Digest;
+use interlock_keystores::{
     AwsLogin, AwsSecrets, AzureLogin, AzureSecrets, CloudSecrets, CloudStore, GoogleLogin, GoogleSecrets,
     KeyFolder, Passwords,
 };
-use interlock_core::Digest;
 use interlock_messages::ethereum::{ForkDate, Network};
 use std::time::Duration;
 

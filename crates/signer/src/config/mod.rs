@@ -20,9 +20,9 @@ pub(crate) use rpc_address::target_of;
 pub use tezos::TezosConfig;
 pub use timing::Timing;
 
-use crate::key::{KeyFile, KeyPlace, OctezKey};
 use interlock_client::{GuardEndpoint, TlsFiles};
 use interlock_core::{ChainId, ChainIdentity, KeyName, NodeName};
+use interlock_keystores::{KeyFile, KeyPlace, OctezKey};
 use interlock_privval::Address;
 use serde::{Deserialize, Deserializer};
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,7 +78,7 @@ pub struct KeyConfig {
     pub chain_id: ChainId,
     pub protocol: KeyProtocol,
     /// Where its private key is.
-    pub(crate) place: KeyPlace,
+    pub place: KeyPlace,
     /// How to answer its validator nodes if a request was not decided in time.
     pub undecided: Undecided,
     /// Validator nodes to sign for. A signer without any can still help others with its share of a split key.
@@ -237,7 +237,7 @@ impl SignerConfig {
         self.state_dir = directory.join(&self.state_dir);
         self.tls = self.tls.relative_to(directory);
         for key in &mut self.keys {
-            key.place.fields_mut().resolve_paths(directory);
+            key.place.resolve_paths(directory);
         }
         if let Some(ethereum) = &mut self.ethereum {
             ethereum.resolve_paths(directory);
@@ -383,7 +383,8 @@ mod tests {
     #[test]
     fn a_key_is_in_one_place() {
         let key_file = "key_file = \"priv_validator_key.json\"";
-        let store = "[key.store]\nkind = \"example\"\nslot = 1\nmood_file = \"mood\"";
+        let store =
+            "[key.store]\nkind = 'pkcs11'\nmodule = 'm'\nkey_label = 'k'\nslot = 1\npin_file = \"mood\"";
         let (before, after) = GOOD.split_once("[[key.node]]").unwrap();
         let with = |from: &str, store: &str| {
             parse(&format!("{}{store}\n[[key.node]]{after}", before.replace(from, "")))
@@ -394,7 +395,7 @@ mod tests {
             (key_file, "", "give `key_file`, or [key.store]"),
             ("", store, "key val has both"),
             (key_file, &store.replace("slot", "slto"), "`slto`"),
-            (key_file, &store.replace("example", "pkcs99"), "`pkcs99`"),
+            (key_file, &store.replace("pkcs11", "pkcs99"), "`pkcs99`"),
         ] {
             let error = with(from, store).unwrap_err();
             assert!(error.contains(expected), "{error}");

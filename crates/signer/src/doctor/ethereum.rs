@@ -8,11 +8,11 @@ use crate::doctor::guard::GUARD;
 use crate::doctor::own_files::WATERMARK;
 use crate::doctor::{Finding, Severity, fork};
 use crate::ethereum::guarded::{Guarded, NotGuarded, read};
-use crate::watermark::JournalError;
-use crate::watermark::validators::{Marks, MarksError, Owner, journal_path, read_file};
 use interlock_client::{Channels, GetKeyError, KeyState, LeaderClient, TlsMaterial};
 use interlock_core::{Digest, KeyId, SignerId};
 use interlock_disk::RealDisk;
+use interlock_gate::watermark::JournalError;
+use interlock_gate::watermark::validators::{Marks, MarksError, Owner, journal_path, read_file};
 use interlock_messages::ethereum::Network;
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -183,10 +183,10 @@ fn compare(
 mod tests {
     use super::*;
     use crate::config::EthereumConfig;
-    use crate::watermark::validators::Journal;
     use interlock_client::fake_guard::Pki;
     use interlock_core::ClusterId;
     use interlock_core::ethereum::{BlockMark, EthereumRecord};
+    use interlock_gate::watermark::validators::Journal;
     use interlock_messages::ethereum::ForkDate;
     use interlock_proto::Role;
 

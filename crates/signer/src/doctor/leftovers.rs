@@ -3,9 +3,9 @@
 
 use crate::config::SignerConfig;
 use crate::doctor::{Finding, OwnKey};
-use crate::key::{KeyPlace, Secret, secret_in};
-use crate::watermark::{read_record, share_path_of};
 use interlock_disk::RealDisk;
+use interlock_gate::watermark::{read_record, share_path_of};
+use interlock_keystores::{KeyPlace, Secret, secret_in};
 use std::collections::{BTreeSet, VecDeque};
 use std::path::{Path, PathBuf};
 

@@ -15,9 +15,9 @@ mod state_files;
 pub use ethereum::fork_warning;
 
 use crate::config::{ConfigError, SignerConfig};
-use crate::key::SchemeKey;
 use interlock_core::cometbft::Position;
 use interlock_core::{ClusterId, KeyId};
+use interlock_gate::SchemeKey;
 use interlock_history::cometbft::StateForm;
 use std::path::PathBuf;
 

@@ -3,11 +3,11 @@
 
 use crate::config::SignerConfig;
 use crate::doctor::{Finding, OwnKey, state_files};
-use crate::key::{KeyFileError, public_half};
 use crate::run::noise_key;
 use crate::validator::NodeHome;
 use interlock_disk::RealDisk;
 use interlock_history::cometbft::StateForm;
+use interlock_keystores::{KeyFileError, public_half};
 use interlock_privval::{Address, NoiseId};
 use std::io::ErrorKind;
 use std::path::Path;

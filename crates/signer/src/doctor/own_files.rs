@@ -2,12 +2,12 @@
 
 use crate::config::{KeyConfig, SignerConfig};
 use crate::doctor::{Finding, OwnKey, OwnWatermark};
-use crate::key::{Key, KeyError, Token};
 use crate::run::noise_key;
-use crate::run::{StartError, WARN_BEFORE, expiry_text, open_key};
-use crate::watermark::{WatermarkError, find_renamed, path_of, read_record};
+use crate::run::{StartError, open_key};
 use interlock_core::KeyId;
 use interlock_disk::RealDisk;
+use interlock_gate::watermark::{WatermarkError, find_renamed, path_of, read_record};
+use interlock_keystores::{KeyError, Token, WARN_BEFORE, expiry_text};
 use interlock_privval::{Address, NoiseId};
 use std::collections::BTreeMap;
 use std::os::unix::fs::PermissionsExt as _;
@@ -69,7 +69,7 @@ pub(super) fn look_at_key(config: &SignerConfig, key: &KeyConfig, findings: &mut
             None
         }
     };
-    let watermark = watermark(&config.state_dir, key, ours.as_ref().map(Key::id), findings);
+    let watermark = watermark(&config.state_dir, key, ours.as_ref().map(|key| key.id()), findings);
     if let (Some(ours), Some(watermark)) = (&ours, &watermark)
         && ours.id() != watermark.key
     {
@@ -93,12 +93,12 @@ pub(super) fn look_at_key(config: &SignerConfig, key: &KeyConfig, findings: &mut
 /// Warns if the credentials of a key store expire soon, because the key then stops signing.
 fn look_at_credentials(key: &KeyConfig, findings: &mut Vec<Finding>) {
     let fix = "replace the credentials as docs/operating/key-stores.md shows";
-    if let Some(warning) = key.place.fields().warning() {
+    if let Some(warning) = key.place.warning() {
         findings.push(Finding::warning(KEY_STORE, &key.name, warning, fix));
     }
     // The request blocks its thread, which a task must not do.
     let place = &key.place;
-    let token = std::thread::scope(|scope| scope.spawn(|| place.fields().token(false)).join()).ok().flatten();
+    let token = std::thread::scope(|scope| scope.spawn(|| place.token(false)).join()).ok().flatten();
     match token {
         Some(Ok(Token { ends_in: Some(left), .. })) if left < WARN_BEFORE => {
             findings.push(Finding::warning(KEY_STORE, &key.name, expiry_text(left), fix));

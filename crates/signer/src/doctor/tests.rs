@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::run::open_key;
-use crate::watermark::{Mark, NewWatermark, Watermark};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::SigningKey;
@@ -11,6 +10,7 @@ use interlock_client::fake_guard::Pki;
 use interlock_core::cometbft::Step;
 use interlock_core::{Digest, SignerId};
 use interlock_disk::RealDisk;
+use interlock_gate::watermark::{Mark, NewWatermark, Watermark};
 use interlock_proto::Role;
 use sha2::Digest as _;
 use std::fs;
@@ -360,13 +360,13 @@ async fn a_state_file_of_another_chain_is_not_compared() {
 #[tokio::test]
 async fn a_whole_key_and_another_share_beside_a_share_are_found_by_their_content() {
     let machine = Machine::new();
-    let shares = crate::key::split_key_file(&machine.path("key.json"), 2, 3).unwrap().texts;
+    let shares = interlock_keystores::split_key_file(&machine.path("key.json"), 2, 3).unwrap().texts;
     machine.write("share.json", &shares[0], 0o600);
     machine.write("state/notes.txt", &shares[1], 0o600);
     machine.write("other-key.json", &key_json(6), 0o600);
     let mut config = machine.config();
     let store = format!("file = {:?}\nthreshold = 2", machine.path("share.json"));
-    config.keys[0].place = crate::key::KeyPlace::Share(toml::from_str(&store).unwrap());
+    config.keys[0].place = interlock_keystores::KeyPlace::Share(toml::from_str(&store).unwrap());
     let left = async || {
         let surroundings = Surroundings { node_homes: Vec::new(), state_files: Vec::new(), ask_guard: false };
         let found = examine(&config, &surroundings).await.into_iter();

@@ -13,16 +13,19 @@ pub use report::ReportError;
 pub(crate) use report::report;
 
 use crate::config::{KeyConfig, KeyProtocol, SignerConfig};
-use crate::key::{Key, SchemeKey};
 use crate::run::noise_key;
 use crate::run::{Sections, StartError, lock_state_dir, open, open_certificate, open_shares};
-use crate::watermark::{Mark, NewWatermark, Watermark, WatermarkError, path_of, share_path_of, take_over};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_client::{CallLimits, Channels, GetKeyError, KeySelector, LeaderClient, Repeat, get_key};
 use interlock_core::cometbft::Position;
 use interlock_core::{ChainId, ClusterId, Digest, KeyName, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, RealDisk};
+use interlock_gate::SchemeKey;
+use interlock_gate::watermark::{
+    Mark, NewWatermark, Watermark, WatermarkError, path_of, share_path_of, take_over,
+};
+use interlock_keystores::StoredKey;
 use interlock_proto::{ConversionError, position_from_wire, v1};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -192,7 +195,7 @@ pub(crate) fn make_state_dir(disk: &dyn Disk, state_dir: &Path) -> Result<(), Di
 /// A configured key, with its local watermark.
 struct LocalKey<'a> {
     section: &'a KeyConfig,
-    ours: Key,
+    ours: StoredKey,
     /// `None`: it was never enrolled here.
     watermark: Option<Watermark>,
     /// The old path of the watermark, if the section was renamed.
@@ -210,7 +213,7 @@ fn open_all<'a>(disk: &dyn Disk, config: &'a SignerConfig) -> Result<Vec<LocalKe
         sections.add(&section.name, ours.id())?;
         all.push((section, ours, opened));
     }
-    let local = |(section, ours, opened): (&'a KeyConfig, Key, _)| {
+    let local = |(section, ours, opened): (&'a KeyConfig, StoredKey, _)| {
         let (watermark, taken_over) = match opened {
             Err(StartError::Watermark(WatermarkError::Missing { .. })) => {
                 let taken_over = take_over(disk, &config.state_dir, &section.name, ours.id())?;
@@ -237,7 +240,7 @@ fn missing(config: &SignerConfig, key: &KeyName) -> WatermarkError {
 pub(crate) async fn ask(
     leader: &LeaderClient,
     key: &KeyConfig,
-    ours: &Key,
+    ours: &StoredKey,
     signer: &SignerId,
 ) -> Result<(NewWatermark, Enrolled), EnrollError> {
     let (cluster, wire) = read(leader, key).await?;
@@ -262,7 +265,7 @@ fn new_watermark(
     cluster: ClusterId,
     wire: &v1::Key,
     key: &KeyConfig,
-    ours: &Key,
+    ours: &StoredKey,
     signer: &SignerId,
 ) -> Result<(NewWatermark, Enrolled), EnrollError> {
     check_same(key, ours, wire)?;
@@ -310,7 +313,7 @@ fn approved_payload(wire: &[u8]) -> Result<Digest, ConversionError> {
     wire.try_into().map(Digest).map_err(|_| length)
 }
 
-fn check_same(key: &KeyConfig, ours: &Key, wire: &v1::Key) -> Result<(), EnrollError> {
+fn check_same(key: &KeyConfig, ours: &StoredKey, wire: &v1::Key) -> Result<(), EnrollError> {
     let same = |what, guard: String, ours: String| {
         let key = key.name.clone();
         if guard == ours { Ok(()) } else { Err(EnrollError::Differs { key, what, guard, ours }) }

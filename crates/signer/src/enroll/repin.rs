@@ -13,10 +13,10 @@ use super::{
 };
 use crate::config::SignerConfig;
 use crate::run::open_shares;
-use crate::watermark::{Excess, NewWatermark, Watermark};
 use interlock_client::{GetKeyError, KeyState};
 use interlock_core::ClusterId;
 use interlock_disk::{Disk, RealDisk};
+use interlock_gate::watermark::{Excess, NewWatermark, Watermark};
 use interlock_history::cometbft::{StateForm, write_state_file};
 
 #[derive(Debug)]

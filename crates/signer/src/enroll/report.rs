@@ -3,10 +3,10 @@
 //! The report has the whole state directory, also keys that are no longer configured. So the guard cluster knows
 //! afterwards that this signer has nothing more.
 
-use crate::watermark::{WatermarkError, read_state_dir};
 use interlock_client::{GetKeyError, LeaderClient, takes_reports};
 use interlock_core::{Claim, ClusterId, KeyId};
 use interlock_disk::Disk;
+use interlock_gate::watermark::{WatermarkError, read_state_dir};
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -7,12 +7,12 @@
 
 use super::EthereumError;
 use super::guarded::read;
-use crate::key::LoadedKeys;
-use crate::watermark::validators::{Marks, Opened};
 use interlock_client::{KeyState, LeaderClient, unix_seconds};
 use interlock_core::ethereum::EthereumRecord;
 use interlock_core::{ChainIdentity, KeyId, SignerId};
 use interlock_disk::{Disk, replace_file};
+use interlock_gate::watermark::validators::{Marks, Opened};
+use interlock_keystores::LoadedKeys;
 use interlock_messages::ethereum::Network;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -31,16 +31,16 @@ pub(super) async fn give_up_at_first_start(
     opened: &mut Opened,
     loaded: &LoadedKeys,
 ) -> Result<(), EthereumError> {
-    let Opened { journal, owner, marks, noted } = opened;
+    let mut gone: Marks = opened.marks().clone();
+    let Opened { journal, owner, noted, .. } = opened;
     let path = state_dir.join(STARTED_FILE);
     let is_first = disk.open_to_read(&path).is_err_and(|error| error.is_not_found());
     let chain = ChainIdentity::Ethereum { genesis_validators_root: owner.genesis_validators_root };
     let here: BTreeSet<KeyId> = loaded.keys.keys().map(|key| KeyId::of(&chain, key)).collect();
     // If all keys are absent, their volume may be missing.
-    if !is_first || !marks.keys().any(|key| here.contains(key)) {
+    if !is_first || !gone.keys().any(|key| here.contains(key)) {
         return Ok(());
     }
-    let mut gone: Marks = marks.clone();
     gone.retain(|key, _| !here.contains(key) && !noted.given_up.contains(key));
     if !gone.is_empty() {
         noted.given_up.extend(gone.keys());

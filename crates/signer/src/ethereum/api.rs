@@ -5,12 +5,12 @@ use super::manager::Manager;
 use super::web3signer::{Answer, Check, CheckData, DeleteRequest, ImportRequest, Route, route};
 use crate::config::EthereumConfig;
 use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
-use crate::key::Key;
 use crate::sign::{Refused, SignatureLog};
 use axum::http::StatusCode;
 use interlock_client::Refusal;
 use interlock_core::{Intent, KeyId, Position, Rule};
 use interlock_disk::Disk;
+use interlock_gate::Key;
 use interlock_health::{Found, KeyCounts, SignerProbeFacts, web3signer_probe};
 use interlock_messages::ethereum::{
     REQUEST_MAX_BYTES, SignRequest, SlashableMessage, exact_message, parse_identifier,
@@ -116,7 +116,7 @@ impl Api {
                 return Answer::from(&error);
             }
         };
-        if matches!(request, SignRequest::Harmless(message) if FINAL_TYPES.contains(&message.type_name()))
+        if matches!(request, SignRequest::Unslashable(message) if FINAL_TYPES.contains(&message.type_name()))
             && let Some(key) = self.key(identifier)
         {
             self.keys.standing.wait_for_state(key.shared.key.id()).await;
@@ -138,10 +138,10 @@ impl Api {
                 counted.add_one();
                 signed
             }
-            SignRequest::Harmless(message) if self.keys.standing.is_active(key.shared.key.id()) => {
-                path.sign_harmless(&key.shared, message).await
+            SignRequest::Unslashable(message) if self.keys.standing.is_active(key.shared.key.id()) => {
+                path.sign_unslashable(&key.shared, message).await
             }
-            SignRequest::Harmless(_) => {
+            SignRequest::Unslashable(_) => {
                 let rule = Rule::KeyActive;
                 let message = format!("{rule}: the key is not active in the guard cluster");
                 Err(Refused::Denied(Refusal { rule: rule.number(), message }))

@@ -2,16 +2,17 @@
 
 use super::guarded::{Guarded, Newest, NotGuarded, read};
 use super::load::public_keys;
+use super::open_journal;
 use super::{EthereumError, check_owner, open_certificate};
 use crate::config::SignerConfig;
 use crate::enroll::{make_state_dir, report};
 use crate::run::lock_state_dir;
-use crate::watermark::LocalRefusal;
-use crate::watermark::validators::{Journal, KeyNotes, Marks, Opened, Owner, raised};
 use interlock_client::{Channels, KeyState, LeaderClient};
 use interlock_core::ethereum::EthereumRecord;
 use interlock_core::{ChainIdentity, ClusterId, Digest, KeyId, PublicKey, SignerId};
 use interlock_disk::{DirectoryLock, Disk, RealDisk};
+use interlock_gate::watermark::LocalRefusal;
+use interlock_gate::watermark::validators::{Journal, KeyNotes, Marks, Opened, Owner, raised};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -61,7 +62,7 @@ pub async fn enroll_ethereum_on(
 ) -> Result<EnrolledKeys, EthereumError> {
     let Enrolling { signer, genesis_validators_root, keys, failures, leader, disk, lock } =
         Enrolling::begin(disk, config).await?;
-    let opened = Journal::open(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&lock));
+    let opened = open_journal(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&lock));
     let known = match opened.map_err(EthereumError::from) {
         Err(EthereumError::NotEnrolled { .. }) if !repin => None,
         opened => Some(opened?),
@@ -70,7 +71,7 @@ pub async fn enroll_ethereum_on(
         check_owner(&known.owner, &signer, genesis_validators_root)?;
     }
     let (old_marks, mut noted, pinned) = match &known {
-        Some(known) => (known.marks.clone(), known.noted.clone(), Some(known.owner.cluster)),
+        Some(known) => (known.marks().clone(), known.noted.clone(), Some(known.owner.cluster)),
         None => (Marks::new(), KeyNotes::default(), None),
     };
     let left_out = noted.left_out.clone();
@@ -180,19 +181,20 @@ fn check_known(known: Option<&EthereumRecord>, guarded: Guarded) -> Result<Guard
 pub async fn enroll_ethereum_again(config: &SignerConfig) -> Result<EnrolledKeys, EthereumError> {
     let Enrolling { signer, genesis_validators_root, keys, failures, leader, disk, lock } =
         Enrolling::begin(Arc::new(RealDisk), config).await?;
-    let Opened { journal, owner, marks, noted } =
-        Journal::open(disk, &config.state_dir, Arc::downgrade(&lock))?;
+    let opened = open_journal(disk, &config.state_dir, Arc::downgrade(&lock))?;
+    let Opened { journal, owner, noted, .. } = &opened;
+    let marks = opened.marks();
     check_owner(&owner, &signer, genesis_validators_root)?;
     let is_unused =
         |key: &&KeyId| marks.contains_key(key) && !noted.used.contains(key) && !noted.left_out.contains(key);
     let unused = keys.keys().filter(is_unused).copied().collect();
-    let guarded = added_again(read(&leader, &signer, unused).await, &keys, &marks)?;
+    let guarded = added_again(read(&leader, &signer, unused).await, &keys, marks)?;
     let answered = one_cluster(guarded.values())?.unwrap_or(owner.cluster);
     if answered != owner.cluster {
         return Err(EthereumError::OtherCluster { pinned: owner.cluster, answered });
     }
     let begun: Marks = guarded.iter().map(|(key, guarded)| (*key, guarded.newest)).collect();
-    journal.enroll(None, &begun, &noted).await.map_err(not_written)?;
+    journal.enroll(None, &begun, noted).await.map_err(not_written)?;
     let enrolled = begun.len();
     Ok(EnrolledKeys {
         cluster: answered,

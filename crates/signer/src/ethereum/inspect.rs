@@ -1,10 +1,10 @@
 //! Reads the local watermarks of a signer without using them.
 
 use super::EthereumError;
-use crate::watermark::validators;
 use interlock_core::KeyId;
 use interlock_core::ethereum::EthereumRecord;
 use interlock_disk::Disk;
+use interlock_gate::watermark::validators;
 use std::collections::BTreeMap;
 use std::path::Path;
 

@@ -9,12 +9,11 @@ use super::guarded::{Guarded, NotGuarded, read};
 use super::load::{LoadedFolder, load_all};
 use super::web3signer::{LoadedCount, ReloadStatus};
 use super::{EthereumError, Standing};
-use crate::key::{Key, KeyFolder, LoadedKeys, ValidatorKey};
-use crate::sign::{Refused, SharedKey, SharedSigner};
-use crate::watermark::validators::{KeyNotes, Marks, raised};
+use crate::sign::{SharedKey, SharedSigner};
 use interlock_client::LeaderClient;
 use interlock_core::ethereum::EthereumRecord;
 use interlock_core::{ChainIdentity, ClusterId, KeyId, PublicKey, SignerId};
+use interlock_keystores::{KeyFolder, LoadedKeys, ValidatorKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex as Lock, MutexGuard, PoisonError, RwLock};
@@ -53,12 +52,6 @@ pub(crate) struct Keys {
     pub(crate) leader: LeaderClient,
     pub(crate) standing: Standing,
     key_map: RwLock<Arc<KeyMap>>,
-    /// Marks of every key that was ever enrolled.
-    marks: Lock<BTreeMap<KeyId, Arc<Mutex<EthereumRecord>>>>,
-    /// Marks of keys that do not sign: when this signer pinned the cluster, it did not know them, or knew less of them.
-    left_out: Lock<Marks>,
-    /// Keys that this signer may have signed with, even if their marks no longer show it.
-    used: Lock<BTreeSet<KeyId>>,
     /// Validators that their client has disabled.
     disabled: Lock<BTreeSet<PublicKey>>,
     failures: Lock<usize>,
@@ -99,13 +92,10 @@ impl Keys {
     /// The keys at a start: those in the folders that have marks.
     pub(crate) fn new(
         shared_parts: SharedParts,
-        mut marks: Marks,
-        noted: KeyNotes,
+        given_up: BTreeSet<KeyId>,
         (loaded, loaded_folders): (LoadedKeys, Vec<LoadedFolder>),
     ) -> Self {
         let SharedParts { path, chain, folders, signer, cluster, leader, standing } = shared_parts;
-        let left_out = marks.extract_if(.., |key, _| noted.left_out.contains(key)).collect();
-        let marks = marks.into_iter().map(|(key, newest)| (key, Arc::new(Mutex::new(newest)))).collect();
         let keys = Self {
             path,
             chain,
@@ -115,12 +105,9 @@ impl Keys {
             leader,
             standing,
             key_map: RwLock::default(),
-            marks: Lock::new(marks),
-            left_out: Lock::new(left_out),
-            used: Lock::new(noted.used),
             disabled: Lock::default(),
             failures: Lock::new(loaded.failures.len()),
-            absent: Lock::new(Absent::new(noted.given_up)),
+            absent: Lock::new(Absent::new(given_up)),
             loaded_folders: Lock::new(loaded_folders),
             reload: Lock::new(Reload { status: ReloadStatus::Idle, ended_at: None, error: None }),
             changing: Arc::default(),
@@ -164,17 +151,18 @@ impl Keys {
 
     /// Returns the key with its marks. If it has no marks, returns the secret.
     fn enrolled(&self, secret: ValidatorKey) -> Result<Arc<LoadedKey>, Box<ValidatorKey>> {
-        let id = self.id(&secret.public_key.to_core());
-        let Some(newest) = lock(&self.marks).get(&id).cloned() else { return Err(Box::new(secret)) };
-        let key = Key::of_validator(secret.secret, secret.public_key, &self.chain);
-        Ok(Arc::new(LoadedKey { shared: Arc::new(SharedKey { key, newest }), keystore: secret.keystore }))
+        let id = self.id(&secret.public_key());
+        let Some(watermark) = self.path.watermarks.get(id) else { return Err(Box::new(secret)) };
+        let keystore = secret.keystore.clone();
+        let key = Arc::new(secret.into_key(&self.chain));
+        Ok(Arc::new(LoadedKey { shared: Arc::new(SharedKey { key, watermark }), keystore }))
     }
 
     fn install(&self, key_map: KeyMap) {
         let here: BTreeSet<KeyId> = key_map.values().map(|key| key.shared.key.id()).collect();
         let absent = {
-            let (marks, mut absent) = (lock(&self.marks), lock(&self.absent));
-            absent.compare(marks.keys().copied(), &here);
+            let mut absent = lock(&self.absent);
+            absent.compare(self.path.watermarks.enrolled().into_iter(), &here);
             absent.keys()
         };
         self.standing.follow(here.into_iter().collect(), &absent);
@@ -355,7 +343,7 @@ impl Keys {
 
     /// A key that was left out signs again only when the guard cluster knows everything that was signed here.
     fn check_left_out(&self, key: KeyId, guarded: &EthereumRecord) -> Result<(), String> {
-        match lock(&self.left_out).get(&key) {
+        match self.path.watermarks.left_out(key) {
             Some(known) if !guarded.covers(&known.claim()) => Err(
                 "signed more here than the guard cluster knows: stop this signer and run `interlock signer enroll --repin`, which says how to tell it"
                     .to_owned(),
@@ -364,25 +352,14 @@ impl Keys {
         }
     }
 
-    /// Writes the marks of a key that comes to this signer. It is then neither left out nor given up.
-    async fn write_marks(&self, key: KeyId, newest: EthereumRecord) -> Result<(), Refused> {
-        let (marks, is_used) = (Marks::from([(key, newest)]), lock(&self.used).contains(&key));
-        // `signer enroll --again` may lower marks that only an enrollment wrote.
-        if is_used { self.path.write(&marks).await } else { self.path.enroll(&marks).await }
-    }
-
-    /// Creates the marks of a new key.
+    /// Creates the marks of a new key, or raises those of a key that was here before.
     async fn enroll(
         &self,
         secret: ValidatorKey,
         newest: EthereumRecord,
     ) -> Result<Arc<LoadedKey>, EthereumError> {
-        let id = self.id(&secret.public_key.to_core());
-        let newest = lock(&self.left_out).get(&id).map_or(newest, |known| raised(known, &newest));
-        let written = self.write_marks(id, newest).await;
+        let written = self.path.raise(self.id(&secret.public_key()), newest).await;
         written.map_err(|refused| EthereumError::Lost { reason: refused.to_string() })?;
-        lock(&self.marks).entry(id).or_insert_with(|| Arc::new(Mutex::new(newest)));
-        lock(&self.left_out).remove(&id);
         self.enrolled(secret).map_err(|_| EthereumError::Task("a key lost its marks".to_owned()))
     }
 
@@ -394,7 +371,7 @@ impl Keys {
         newest: EthereumRecord,
         store: impl FnOnce() -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
-        let public_key = secret.public_key.to_core();
+        let public_key = secret.public_key();
         if lock(&self.disabled).contains(&public_key) {
             return Err(
                 "the validator is disabled in its client: enable it there, then reload the keys".to_owned()
@@ -402,23 +379,8 @@ impl Keys {
         }
         let id = self.id(&public_key);
         let was_expected = lock(&self.absent).keys().contains(&id);
-        let key = match self.enrolled(secret) {
-            Ok(key) => {
-                let mut marks = key.shared.newest.lock().await;
-                let both = raised(&marks, &newest);
-                if both != *marks {
-                    lock(&self.used).insert(id);
-                }
-                self.write_marks(id, both).await.map_err(|refused| refused.to_string())?;
-                *marks = both;
-                drop(marks);
-                key
-            }
-            Err(secret) => {
-                self.check_left_out(self.id(&public_key), &newest)?;
-                self.enroll(*secret, newest).await.map_err(|error| error.to_string())?
-            }
-        };
+        self.check_left_out(id, &newest)?;
+        let key = self.enroll(secret, newest).await.map_err(|error| error.to_string())?;
         let stored = interlock_host::blocking(store).await.unwrap_or_else(|error| Err(error.to_string()));
         // The key has marks now, but it did not arrive. So it must not count as missing.
         if stored.is_err() && !was_expected {
@@ -446,18 +408,17 @@ impl Keys {
         lock(&self.absent).give_up([id]);
         if let Some(removed) = key_map.remove(key) {
             self.install(key_map);
-            drop(removed.shared.newest.lock().await);
+            drop(removed.shared.watermark.lock().await);
         }
         self.path.give_up(id).await.map_err(|refused| refused.to_string())
     }
 
     /// The marks of a key that was ever enrolled.
     pub(crate) async fn newest(&self, key: &PublicKey) -> Option<EthereumRecord> {
-        if let Some(known) = lock(&self.left_out).get(&self.id(key)) {
-            return Some(*known);
+        let id = self.id(key);
+        match self.path.watermarks.get(id) {
+            Some(watermark) => Some(watermark.lock().await.newest()),
+            None => self.path.watermarks.left_out(id),
         }
-        let marks = lock(&self.marks).get(&self.id(key)).cloned()?;
-        let newest = *marks.lock().await;
-        Some(newest)
     }
 }

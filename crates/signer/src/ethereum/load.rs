@@ -1,8 +1,8 @@
 //! Reads the key folders of a signer: with private keys for signing, without them for enrollment.
 
 use super::EthereumError;
-use crate::key::{KeyFailure, KeyFolder, LoadedKeys, NamedKeys};
 use interlock_core::PublicKey;
+use interlock_keystores::{KeyFailure, KeyFolder, LoadedKeys, NamedKeys};
 use std::collections::BTreeSet;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;

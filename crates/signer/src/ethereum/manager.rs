@@ -3,14 +3,15 @@
 use super::guarded::Guarded;
 use super::keys::{Change, Keys, LoadedKey};
 use super::web3signer::{Answer, DeleteRequest, DeleteResult, ImportRequest, ImportResult, ListedKey};
-use crate::key::{Hidden, Keystores, ValidatorKey};
-use crate::key::{add_keystore, has_other_configuration, is_managed, keystore_file, remove_keystore};
-use crate::watermark::validators::raised;
 use axum::http::StatusCode;
 use interlock_core::ethereum::{EthereumClaim, EthereumRecord};
 use interlock_core::{ChainIdentity, KeyId, PublicKey};
 use interlock_disk::Disk;
+use interlock_gate::watermark::validators::raised;
 use interlock_history::ethereum::{HistoryClaims, Interchange};
+use interlock_keystores::{
+    Hidden, Keystores, add_keystore, has_other_configuration, is_managed, keystore_file, remove_keystore,
+};
 use interlock_messages::ethereum::parse_identifier;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -70,12 +71,12 @@ impl Manager {
     ) -> Result<ImportResult, String> {
         let keystores = Arc::clone(&self.keystores);
         let open = move || {
-            let secret = keystores.decrypt(&keystore, password.as_str()).map_err(|error| error.to_string());
+            let secret = keystores.open(&keystore, password.as_str()).map_err(|error| error.to_string());
             secret.map(|secret| (secret, keystore, password))
         };
         let opened = interlock_host::blocking(open).await.map_err(|error| error.to_string())?;
-        let (secret, keystore, password) = opened?;
-        let public_key = secret.public_key().to_core();
+        let (mut secret, keystore, password) = opened?;
+        let public_key = secret.public_key();
         let is_here = self.keys.key_map().contains_key(&public_key);
         let claim = history.get(&public_key);
         if is_here && claim.is_none() {
@@ -93,7 +94,7 @@ impl Manager {
         if is_here {
             return Ok(ImportResult::Duplicate);
         }
-        let path = keystore_file(&self.folder, &public_key);
+        secret.keystore = Some(keystore_file(&self.folder, &public_key));
         let (disk, folder) = (Arc::clone(&self.disk), self.folder.clone());
         let store = move || {
             if has_other_configuration(&folder, &public_key) {
@@ -102,7 +103,7 @@ impl Manager {
             let stored = add_keystore(&*disk, &folder, &public_key, &keystore, &password);
             stored.map_err(|error| error.to_string())
         };
-        self.keys.add(change, ValidatorKey::new(secret, Some(path)), guarded.newest, store).await?;
+        self.keys.add(change, secret, guarded.newest, store).await?;
         Ok(ImportResult::Imported)
     }
 

@@ -25,20 +25,20 @@ use crate::run::{
     open_token, serve,
 };
 use crate::sign::{Bulk, SharedSigner, SignMetrics, SignatureLog, SignatureLogError, Times};
-use crate::watermark::JournalError;
-use crate::watermark::validators::{Journal, MarksError, Opened, Owner};
 use api::Api;
 use interlock_client::{Channels, ChannelsError, Guard, LOOK_EVERY, LeaderClient};
 use interlock_core::{ChainIdentity, ClusterId, Digest, Holder, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, RealDisk};
-use interlock_host::Listener;
+use interlock_gate::watermark::JournalError;
+use interlock_gate::watermark::validators::{Journal, MarksError, Opened, Owner, write_together};
+use interlock_host::{Listener, Worker, disk_takes_time};
 use keys::{Keys, SharedParts};
 use load::load_all;
 use page::SharedKeys;
 use standing::Standing;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::SystemTime;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -135,6 +135,17 @@ pub fn check_start_ethereum(config: &SignerConfig) -> Result<(), EthereumError> 
     Ok(())
 }
 
+/// Opens the journal of local watermarks, and starts the thread that writes it.
+fn open_journal(
+    disk: Arc<dyn Disk>,
+    state_dir: &Path,
+    lock: Weak<DirectoryLock>,
+) -> Result<Opened, MarksError> {
+    Journal::open(disk, state_dir, lock, |writer| {
+        Worker::start("validator-marks", write_together(writer, disk_takes_time)).map(drop)
+    })
+}
+
 /// Also returns the real address: if `address` has port 0, the system chooses a port.
 async fn listen(address: SocketAddr) -> Result<(Listener, SocketAddr), EthereumError> {
     let failed = |source| EthereumError::Listen { address, source };
@@ -172,19 +183,20 @@ impl EthereumSigner {
             .transpose()?;
         let network = ethereum.network()?;
         let state_lock = Arc::new(lock_state_dir(&*disk, &config.state_dir)?);
-        let mut opened = Journal::open(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&state_lock))?;
+        let mut opened = open_journal(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&state_lock))?;
         check_owner(&opened.owner, &signer, network.genesis_validators_root())?;
         let folders = ethereum.folders()?;
         let loaded = load_all(&folders).await?;
         absent::give_up_at_first_start(&*disk, &config.state_dir, &mut opened, &loaded.0).await?;
-        let Opened { journal, owner, marks, noted } = opened;
+        let owner = opened.owner.clone();
+        let given_up = std::mem::take(&mut opened.noted.given_up);
         let me = new_process(signer.clone())?;
         let signature_log = signature_log.map(|path| SignatureLog::open(path, me.clone())).transpose()?;
         let channels = Channels::new(&config.guards, &tls)?;
         let leader = LeaderClient::new(channels.clone());
         let path = Arc::new(SharedSigner {
             guard: Guard::new(leader.clone(), owner.cluster, me.incarnation, config.timing.attempt_timeout()),
-            journal,
+            watermarks: opened.into(),
             yield_time: ethereum.yields(),
             bulk: Bulk::start().map_err(|error| EthereumError::Task(error.to_string()))?,
             lost: watch::channel(None).0,
@@ -196,7 +208,7 @@ impl EthereumSigner {
         let chain = ChainIdentity::Ethereum { genesis_validators_root: network.genesis_validators_root() };
         let shared_parts =
             SharedParts { path, chain, folders, signer, cluster: owner.cluster, leader, standing };
-        let keys = Arc::new(Keys::new(shared_parts, marks, noted, loaded));
+        let keys = Arc::new(Keys::new(shared_parts, given_up, loaded));
         let api = Arc::new(Api::new(Arc::clone(&keys), disk, ethereum, signature_log));
         let (listener, address) = listen(ethereum.listen).await?;
         let (hosts, origins) = (Hosts::new(&ethereum.allowed_hosts), Origins::new(&ethereum.allowed_origins));

@@ -4,10 +4,11 @@
 //! Nothing depends on these files. A file counts only if the watermark is for the same key, and the file may be lost.
 
 use crate::config::{KeyConfig, SignerConfig};
-use crate::key::{Known, SchemeKey};
-use crate::watermark::{path_of, read_record};
 use interlock_core::KeyId;
 use interlock_disk::{Disk, DiskError, read_all};
+use interlock_gate::SchemeKey;
+use interlock_gate::watermark::{path_of, read_record};
+use interlock_keystores::Known;
 use std::path::PathBuf;
 use std::time::Instant;
 

@@ -1,7 +1,6 @@
 //! Starts a signer from its parts, and stops it in order.
 
 mod bakers;
-mod key_store_tokens;
 mod known_keys;
 mod leased_keys;
 pub(crate) mod noise_key;
@@ -10,7 +9,6 @@ mod page;
 mod share_commands;
 mod split_keys;
 
-pub(crate) use key_store_tokens::{WARN_BEFORE, expiry_text, keep as keep_token};
 pub(crate) use open::{
     Sections, check_process, lock_state_dir, open, open_certificate, open_key, open_shares, open_token,
 };
@@ -22,13 +20,14 @@ use crate::adapter::cometbft::{ChainWatch, CometAdapter};
 use crate::config::{KeyConfig, KeyProtocol, NodeConfig, SignerConfig};
 use crate::health::{KeyBoard, Probe, Reporter, WatermarkLost, boards};
 use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SignatureLog, SigningState};
-use crate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_client::{
     Channels, Guard, LOOK_EVERY, LeaderClient, SessionIdentity, SessionSettings, Sessions, TlsMaterial,
     Window,
 };
 use interlock_core::{ClusterId, Holder, Incarnation, KeyId, SignerId};
 use interlock_disk::{DirectoryLock, Disk, RealDisk};
+use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
+use interlock_keystores::keep_token;
 use leased_keys::LeasedKeys;
 use open::{OpenKey, one_cluster, open_keys, open_private_key};
 use std::net::SocketAddr;
@@ -336,7 +335,9 @@ fn start_background(
         background.spawn(Arc::clone(path).follow_drains(orders));
         if let Some(works) = path.key.store_works() {
             background.spawn(path.board.clone().follow_store(works));
-            background.spawn(keep_token(path.name.clone(), key.place.clone(), path.board.clone()));
+            let board = path.board.clone();
+            background
+                .spawn(keep_token(path.name.clone(), key.place.clone(), move |at| board.token_expires(at)));
         }
         if let Some(split) = path.key.split() {
             background.spawn(path.board.clone().follow_shares(split.shares()));

@@ -3,12 +3,12 @@
 use super::known_keys::{note, recall};
 use crate::config::{ConfigError, KeyConfig, SignerConfig, TezosConfig};
 use crate::http_server::HttpsError;
-use crate::key::{Key, KeyError, Known};
 use crate::sign::SignatureLogError;
-use crate::watermark::{Watermark, WatermarkError, share_path_of};
 use interlock_client::{Channels, ChannelsError, TlsError, TlsMaterial};
 use interlock_core::{ChainId, ClusterId, KeyId, KeyName, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, LockError};
+use interlock_gate::watermark::{Watermark, WatermarkError, share_path_of};
+use interlock_keystores::{KeyError, Known, StoredKey};
 use interlock_proto::{Identity, Role};
 use interlock_telemetry::http::{Token, TokenError};
 use std::collections::BTreeMap;
@@ -107,16 +107,16 @@ fn signer_name(identity: &Identity) -> Option<SignerId> {
     SignerId::parse(&identity.name).ok().filter(|_| identity.role == Role::Signer)
 }
 
-/// Opens the private key of one of the configured keys, like [`Key::open`].
+/// Opens the private key of one of the configured keys, like [`StoredKey::open`].
 pub(super) fn open_private_key(
     config: &SignerConfig,
     key: &KeyConfig,
     known: Option<Known>,
-) -> Result<Key, KeyError> {
-    Key::open(&key.place, &key.chain(), config.timing.key_store_timeout(), known)
+) -> Result<StoredKey, KeyError> {
+    StoredKey::open(&key.place, &key.chain(), config.timing.key_store_timeout(), known)
 }
 
-pub(crate) fn open_key(config: &SignerConfig, key: &KeyConfig) -> Result<Key, StartError> {
+pub(crate) fn open_key(config: &SignerConfig, key: &KeyConfig) -> Result<StoredKey, StartError> {
     open_private_key(config, key, None).map_err(|source| StartError::Key { key: key.name.clone(), source })
 }
 
@@ -148,7 +148,7 @@ pub fn check_start(config: &SignerConfig) -> Result<usize, StartError> {
     open_baker_https(config)?;
     let (mut sections, mut in_stores) = (Sections::default(), 0);
     for key in &config.keys {
-        let opened = Key::open_here(&key.place, &key.chain());
+        let opened = StoredKey::open_here(&key.place, &key.chain());
         match opened.map_err(|source| StartError::Key { key: key.name.clone(), source })? {
             Some(opened) => sections.add(&key.name, opened.id())?,
             None => in_stores += 1,
@@ -173,7 +173,7 @@ impl<'a> Sections<'a> {
 
 pub(super) struct OpenKey<'a> {
     pub(super) config: &'a KeyConfig,
-    pub(super) key: Key,
+    pub(super) key: StoredKey,
     pub(super) watermark: Watermark,
     /// What this signer gave its share for, if the key is split.
     pub(super) shares: Option<Watermark>,
@@ -184,7 +184,7 @@ pub(crate) fn open_shares(
     disk: &dyn Disk,
     config: &SignerConfig,
     key: &KeyConfig,
-    ours: &Key,
+    ours: &StoredKey,
 ) -> Result<Option<Watermark>, WatermarkError> {
     let path = share_path_of(&config.state_dir, &key.name);
     ours.split().map(|_| Watermark::open_at(disk, &path, &key.name, ours.id())).transpose()
@@ -196,7 +196,7 @@ pub(crate) fn open(
     config: &SignerConfig,
     key: &KeyConfig,
     known: Option<Known>,
-) -> Result<(Key, Result<Watermark, StartError>), StartError> {
+) -> Result<(StoredKey, Result<Watermark, StartError>), StartError> {
     let ours = open_private_key(config, key, known)
         .map_err(|source| StartError::Key { key: key.name.clone(), source })?;
     let opened = Watermark::open(disk, &config.state_dir, &key.name, ours.id());

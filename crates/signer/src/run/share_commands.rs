@@ -4,13 +4,12 @@
 use super::open::{StartError, open_certificate, open_key};
 use super::split_keys::{cosigners_of, link_for_trials};
 use crate::config::{KeyConfig, SignerConfig};
-use crate::key::{
-    Cosigner, Dealing, DealingError, Given, KeyPlace, NewShare, Service, ShareFile, TrialError, Wanted, deal,
-    serve_cosigners, try_with,
-};
 use interlock_client::TlsMaterial;
 use interlock_core::{KeyName, SignerId};
-use interlock_shares::sets_of;
+use interlock_keystores::{
+    Cosigner, Dealing, DealingError, Given, KeyPlace, NewShare, Service, ShareFile, TrialError, Wanted, deal,
+    serve_cosigners, sets_of, try_with,
+};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -2,12 +2,12 @@
 
 use super::open::StartError;
 use crate::config::{ConfigError, CosignerConfig, SignerConfig};
-use crate::key::{Cosigner, Given, Key, Link, Service, SplitKey, serve_cosigners};
 use crate::sign::LeasedSigner;
-use crate::watermark::Watermark;
 use interlock_client::TlsMaterial;
 use interlock_core::{KeyId, KeyName, SignerId};
 use interlock_disk::DirectoryLock;
+use interlock_gate::watermark::Watermark;
+use interlock_keystores::{Cosigner, Given, Link, Service, SplitKey, StoredKey, serve_cosigners};
 use interlock_telemetry::metrics::{Kind, Page};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
@@ -85,7 +85,7 @@ pub(super) fn cosigners_of(
 pub(super) fn link_for_trials(
     config: &SignerConfig,
     name: &KeyName,
-    key: &Key,
+    key: &StoredKey,
     cosigners: &[Arc<Cosigner>],
 ) -> Link {
     Link {

@@ -1,16 +1,19 @@
 //! The small files beside the watermarks, and what a running signer needs of a key store.
 
+#[path = "../../tests/signers/vault.rs"]
+mod vault;
+
 use super::known_keys::{note, recall};
-use super::{Signer, expiry_text, keep_token, noise_key};
+use super::{Signer, noise_key};
 use crate::config::SignerConfig;
-use crate::health::boards;
-use crate::key::SchemeKey;
-use crate::watermark::{NewWatermark, Watermark};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::FakeGuard;
 use interlock_core::{ClusterId, KeyId};
 use interlock_disk::sim::{Fault, FaultKind};
 use interlock_disk::{Disk as _, Operation, SimDisk};
+use interlock_gate::SchemeKey;
+use interlock_gate::watermark::{NewWatermark, Watermark};
+use interlock_keystores::{expiry_text, keep_token};
 use interlock_privval::NoiseId;
 use interlock_proto::Role;
 use std::path::Path;
@@ -109,12 +112,10 @@ async fn a_token_is_still_renewed_after_a_failure() {
         vault.local_addr().unwrap(),
         directory.path().join("absent").display()
     );
-    let (key, (boards, _health)) =
-        (config(PLAIN, &place).keys.remove(0), boards(&[KeyId([1; 32])], &Default::default()));
-    boards[0].token_expires(Some(77));
-    let keeping = keep_token(key.name, key.place, boards[0].clone());
+    let key = config(PLAIN, &place).keys.remove(0);
+    let keeping =
+        keep_token(key.name, key.place, |at| panic!("the known end of the token is replaced: {at:?}"));
     tokio::time::timeout(Duration::from_secs(600), keeping).await.unwrap_err();
-    assert_eq!(boards[0].now().unwrap().token_expires_at, Some(77), "its end is still reported");
 }
 
 #[test]
@@ -130,8 +131,9 @@ async fn no_new_process_would_start_while_a_key_store_fails() {
     let (guard, directory) = (FakeGuard::start(1).await, tempfile::tempdir().unwrap());
     let mood = directory.path().join("mood");
     std::fs::write(&mood, "sign").unwrap();
-    let mut config =
-        config(PLAIN, &format!("[key.store]\nkind = 'example'\nslot = 7\nmood_file = '{}'", mood.display()));
+    let vault = vault::start(7, &mood);
+    let mut config = config(PLAIN, "key_file = 'key.json'");
+    config.keys[0].place = vault::place(&vault, &directory.path().join("token"));
     config.keys.truncate(1);
     config.keys[0].nodes.truncate(1);
     (config.tls, config.guards) = (guard.tls("alpha", Role::Signer), guard.endpoints.clone());

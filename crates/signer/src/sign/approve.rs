@@ -7,35 +7,45 @@
 
 use super::Refused;
 use interlock_client::{ApproveOutcome, Permit, Refusal};
+use interlock_gate::Pending;
 
 /// The signer's own record of one request: the locked state of a key with a lease, or the journal of many keys.
 pub(super) trait Record: Sized + Send {
-    /// Makes the mark durable, as pending. Without this, nothing is signed.
-    fn begin(self) -> impl Future<Output = Result<Self, Refused>> + Send;
+    /// Makes the mark durable, as pending. Without the result, nothing is signed.
+    fn begin(self) -> impl Future<Output = Result<(Self, Pending), Refused>> + Send;
 
-    /// Takes the mark back, because it was certainly not approved: the mark that was pending before is pending again.
-    /// `refusal` is there if a rule refused.
-    fn withdraw(self, refusal: Option<&Refusal>) -> impl Future<Output = Result<(), Refused>> + Send;
+    /// Takes the mark back, if it was written, because it was certainly not approved. `refusal` is there if a rule
+    /// refused.
+    fn withdraw(
+        self,
+        pending: Option<Pending>,
+        refusal: Option<&Refusal>,
+    ) -> impl Future<Output = Result<(), Refused>> + Send;
 }
 
 /// Returns the permit once the mark is on disk. After an unknown outcome, the mark stays there.
 pub(super) async fn approve<R: Record>(
-    mut record: R,
+    record: R,
     is_far: bool,
     approval: impl Future<Output = ApproveOutcome> + Send,
-) -> Result<(R, Permit), Refused> {
-    let outcome = if is_far {
-        approval.await
+) -> Result<(R, Pending, Permit), Refused> {
+    let (record, pending, outcome) = if is_far {
+        (record, None, approval.await)
     } else {
         let (begun, outcome) = tokio::join!(record.begin(), approval);
-        record = begun?;
-        outcome
+        let (record, pending) = begun?;
+        (record, Some(pending), outcome)
     };
     match outcome {
-        ApproveOutcome::Permitted(permit) if is_far => Ok((record.begin().await?, permit)),
-        ApproveOutcome::Permitted(permit) => Ok((record, permit)),
+        ApproveOutcome::Permitted(permit) => {
+            let (record, pending) = match pending {
+                Some(pending) => (record, pending),
+                None => record.begin().await?,
+            };
+            Ok((record, pending, permit))
+        }
         ApproveOutcome::Denied { refusal, after_unknown: false } => {
-            record.withdraw(Some(&refusal)).await?;
+            record.withdraw(pending, Some(&refusal)).await?;
             Err(Refused::Denied(refusal))
         }
         // An earlier attempt may have been approved, so the mark stays.
@@ -43,7 +53,7 @@ pub(super) async fn approve<R: Record>(
             Err(Refused::Unknown(format!("one attempt had an unknown outcome, then {refusal}")))
         }
         ApproveOutcome::Unavailable { message } => {
-            record.withdraw(None).await?;
+            record.withdraw(pending, None).await?;
             Err(Refused::Unavailable(message))
         }
         ApproveOutcome::Unknown(cause) => Err(Refused::Unknown(cause.to_string())),

@@ -17,8 +17,9 @@
 
 use super::Refused;
 use super::leased::{LeasedSigner, SignRequest, SignatureFound};
-use crate::key::{SchemeKey, ToSign};
 use interlock_client::KeyView;
+use interlock_gate::SchemeKey;
+use interlock_messages::BftMessage;
 use interlock_proto::HolderSignature;
 
 impl LeasedSigner {
@@ -40,7 +41,7 @@ impl LeasedSigner {
                 return std::future::pending().await;
             }
         };
-        let Some(signature) = fitting(made, &*asked.message, self.key.public_key()) else {
+        let Some(signature) = fitting(made, &asked.message, self.key.public_key()) else {
             tracing::debug!(key = %self.name, %position, "the holder signed another message");
             return std::future::pending().await;
         };
@@ -51,7 +52,7 @@ impl LeasedSigner {
 }
 
 /// Reduces the holder's signature to the parts that this message needs. `None`: a part does not fit.
-fn fitting(mut made: HolderSignature, message: &dyn ToSign, key: &SchemeKey) -> Option<HolderSignature> {
+fn fitting(mut made: HolderSignature, message: &BftMessage, key: &SchemeKey) -> Option<HolderSignature> {
     let is_by_key = |bytes: &[u8], signature: &[u8]| key.verify(bytes, signature);
     let fits = is_by_key(&message.sign_bytes(made.timestamp), &made.signature);
     let fits_extension = match message.extension() {

@@ -1,7 +1,7 @@
 //! A signature fits only the message that was signed.
 
 use super::*;
-use crate::adapter::cometbft::Request;
+use crate::adapter::cometbft::signed_reply;
 use ed25519_dalek::{Signer as _, SigningKey};
 use interlock_core::{ChainId, NodeName};
 use interlock_messages::cometbft::{parse_sign_proposal, parse_sign_vote};
@@ -41,29 +41,29 @@ fn proposal(seconds: i64) -> Proposal {
     }
 }
 
-fn of_vote(vote: Vote) -> Request {
+fn of_vote(vote: Vote) -> BftMessage {
     of_request(vote, false)
 }
 
-fn of_request(vote: Vote, skip_extension_signing: bool) -> Request {
+fn of_request(vote: Vote, skip_extension_signing: bool) -> BftMessage {
     let request =
         SignVoteRequest { vote: Some(vote), chain_id: "chain-1".to_owned(), skip_extension_signing };
     let node = NodeName::parse("node-a").unwrap();
-    Request::Vote(parse_sign_vote(&ChainId::parse("chain-1").unwrap(), request, &node).unwrap())
+    BftMessage::Vote(parse_sign_vote(&ChainId::parse("chain-1").unwrap(), request, &node).unwrap())
 }
 
-fn of_proposal(proposal: Proposal) -> Request {
+fn of_proposal(proposal: Proposal) -> BftMessage {
     let request = SignProposalRequest { proposal: Some(proposal), chain_id: "chain-1".to_owned() };
     let node = NodeName::parse("node-a").unwrap();
-    Request::Proposal(parse_sign_proposal(&ChainId::parse("chain-1").unwrap(), request, &node).unwrap())
+    BftMessage::Proposal(parse_sign_proposal(&ChainId::parse("chain-1").unwrap(), request, &node).unwrap())
 }
 
 /// The holder's signature of a message that its own node requested.
-fn made(message: &Request) -> HolderSignature {
-    let timestamp = message.intent().timestamp;
+fn made(message: &BftMessage) -> HolderSignature {
+    let timestamp = message.intent().timestamp().unwrap();
     let sign = |bytes: &[u8]| key().sign(bytes).to_vec();
     HolderSignature {
-        position: message.intent().position,
+        position: message.position(),
         signature: sign(&message.sign_bytes(timestamp)),
         timestamp,
         extension_signature: message
@@ -73,13 +73,13 @@ fn made(message: &Request) -> HolderSignature {
     }
 }
 
-fn reply(made: &HolderSignature, asked: &Request) -> Option<Message> {
+fn reply(made: &HolderSignature, asked: &BftMessage) -> Option<Message> {
     reply_of(&key(), made, asked)
 }
 
-fn reply_of(key: &SigningKey, made: &HolderSignature, asked: &Request) -> Option<Message> {
+fn reply_of(key: &SigningKey, made: &HolderSignature, asked: &BftMessage) -> Option<Message> {
     let key = SchemeKey::Ed25519(key.verifying_key().to_bytes());
-    fitting(made.clone(), asked, &key).map(|signature| asked.reply(&signature).unwrap())
+    fitting(made.clone(), asked, &key).map(|signature| signed_reply(asked, &signature).unwrap())
 }
 
 #[test]

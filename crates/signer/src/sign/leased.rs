@@ -10,12 +10,14 @@ use super::window::{Extending, HeldLease};
 use super::{Refused, is_about_the_lease};
 use crate::config::{Timing, Undecided};
 use crate::health::{KeyBoard, WatermarkLost};
-use crate::key::{Harmless, Key, Signed, ToSign};
-use crate::watermark::{LocalRefusal, Mark};
 use interlock_client::{Guard, KeyView, Permit};
 use interlock_core::cometbft::Position;
 use interlock_core::{ChainId, Holder, Intent, KeyName, Rule};
 use interlock_disk::DirectoryLock;
+use interlock_gate::watermark::{LocalRefusal, Mark};
+use interlock_gate::{Pending, Signed};
+use interlock_keystores::StoredKey;
+use interlock_messages::{BftMessage, Unslashable};
 use interlock_proto::HolderSignature;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -33,7 +35,7 @@ const NEAR_HEIGHTS: u64 = 8;
 pub(crate) struct LeasedSigner {
     pub(crate) name: KeyName,
     pub(crate) chain_id: ChainId,
-    pub(crate) key: Key,
+    pub(crate) key: StoredKey,
     /// Without a validator node, this signer only gives its share of the key.
     pub(crate) has_nodes: bool,
     /// One request locks it at a time, from the check of the local watermark to the signature.
@@ -61,7 +63,7 @@ pub(super) struct SignRequest {
     pub(super) intent: Intent,
     /// What the local watermark compares.
     pub(super) mark: Mark,
-    pub(super) message: Arc<dyn ToSign>,
+    pub(super) message: Arc<BftMessage>,
 }
 
 /// The signature for a request.
@@ -91,16 +93,15 @@ impl SignedReport {
 }
 
 impl LeasedSigner {
-    /// Signs the message of this intent, or returns the reason for not signing. `position` is that of the intent, as
-    /// heartbeats report it.
+    /// Signs the message, or returns the reason for not signing.
     pub(crate) async fn sign(
         self: &Arc<Self>,
-        position: Position,
-        intent: Intent,
-        message: Arc<dyn ToSign>,
+        message: Arc<BftMessage>,
     ) -> (Result<HolderSignature, Refused>, SignedReport) {
         let since = Instant::now();
-        let mark = Mark { position, payload: intent.payload() };
+        let intent = message.intent();
+        let mark = Mark::from(&*message);
+        let position = mark.position;
         let asked = intent.position();
         let request = SignRequest { intent, mark, message };
         let (found, is_unreported) = match self.sign_at_once(&request).await {
@@ -263,16 +264,12 @@ impl LeasedSigner {
         }
         let is_far = self.is_far(&turn, height);
         let approval = self.guard.approve(self.key.id(), epoch, &request.intent, deadline);
-        let asking = Asking { path: self, turn, epoch, mark, attempt: None };
-        let (Asking { mut turn, attempt, .. }, permit) = approve(asking, is_far, approval).await?;
+        let asking = Asking { path: self, turn, epoch, message: &request.message };
+        let (Asking { mut turn, .. }, pending, permit) = approve(asking, is_far, approval).await?;
         if is_late() {
             return Err(Refused::Late);
         }
-        let found = self.seal(permit, request, passed).await?;
-        if let Some(attempt) = attempt {
-            turn.watermark.signed(attempt);
-        }
-        Ok(found)
+        self.seal(&mut turn, pending, permit, request, passed).await
     }
 
     async fn sign_in_window(
@@ -282,8 +279,8 @@ impl LeasedSigner {
         passed: &mut InFlight,
         held: HeldLease,
     ) -> Result<SignatureFound, Refused> {
-        let permit = self.permit_in_window(turn, request)?;
-        let found = self.seal(permit, request, passed).await?;
+        let (pending, permit) = self.permit_in_window(turn, request)?;
+        let found = self.seal(turn, pending, permit, request, passed).await?;
         self.extend_when_near(turn, held, request.mark.position.height);
         Ok(found)
     }
@@ -291,17 +288,20 @@ impl LeasedSigner {
     /// Signs the approved message. Writes the signature to the signature log before it returns.
     async fn seal(
         &self,
+        turn: &mut SigningState,
+        pending: Pending,
         permit: Permit,
         request: &SignRequest,
         passed: &mut InFlight,
     ) -> Result<SignatureFound, Refused> {
         let position = request.mark.position;
-        let signed = self.key.sign(permit, &request.intent, &*request.message).await?;
-        let Signed { sign_bytes, signature, timestamp, along } = signed;
+        let signed = self.key.sign(pending, permit).await?;
+        turn.watermark.signed(&signed);
+        let Signed { sign_bytes, signature, timestamp, extension, .. } = signed;
         self.record(kind_of(&request.intent), Some(position), &sign_bytes, &signature)?;
-        let extension_signature = match along {
+        let extension_signature = match extension {
             Some((extension, signature)) => {
-                self.record(extension.kind(), Some(position), extension.as_bytes(), &signature)?;
+                self.record("extension", Some(position), extension.as_bytes(), &signature)?;
                 signature
             }
             None => Vec::new(),
@@ -313,15 +313,15 @@ impl LeasedSigner {
 
     /// Signs a message that needs no approval and belongs to no height. Only the holder of an active key signs it.
     /// Guard nodes report the lease to this process, so a disconnected signer learns of a failover later.
-    pub(crate) async fn sign_as_holder(&self, harmless: &Harmless) -> Result<Vec<u8>, Refused> {
+    pub(crate) async fn sign_as_holder(&self, message: &Unslashable) -> Result<Vec<u8>, Refused> {
         let held_back = self.gate.state().borrow().held_back;
         if self.held().is_none_or(|held| held_back >= Some(held.epoch)) {
             let rule = Rule::HolderMatches;
             let text = format!("{rule}: only the holder signs raw bytes, and this signer is not the holder");
             return Err(Refused::NoLease { text, may_change: true });
         }
-        let signature = self.key.sign_harmless(harmless).await?;
-        self.record(harmless.kind(), None, harmless.as_bytes(), &signature)?;
+        let signature = self.key.sign_unslashable(message).await?;
+        self.record(message.kind(), None, message.as_bytes(), &signature)?;
         Ok(signature)
     }
 

@@ -3,9 +3,9 @@
 //! This module makes no decisions, and [`crate::run`] formats the metrics.
 
 use crate::sign::{Refused, SignatureFound};
-use crate::watermark::LocalRefusal;
 use interlock_core::cometbft::{Position, Step};
 use interlock_core::{Protocol, Rule};
+use interlock_gate::watermark::LocalRefusal;
 use interlock_telemetry::metrics::{Counter, Histogram};
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,7 +71,7 @@ fn local_reason(refusal: &LocalRefusal) -> usize {
         LocalRefusal::BelowFloor { .. } => 0,
         LocalRefusal::Below { .. } => 1,
         LocalRefusal::Conflict { .. } | LocalRefusal::Slashable { .. } => 2,
-        LocalRefusal::Failed { .. } => 3,
+        LocalRefusal::Failed { .. } | LocalRefusal::OutsideWindow { .. } => 3,
         LocalRefusal::FarAhead { .. } => 4,
     }
 }

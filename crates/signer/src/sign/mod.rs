@@ -1,15 +1,15 @@
 //! How an intent becomes a signature, for every chain and key.
 //!
-//! An adapter gives an intent and the bytes to sign for it ([`crate::key::ToSign`]), and gets a signature or a
-//! [`Refused`]. The steps must keep this order:
+//! An adapter gives a parsed message, and gets a signature or a [`Refused`]. The gate enforces the order of the last
+//! three steps:
 //!
 //! 1. [`leased`] sets the deadline of the answer, and runs the next steps.
 //! 2. [`lease`] and [`gate`] wait until this process has the lease. A standby can answer with the holder's signature
 //!    instead ([`holder`]).
-//! 3. [`crate::watermark`] checks the request against the local watermark.
+//! 3. [`interlock_gate::watermark`] checks the request against the local watermark.
 //! 4. [`approve`] asks the guard cluster, and writes the pending mark to disk. Only both together give a permit. Inside
 //!    a reserved window, [`window`] gives the permit from memory.
-//! 5. [`crate::key`] signs. The signature goes to the signature log, if there is one, and then into the answer.
+//! 5. [`interlock_gate::Key`] signs. The signature goes to the signature log, if there is one, and then into the answer.
 //!
 //! This enforces S2 (no signature without an approval, and none after an unknown outcome) and S7. Messages of chains
 //! and approval rules belong elsewhere.
@@ -39,10 +39,10 @@ pub(crate) use window::Extending;
 
 pub use signature_log::SignatureLogError;
 
-use crate::key::{SignError, StoreError};
-use crate::watermark::LocalRefusal;
 use interlock_client::Refusal;
 use interlock_core::Rule;
+use interlock_gate::watermark::LocalRefusal;
+use interlock_gate::{SignError, StoreError};
 use interlock_health::Refusals;
 
 /// Why nothing was signed. The text is for the client that asked.

@@ -10,20 +10,20 @@
 use super::Refused;
 use super::approve::{Record, approve};
 use super::metrics::SignMetrics;
-use crate::key::{Harmless, Key};
-use crate::watermark::LocalRefusal;
-use crate::watermark::validators::{Journal, KeyNotes, Marks, check, with};
 use interlock_client::{Guard, Refusal, unix_seconds};
 use interlock_core::ethereum::{EthereumIntent, EthereumRecord};
-use interlock_core::{Epoch, Intent, KeyId};
+use interlock_core::{Epoch, KeyId};
+use interlock_gate::watermark::{LocalRefusal, LockedWatermark, SharedWatermark, SharedWatermarks};
+use interlock_gate::{Key, Pending};
 use interlock_host::{Worker, processors, rest, yield_to_others};
-use interlock_messages::ethereum::{AHEAD_MAX_S, HarmlessMessage, Network, SlashableMessage};
+use interlock_messages::Unslashable;
+use interlock_messages::ethereum::{AHEAD_MAX_S, Network, SlashableMessage, UnslashableMessage};
 use interlock_telemetry::metrics::Histogram;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
-use tokio::sync::{Mutex, OwnedMutexGuard, mpsc, oneshot, watch};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 /// How long a request may take, for example while the guard cluster changes its leader. The client with the shortest
@@ -46,16 +46,15 @@ const BULK_TYPES: [&str; 2] = ["AGGREGATION_SLOT", "VALIDATOR_REGISTRATION"];
 /// A key, and what this signer signed with it.
 #[derive(Debug)]
 pub(crate) struct SharedKey {
-    pub(crate) key: Key,
-    /// One request locks it at a time, from the check of the local watermark to the signature.
-    pub(crate) newest: Arc<Mutex<EthereumRecord>>,
+    pub(crate) key: Arc<Key>,
+    pub(crate) watermark: SharedWatermark,
 }
 
 /// What all keys without a lease have in common.
 #[derive(Debug)]
 pub(crate) struct SharedSigner {
     pub(crate) guard: Guard,
-    pub(crate) journal: Journal,
+    pub(crate) watermarks: SharedWatermarks,
     pub(crate) network: Network,
     /// This signer waits this long before it asks the guard cluster, so that the messages of other signers win.
     pub(crate) yield_time: Duration,
@@ -99,29 +98,26 @@ impl SharedSigner {
         message: SlashableMessage,
         deadline: Instant,
     ) -> Result<Vec<u8>, Refused> {
-        let Intent::Ethereum(asked) = message.intent() else {
-            return Err(Refused::Internal("a message of another protocol".to_owned()));
-        };
+        let asked = message.ethereum_intent();
         if !self.yield_time.is_zero() {
             tokio::time::sleep(self.yield_time).await;
         }
-        let newest = timeout_at(deadline, Arc::clone(&key.newest).lock_owned());
-        let newest = newest.await.map_err(|_| Refused::Busy)?;
-        check(&newest, &asked)?;
+        let watermark = timeout_at(deadline, key.watermark.lock()).await.map_err(|_| Refused::Busy)?;
+        watermark.check(&message)?;
         check_time(&self.network, &asked, SystemTime::now())?;
         let since = Instant::now();
-        let is_far = self.is_far(&newest, &asked);
+        let is_far = self.is_far(&watermark.newest(), &asked);
         let intent = message.intent();
         let approval = self.guard.approve(key.key.id(), Epoch::NONE, &intent, deadline);
-        let asking = Asking { path: &self, key: &key, newest, asked, before: None };
-        let (_asking, permit) = approve(asking, is_far, approval).await?;
+        let asking = Asking { path: &self, watermark, message };
+        let (_asking, pending, permit) = approve(asking, is_far, approval).await?;
         let is_block = matches!(asked, EthereumIntent::Block { .. });
         self.times.approvals[usize::from(!is_block)].observe(since.elapsed());
         if Instant::now() >= deadline {
             return Err(Refused::Late);
         }
         let since = Instant::now();
-        let signed = key.key.sign(permit, &intent, &message).await?;
+        let signed = key.key.sign(pending, permit).await?;
         self.times.signatures.observe(since.elapsed());
         Ok(signed.signature)
     }
@@ -136,39 +132,37 @@ impl SharedSigner {
     }
 
     /// Signs a message that cannot cause slashing, without any approval.
-    pub(crate) async fn sign_harmless(
+    pub(crate) async fn sign_unslashable(
         &self,
         key: &Arc<SharedKey>,
-        message: HarmlessMessage,
+        message: UnslashableMessage,
     ) -> Result<Vec<u8>, Refused> {
         let is_bulk = BULK_TYPES.contains(&message.type_name());
-        let message = Harmless::Ethereum(message);
+        let message = Unslashable::Ethereum(message);
         if is_bulk {
-            return self.bulk.sign(Arc::clone(key), message).await;
+            return self.bulk.sign(Arc::clone(&key.key), message).await;
         }
         let since = Instant::now();
-        let signature = key.key.sign_harmless(&message).await?;
+        let signature = key.key.sign_unslashable(&message).await?;
         self.times.signatures.observe(since.elapsed());
         Ok(signature)
     }
 
-    /// Makes marks durable. After a failure, this process signs nothing more, and `lost` tells the program to end.
-    pub(crate) async fn write(&self, marks: &Marks) -> Result<(), Refused> {
-        self.await_disk(self.journal.write(marks)).await
-    }
-
-    /// Like [`Self::write`], for the first marks of a key.
-    pub(crate) async fn enroll(&self, marks: &Marks) -> Result<(), Refused> {
-        self.await_disk(self.journal.enroll(None, marks, &KeyNotes::default())).await
+    /// See [`SharedWatermarks::raise`].
+    pub(crate) async fn raise(&self, key: KeyId, newest: EthereumRecord) -> Result<(), Refused> {
+        self.await_disk(self.watermarks.raise(key, newest)).await
     }
 
     /// Notes that this signer need not have a key any more. Its marks stay.
     pub(crate) async fn give_up(&self, key: KeyId) -> Result<(), Refused> {
-        self.await_disk(self.journal.give_up(key)).await
+        self.await_disk(self.watermarks.give_up(key)).await
     }
 
-    /// Waits for a write of the journal, measures it, and reports a failure in `lost`.
-    async fn await_disk(&self, write: impl Future<Output = Result<(), LocalRefusal>>) -> Result<(), Refused> {
+    /// Waits for a write of the journal, measures it, and reports a failure in `lost`, which ends the program.
+    async fn await_disk<T>(
+        &self,
+        write: impl Future<Output = Result<T, LocalRefusal>>,
+    ) -> Result<T, Refused> {
         let since = Instant::now();
         let written = write.await;
         self.metrics.watermark_written.observe(since.elapsed());
@@ -206,28 +200,21 @@ fn check_time(network: &Network, asked: &EthereumIntent, now: SystemTime) -> Res
 /// A request that the guard cluster is asked to approve, with the marks of its key.
 struct Asking<'a> {
     path: &'a SharedSigner,
-    key: &'a SharedKey,
-    newest: OwnedMutexGuard<EthereumRecord>,
-    asked: EthereumIntent,
-    /// The marks before this request, if it changed them.
-    before: Option<EthereumRecord>,
+    watermark: LockedWatermark<'a>,
+    message: SlashableMessage,
 }
 
 impl Record for Asking<'_> {
-    async fn begin(mut self) -> Result<Self, Refused> {
-        let marked = with(&self.newest, &self.asked);
-        // All marks in memory were durable once, so a repeated request needs no write.
-        if marked != *self.newest {
-            self.path.write(&Marks::from([(self.key.key.id(), marked)])).await?;
-            self.before = Some(std::mem::replace(&mut *self.newest, marked));
-        }
-        Ok(self)
+    async fn begin(mut self) -> Result<(Self, Pending), Refused> {
+        let is_repeat = self.watermark.is_repeat(&self.message);
+        let begun = self.watermark.begin(self.message);
+        let pending = if is_repeat { begun.await? } else { self.path.await_disk(begun).await? };
+        Ok((self, pending))
     }
 
-    /// Only in memory: the mark on disk stays until the next write for this key.
-    async fn withdraw(mut self, _: Option<&Refusal>) -> Result<(), Refused> {
-        if let Some(before) = self.before {
-            *self.newest = before;
+    async fn withdraw(mut self, pending: Option<Pending>, _: Option<&Refusal>) -> Result<(), Refused> {
+        if let Some(pending) = pending {
+            self.watermark.withdraw(pending);
         }
         Ok(())
     }
@@ -252,8 +239,8 @@ impl Drop for Urgent {
 
 #[derive(Debug)]
 struct BulkRequest {
-    key: Arc<SharedKey>,
-    message: Harmless,
+    key: Arc<Key>,
+    message: Unslashable,
     answer: oneshot::Sender<Result<Vec<u8>, Refused>>,
 }
 
@@ -274,7 +261,7 @@ impl Bulk {
         Urgent(Arc::clone(&self.urgent))
     }
 
-    async fn sign(&self, key: Arc<SharedKey>, message: Harmless) -> Result<Vec<u8>, Refused> {
+    async fn sign(&self, key: Arc<Key>, message: Unslashable) -> Result<Vec<u8>, Refused> {
         let (answer, answered) = oneshot::channel();
         let ended = || Refused::Internal("the threads for such messages have ended".to_owned());
         self.requests.send(BulkRequest { key, message, answer }).await.map_err(|_| ended())?;
@@ -298,7 +285,7 @@ async fn sign_bulk(received: Arc<Mutex<mpsc::Receiver<BulkRequest>>>, urgent: Ar
         }
         // A client that disconnected needs no signature.
         if !answer.is_closed() {
-            let _has_gone = answer.send(key.key.sign_harmless(&message).await.map_err(Refused::from));
+            let _has_gone = answer.send(key.sign_unslashable(&message).await.map_err(Refused::from));
         }
     }
 }
@@ -306,8 +293,8 @@ async fn sign_bulk(received: Arc<Mutex<mpsc::Receiver<BulkRequest>>>, urgent: Ar
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::key::SecretKey;
     use interlock_core::ChainIdentity;
+    use interlock_gate::SecretKey;
     use interlock_messages::ethereum::SignRequest;
 
     #[test]
@@ -349,16 +336,16 @@ mod tests {
             "current_version":"0x00000000","epoch":"0"}}}}}}"#,
             hex::encode(root.0)
         );
-        let Ok(SignRequest::Harmless(message)) = SignRequest::parse(body.as_bytes(), &network) else {
+        let Ok(SignRequest::Unslashable(message)) = SignRequest::parse(body.as_bytes(), &network) else {
             panic!("a selection proof cannot be slashed")
         };
         let secret = SecretKey::Bls12381(blst::min_pk::SecretKey::key_gen(&[7; 32], &[]).unwrap());
         let chain = ChainIdentity::Ethereum { genesis_validators_root: root };
-        let key = SharedKey { key: Key::in_memory(secret, &chain), newest: Arc::default() };
+        let key = Key::in_memory(secret, &chain);
         let (bulk, key) = (Bulk::start().unwrap(), Arc::new(key));
         let urgent = bulk.urgent();
         let since = Instant::now();
-        let signing = bulk.sign(Arc::clone(&key), Harmless::Ethereum(message));
+        let signing = bulk.sign(Arc::clone(&key), Unslashable::Ethereum(message));
         let signed = timeout_at(since + 20 * BULK_PAUSE, signing).await.expect("it goes on");
         assert_eq!(signed.unwrap().len(), 96);
         assert!(since.elapsed() >= BULK_PAUSE, "it rests, for as long as it may");
@@ -367,11 +354,11 @@ mod tests {
 
         // Clients that hang up end no thread.
         for _ in 0..4 * processors() {
-            let (key, message) = (Arc::clone(&key), Harmless::Ethereum(message));
+            let (key, message) = (Arc::clone(&key), Unslashable::Ethereum(message));
             let answer = oneshot::channel().0;
             bulk.requests.send(BulkRequest { key, message, answer }).await.unwrap();
         }
-        let signing = bulk.sign(key, Harmless::Ethereum(message));
+        let signing = bulk.sign(key, Unslashable::Ethereum(message));
         let signed = timeout_at(Instant::now() + 40 * BULK_PAUSE, signing).await.expect("it goes on");
         assert_eq!(signed.unwrap().len(), 96);
     }

@@ -4,9 +4,12 @@
 use super::Refused;
 use super::approve::Record;
 use super::leased::LeasedSigner;
-use crate::watermark::{Attempt, Mark, Watermark};
 use interlock_client::{Refusal, Window};
 use interlock_core::{Epoch, Rule};
+use interlock_gate::Pending;
+use interlock_gate::watermark::Watermark;
+use interlock_messages::BftMessage;
+use std::sync::Arc;
 use tokio::sync::OwnedMutexGuard;
 
 /// Behind a lock that one request holds at a time.
@@ -16,6 +19,12 @@ pub(crate) struct SigningState {
     pub(crate) window: Window,
     /// A reservation with an unknown outcome. The guard cluster may have this window open, but this process has not.
     pub(crate) unsettled: Option<Wanted>,
+}
+
+impl AsMut<Watermark> for SigningState {
+    fn as_mut(&mut self) -> &mut Watermark {
+        &mut self.watermark
+    }
 }
 
 /// The heights to reserve for a request.
@@ -49,23 +58,22 @@ pub(super) struct Asking<'a> {
     pub(super) path: &'a LeasedSigner,
     pub(super) turn: OwnedMutexGuard<SigningState>,
     pub(super) epoch: Epoch,
-    pub(super) mark: Mark,
-    pub(super) attempt: Option<Attempt>,
+    pub(super) message: &'a Arc<BftMessage>,
 }
 
 impl Record for Asking<'_> {
-    async fn begin(self) -> Result<Self, Refused> {
-        let mark = self.mark;
-        let (turn, attempt) = self.path.on_disk(self.turn, move |turn| turn.watermark.begin(mark)).await?;
-        Ok(Self { turn, attempt: Some(attempt), ..self })
+    async fn begin(self) -> Result<(Self, Pending), Refused> {
+        let message = Arc::clone(self.message);
+        let (turn, pending) = self.path.on_disk(self.turn, move |turn| turn.watermark.begin(message)).await?;
+        Ok((Self { turn, ..self }, pending))
     }
 
-    async fn withdraw(mut self, refusal: Option<&Refusal>) -> Result<(), Refused> {
+    async fn withdraw(mut self, pending: Option<Pending>, refusal: Option<&Refusal>) -> Result<(), Refused> {
         if refusal.is_some_and(|refusal| refusal.is(Rule::WindowRespected)) {
-            let (epoch, height) = (self.epoch, self.mark.position.height);
+            let (epoch, height) = (self.epoch, self.message.position().height);
             self.turn.unsettled = Some(Wanted { epoch, height, up_to_height: height });
         }
-        let Some(attempt) = self.attempt else { return Ok(()) };
-        self.path.on_disk(self.turn, move |turn| turn.watermark.withdraw(attempt)).await.map(drop)
+        let Some(pending) = pending else { return Ok(()) };
+        self.path.on_disk(self.turn, move |turn| turn.watermark.withdraw(pending)).await.map(drop)
     }
 }

@@ -13,6 +13,8 @@ use super::signing_state::{SigningState, Wanted};
 use super::{Refused, is_about_the_lease};
 use interlock_client::{NoPermit, Permit, Reservation, ReserveOutcome};
 use interlock_core::{Epoch, Rule};
+use interlock_gate::Pending;
+use interlock_gate::watermark::Watermark;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::OwnedMutexGuard;
@@ -47,12 +49,12 @@ impl LeasedSigner {
         Some(HeldLease { epoch: view.epoch, ahead: view.window_heights })
     }
 
-    /// Returns the permit for a message inside the open window. From here on, its mark counts as signed.
+    /// Returns both proofs for a message inside the open window. From here on, its mark counts as signed.
     pub(super) fn permit_in_window(
         &self,
         turn: &mut SigningState,
         asked: &SignRequest,
-    ) -> Result<Permit, Refused> {
+    ) -> Result<(Pending, Permit), Refused> {
         turn.watermark.check(asked.mark).inspect_err(|refusal| self.note_failure(refusal))?;
         let permit = match turn.window.permit(&asked.intent) {
             Some(Ok(permit)) => permit,
@@ -60,8 +62,7 @@ impl LeasedSigner {
             Some(Err(NoPermit::Echo(mismatch))) => return Err(Refused::Internal(mismatch.to_string())),
             None => return Err(Refused::Internal("no reserved window is open".to_owned())),
         };
-        turn.watermark.sign_in_window(asked.mark);
-        Ok(permit)
+        Ok((turn.watermark.begin_in_window(Arc::clone(&asked.message))?, permit))
     }
 
     /// Reserves a window for a request at this height, and returns the locked state. The window is then open, with one
@@ -115,7 +116,7 @@ impl LeasedSigner {
             return Err(Refused::NoLease { text, may_change: true });
         }
         let (epoch, up_to_height) = (reservation.epoch(), reservation.up_to_height());
-        let write = move |turn: &mut SigningState| turn.watermark.enter_window(up_to_height).write(());
+        let write = move |turn: &mut SigningState| Watermark::enter_window(turn, up_to_height);
         let (mut turn, ()) = self.on_disk(turn, write).await?;
         let opened = turn.window.open(reservation);
         opened.map_err(|refused| Refused::Internal(refused.to_string()))?;
@@ -139,14 +140,13 @@ impl LeasedSigner {
     /// Like [`Self::begin_window`], for a window that stays open meanwhile: requests inside it do not wait for the
     /// disk.
     async fn extend_window(self: &Arc<Self>, reservation: Reservation) {
-        let mut turn = Arc::clone(&self.turn).lock_owned().await;
+        let turn = Arc::clone(&self.turn).lock_owned().await;
         if !turn.window.accepts(&reservation) {
             tracing::debug!(key = %self.name, "reserved window not extended: it was already closed");
             return;
         }
         let up_to_height = reservation.up_to_height();
-        let note = turn.watermark.enter_window(up_to_height);
-        if let Err(refused) = self.write(move || note.write(turn)).await {
+        if let Err(refused) = self.write(move || Watermark::enter_window(turn, up_to_height)).await {
             return tracing::error!(key = %self.name, "reserved window not extended: {refused}");
         }
         match self.turn.lock().await.window.open(reservation) {

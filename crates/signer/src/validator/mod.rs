@@ -10,7 +10,6 @@ mod public_key;
 pub(crate) use node_home::{NodeHome, read_text};
 pub use public_key::{PublicKeyError, parse_public_key};
 
-use crate::key::{KeyFileError, SchemeKey, public_half};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Step};
@@ -18,7 +17,9 @@ use interlock_core::text::TextError;
 use interlock_core::{ChainId, PublicKey};
 use interlock_document as document;
 use interlock_document::JsonError;
+use interlock_gate::SchemeKey;
 use interlock_history::cometbft::{KeptSignature, LastSigned, StateFileError, StateForm, read_state_file};
+use interlock_keystores::{KeyFileError, public_half};
 use interlock_messages::cometbft::claimed_message;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};

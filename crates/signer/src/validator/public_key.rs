@@ -2,12 +2,12 @@
 //!
 //! An error never repeats the input, because operators sometimes paste a private key here.
 
-use crate::key::SchemeKey;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use ed25519_dalek::VerifyingKey;
 use interlock_core::PublicKey;
 use interlock_document as document;
+use interlock_gate::SchemeKey;
 use serde::Deserialize;
 
 /// The first bytes of a public key in protobuf, as Horcrux writes it.

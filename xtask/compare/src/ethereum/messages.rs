@@ -64,7 +64,7 @@ impl<'a> Duties<'a> {
     pub(super) fn attestation_intent(&self, slot: u64) -> Outcome<Intent> {
         match self.attestation_request(slot)? {
             SignRequest::Slashable(message) => Ok(message.intent()),
-            SignRequest::Harmless(_) => Err("an attestation can be slashed".into()),
+            SignRequest::Unslashable(_) => Err("an attestation can be slashed".into()),
         }
     }
 

@@ -31,7 +31,7 @@ pub enum SignRequest {
     /// A block or an attestation. It may be signed only after an approval of its intent.
     Slashable(SlashableMessage),
     /// Any other message. A second signature cannot cause slashing.
-    Harmless(HarmlessMessage),
+    Unslashable(UnslashableMessage),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +42,7 @@ pub struct SlashableMessage {
 
 /// A message that needs no approval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HarmlessMessage {
+pub struct UnslashableMessage {
     type_name: &'static str,
     signing_root: SigningRoot,
 }
@@ -108,7 +108,7 @@ impl SignRequest {
     pub fn signing_root(&self) -> &SigningRoot {
         match self {
             Self::Slashable(message) => &message.signing_root,
-            Self::Harmless(message) => &message.signing_root,
+            Self::Unslashable(message) => &message.signing_root,
         }
     }
 }
@@ -120,6 +120,12 @@ impl SlashableMessage {
         Intent::Ethereum(self.intent)
     }
 
+    /// The same intent with the types of this chain.
+    #[must_use]
+    pub fn ethereum_intent(&self) -> EthereumIntent {
+        self.intent
+    }
+
     /// What the key signs after the approval.
     #[must_use]
     pub fn signing_root(&self) -> &SigningRoot {
@@ -127,7 +133,7 @@ impl SlashableMessage {
     }
 }
 
-impl HarmlessMessage {
+impl UnslashableMessage {
     /// Its type, as Web3Signer names it.
     #[must_use]
     pub fn type_name(&self) -> &'static str {
@@ -221,7 +227,7 @@ impl<'a> Message<'a> {
         let payload = signing_root.digest();
         let (intent, epoch) = match self.form.danger {
             Danger::None => {
-                return Ok(SignRequest::Harmless(HarmlessMessage {
+                return Ok(SignRequest::Unslashable(UnslashableMessage {
                     type_name: self.form.name,
                     signing_root,
                 }));

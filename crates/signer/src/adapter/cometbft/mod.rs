@@ -9,7 +9,7 @@ pub mod rpc;
 
 pub(crate) use chain_watch::ChainWatch;
 #[cfg(test)]
-pub(crate) use request::Request;
+pub(crate) use request::signed_reply;
 
 use crate::config::Undecided;
 use crate::health::Connected;

@@ -1,14 +1,13 @@
 //! One request of a CometBFT node: parse, sign, render.
 
 use crate::config::Undecided;
-use crate::key::{Harmless, SchemeKey, ToSign};
 use crate::sign::{LeasedSigner, Refused, SignedReport};
-use interlock_core::cometbft::{CometbftIntent, Timestamp};
-use interlock_core::{Intent, NodeName};
+use interlock_core::NodeName;
+use interlock_gate::SchemeKey;
 use interlock_messages::cometbft::{
-    ProposalToSign, ReplyError, RequestError, RequestKind, VoteToSign, error_reply, parse_sign_bytes,
-    parse_sign_proposal, parse_sign_vote,
+    RequestError, RequestKind, error_reply, parse_sign_bytes, parse_sign_proposal, parse_sign_vote,
 };
+use interlock_messages::{BftMessage, Unslashable};
 use interlock_privval::{
     Message, PingResponse, PubKeyResponse, PublicKey, PublicKeyKind, SignBytesRequest, SignBytesResponse,
 };
@@ -29,47 +28,18 @@ impl From<Message> for Outcome {
     }
 }
 
-/// A message that can cause slashing.
-#[derive(Debug)]
-pub(crate) enum Request {
-    Vote(VoteToSign),
-    Proposal(ProposalToSign),
-}
-
-impl ToSign for Request {
-    fn sign_bytes(&self, timestamp: Timestamp) -> Vec<u8> {
-        match self {
-            Self::Vote(vote) => vote.sign_bytes(timestamp).as_bytes().to_vec(),
-            Self::Proposal(proposal) => proposal.sign_bytes().as_bytes().to_vec(),
+/// The reply with this signature.
+pub(crate) fn signed_reply(message: &BftMessage, made: &HolderSignature) -> Result<Message, Refused> {
+    let HolderSignature { signature, timestamp, extension_signature, .. } = made;
+    let reply = match message {
+        BftMessage::Vote(vote) => {
+            let extension = Some(extension_signature.as_slice()).filter(|bytes| !bytes.is_empty());
+            vote.reply(signature, extension, *timestamp).map(Message::SignedVoteResponse)
         }
-    }
-
-    fn extension(&self) -> Option<Harmless> {
-        match self {
-            Self::Vote(vote) => vote.extension_sign_bytes().map(Harmless::Extension),
-            Self::Proposal(_) => None,
-        }
-    }
-}
-
-impl Request {
-    pub(crate) fn intent(&self) -> &CometbftIntent {
-        match self {
-            Self::Vote(vote) => vote.cometbft_intent(),
-            Self::Proposal(proposal) => proposal.cometbft_intent(),
-        }
-    }
-
-    pub(crate) fn reply(&self, made: &HolderSignature) -> Result<Message, ReplyError> {
-        let HolderSignature { signature, timestamp, extension_signature, .. } = made;
-        match self {
-            Self::Vote(vote) => {
-                let extension = Some(extension_signature.as_slice()).filter(|bytes| !bytes.is_empty());
-                vote.reply(signature, extension, *timestamp).map(Message::SignedVoteResponse)
-            }
-            Self::Proposal(proposal) => proposal.reply(signature).map(Message::SignedProposalResponse),
-        }
-    }
+        BftMessage::Proposal(proposal) => proposal.reply(signature).map(Message::SignedProposalResponse),
+        BftMessage::Tezos(_) => return Err(Refused::Internal("a message of another protocol".to_owned())),
+    };
+    reply.map_err(|error| Refused::Internal(error.to_string()))
 }
 
 /// Returns the answer to a node. `None`: the message was not a request.
@@ -78,11 +48,11 @@ pub(super) async fn answer(path: &Arc<LeasedSigner>, request: Message, node: &No
         Message::PingRequest(_) => Message::PingResponse(PingResponse {}).into(),
         Message::PubKeyRequest(request) => public_key(path, &request.chain_id, node).into(),
         Message::SignVoteRequest(request) => {
-            let parsed = parse_sign_vote(&path.chain_id, request, node).map(Request::Vote);
+            let parsed = parse_sign_vote(&path.chain_id, request, node).map(BftMessage::Vote);
             sign(path, RequestKind::Vote, parsed, node).await
         }
         Message::SignProposalRequest(request) => {
-            let parsed = parse_sign_proposal(&path.chain_id, request, node).map(Request::Proposal);
+            let parsed = parse_sign_proposal(&path.chain_id, request, node).map(BftMessage::Proposal);
             sign(path, RequestKind::Proposal, parsed, node).await
         }
         // This always gets an answer. If the signer closed the connection instead, the node would ask 50 times while
@@ -95,18 +65,16 @@ pub(super) async fn answer(path: &Arc<LeasedSigner>, request: Message, node: &No
 async fn sign(
     path: &Arc<LeasedSigner>,
     kind: RequestKind,
-    parsed: Result<Request, RequestError>,
+    parsed: Result<BftMessage, RequestError>,
     node: &NodeName,
 ) -> Outcome {
     let message = match parsed {
         Ok(message) => Arc::new(message),
         Err(error) => return malformed(path, kind, &error, node).into(),
     };
-    let asked = message.intent().position;
-    let intent = Intent::Cometbft(message.intent().clone());
-    let (signed, report) = path.sign(asked, intent, message.clone()).await;
-    let reply =
-        signed.and_then(|made| message.reply(&made).map_err(|error| Refused::Internal(error.to_string())));
+    let asked = message.position();
+    let (signed, report) = path.sign(Arc::clone(&message)).await;
+    let reply = signed.and_then(|made| signed_reply(&message, &made));
     let reply = match reply {
         Err(refused)
             if path.undecided == Undecided::AskAgain
@@ -144,7 +112,7 @@ fn malformed(path: &LeasedSigner, kind: RequestKind, error: &RequestError, node:
 /// proposal.
 async fn raw_bytes(path: &LeasedSigner, request: &SignBytesRequest, node: &NodeName) -> Message {
     let raw_bytes = match parse_sign_bytes(&path.chain_id, request) {
-        Ok(raw_bytes) => Harmless::RawBytes(raw_bytes),
+        Ok(raw_bytes) => Unslashable::RawBytes(raw_bytes),
         Err(error) => return malformed(path, RequestKind::Bytes, &error, node),
     };
     match path.sign_as_holder(&raw_bytes).await {

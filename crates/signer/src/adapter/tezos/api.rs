@@ -2,12 +2,10 @@
 
 use super::{Presence, answer};
 use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
-use crate::key::{SchemeKey, ToSign};
 use crate::sign::{LeasedSigner, Refused};
 use axum::http::{Method, StatusCode};
-use interlock_core::Intent;
-use interlock_core::cometbft::{Position, Step, Timestamp};
-use interlock_core::tezos::{self, Kind};
+use interlock_gate::SchemeKey;
+use interlock_messages::BftMessage;
 use interlock_messages::tezos::{
     Address, MESSAGE_MAX_BYTES, MessageToSign, PublicKey, parse_chain_id, parse_signature,
 };
@@ -17,12 +15,6 @@ use std::sync::Arc;
 
 /// A signature for authentication is over these bytes, the address, and then the message.
 const AUTHENTICATION_PREFIX: [u8; 2] = [4, 1];
-
-impl ToSign for MessageToSign {
-    fn sign_bytes(&self, _: Timestamp) -> Vec<u8> {
-        self.as_bytes().to_vec()
-    }
-}
 
 /// What clients may do.
 #[derive(Debug, Clone)]
@@ -123,15 +115,14 @@ impl BakerApi {
         }
         key.presence.note();
         let message = match MessageToSign::parse(&bytes, key.chain) {
-            Ok(message) => Arc::new(message),
+            Ok(message) => Arc::new(BftMessage::Tezos(message)),
             Err(problem) => {
                 key.path.metrics.all.malformed();
                 tracing::warn!(key = %key.path.name, "sign request refused: {problem}");
                 return answer::malformed(&problem);
             }
         };
-        let position = position_of(message.position());
-        let (signed, report) = key.path.sign(position, Intent::Tezos(message.intent()), message).await;
+        let (signed, report) = key.path.sign(message).await;
         // The report wakes the sessions, which would delay the answer.
         let path = Arc::clone(&key.path);
         tokio::spawn(async move { path.report_signed(report) });
@@ -168,16 +159,6 @@ fn authenticate(
     let signed = [&AUTHENTICATION_PREFIX[..], &address.to_bytes(), message].concat();
     let is_by = |key: &PublicKey| SchemeKey::Tezos(*key).verify(&signed, &signature);
     if authorized.iter().any(is_by) { Ok(()) } else { Err("no authorized key made the authentication") }
-}
-
-/// The position as heartbeats report it. A round of Tezos has a block and two votes, like a round of CometBFT.
-fn position_of(position: tezos::Position) -> Position {
-    let step = match position.kind {
-        Kind::Block => Step::Proposal,
-        Kind::Preattestation => Step::Prevote,
-        Kind::Attestation => Step::Precommit,
-    };
-    Position { height: u64::from(position.level), round: position.round, step }
 }
 
 impl Handler for BakerApi {
@@ -241,14 +222,5 @@ mod tests {
         assert!(check("authentication=edsig").is_err_and(|problem| problem.contains("not a signature")));
         assert!(check("version=2").is_err_and(|problem| problem.contains("requires it")));
         assert_eq!(authenticate(&[], &address(9), None, b"block"), Ok(()));
-    }
-
-    #[test]
-    fn a_round_has_the_order_of_its_messages() {
-        let at = |kind| position_of(tezos::Position { kind, level: 7, round: 2 });
-        assert!(
-            at(Kind::Block) < at(Kind::Preattestation) && at(Kind::Preattestation) < at(Kind::Attestation)
-        );
-        assert_eq!((at(Kind::Block).height, at(Kind::Block).round), (7, 2));
     }
 }

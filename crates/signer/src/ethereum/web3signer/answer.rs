@@ -179,7 +179,7 @@ pub(super) fn prefixed(key: &PublicKey) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::watermark::LocalRefusal;
+    use interlock_gate::watermark::LocalRefusal;
 
     #[test]
     fn each_client_gets_a_signature_that_it_reads() {

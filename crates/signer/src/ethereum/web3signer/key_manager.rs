@@ -3,9 +3,9 @@
 //! Each answer has one status for each key, in the order of the request. So one bad keystore does not stop the others.
 
 use super::answer::{Answer, prefixed};
-use crate::key::Hidden;
 use axum::http::StatusCode;
 use interlock_core::PublicKey;
+use interlock_keystores::Hidden;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

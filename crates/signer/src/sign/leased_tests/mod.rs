@@ -7,18 +7,18 @@ mod windows;
 use super::{
     DrainGate, Extending, KeyMetrics, LeasedSigner, Refused, SignMetrics, SignatureLog, SigningState,
 };
-use crate::adapter::cometbft::Request;
 use crate::config::{Timing, Undecided};
 use crate::health::boards;
-use crate::key::{Harmless, Key, SecretKey};
-use crate::watermark::{LocalRefusal, Mark, NewWatermark, Watermark};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::{Answer, CLUSTER, FakeGuard, PATIENCE};
 use interlock_client::{Channels, DrainOrder, Guard, KeyHealth, KeyView, LeaderClient, Window};
-use interlock_core::{ChainId, ChainIdentity, Epoch, Holder, Incarnation, Intent, KeyId, Protocol};
+use interlock_core::{ChainId, ChainIdentity, Epoch, Holder, Incarnation, KeyId, Protocol};
 use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
 use interlock_disk::{DirectoryLock, Disk as _, Operation, SimDisk};
+use interlock_gate::watermark::{LocalRefusal, Mark, NewWatermark, Watermark};
+use interlock_gate::{Key, SecretKey};
 use interlock_messages::cometbft::{parse_sign_bytes, parse_sign_vote};
+use interlock_messages::{BftMessage, Unslashable};
 use interlock_privval::{
     BlockId, PartSetHeader, SignBytesRequest, SignVoteRequest, SignedMsgType, Timestamp, Vote,
 };
@@ -38,7 +38,7 @@ fn alpha(incarnation: u8) -> Holder {
     Holder { signer: "alpha".parse().unwrap(), incarnation: Incarnation([incarnation; 16]) }
 }
 
-fn prevote(height: u64, block: u8) -> Request {
+fn prevote(height: u64, block: u8) -> BftMessage {
     let part_set_header = PartSetHeader { total: 1, hash: vec![block; 32] };
     let vote = Vote {
         msg_type: SignedMsgType::Prevote.into(),
@@ -48,12 +48,11 @@ fn prevote(height: u64, block: u8) -> Request {
         ..Vote::default()
     };
     let request = SignVoteRequest { vote: Some(vote), chain_id: CHAIN.to_owned(), ..Default::default() };
-    Request::Vote(parse_sign_vote(&CHAIN.parse().unwrap(), request, &"node".parse().unwrap()).unwrap())
+    BftMessage::Vote(parse_sign_vote(&CHAIN.parse().unwrap(), request, &"node".parse().unwrap()).unwrap())
 }
 
 fn mark(height: u64, block: u8) -> Mark {
-    let request = prevote(height, block);
-    Mark { position: request.intent().position, payload: request.intent().payload }
+    Mark::from(&prevote(height, block))
 }
 
 fn first_view(window_heights: u64) -> KeyView {
@@ -115,7 +114,7 @@ impl World {
         let path = Arc::new(LeasedSigner {
             name,
             chain_id,
-            key: ours,
+            key: ours.into(),
             has_nodes: true,
             turn: Arc::new(Mutex::new(turn)),
             gate: Arc::new(DrainGate::new()),
@@ -136,9 +135,7 @@ impl World {
 
     /// Requests a prevote, and reports the answer like an adapter.
     async fn sign(&self, height: u64, block: u8) -> Result<HolderSignature, Refused> {
-        let request = prevote(height, block);
-        let (position, intent) = (request.intent().position, Intent::Cometbft(request.intent().clone()));
-        let (signed, report) = Box::pin(self.path.sign(position, intent, Arc::new(request))).await;
+        let (signed, report) = Box::pin(self.path.sign(Arc::new(prevote(height, block)))).await;
         self.path.report_signed(report);
         signed
     }
@@ -303,7 +300,7 @@ async fn only_a_standby_passes_a_signature_on_and_it_is_not_reported_as_its_own(
 async fn only_the_present_holder_of_an_active_key_signs_raw_bytes() {
     let world = World::new(0).await;
     let request = SignBytesRequest { value: CHAIN.into(), raw_bytes: vec![1], unique_id: vec![b'a'] };
-    let raw = Harmless::RawBytes(parse_sign_bytes(&world.path.chain_id, &request).unwrap());
+    let raw = Unslashable::RawBytes(parse_sign_bytes(&world.path.chain_id, &request).unwrap());
     let ours = first_view(0);
     for (view, lease, signs) in [
         (None, None, false),

@@ -1,11 +1,11 @@
 //! Which refusals are final, and how each is counted.
 
 use super::mark;
-use crate::key::{SignError, StoreError};
 use crate::sign::{Refused, SignMetrics};
-use crate::watermark::LocalRefusal;
 use interlock_client::Refusal;
 use interlock_core::{Digest, KeyId, Position, Rule};
+use interlock_gate::watermark::LocalRefusal;
+use interlock_gate::{SignError, StoreError};
 use std::time::Duration;
 
 fn denied(rule: Rule) -> Refused {

@@ -3,11 +3,11 @@
 use super::{FIRST, FLOOR, World, alpha, mark};
 use crate::sign::Refused;
 use crate::sign::window::HeldLease;
-use crate::watermark::LocalRefusal;
 use interlock_client::DrainOrder;
 use interlock_client::fake_guard::{PATIENCE, ReserveAnswer};
 use interlock_core::cometbft::{Position, Step};
 use interlock_core::{Epoch, Rule};
+use interlock_gate::watermark::LocalRefusal;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

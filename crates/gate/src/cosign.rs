@@ -1,0 +1,286 @@
+//! The only code that signs with a share of a split key, and the checks before that.
+//!
+//! A cosigner has no permit, because only the holder asks the guard cluster. Invariant: no part of a signature is made
+//! before all these checks have passed, also for the holder itself:
+//!
+//! 1. The bytes are canonical: a vote or a proposal of this chain, or a message that needs no approval.
+//! 2. A guard node told this signer that exactly this vote or proposal is the newest approval of an active key.
+//! 3. Its position and payload are on this signer's disk, in a watermark of their own. It has its own lock. So two
+//!    signers that ask each other during a failover do not wait for each other.
+
+use crate::outside::TRIAL;
+use crate::scheme::SchemeKey;
+use crate::watermark::{LocalRefusal, Mark, Watermark};
+use interlock_core::cometbft::{Content, Position};
+use interlock_core::{ChainId, ChainIdentity, Digest, KeyId, SignerId};
+use interlock_messages::cometbft::{Cosigned, parse_cosigned};
+use interlock_shares::{Commitment, Nonces, Part, Share, SignError};
+use sha2::{Digest as _, Sha256};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, SystemTime};
+
+/// How long a request waits for the news of its approval. Each guard node tells all signers of the key, but the answer
+/// to the holder may arrive first.
+pub const APPROVAL_PATIENCE: Duration = Duration::from_millis(500);
+
+/// For each message, the parts of some signers of a set, in their order.
+pub type Parts = Vec<Vec<(Commitment, Part)>>;
+
+/// The random bytes of the operating system. A simulation replaces them.
+pub type RandomBytes = fn() -> Result<[u8; 32], getrandom::Error>;
+
+/// The share of this signer. It never returns its secret.
+#[derive(Debug)]
+pub struct KeyShare {
+    share: Share,
+    threshold: u16,
+    random_bytes: RandomBytes,
+    nonces_made: AtomicU64,
+}
+
+/// Messages that are signed together: one message, or a precommit and its extension.
+#[derive(Debug)]
+pub struct ShareRequest {
+    chain_id: ChainId,
+    messages: Vec<Vec<u8>>,
+    needs: Needs,
+}
+
+/// What the guard nodes last reported about the key.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyReport {
+    pub active: bool,
+    /// The newest approved position.
+    pub approved: Option<Position>,
+    /// What was approved there. `None`: the guard nodes do not say it.
+    pub content: Option<Content>,
+}
+
+/// Why the share was not used.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NoShare {
+    #[error("this signer is starting or stopping")]
+    NotRunning,
+    #[error("signer {0} has no [[cosigner]] section here")]
+    Stranger(SignerId),
+    #[error("the message is not a vote, a proposal or an extension of chain {0}")]
+    Unknown(ChainId),
+    #[error("the key is not active")]
+    NotActive,
+    #[error("the guard nodes approved {newest} meanwhile, so nothing is signed at {asked}")]
+    Passed { newest: Position, asked: Position },
+    #[error("at {at}, the guard nodes approved payload {approved}, not {asked}, or another timestamp")]
+    OtherContent { at: Position, approved: Digest, asked: Digest },
+    #[error("no guard node told this signer within {} ms that {asked} is approved", APPROVAL_PATIENCE.as_millis())]
+    NotApproved { asked: Position },
+    #[error(
+        "the guard nodes do not say what they approved at {0}: upgrade them to the release of this signer"
+    )]
+    OlderNodes(Position),
+    #[error("no guard node described the key to this signer within {} ms", APPROVAL_PATIENCE.as_millis())]
+    NotDescribed,
+    #[error("{0}")]
+    Watermark(LocalRefusal),
+    #[error("{0}")]
+    Set(SignError),
+    #[error("{0}")]
+    Broken(String),
+}
+
+/// What must be true before a message is signed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Needs {
+    /// A test of the connections. It signs a text that no chain knows.
+    Nothing,
+    ActiveKey,
+    Approval {
+        position: Position,
+        content: Content,
+    },
+}
+
+/// What the guard nodes say about a message.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Heard {
+    Yes,
+    No(NoShare),
+    /// A later report may allow the message. If none does in time, this is the error.
+    NotYet(NoShare),
+}
+
+impl ShareRequest {
+    /// # Errors
+    /// If the messages are not canonical messages of this chain that belong together.
+    pub fn parse(chain_id: &ChainId, messages: Vec<Vec<u8>>) -> Result<Self, NoShare> {
+        Ok(Self { needs: needs_of(chain_id, &messages)?, chain_id: chain_id.clone(), messages })
+    }
+
+    /// Whether [`KeyShare::allow`] would accept this report. `None`: there is no report yet.
+    #[must_use]
+    pub fn judge(&self, report: Option<KeyReport>) -> Heard {
+        judge(self.needs, report)
+    }
+}
+
+impl KeyShare {
+    /// `threshold` is the number of signers that sign together, with this one.
+    #[must_use]
+    pub fn new(share: Share, threshold: u16, random_bytes: RandomBytes) -> Self {
+        Self { share, threshold, random_bytes, nonces_made: AtomicU64::new(0) }
+    }
+
+    /// The public key of the whole key.
+    pub fn public_key(&self) -> [u8; 32] {
+        *self.share.public_key()
+    }
+
+    /// Makes nonces for a set in which other signers come after this one. This reveals nothing about the share.
+    pub fn begin(&self, message: &[u8], before: &[Commitment]) -> Result<(Nonces, Commitment), NoShare> {
+        Ok(self.share.begin(message, before, &self.fresh_bytes()?))
+    }
+
+    /// A cloned or rolled-back machine may repeat its random bytes. With the count and the time, its nonces still
+    /// differ.
+    fn fresh_bytes(&self) -> Result<[u8; 32], NoShare> {
+        let no_bytes =
+            |error| NoShare::Broken(format!("the operating system gives no random bytes: {error}"));
+        let random = (self.random_bytes)().map_err(no_bytes)?;
+        let count = self.nonces_made.fetch_add(1, Ordering::Relaxed);
+        let time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_else(|before| before.duration()).as_nanos();
+        Ok(Sha256::digest([&random[..], &count.to_le_bytes(), &time.to_le_bytes()].concat()).into())
+    }
+
+    /// Compares the request with the report, and makes its position and payload durable. Blocks. Without a watermark,
+    /// it allows only trials. If an earlier write failed, it refuses every message.
+    pub fn allow(
+        self: Arc<Self>,
+        request: ShareRequest,
+        report: Option<KeyReport>,
+        watermark: Option<&mut Watermark>,
+    ) -> Result<Allowed, NoShare> {
+        if let Heard::No(reason) | Heard::NotYet(reason) = request.judge(report) {
+            return Err(reason);
+        }
+        let ShareRequest { chain_id, messages, needs } = request;
+        let public_key = SchemeKey::Ed25519(self.public_key()).to_core();
+        let key = KeyId::of(&ChainIdentity::Cometbft(chain_id), &public_key);
+        let written = match (watermark.filter(|watermark| watermark.key() == key), needs) {
+            (Some(watermark), Needs::Approval { position, content }) => {
+                watermark.begin_mark(Mark { position, payload: content.payload }).map(drop)
+            }
+            (Some(watermark), Needs::Nothing | Needs::ActiveKey) => watermark.check_writable(),
+            (None, Needs::Nothing) => Ok(()),
+            (None, _) => return Err(NoShare::NotRunning),
+        };
+        written.map_err(NoShare::Watermark)?;
+        Ok(Allowed { key: self, messages, is_trial: needs == Needs::Nothing })
+    }
+}
+
+/// Messages that have passed all checks. Only this type uses the share.
+#[derive(Debug)]
+pub struct Allowed {
+    key: Arc<KeyShare>,
+    messages: Vec<Vec<u8>>,
+    is_trial: bool,
+}
+
+impl Allowed {
+    /// Checks that the set has the size of the threshold. `before` has the commitments of the signers before this one,
+    /// for each message. A trial may have any size, so that a wrong threshold can be found.
+    pub fn check_set(&self, before: &[Vec<Commitment>], after: usize) -> Result<(), NoShare> {
+        let threshold = self.key.threshold;
+        let fits =
+            |before: &Vec<Commitment>| self.is_trial || before.len() + 1 + after == usize::from(threshold);
+        if before.len() == self.messages.len() && before.iter().all(fits) {
+            return Ok(());
+        }
+        Err(NoShare::Broken(format!(
+            "here, {threshold} signers sign together: set the same threshold on all"
+        )))
+    }
+
+    /// Answers as the last signer of a set.
+    pub fn answer(&self, before: &[Vec<Commitment>]) -> Result<Parts, NoShare> {
+        let begin = |(message, before): (&Vec<u8>, &Vec<Commitment>)| self.key.begin(message, before);
+        let begun = self.messages.iter().zip(before).map(begin).collect::<Result<_, _>>()?;
+        let parts = self.add(begun, before, &vec![Vec::new(); before.len()]);
+        parts.map_err(NoShare::Set)
+    }
+
+    /// Completes the signatures as the first signer of a set, and verifies them.
+    pub fn join(&self, begun: Vec<(Nonces, Commitment)>, after: &Parts) -> Result<Vec<Vec<u8>>, SignError> {
+        let mut signatures = Vec::new();
+        for (message, parts) in
+            self.messages.iter().zip(self.add(begun, &vec![Vec::new(); after.len()], after)?)
+        {
+            signatures.push(self.key.share.join_parts(message, &parts)?.to_vec());
+        }
+        Ok(signatures)
+    }
+
+    /// Puts the part of this signer in front of the parts of those after it, for each message.
+    pub fn add(
+        &self,
+        begun: Vec<(Nonces, Commitment)>,
+        before: &[Vec<Commitment>],
+        after: &Parts,
+    ) -> Result<Parts, SignError> {
+        let mut all = Parts::new();
+        for (at, (nonces, ours)) in begun.into_iter().enumerate() {
+            let later = after[at].iter().map(|(commitment, _)| *commitment);
+            let set: Vec<Commitment> = before[at].iter().copied().chain([ours]).chain(later).collect();
+            let part = self.key.share.add(nonces, &self.messages[at], &set)?;
+            // Both are public. The simulation checks with this line that no nonces make two parts.
+            tracing::trace!(target: "interlock::parts", nonces = hex::encode(ours.points()), part = hex::encode(part.0));
+            all.push([&[(ours, part)], &after[at][..]].concat());
+        }
+        Ok(all)
+    }
+}
+
+fn needs_of(chain_id: &ChainId, messages: &[Vec<u8>]) -> Result<Needs, NoShare> {
+    let parse = |message: &Vec<u8>| parse_cosigned(chain_id, message);
+    let approval = |position, content| Ok(Needs::Approval { position, content });
+    match messages {
+        [message] if message == TRIAL => Ok(Needs::Nothing),
+        [message] => match parse(message) {
+            Some(Cosigned::Guarded { position, content }) => approval(position, content),
+            Some(Cosigned::RawBytes) => Ok(Needs::ActiveKey),
+            // An extension is signed only with its vote.
+            Some(Cosigned::Extension { .. }) | None => Err(NoShare::Unknown(chain_id.clone())),
+        },
+        [vote, extension] => match (parse(vote), parse(extension)) {
+            (Some(Cosigned::Guarded { position, content }), Some(Cosigned::Extension { of }))
+                if position == of =>
+            {
+                approval(position, content)
+            }
+            _ => Err(NoShare::Unknown(chain_id.clone())),
+        },
+        _ => Err(NoShare::Unknown(chain_id.clone())),
+    }
+}
+
+/// Compares what a message needs with the newest report of the guard nodes about the key.
+fn judge(needs: Needs, view: Option<KeyReport>) -> Heard {
+    if needs == Needs::Nothing {
+        return Heard::Yes;
+    }
+    let Some(view) = view else { return Heard::NotYet(NoShare::NotDescribed) };
+    if !view.active {
+        return Heard::No(NoShare::NotActive);
+    }
+    let Needs::Approval { position: asked, content } = needs else { return Heard::Yes };
+    match (view.approved, view.content) {
+        (Some(newest), _) if newest > asked => Heard::No(NoShare::Passed { newest, asked }),
+        (Some(newest), Some(approved)) if newest == asked && approved == content => Heard::Yes,
+        (Some(newest), Some(approved)) if newest == asked => {
+            let (approved, asked) = (approved.payload, content.payload);
+            Heard::No(NoShare::OtherContent { at: newest, approved, asked })
+        }
+        (Some(newest), None) if newest == asked => Heard::NotYet(NoShare::OlderNodes(asked)),
+        _ => Heard::NotYet(NoShare::NotApproved { asked }),
+    }
+}

@@ -1,0 +1,107 @@
+//! Key stores: where private keys are. Files, HSMs, signing services, secrets in clouds, folders of validator clients,
+//! and shares of split keys.
+//!
+//! This crate reads secrets and credentials, so it must be trusted not to use them itself. Invariant: it gives a key
+//! only to the gate. Its callers get an [`interlock_gate::Key`], and never a secret key or a connection to a store.
+//!
+//! A key outside this process has a `KeyStore` with its own thread (`worker.rs`). A split key asks other signers
+//! (`share/`). To add a key store, add a file to this crate and a line to `place.rs`.
+
+mod aws;
+mod client_list;
+mod cloud;
+mod credential;
+#[cfg(test)]
+mod example;
+mod file;
+mod folder;
+mod in_use;
+mod keystore;
+mod keystore_files;
+mod managed;
+mod named;
+mod octez;
+mod open;
+mod parallel;
+mod pkcs11;
+mod pkcs8;
+mod place;
+mod repeat;
+mod server;
+mod share;
+#[cfg(test)]
+mod stand_in;
+mod tezos;
+mod token;
+mod vault;
+mod vault_secret;
+mod web3signer;
+mod worker;
+mod yubihsm;
+
+pub use cloud::{
+    AwsLogin, AwsSecrets, AzureLogin, AzureSecrets, CloudSecrets, CloudStore, GoogleLogin, GoogleSecrets,
+};
+pub use file::{KeyFile, Secret, public_half, secret_in};
+pub use folder::{KeyFailure, KeyFolder, LoadedKeys, Passwords, ValidatorKey};
+pub use interlock_shares::{check_threshold, sets_of};
+pub use keystore::{KeystoreError, Keystores};
+pub use managed::{add_keystore, has_other_configuration, is_managed, keystore_file, remove_keystore};
+pub use named::NamedKeys;
+pub use octez::OctezKey;
+pub use open::StoredKey;
+pub use place::{KeyPlace, Token};
+pub use share::{
+    Cosigner, Dealing, Given, Link, Service, ShareFile, SplitKey, deal, serve as serve_cosigners, try_with,
+};
+pub use token::{WARN_BEFORE, expiry_text, keep_token};
+pub use worker::Known;
+
+pub use file::KeyFileError;
+pub use named::KeystoreFolder;
+pub use pkcs8::{EncryptedKey, encrypt_key_file, open_encrypted_key_file};
+pub use share::{
+    DealingError, NewKeyFiles, NewShare, SharesError, TrialError, Wanted, check_share_files,
+    join_share_files, split_key_file,
+};
+pub use web3signer::Hidden;
+
+use interlock_gate::{SchemeKey, SecretKey, StoreError};
+use std::sync::Arc;
+
+/// One private key outside this process. Only its own thread waits for it, so its methods may block. It connects at the
+/// first request, and again whenever that helps.
+pub(crate) trait KeyStore: Send {
+    /// The public key that the store has now.
+    fn public_key(&mut self) -> Result<SchemeKey, StoreError>;
+
+    /// Signs a message with the scheme of the key, in the form that [`SchemeKey`] describes. A store that signs digests
+    /// uses [`SchemeKey::digest`] and [`SchemeKey::ecdsa_signature`]. The caller verifies the signature.
+    fn sign(&mut self, message: &[u8]) -> Result<Vec<u8>, StoreError>;
+
+    /// The longest message that the store signs. Called after [`KeyStore::public_key`].
+    fn message_max_bytes(&self) -> usize {
+        usize::MAX
+    }
+}
+
+/// The result of opening a [`KeyPlace`].
+#[allow(clippy::large_enum_variant, reason = "it lives for a moment")]
+pub(crate) enum Opened {
+    Memory(SecretKey),
+    Outside(Box<dyn KeyStore>),
+    /// A share of the key. Other signers have the others.
+    Split(Arc<SplitKey>),
+}
+
+/// Why a key cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum KeyError {
+    #[error(transparent)]
+    File(#[from] KeyFileError),
+    #[error("{place} is unusable: {source}")]
+    Store { place: String, source: StoreError },
+}
+
+#[cfg(test)]
+mod tests;

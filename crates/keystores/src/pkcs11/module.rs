@@ -1,0 +1,139 @@
+//! The PKCS#11 library of a vendor. All keys that use it share it.
+//!
+//! PKCS#11 has one initialization and one login for a whole process, so this file manages both.
+
+use super::{describe, refuses_pin, unavailable};
+use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
+use cryptoki::error::{Error, RvError};
+use cryptoki::session::{Session, UserType};
+use cryptoki::slot::TokenInfo;
+use cryptoki::types::AuthPin;
+use interlock_gate::StoreError;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use zeroize::Zeroizing;
+
+/// The user type `CKU_LIMITED_USER` of Luna HSMs.
+const LUNA_CRYPTO_USER: u32 = 0x8000_0001;
+
+static MODULES: Mutex<BTreeMap<PathBuf, Arc<Module>>> = Mutex::new(BTreeMap::new());
+
+/// One library. It stays loaded, because the libraries of some vendors cannot be unloaded.
+pub(super) struct Module {
+    path: PathBuf,
+    loaded: Mutex<Loaded>,
+    /// Locked during a login, so that two keys never try the same PIN.
+    refused: Mutex<Vec<RefusedPin>>,
+}
+
+#[derive(Default)]
+struct Loaded {
+    library: Option<Pkcs11>,
+    /// Number of keys that use the library. After the last one, the library is finalized. So the next key finds it as
+    /// after a restart.
+    users: usize,
+}
+
+struct RefusedPin {
+    token: String,
+    pin: Zeroizing<String>,
+}
+
+/// An initialized library.
+pub(super) struct InUse {
+    module: Arc<Module>,
+    library: Pkcs11,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No panic leaves the data half changed.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Module {
+    pub(super) fn of(path: &Path) -> Arc<Self> {
+        let new = || Self { path: path.to_owned(), loaded: Mutex::default(), refused: Mutex::default() };
+        Arc::clone(lock(&MODULES).entry(path.to_owned()).or_insert_with(|| Arc::new(new())))
+    }
+
+    /// Loads and initializes the library, if needed. It stays initialized until the last [`InUse`] is dropped.
+    pub(super) fn enter(self: Arc<Self>) -> Result<InUse, StoreError> {
+        let mut loaded = lock(&self.loaded);
+        let library = match &loaded.library {
+            Some(library) => library.clone(),
+            None => {
+                let library = Pkcs11::new(&self.path).map_err(|error| {
+                    StoreError::Unavailable(format!(
+                        "cannot load the module {}: {error}",
+                        self.path.display()
+                    ))
+                })?;
+                loaded.library.insert(library).clone()
+            }
+        };
+        match library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
+            Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {}
+            Err(error) => {
+                let problem = describe(&error);
+                return Err(StoreError::Unavailable(format!(
+                    "{problem}; check that this user can read the settings and the tokens of the module"
+                )));
+            }
+        }
+        loaded.users += 1;
+        drop(loaded);
+        Ok(InUse { module: self, library })
+    }
+}
+
+impl InUse {
+    pub(super) fn library(&self) -> &Pkcs11 {
+        &self.library
+    }
+
+    pub(super) fn log_in(
+        &self,
+        session: &Session,
+        crypto_user: bool,
+        token: &TokenInfo,
+        pin: &str,
+    ) -> Result<(), StoreError> {
+        let refused = |problem: &str| Err(StoreError::Refused(problem.to_owned()));
+        let mut refused_pins = lock(&self.module.refused);
+        let name = format!("{} {}", token.serial_number(), token.label());
+        if refused_pins.iter().any(|known| known.token == name && *known.pin == *pin) {
+            return refused("the token refused this PIN before, so Interlock does not try it again");
+        }
+        if token.user_pin_locked() {
+            return refused("the PIN of the token is locked: reset it with the vendor's tool");
+        }
+        // Other processes tried wrong PINs, or this one did before it was restarted.
+        if token.user_pin_final_try() {
+            return refused(
+                "one more wrong PIN would lock the token, so Interlock does not try: log in once with the vendor's tool",
+            );
+        }
+        let user = if crypto_user { UserType::VendorExtension(LUNA_CRYPTO_USER) } else { UserType::User };
+        match session.login(user, Some(&AuthPin::from(pin))) {
+            Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => Ok(()),
+            Err(error) if refuses_pin(&error) => {
+                refused_pins.push(RefusedPin { token: name, pin: Zeroizing::new(pin.to_owned()) });
+                refused(&format!("the token refused the PIN: {}", describe(&error)))
+            }
+            Err(error) => Err(unavailable(error)),
+        }
+    }
+}
+
+impl Drop for InUse {
+    fn drop(&mut self) {
+        let mut loaded = lock(&self.module.loaded);
+        loaded.users -= 1;
+        if loaded.users == 0
+            && let Err(error) = self.library.clone().finalize()
+        {
+            tracing::debug!("cannot stop the module {}: {error}", self.module.path.display());
+        }
+    }
+}

@@ -1,0 +1,108 @@
+//! Where the private key of a `[[key]]` is, as configured: `key_file`, or the table `[key.store]`.
+//!
+//! To add a key store, add a file to this crate and a line to `stores!` below.
+
+use super::file::KeyFile;
+use super::{KeyError, Opened};
+use interlock_gate::StoreError;
+use serde::Deserialize;
+use std::fmt;
+use std::path::Path;
+use std::time::Duration;
+
+/// The settings of one type of key store. They are parsed when the configuration is read. Their text names the store in
+/// errors: "the key store pkcs11, token validators, key val".
+pub(crate) trait StoreFields: fmt::Debug + fmt::Display {
+    fn resolve_paths(&mut self, directory: &Path);
+
+    /// Reads a private key into memory, or prepares its key store. Waits only for files: a [`super::KeyStore`] connects
+    /// at the first request.
+    ///
+    /// # Errors
+    /// If a start of the signer would fail.
+    fn open(&self) -> Result<Opened, KeyError>;
+
+    fn warning(&self) -> Option<String> {
+        None
+    }
+
+    fn token(&self, _renews: bool) -> Option<Result<Token, StoreError>> {
+        None
+    }
+}
+
+/// The token with which a signer uses a key store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Token {
+    /// When an operator must have replaced it. `None`: renewals keep it valid, or another program replaces it.
+    pub ends_in: Option<Duration>,
+    /// When to renew it, and to look again.
+    pub look_again: Duration,
+}
+
+macro_rules! stores {
+    ($($(#[$attribute:meta])* $kind:ident($fields:ty),)*) => {
+        /// Where a private key is.
+        #[derive(Debug, Clone, Deserialize)]
+        #[serde(tag = "kind", rename_all = "snake_case")]
+        pub enum KeyPlace {
+            /// `key_file`: the only place without a `[key.store]` table.
+            #[serde(skip)]
+            File(KeyFile),
+            $($(#[$attribute])* $kind($fields),)*
+        }
+
+        impl KeyPlace {
+            pub(crate) fn fields(&self) -> &dyn StoreFields {
+                match self {
+                    Self::File(fields) => fields,
+                    $($(#[$attribute])* Self::$kind(fields) => fields,)*
+                }
+            }
+
+            pub(crate) fn fields_mut(&mut self) -> &mut dyn StoreFields {
+                match self {
+                    Self::File(fields) => fields,
+                    $($(#[$attribute])* Self::$kind(fields) => fields,)*
+                }
+            }
+        }
+    };
+}
+
+// `kind` is the name of the variant in snake case. The type has the other fields, and refuses unknown ones.
+stores! {
+    Vault(super::vault::VaultKey),
+    AwsKms(super::aws::AwsKey),
+    Pkcs8(super::pkcs8::Pkcs8Key),
+    Pkcs11(super::pkcs11::Pkcs11Key),
+    Yubihsm(super::yubihsm::YubihsmKey),
+    Octez(super::octez::OctezKey),
+    Share(super::share::ShareFile),
+    #[cfg(test)]
+    Example(super::example::Example),
+}
+
+impl KeyPlace {
+    /// Makes relative paths start in `directory`, the folder of the configuration file.
+    pub fn resolve_paths(&mut self, directory: &Path) {
+        self.fields_mut().resolve_paths(directory);
+    }
+
+    /// What will stop the key later, if these settings stay.
+    pub fn warning(&self) -> Option<String> {
+        self.fields().warning()
+    }
+
+    /// Finds out when the token for the key store ends. With `renews`, renews it first. Blocks. `None`: the store needs
+    /// no token, or another program is responsible for it.
+    pub fn token(&self, renews: bool) -> Option<Result<Token, StoreError>> {
+        self.fields().token(renews)
+    }
+}
+
+impl fmt::Display for KeyPlace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.fields())
+    }
+}

@@ -1,0 +1,229 @@
+//! Signs with the share of this signer and the parts of others.
+//!
+//! Each possible set of cosigners is asked at the same time, with its own nonces. So a cosigner that fails delays
+//! nothing. The first valid answer counts. Each signature is verified.
+
+use super::cosigner::{Cosigner, NoParts, Outcome};
+use super::give::{Caller, Link, SplitKey};
+use crate::worker::{CHECK_EVERY, publish};
+use interlock_gate::cosign::{NoShare, Parts};
+use interlock_gate::watermark::LocalRefusal;
+use interlock_gate::{Authorized, OutsideKey, StoreError, TRIAL};
+use interlock_shares::{Commitment, Nonces, sets_of};
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// Pause before the sets are asked again, if none was reachable. Each further pause is twice as long.
+const ASK_PAUSE: Duration = Duration::from_millis(50);
+/// Shortest pause between two trial signatures.
+const TRIAL_PAUSE: Duration = Duration::from_millis(500);
+
+type Signatures = Vec<Vec<u8>>;
+
+/// The answer of one set, and the nonces that it was asked with.
+pub(super) struct Answer {
+    pub(super) set: Vec<Arc<Cosigner>>,
+    pub(super) begun: Vec<(Nonces, Commitment)>,
+    pub(super) parts: Result<Parts, NoParts>,
+}
+
+impl OutsideKey for SplitKey {
+    fn sign(
+        &self,
+        messages: Authorized,
+    ) -> Pin<Box<dyn Future<Output = interlock_gate::Signatures> + Send + '_>> {
+        Box::pin(async move { self.sign_messages(&messages.into_messages()).await })
+    }
+}
+
+impl SplitKey {
+    /// Signs messages that belong together. If too few cosigners answer, or they refuse a trial, the key is not
+    /// healthy.
+    pub(super) async fn sign_messages(&self, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
+        let link = self.link().map_err(own_failure)?;
+        let signed = self.sign_in_time(link, messages).await;
+        match &signed {
+            Ok(_) => publish(&self.works, Ok(())),
+            // The reason may be this one message, and then a standby would be refused too. A trial shows it.
+            Err(StoreError::Declined(_)) if messages[..] != [TRIAL] => self.declined.notify_one(),
+            Err(error) => publish(&self.works, Err(&error.to_string())),
+        }
+        signed
+    }
+
+    /// Makes trial signatures until its task is aborted. So a standby knows whether it reaches enough cosigners.
+    pub async fn keep_trying(self: Arc<Self>) {
+        let mut works = self.works.subscribe();
+        loop {
+            // The result is in `works`.
+            let _published = self.sign_messages(&[TRIAL.to_vec()]).await;
+            tokio::select! {
+                _ = works.wait_for(|works| !works) => {}
+                () = self.declined.notified() => {}
+                () = sleep(CHECK_EVERY) => {}
+            }
+            sleep(TRIAL_PAUSE).await;
+        }
+    }
+
+    async fn sign_in_time(&self, link: &Link, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
+        let (until, mut pause) = (Instant::now() + link.timeout, ASK_PAUSE);
+        loop {
+            match timeout_at(until, self.sign_once(link, messages)).await {
+                Ok(Err(StoreError::Interrupted(_))) if Instant::now() + pause < until => sleep(pause).await,
+                Ok(Err(StoreError::Interrupted(problem))) => return Err(StoreError::Unavailable(problem)),
+                Ok(signed) => return signed,
+                Err(_) => {
+                    let waited = link.timeout.as_millis();
+                    let problem = format!("too few cosigners answer: no signature within {waited} ms");
+                    return Err(StoreError::Unavailable(problem));
+                }
+            }
+            pause *= 2;
+        }
+    }
+
+    async fn sign_once(&self, link: &Link, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
+        let mut answers = self.ask_all(link, messages).map_err(own_failure)?;
+        let allowed = self.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(own_failure)?;
+        // A cosigner that fails is in several sets, but is named once.
+        let (mut problems, mut is_declined) = (BTreeMap::new(), false);
+        let mut invalid = Vec::new();
+        while let Some(Answer { set, begun, parts }) = answers.recv().await {
+            match parts.map(|parts| allowed.join(begun, &parts)) {
+                Ok(Ok(signatures)) => {
+                    self.blame(link, &invalid, &set);
+                    return Ok(signatures);
+                }
+                Ok(Err(error)) => {
+                    let names: Vec<&str> = set.iter().map(|cosigner| cosigner.name.as_str()).collect();
+                    tracing::error!(key = %link.name, cosigner = names.join(" + "), "invalid share: {error}");
+                    let problem =
+                        format!("{error}: check that the share files and `threshold` belong together");
+                    problems.insert(names.join(" + "), problem);
+                    invalid.extend(set);
+                }
+                Err(NoParts { signer, is_unreachable, reason, .. }) => {
+                    is_declined |= !is_unreachable;
+                    problems.insert(signer.to_string(), reason);
+                }
+            }
+        }
+        self.blame(link, &invalid, &[]);
+        let problems: Vec<String> =
+            problems.iter().map(|(name, what)| format!("signer {name}: {what}")).collect();
+        let problem = format!("too few cosigners answer: {}", problems.join("; "));
+        Err(if is_declined { StoreError::Declined(problem) } else { StoreError::Interrupted(problem) })
+    }
+
+    /// Counts the signers of invalid sets that are in no valid one. Share files do not have what is needed to find the
+    /// wrong part in a set. So if no set is valid although there are several, the own share may be wrong, and no signer
+    /// is blamed.
+    pub(super) fn blame(&self, link: &Link, invalid: &[Arc<Cosigner>], valid: &[Arc<Cosigner>]) {
+        let has_one_set = link.cosigners.len() + 1 == usize::from(self.threshold);
+        let is_in = |set: &[Arc<Cosigner>], cosigner| set.iter().any(|it| Arc::ptr_eq(it, cosigner));
+        if has_one_set || !valid.is_empty() {
+            let wrong = link.cosigners.iter().filter(|it| is_in(invalid, it) && !is_in(valid, it));
+            wrong.for_each(|cosigner| cosigner.count(Outcome::Invalid));
+        }
+    }
+
+    /// Asks every set in its own task. A slower one finishes its answer, so that its health stays known.
+    pub(super) fn ask_all(
+        &self,
+        link: &Link,
+        messages: &[Vec<u8>],
+    ) -> Result<mpsc::UnboundedReceiver<Answer>, NoShare> {
+        // At most 20 sets send one answer each.
+        let (sender, answers) = mpsc::unbounded_channel();
+        for set in sets_of(&link.cosigners, usize::from(self.threshold) - 1) {
+            let (answer, sender) = (self.ask(link, &set, messages)?, sender.clone());
+            tokio::spawn(async move {
+                // The signature may be complete already.
+                let _unused = sender.send(answer.await);
+            });
+        }
+        Ok(answers)
+    }
+
+    fn ask(
+        &self,
+        link: &Link,
+        set: &[&Arc<Cosigner>],
+        messages: &[Vec<u8>],
+    ) -> Result<impl Future<Output = Answer> + use<>, NoShare> {
+        let begun = messages.iter().map(|message| self.begin(message, &[])).collect::<Result<Vec<_>, _>>()?;
+        let asked = messages.iter().zip(&begun).map(|(message, (_, ours))| (message.clone(), vec![*ours]));
+        let (asked, set): (_, Vec<_>) = (asked.collect(), set.iter().copied().cloned().collect());
+        let (key, patience) = (link.key, link.patience(1));
+        let votes = (messages != [TRIAL]).then(|| Arc::clone(&self.answers));
+        Ok(async move {
+            let since = Instant::now();
+            let next: Vec<_> = set[1..].iter().map(|cosigner| cosigner.name.clone()).collect();
+            let parts = set[0].ask(key, asked, &next, patience).await;
+            set.iter().for_each(|cosigner| cosigner.count_answer(parts.as_ref().err(), since.elapsed()));
+            if let Some(answers) = votes {
+                answers.record_vote(&set, parts.as_ref().err());
+            }
+            Answer { set, begun, parts }
+        })
+    }
+}
+
+/// Why a set of signers gave no valid trial signature.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TrialError {
+    #[error("no answer: {0}")]
+    Missing(String),
+    #[error("refused: {0}")]
+    Refused(String),
+    /// The shares were not made together, or more signers must sign.
+    #[error("invalid: {0}")]
+    Invalid(String),
+    /// A set with one signer less than the threshold signed. So fewer machines may fail than the shares allow.
+    #[error("too few, but they sign: `threshold` in signer.toml is higher than that of the shares")]
+    ThresholdTooHigh,
+}
+
+/// Makes a trial signature with these other signers. There must be at least one.
+pub async fn try_with(key: &SplitKey, set: &[&Arc<Cosigner>]) -> Result<(), TrialError> {
+    let refused = |problem: NoShare| TrialError::Refused(problem.to_string());
+    let messages = [TRIAL.to_vec()];
+    let Answer { begun, parts, .. } =
+        key.ask(key.link().map_err(refused)?, set, &messages).map_err(refused)?.await;
+    let parts = parts.map_err(|problem| match problem.is_unreachable {
+        true => TrialError::Missing(problem.to_string()),
+        false => TrialError::Refused(problem.to_string()),
+    })?;
+    let allowed = key.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(refused)?;
+    let joined = allowed.join(begun, &parts);
+    joined.map(drop).map_err(|error| TrialError::Invalid(error.to_string()))
+}
+
+/// Converts a failure of this signer itself. The key becomes not healthy only if this signer is not running or its
+/// watermark failed. In other cases, a standby could not do better.
+fn own_failure(problem: NoShare) -> StoreError {
+    match problem {
+        NoShare::NotRunning | NoShare::Watermark(LocalRefusal::Failed { .. }) => {
+            StoreError::Unavailable(problem.to_string())
+        }
+        problem => StoreError::Declined(problem.to_string()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_signer_that_does_not_run_is_unavailable_but_one_without_news_only_declines() {
+        assert!(matches!(own_failure(NoShare::NotRunning), StoreError::Unavailable(_)));
+        for problem in [NoShare::NotActive, NoShare::NotDescribed, NoShare::Broken(String::new())] {
+            assert!(matches!(own_failure(problem), StoreError::Declined(_)));
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! `[key.store]` with `kind = "share"`.
+
+use super::give::SplitKey;
+use super::offline::read_share;
+use crate::place::StoreFields;
+use crate::{KeyError, Opened};
+use interlock_host::credentials;
+use serde::Deserialize;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// A share file, in the format of Horcrux.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ShareFile {
+    pub file: PathBuf,
+    /// How many signers sign together. The file does not say it.
+    pub threshold: u16,
+}
+
+impl fmt::Display for ShareFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the share file {}", self.file.display())
+    }
+}
+
+impl StoreFields for ShareFile {
+    fn resolve_paths(&mut self, directory: &Path) {
+        self.file = credentials::resolve(directory, &self.file);
+    }
+
+    fn open(&self) -> Result<Opened, KeyError> {
+        let share = read_share(&self.file)?;
+        Ok(Opened::Split(Arc::new(SplitKey::new(share, self.threshold))))
+    }
+}

@@ -1,0 +1,274 @@
+//! Web3Signer's key configuration files. Each YAML document describes a key, and where it is.
+
+use super::cloud::{AwsLogin, AwsSecrets, AzureLogin, AzureSecrets, CloudSecrets, CloudStore};
+use super::folder::{KeyFailure, PasswordFile, read_text};
+use blst::min_pk as bls;
+use interlock_gate::SecretKey;
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use zeroize::{Zeroize as _, Zeroizing};
+
+/// Web3Signer's types that Interlock does not support.
+const OTHER_TYPES: [&str; 3] = ["gcp-secret", "interlock", "yubihsm"];
+/// Web3Signer's types whose keys are never validator keys.
+const TYPES_WITHOUT_BLS: [&str; 2] = ["aws-kms", "azure-key"];
+
+/// The key of one document.
+pub(super) enum Entry {
+    /// `file-raw`: the key itself.
+    Key(SecretKey),
+    /// `file-keystore`.
+    Keystore { file: PathBuf, password: PasswordFile },
+    /// `hashicorp`.
+    Vault(VaultKey),
+    /// `aws-secret` and `azure-secret`.
+    Cloud(CloudSecrets),
+}
+
+/// A private key in HashiCorp Vault, as text in hexadecimal.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct VaultKey {
+    pub(crate) host: String,
+    pub(crate) port: u16,
+    /// Path of the secret, such as `/v1/secret/data/validator`.
+    pub(crate) path: String,
+    /// Field of the secret.
+    pub(crate) field: String,
+    pub(crate) login: VaultLogin,
+    pub(crate) uses_tls: bool,
+    /// Fingerprints of accepted certificates, instead of a CA.
+    pub(crate) known_servers: Option<PathBuf>,
+    pub(crate) timeout_ms: u64,
+}
+
+/// How a signer proves its identity to Vault.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum VaultLogin {
+    Token(Hidden),
+    /// With the service account of its pod.
+    Kubernetes {
+        role: String,
+        token_file: Option<PathBuf>,
+        auth_path: Option<String>,
+    },
+}
+
+/// A secret text: wiped when it is dropped, and never printed.
+#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[serde(transparent)]
+pub struct Hidden(String);
+
+impl Hidden {
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<&str> for Hidden {
+    fn from(text: &str) -> Self {
+        Self(text.to_owned())
+    }
+}
+
+impl Drop for Hidden {
+    fn drop(&mut self) {
+        self.0.zeroize();
+    }
+}
+
+impl fmt::Debug for Hidden {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(hidden)")
+    }
+}
+
+/// The fields of all types. Each type uses some of them.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Document {
+    r#type: String,
+    key_type: Option<String>,
+    private_key: Option<Hidden>,
+    keystore_file: Option<PathBuf>,
+    keystore_password_file: Option<PathBuf>,
+    server_host: Option<String>,
+    server_port: Option<u16>,
+    key_path: Option<String>,
+    key_name: Option<String>,
+    timeout: Option<u64>,
+    tls_enabled: Option<bool>,
+    tls_known_servers_path: Option<PathBuf>,
+    auth_method: Option<String>,
+    token: Option<Hidden>,
+    kubernetes_role: Option<String>,
+    kubernetes_service_account_token_path: Option<PathBuf>,
+    kubernetes_auth_path: Option<String>,
+    authentication_mode: Option<String>,
+    secret_name: Option<String>,
+    endpoint_override: Option<String>,
+    region: Option<String>,
+    access_key_id: Option<String>,
+    secret_access_key: Option<Hidden>,
+    session_token: Option<Hidden>,
+    vault_name: Option<String>,
+    tenant_id: Option<String>,
+    client_id: Option<String>,
+    client_secret: Option<Hidden>,
+    authority_host_override: Option<String>,
+    trust_certificate_override: Option<PathBuf>,
+}
+
+/// Reads a configuration file. Its relative paths start in `folder`.
+pub(super) fn read(folder: &Path, file: &Path) -> Vec<Result<Entry, KeyFailure>> {
+    let documents = read_text(file).and_then(|text| parse(file, &text));
+    match documents {
+        Ok(documents) => {
+            let of_validators = documents.into_iter().filter(Document::is_of_a_validator);
+            of_validators.map(|it| it.entry(folder).map_err(|why| KeyFailure::new(file, why))).collect()
+        }
+        Err(failure) => vec![Err(failure)],
+    }
+}
+
+/// Does not show the parser's error, because it quotes the file.
+fn parse(file: &Path, text: &str) -> Result<Vec<Document>, KeyFailure> {
+    // The parser needs no budget: the size of the file is limited, and its owner is the operator.
+    let options = serde_saphyr::options! { budget: None, with_snippet: false };
+    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| {
+        let place = error.location().map(|at| format!(" at line {} column {}", at.line(), at.column()));
+        KeyFailure::new(file, format!("it is not a key configuration{}", place.unwrap_or_default()))
+    })
+}
+
+impl Document {
+    /// Web3Signer ignores other keys too, because the same folder can serve its command `eth1`.
+    fn is_of_a_validator(&self) -> bool {
+        let is_bls = self.key_type.as_ref().is_none_or(|key_type| key_type.eq_ignore_ascii_case("BLS"));
+        is_bls && !TYPES_WITHOUT_BLS.contains(&self.r#type.as_str())
+    }
+
+    fn entry(self, folder: &Path) -> Result<Entry, String> {
+        match self.r#type.as_str() {
+            "file-raw" => {
+                let text = needed("privateKey", self.private_key)?;
+                secret_key(text.as_str())
+                    .map(Entry::Key)
+                    .ok_or_else(|| "privateKey is not a validator key in hex digits".to_owned())
+            }
+            "file-keystore" => {
+                let file = folder.join(needed("keystoreFile", self.keystore_file)?);
+                let password = folder.join(needed("keystorePasswordFile", self.keystore_password_file)?);
+                Ok(Entry::Keystore { file, password: PasswordFile::FirstLine(password) })
+            }
+            "hashicorp" => self.vault_key(folder).map(Entry::Vault),
+            "aws-secret" => self.aws_secret().map(Entry::Cloud),
+            "azure-secret" => self.azure_secret(folder).map(Entry::Cloud),
+            other => {
+                let known = OTHER_TYPES.iter().find(|known| **known == other);
+                let what =
+                    known.map_or("keys of this type".to_owned(), |known| format!("keys of type {known}"));
+                Err(format!(
+                    "{what} are not supported: use file-raw, file-keystore, hashicorp, aws-secret or azure-secret"
+                ))
+            }
+        }
+    }
+
+    fn vault_key(self, folder: &Path) -> Result<VaultKey, String> {
+        let method = self.auth_method.as_deref().unwrap_or("TOKEN").to_ascii_uppercase();
+        let login = match method.as_str() {
+            "TOKEN" => VaultLogin::Token(needed("token", self.token)?),
+            "KUBERNETES" => VaultLogin::Kubernetes {
+                role: needed("kubernetesRole", self.kubernetes_role)?,
+                token_file: self.kubernetes_service_account_token_path.map(|path| folder.join(path)),
+                auth_path: self.kubernetes_auth_path.map(|path| path.trim_matches(['/', ' ']).to_owned()),
+            },
+            _ => return Err("its authMethod must be TOKEN or KUBERNETES".to_owned()),
+        };
+        Ok(VaultKey {
+            host: needed("serverHost", self.server_host)?,
+            port: self.server_port.unwrap_or(8200),
+            path: needed("keyPath", self.key_path)?,
+            field: self.key_name.unwrap_or_else(|| "value".to_owned()),
+            login,
+            uses_tls: self.tls_enabled.unwrap_or(false),
+            known_servers: self.tls_known_servers_path.map(|path| folder.join(path)),
+            timeout_ms: self.timeout.unwrap_or(10_000),
+        })
+    }
+}
+
+impl Document {
+    fn aws_secret(self) -> Result<CloudSecrets, String> {
+        let login = match self.authentication_mode.as_deref().unwrap_or("SPECIFIED") {
+            "SPECIFIED" => AwsLogin::Specified {
+                access_key_id: needed("accessKeyId", self.access_key_id)?,
+                secret_access_key: needed("secretAccessKey", self.secret_access_key)?,
+                session_token: self.session_token,
+            },
+            "ENVIRONMENT" => AwsLogin::Environment,
+            "METADATA" => AwsLogin::Metadata,
+            _ => return Err("its authenticationMode must be SPECIFIED, ENVIRONMENT or METADATA".to_owned()),
+        };
+        let store = CloudStore::Aws(AwsSecrets {
+            region: Some(needed("region", self.region)?),
+            endpoint: self.endpoint_override,
+            login,
+            prefixes: Vec::new(),
+            tag_names: Vec::new(),
+            tag_values: Vec::new(),
+        });
+        Ok(CloudSecrets { store, name: Some(needed("secretName", self.secret_name)?) })
+    }
+}
+
+impl Document {
+    fn azure_secret(self, folder: &Path) -> Result<CloudSecrets, String> {
+        let login = match self.authentication_mode.as_deref().unwrap_or("CLIENT_SECRET") {
+            "CLIENT_SECRET" => AzureLogin::ClientSecret {
+                tenant: needed("tenantId", self.tenant_id)?,
+                client: needed("clientId", self.client_id)?,
+                secret: needed("clientSecret", self.client_secret)?,
+            },
+            "SYSTEM_ASSIGNED_MANAGED_IDENTITY" => AzureLogin::ManagedIdentity { client: None },
+            "USER_ASSIGNED_MANAGED_IDENTITY" => {
+                AzureLogin::ManagedIdentity { client: Some(needed("clientId", self.client_id)?) }
+            }
+            _ => {
+                return Err(
+                    "its authenticationMode must be CLIENT_SECRET, SYSTEM_ASSIGNED_MANAGED_IDENTITY or \
+                     USER_ASSIGNED_MANAGED_IDENTITY"
+                        .to_owned(),
+                );
+            }
+        };
+        let store = CloudStore::Azure(AzureSecrets {
+            vault: needed("vaultName", self.vault_name)?,
+            endpoint: self.endpoint_override,
+            login,
+            authority: self.authority_host_override,
+            ca_file: self.trust_certificate_override.map(|path| folder.join(path)),
+            timeout: self.timeout.map(|seconds| Duration::from_secs(seconds.max(1))),
+            tags: BTreeMap::new(),
+        });
+        Ok(CloudSecrets { store, name: Some(needed("secretName", self.secret_name)?) })
+    }
+}
+
+/// A private key of a validator in hexadecimal.
+pub(super) fn secret_key(text: &str) -> Option<SecretKey> {
+    let digits = text.strip_prefix("0x").unwrap_or(text);
+    let bytes = hex::decode(digits).map(Zeroizing::new).ok()?;
+    bls::SecretKey::from_bytes(&bytes).ok().map(SecretKey::Bls12381)
+}
+
+fn needed<T>(field: &str, value: Option<T>) -> Result<T, String> {
+    value.ok_or_else(|| format!("{field} is missing"))
+}
+
+#[cfg(test)]
+#[path = "web3signer_tests.rs"]
+mod tests;

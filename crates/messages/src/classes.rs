@@ -1,0 +1,134 @@
+//! The two classes of messages that a key signs.
+//!
+//! Invariant: only the parsers of this crate create the contents of these types. Position, payload and bytes to sign
+//! come from one parsed message, so no caller can combine the position of one message with the bytes of another.
+
+use crate::cometbft::{ExtensionSignBytes, ProposalToSign, RawSignBytes, VoteToSign};
+use crate::ethereum::{SlashableMessage, UnslashableMessage};
+use crate::tezos::MessageToSign;
+use interlock_core::cometbft::{Position, Step, Timestamp};
+use interlock_core::tezos::Kind;
+use interlock_core::{Intent, Protocol};
+use std::sync::Arc;
+
+/// A message that can cause slashing. It needs a permit, and a mark on the signer's disk.
+#[derive(Debug, Clone)]
+pub enum Slashable {
+    Bft(Arc<BftMessage>),
+    Ethereum(SlashableMessage),
+}
+
+/// A slashable message whose position is a height, a round and a step.
+#[derive(Debug)]
+pub enum BftMessage {
+    Vote(VoteToSign),
+    Proposal(ProposalToSign),
+    Tezos(MessageToSign),
+}
+
+/// A message that needs no permit, because a second signature cannot cause slashing. It can still do harm: a voluntary
+/// exit is final.
+#[derive(Debug)]
+pub enum Unslashable {
+    /// Raw bytes of a Celestia node, with their prefix.
+    RawBytes(RawSignBytes),
+    /// Any message of an Ethereum validator except a block or an attestation.
+    Ethereum(UnslashableMessage),
+}
+
+impl Slashable {
+    /// What the guard cluster is asked to approve.
+    #[must_use]
+    pub fn intent(&self) -> Intent {
+        match self {
+            Self::Bft(message) => message.intent(),
+            Self::Ethereum(message) => message.intent(),
+        }
+    }
+
+    /// See [`BftMessage::sign_bytes`].
+    #[must_use]
+    pub fn sign_bytes(&self, timestamp: Timestamp) -> Vec<u8> {
+        match self {
+            Self::Bft(message) => message.sign_bytes(timestamp),
+            Self::Ethereum(message) => message.signing_root().as_bytes().to_vec(),
+        }
+    }
+}
+
+impl BftMessage {
+    /// What the guard cluster is asked to approve.
+    #[must_use]
+    pub fn intent(&self) -> Intent {
+        match self {
+            Self::Vote(vote) => vote.intent(),
+            Self::Proposal(proposal) => proposal.intent(),
+            Self::Tezos(message) => Intent::Tezos(message.intent()),
+        }
+    }
+
+    /// The position in local watermarks and heartbeats. A round of Tezos has a block and two votes, like a round of
+    /// CometBFT.
+    #[must_use]
+    pub fn position(&self) -> Position {
+        let position = match self {
+            Self::Vote(vote) => return vote.position(),
+            Self::Proposal(proposal) => return proposal.position(),
+            Self::Tezos(message) => message.position(),
+        };
+        let step = match position.kind {
+            Kind::Block => Step::Proposal,
+            Kind::Preattestation => Step::Prevote,
+            Kind::Attestation => Step::Precommit,
+        };
+        Position { height: u64::from(position.level), round: position.round, step }
+    }
+
+    /// The bytes to sign, with the timestamp of the approval. If a request is repeated, this is not the requested
+    /// timestamp. Only CometBFT votes use it.
+    #[must_use]
+    pub fn sign_bytes(&self, timestamp: Timestamp) -> Vec<u8> {
+        match self {
+            Self::Vote(vote) => vote.sign_bytes(timestamp).as_bytes().to_vec(),
+            Self::Proposal(proposal) => proposal.sign_bytes().as_bytes().to_vec(),
+            Self::Tezos(message) => message.as_bytes().to_vec(),
+        }
+    }
+
+    /// The vote extension. It cannot cause slashing, but is signed only together with its vote.
+    #[must_use]
+    pub fn extension(&self) -> Option<ExtensionSignBytes> {
+        match self {
+            Self::Vote(vote) => vote.extension_sign_bytes(),
+            Self::Proposal(_) | Self::Tezos(_) => None,
+        }
+    }
+}
+
+impl Unslashable {
+    #[must_use]
+    pub fn as_bytes(&self) -> &[u8] {
+        match self {
+            Self::RawBytes(raw_bytes) => raw_bytes.as_bytes(),
+            Self::Ethereum(message) => message.signing_root().as_bytes(),
+        }
+    }
+
+    /// The protocol in which these bytes are unslashable. For a key of another protocol, they may be a vote.
+    #[must_use]
+    pub fn protocol(&self) -> Protocol {
+        match self {
+            Self::RawBytes(_) => Protocol::Cometbft,
+            Self::Ethereum(_) => Protocol::Ethereum,
+        }
+    }
+
+    /// The type name in the signature log.
+    #[must_use]
+    pub fn kind(&self) -> &'static str {
+        match self {
+            Self::RawBytes(_) => "raw_bytes",
+            Self::Ethereum(message) => message.type_name(),
+        }
+    }
+}
