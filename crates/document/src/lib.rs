@@ -112,7 +112,8 @@ fn explain(text: &str, error: &serde_json::Error) -> JsonError {
 }
 
 fn problem_of(is_blank: bool, error: &serde_json::Error) -> Problem {
-    let (line, column) = (error.line(), error.column());
+    let line = error.line();
+    let column = error.column();
     match error.classify() {
         Category::Io => Problem::Unreadable { reason: error.to_string() },
         _ if is_blank => Problem::Empty,

@@ -15,7 +15,8 @@ pub fn json_stream<T>(
     mut source: impl Read,
     read: impl FnOnce(&mut StreamParser<'_>, &mut BTreeSet<String>) -> Result<T, serde_json::Error>,
 ) -> Result<T, JsonError> {
-    let (is_blank, mut names) = (Cell::new(true), BTreeSet::new());
+    let is_blank = Cell::new(true);
+    let mut names = BTreeSet::new();
     let text = Utf8::begin(&mut source, &is_blank).map_err(|error| JsonError::unreadable(&error))?;
     let mut parser = serde_json::Deserializer::from_reader(BufReader::with_capacity(BUFFER_BYTES, text));
     let parsed = read(&mut parser, &mut names).and_then(|value| parser.end().map(|()| value));

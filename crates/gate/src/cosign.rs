@@ -22,7 +22,7 @@ use std::time::{Duration, SystemTime};
 
 /// How long a request waits for the news of its approval. Each guard node tells all signers of the key, but the answer
 /// to the holder may arrive first.
-pub const APPROVAL_PATIENCE: Duration = Duration::from_millis(500);
+pub const APPROVAL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// For each message, the parts of some signers of a set, in their order.
 pub type Parts = Vec<Vec<(Commitment, Part)>>;
@@ -72,13 +72,13 @@ pub enum NoShare {
     Passed { newest: Position, asked: Position },
     #[error("at {at}, the guard nodes approved payload {approved}, not {asked}, or another timestamp")]
     OtherContent { at: Position, approved: Digest, asked: Digest },
-    #[error("no guard node told this signer within {} ms that {asked} is approved", APPROVAL_PATIENCE.as_millis())]
+    #[error("no guard node told this signer within {} ms that {asked} is approved", APPROVAL_TIMEOUT.as_millis())]
     NotApproved { asked: Position },
     #[error(
         "the guard nodes do not say what they approved at {0}: upgrade them to the release of this signer"
     )]
     OlderNodes(Position),
-    #[error("no guard node described the key to this signer within {} ms", APPROVAL_PATIENCE.as_millis())]
+    #[error("no guard node described the key to this signer within {} ms", APPROVAL_TIMEOUT.as_millis())]
     NotDescribed,
     #[error("{0}")]
     Watermark(LocalRefusal),
@@ -102,7 +102,7 @@ enum Needs {
 
 /// What the guard nodes say about a message.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Heard {
+pub enum Judgment {
     Yes,
     No(NoShare),
     /// A later report may allow the message. If none does in time, this is the error.
@@ -118,7 +118,7 @@ impl ShareRequest {
 
     /// Whether [`KeyShare::allow`] would accept this report. `None`: there is no report yet.
     #[must_use]
-    pub fn judge(&self, report: Option<KeyReport>) -> Heard {
+    pub fn judge(&self, report: Option<KeyReport>) -> Judgment {
         judge(self.needs, report)
     }
 }
@@ -159,7 +159,7 @@ impl KeyShare {
         report: Option<KeyReport>,
         watermark: Option<&mut Watermark>,
     ) -> Result<Allowed, NoShare> {
-        if let Heard::No(reason) | Heard::NotYet(reason) = request.judge(report) {
+        if let Judgment::No(reason) | Judgment::NotYet(reason) = request.judge(report) {
             return Err(reason);
         }
         let ShareRequest { chain_id, messages, needs } = request;
@@ -264,23 +264,24 @@ fn needs_of(chain_id: &ChainId, messages: &[Vec<u8>]) -> Result<Needs, NoShare> 
 }
 
 /// Compares what a message needs with the newest report of the guard nodes about the key.
-fn judge(needs: Needs, view: Option<KeyReport>) -> Heard {
+fn judge(needs: Needs, view: Option<KeyReport>) -> Judgment {
     if needs == Needs::Nothing {
-        return Heard::Yes;
+        return Judgment::Yes;
     }
-    let Some(view) = view else { return Heard::NotYet(NoShare::NotDescribed) };
+    let Some(view) = view else { return Judgment::NotYet(NoShare::NotDescribed) };
     if !view.active {
-        return Heard::No(NoShare::NotActive);
+        return Judgment::No(NoShare::NotActive);
     }
-    let Needs::Approval { position: asked, content } = needs else { return Heard::Yes };
+    let Needs::Approval { position: asked, content } = needs else { return Judgment::Yes };
     match (view.approved, view.content) {
-        (Some(newest), _) if newest > asked => Heard::No(NoShare::Passed { newest, asked }),
-        (Some(newest), Some(approved)) if newest == asked && approved == content => Heard::Yes,
+        (Some(newest), _) if newest > asked => Judgment::No(NoShare::Passed { newest, asked }),
+        (Some(newest), Some(approved)) if newest == asked && approved == content => Judgment::Yes,
         (Some(newest), Some(approved)) if newest == asked => {
-            let (approved, asked) = (approved.payload, content.payload);
-            Heard::No(NoShare::OtherContent { at: newest, approved, asked })
+            let approved = approved.payload;
+            let asked = content.payload;
+            Judgment::No(NoShare::OtherContent { at: newest, approved, asked })
         }
-        (Some(newest), None) if newest == asked => Heard::NotYet(NoShare::OlderNodes(asked)),
-        _ => Heard::NotYet(NoShare::NotApproved { asked }),
+        (Some(newest), None) if newest == asked => Judgment::NotYet(NoShare::OlderNodes(asked)),
+        _ => Judgment::NotYet(NoShare::NotApproved { asked }),
     }
 }

@@ -78,7 +78,9 @@ impl WatermarkFile {
 
     /// Reads what the file says about a key on this chain.
     pub fn read(self, text: &str, chain: [u8; 4], key: &Address) -> Result<Marks, WatermarkFileError> {
-        let (ours, key, mut marks) = (format_chain_id(chain), key.to_string(), Marks::default());
+        let ours = format_chain_id(chain);
+        let key = key.to_string();
+        let mut marks = Marks::default();
         match self {
             Self::Octez(kind) => {
                 let file: OctezFile = document::json(text)?;

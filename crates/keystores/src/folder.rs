@@ -150,8 +150,10 @@ impl KeyFolder {
         progress: impl Fn(usize, usize) + Sync,
     ) -> io::Result<LoadedKeys> {
         let mut loaded = LoadedKeys::default();
-        let (mut secrets, mut keystores) = (Vec::new(), Vec::new());
-        let (mut in_vault, mut in_clouds) = (Vec::new(), Vec::new());
+        let mut secrets = Vec::new();
+        let mut keystores = Vec::new();
+        let mut in_vault = Vec::new();
+        let mut in_clouds = Vec::new();
         for entry in entries {
             match entry {
                 Ok(Entry::Key(secret)) => secrets.push(secret),
@@ -165,7 +167,8 @@ impl KeyFolder {
         for (secret, public_key) in secrets.into_iter().zip(public_keys) {
             loaded.add(ValidatorKey { secret, public_key, keystore: None });
         }
-        let (opener, done) = (Keystores::default(), AtomicUsize::new(0));
+        let opener = Keystores::default();
+        let done = AtomicUsize::new(0);
         let keys = on_all_processors(&keystores, |(file, password)| {
             let key = open(&opener, file, password);
             progress(done.fetch_add(1, Ordering::Relaxed) + 1, keystores.len());
@@ -241,7 +244,8 @@ impl LoadedKeys {
 }
 
 fn open(keystores: &Keystores, file: &Path, password: &PasswordFile) -> Result<ValidatorKey, KeyFailure> {
-    let (text, password) = (read_keystore(file)?, password.read()?);
+    let text = read_keystore(file)?;
+    let password = password.read()?;
     let secret = keystores.decrypt(&text, &password).map_err(|error| KeyFailure::new(file, error))?;
     Ok(ValidatorKey::new(secret, Some(file.to_owned())))
 }

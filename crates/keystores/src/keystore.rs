@@ -177,7 +177,8 @@ pub(crate) fn encrypt(key: &bls::SecretKey, password: &str) -> Result<String, ge
     let mut random = [0; 64];
     getrandom::fill(&mut random)?;
     let (salt, rest) = random.split_at(32);
-    let (iv, mut uuid) = (*rest.first_chunk::<16>().expect("16 of 32 bytes"), hex::encode(&rest[16..]));
+    let iv = *rest.first_chunk::<16>().expect("16 of 32 bytes");
+    let mut uuid = hex::encode(&rest[16..]);
     // A random UUID: version 4 and the usual variant.
     uuid.replace_range(12..13, "4");
     uuid.replace_range(16..17, "a");

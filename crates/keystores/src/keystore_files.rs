@@ -62,7 +62,8 @@ impl FoundFiles {
     /// Finds the keystores of Lighthouse or Nimbus: one in each subfolder that has the name of a key. If Lighthouse has
     /// a list of its validators, the list decides.
     pub(super) fn of_client(validators: &Path, secrets: &Path) -> io::Result<Self> {
-        let (mut found, mut listed_files) = (Self::default(), BTreeSet::new());
+        let mut found = Self::default();
+        let mut listed_files = BTreeSet::new();
         for listed in client_list::read(validators)? {
             let file = listed.keystore.as_deref().map(|keystore| locate(validators, keystore));
             listed_files.extend(file.clone());

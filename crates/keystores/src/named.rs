@@ -40,7 +40,8 @@ impl KeystoreFolder {
     pub fn read(folder: &Path) -> io::Result<Self> {
         let of_client = folder.join("validators");
         let validators = if of_client.is_dir() { &of_client } else { folder };
-        let (mut read, mut disabled) = (Self::default(), BTreeSet::new());
+        let mut read = Self::default();
+        let mut disabled = BTreeSet::new();
         // `folder` may also contain the password files. They are not read here.
         for found in [FoundFiles::of_folder(folder)?, FoundFiles::of_client(validators, folder)?] {
             for file in found.keystores.into_iter().map(|keystore| keystore.file) {
@@ -68,7 +69,9 @@ impl KeyFolder {
     /// # Errors
     /// If the folder itself, or a list of secrets, cannot be read.
     pub fn public_keys(&self, progress: impl Fn(usize, usize) + Sync) -> io::Result<NamedKeys> {
-        let (mut keys, mut failures, mut others) = (BTreeSet::new(), Vec::new(), Vec::new());
+        let mut keys = BTreeSet::new();
+        let mut failures = Vec::new();
+        let mut others = Vec::new();
         let Content { entries, left_out, disabled } = self.content()?;
         for entry in entries {
             match &entry {

@@ -17,7 +17,8 @@ pub(super) fn on_threads<T: Sync, R: Send, S>(
     let threads = threads.min(items.len());
     let next = AtomicUsize::new(0);
     let worker = || {
-        let (mut state, mut results) = (start(), Vec::new());
+        let mut state = start();
+        let mut results = Vec::new();
         loop {
             let index = next.fetch_add(1, Ordering::Relaxed);
             let Some(item) = items.get(index) else { return results };

@@ -13,7 +13,8 @@ pub(super) fn repeated<T>(
     until: Instant,
     mut ask: impl FnMut() -> Result<T, StoreError>,
 ) -> Result<T, StoreError> {
-    let (mut pause, mut first_problem) = (PAUSE, None);
+    let mut pause = PAUSE;
+    let mut first_problem = None;
     loop {
         let problem = match ask() {
             Err(StoreError::Interrupted(problem)) => problem,

@@ -115,7 +115,8 @@ impl YubihsmKey {
         let serial = self.serial_number()?;
         match &self.adapter {
             Adapter::Http { addr: ConnectorAddress { host, port } } => {
-                let (addr, port) = (host.clone(), *port);
+                let addr = host.clone();
+                let port = *port;
                 Ok(Connector::http(&HttpConfig { addr, port, ..HttpConfig::default() }))
             }
             Adapter::Usb { timeout_ms } => usb(serial, *timeout_ms),
@@ -193,7 +194,8 @@ impl KeyStore for YubihsmStore {
         if message.len() > MESSAGE_MAX_BYTES {
             return Err(StoreError::TooLong { length: message.len(), most: MESSAGE_MAX_BYTES });
         }
-        let (id, public) = (self.fields.key, self.public.map_or_else(|| self.public_key(), Ok)?);
+        let id = self.fields.key;
+        let public = self.public.map_or_else(|| self.public_key(), Ok)?;
         let Some(digest) = public.digest(message) else {
             return Ok(self.ask(|client| client.sign_ed25519(id, message))?.to_vec());
         };

@@ -53,7 +53,8 @@ impl Reservation {
             return Err(EchoMismatch::Epoch { asked: asked.epoch, answered: reserved.epoch });
         }
         if reserved.up_to_height < asked.up_to_height {
-            let (asked, answered) = (asked.up_to_height, reserved.up_to_height);
+            let asked = asked.up_to_height;
+            let answered = reserved.up_to_height;
             return Err(EchoMismatch::Window { asked, answered });
         }
         Ok(Self { reserved: Box::new(reserved) })

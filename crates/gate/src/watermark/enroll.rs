@@ -48,9 +48,13 @@ impl Watermark {
         new_watermark: NewWatermark,
     ) -> Result<(), WatermarkError> {
         let NewWatermark { signer, cluster, key, floor_height, approved, by_kind } = new_watermark;
-        let (pending, window_height, signer) = (None, None, Some(signer));
+        let pending = None;
+        let window_height = None;
+        let signer = Some(signer);
         // The first start writes the chain ID.
-        let (signed, chain_id, may_have_signed_height) = (approved, None, Some(0));
+        let signed = approved;
+        let chain_id = None;
+        let may_have_signed_height = Some(0);
         let record = Record {
             cluster,
             key,
@@ -79,7 +83,8 @@ impl Watermark {
         signer: &SignerId,
         chain_id: &ChainId,
     ) -> Result<(), WatermarkError> {
-        let (signer, chain_id) = (Some(signer.clone()), Some(chain_id.clone()));
+        let signer = Some(signer.clone());
+        let chain_id = Some(chain_id.clone());
         if self.record.signer == signer && self.record.chain_id == chain_id {
             return Ok(());
         }

@@ -269,7 +269,8 @@ fn frame_at(bytes: &[u8], at: usize) -> Option<(u64, &[u8], usize)> {
 
 /// The newest record of each key.
 fn replay(bytes: &[u8], sizes: Sizes, cut: Cut) -> Result<Records, &'static str> {
-    let (mut records, mut at) = (Records::new(), 0);
+    let mut records = Records::new();
+    let mut at = 0;
     let mut expected_length = ExpectedLength { sizes, end: 0, has_grown: false };
     for expected in 0.. {
         let first = frame_at(bytes, at).filter(|(number, ..)| *number == expected);

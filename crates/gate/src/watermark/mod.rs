@@ -121,7 +121,9 @@ impl Watermark {
             reason,
         })?;
         if record.key != key {
-            let (name, found, enrolled_chain) = (name.clone(), record.key, record.chain_id);
+            let name = name.clone();
+            let found = record.key;
+            let enrolled_chain = record.chain_id;
             return Err(WatermarkError::OtherKey { name, found, configured: key, enrolled_chain });
         }
         Ok(Self { durable: Arc::new(Durable::new(file)), record, newest: NewestPending::NONE })
@@ -151,7 +153,8 @@ impl Watermark {
                 return Err(LocalRefusal::Below { newest: mark.position, asked: asked.position });
             }
             if asked.position == mark.position && asked.payload != mark.payload {
-                let (recorded, asked) = (mark.payload, asked);
+                let recorded = mark.payload;
+                let asked = asked;
                 return Err(LocalRefusal::Conflict { at: asked.position, recorded, asked: asked.payload });
             }
             known |= asked == mark;

@@ -52,7 +52,8 @@ pub fn find_renamed(
     for file in disk.list(state_dir).map_err(unusable(name))?.iter().filter(|file| file.ends_with(ENDING)) {
         let path = state_dir.join(file);
         let record = read_record(disk, &path).map_err(|error| {
-            let (key, reason) = (name.clone(), error.to_string());
+            let key = name.clone();
+            let reason = error.to_string();
             WatermarkError::MayBeRenamed { key, path: path.clone(), reason }
         })?;
         if record.key != key {

@@ -176,7 +176,8 @@ fn decode(path: &Path, mut records: Records) -> Result<JournalContent, MarksErro
     let undecodable = |reason: String| MarksError::Undecodable { path: path.to_owned(), reason };
     let owner = records.remove(&OWNER).ok_or_else(|| undecodable("it has no owner".to_owned()))?;
     let owner = minicbor::decode::<Owner>(&owner).map_err(|error| undecodable(error.to_string()))?;
-    let (mut marks, mut noted) = (Marks::new(), KeyNotes::default());
+    let mut marks = Marks::new();
+    let mut noted = KeyNotes::default();
     for (key, record) in records {
         let record = minicbor::decode::<EnrolledRecord>(&record);
         let EnrolledRecord { block, attestation, is_unused, is_left_out, is_given_up } =
@@ -313,7 +314,8 @@ pub async fn write_together<F: Future>(writer: JournalWriter, before_write: fn()
     let JournalWriter { mut journal, lock, mut changes } = writer;
     while let Some(Change { mut records, given_up, written }) = changes.recv().await {
         before_write().await;
-        let (mut waiting, mut given_up) = (vec![written], Vec::from_iter(given_up));
+        let mut waiting = vec![written];
+        let mut given_up = Vec::from_iter(given_up);
         // One key never has two changes here, because its second request waits for the first.
         while let Ok(next) = changes.try_recv() {
             records.extend(next.records);

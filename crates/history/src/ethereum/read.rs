@@ -89,7 +89,9 @@ where
 
     fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<FileOrReply, M::Error> {
         let Self { names, records } = self;
-        let (mut metadata, mut data, mut reply) = (None, Some(records), None);
+        let mut metadata = None;
+        let mut data = Some(records);
+        let mut reply = None;
         while let Some(name) = map.next_key::<String>()? {
             if names.len() < NAMES_MAX {
                 names.insert(name.clone());

@@ -196,7 +196,8 @@ fn keys_in(name: &str, text: &str) -> Vec<Result<ValidatorKey, KeyFailure>> {
 fn pages(
     mut next: impl FnMut(Option<String>) -> Result<(Vec<String>, Option<String>), Failure>,
 ) -> Result<Vec<String>, Failure> {
-    let (mut names, mut cursor) = (Vec::new(), None);
+    let mut names = Vec::new();
+    let mut cursor = None;
     for _ in 0..PAGES_MAX {
         let (page, further) = next(cursor)?;
         names.extend(page);

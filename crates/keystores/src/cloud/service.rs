@@ -83,7 +83,8 @@ impl Service {
             answer_bytes_max: ANSWER_BYTES_MAX,
             reuse: true,
         };
-        let (shown, authority) = (target.to_string(), target.authority());
+        let shown = target.to_string();
+        let authority = target.authority();
         let failed = |reason: String| Failure::lasting(format!("{shown}: {reason}"));
         let client = Client::new(target, &settings).map_err(|error| failed(error.to_string()))?;
         let client = BlockingClient::new(client).map_err(|error| failed(error.to_string()))?;
@@ -129,7 +130,8 @@ impl Service {
             kind: if matches!(error, HttpError::TooLong { .. }) { Kind::Lasting } else { Kind::Unreachable },
         };
         let answer = self.client.send(request).map_err(unreachable)?;
-        let (status, retry_after) = (answer.status, answer.retry_after);
+        let status = answer.status;
+        let retry_after = answer.retry_after;
         let is_busy = status == StatusCode::TOO_MANY_REQUESTS || status.is_server_error();
         if is_busy {
             let reason = format!("{}: HTTP status {}", self.address, status.as_u16());

@@ -83,7 +83,8 @@ impl TryFrom<Fields> for Pkcs11Key {
             _ => return Err("give either pin_file or pin_env".to_owned()),
         };
         let id = fields.key_id.map(|id| hex::decode(&id).map_err(|_| format!("key_id {id:?} is not hex")));
-        let (label, id) = (fields.key_label, id.transpose()?);
+        let label = fields.key_label;
+        let id = id.transpose()?;
         if label.is_none() && id.is_none() {
             return Err("give key_label, key_id or both".to_owned());
         }
@@ -249,7 +250,8 @@ impl Pkcs11Key {
         objects.push(private);
         for object in objects {
             let wanted = [AttributeType::KeyType, AttributeType::EcPoint];
-            let (mut kind, mut point) = (None, None);
+            let mut kind = None;
+            let mut point = None;
             for attribute in session.get_attributes(object, &wanted).map_err(unavailable)? {
                 match attribute {
                     Attribute::KeyType(found) => kind = Some(found),

@@ -71,7 +71,8 @@ impl SplitKey {
     }
 
     async fn sign_in_time(&self, link: &Link, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
-        let (until, mut pause) = (Instant::now() + link.timeout, ASK_PAUSE);
+        let until = Instant::now() + link.timeout;
+        let mut pause = ASK_PAUSE;
         loop {
             match timeout_at(until, self.sign_once(link, messages)).await {
                 Ok(Err(StoreError::Interrupted(_))) if Instant::now() + pause < until => sleep(pause).await,
@@ -91,7 +92,8 @@ impl SplitKey {
         let mut answers = self.ask_all(link, messages).map_err(own_failure)?;
         let allowed = self.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(own_failure)?;
         // A cosigner that fails is in several sets, but is named once.
-        let (mut problems, mut is_declined) = (BTreeMap::new(), false);
+        let mut problems = BTreeMap::new();
+        let mut is_declined = false;
         let mut invalid = Vec::new();
         while let Some(Answer { set, begun, parts }) = answers.recv().await {
             match parts.map(|parts| allowed.join(begun, &parts)) {
@@ -141,7 +143,8 @@ impl SplitKey {
         // At most 20 sets send one answer each.
         let (sender, answers) = mpsc::unbounded_channel();
         for set in sets_of(&link.cosigners, usize::from(self.threshold) - 1) {
-            let (answer, sender) = (self.ask(link, &set, messages)?, sender.clone());
+            let answer = self.ask(link, &set, messages)?;
+            let sender = sender.clone();
             tokio::spawn(async move {
                 // The signature may be complete already.
                 let _unused = sender.send(answer.await);
@@ -159,12 +162,13 @@ impl SplitKey {
         let begun = messages.iter().map(|message| self.begin(message, &[])).collect::<Result<Vec<_>, _>>()?;
         let asked = messages.iter().zip(&begun).map(|(message, (_, ours))| (message.clone(), vec![*ours]));
         let (asked, set): (_, Vec<_>) = (asked.collect(), set.iter().copied().cloned().collect());
-        let (key, patience) = (link.key, link.patience(1));
+        let key = link.key;
+        let timeout = link.timeout_at_place(1);
         let votes = (messages != [TRIAL]).then(|| Arc::clone(&self.answers));
         Ok(async move {
             let since = Instant::now();
             let next: Vec<_> = set[1..].iter().map(|cosigner| cosigner.name.clone()).collect();
-            let parts = set[0].ask(key, asked, &next, patience).await;
+            let parts = set[0].ask(key, asked, &next, timeout).await;
             set.iter().for_each(|cosigner| cosigner.count_answer(parts.as_ref().err(), since.elapsed()));
             if let Some(answers) = votes {
                 answers.record_vote(&set, parts.as_ref().err());

@@ -9,7 +9,6 @@ use interlock_shares::{Commitment, Part};
 use interlock_telemetry::metrics::{Counter, Histogram};
 use interlock_tls::{DialAddress, TlsMaterial};
 use std::time::Duration;
-use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_000);
@@ -112,7 +111,7 @@ impl Cosigner {
         key: KeyId,
         messages: Vec<(Vec<u8>, Vec<Commitment>)>,
         next: &[SignerId],
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Parts, NoParts> {
         let count = messages.len();
         let message = |(sign_bytes, before): (_, Vec<_>)| wire::Message {
@@ -130,10 +129,15 @@ impl Cosigner {
             cause: wire::Cause::Unspecified,
             reason,
         };
-        let answer = match timeout(patience, CosignerClient::new(self.channel.clone()).sign(request)).await {
+        let answer = match tokio::time::timeout(
+            timeout,
+            CosignerClient::new(self.channel.clone()).sign(request),
+        )
+        .await
+        {
             Ok(Ok(answer)) => answer.into_inner(),
             Ok(Err(status)) => return Err(failed(true, text_of(&status))),
-            Err(_) => return Err(failed(true, format!("no answer within {} ms", patience.as_millis()))),
+            Err(_) => return Err(failed(true, format!("no answer within {} ms", timeout.as_millis()))),
         };
         let parts = match answer.outcome {
             Some(sign_response::Outcome::Failure(failure)) => {

@@ -391,7 +391,7 @@ async fn each_signer_of_a_set_waits_less_than_the_one_before_it() {
     let three = Three::new(3, [Mood::Hangs; 2], SHORT).await;
     let (alpha, beta) = (&three.signers[0], &three.servers[1].service);
     let link = alpha.split.link().unwrap();
-    let late = |place| format!("no answer within {} ms", link.patience(place).as_millis());
+    let late = |place| format!("no answer within {} ms", link.timeout_at_place(place).as_millis());
     let first = try_with(&alpha.split, &[&three.cosigners()[0], &three.cosigners()[1]]).await;
     assert_eq!(first, Err(TrialError::Missing(format!("signer beta: {}", late(1)))));
     for place in [2, 3] {

@@ -12,8 +12,8 @@
 //! share is deleted.
 
 use super::cosigner::Cosigner;
-use super::letters::{Items, Rounds};
 use super::offline::read_share;
+use super::rounds::{Items, Rounds};
 use crate::KeyFileError;
 use interlock_core::SignerId;
 use interlock_disk::{Disk, DiskError, RealDisk, replace_file};
@@ -100,7 +100,7 @@ pub struct Dealing<'a> {
     pub threshold: u16,
 }
 
-/// The letter of round 1.
+/// The message of round 1.
 #[derive(Clone, Serialize, Deserialize)]
 struct Introduction {
     /// All signers must have the same text.
@@ -111,11 +111,11 @@ struct Introduction {
     run: u64,
 }
 
-/// Runs all rounds. Each one waits for the other signers until `patience` is over.
+/// Runs all rounds. Each one waits for the other signers until `timeout` is over.
 pub async fn deal(
     dealing: &Dealing<'_>,
     (address, tls): (SocketAddr, TlsMaterial),
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<NewShare, DealingError> {
     let [new_file, old_file] = ["new", "old"].map(|end| dealing.file.with_added_extension(end));
     let exists = |path: &Path| path.symlink_metadata().is_ok();
@@ -128,7 +128,7 @@ pub async fn deal(
         (false, _) => None,
     };
     let listener = Listener::bind(address).await.map_err(|source| DealingError::Port { address, source })?;
-    let mut rounds = Rounds::open(listener, tls, dealing.cosigners, patience);
+    let mut rounds = Rounds::open(listener, tls, dealing.cosigners, timeout);
     let made = dealing.run(&mut rounds, old.as_ref(), &new_file).await;
     let replaced = made.and_then(|(public_key, signers)| {
         let old_file = old.is_some().then_some(old_file);
@@ -171,7 +171,7 @@ impl Dealing<'_> {
         let share = self.make_share(rounds, &introduced, &signers, old).await?;
         replace_file(&RealDisk, new_file, share.to_text().as_bytes())?;
         if let Err(error) = self.try_all_sets(rounds, &signers, new_file).await {
-            // No signer can finish without the last letter of this one.
+            // No signer can finish without the last message of this one.
             RealDisk.remove(new_file)?;
             return Err(error);
         }
@@ -191,9 +191,9 @@ impl Dealing<'_> {
         let split = format!("{what} for chain {}, {} of {}", self.chain_id, self.threshold, names.join(", "));
         let old = old.map(|share| (share.signer(), *share.public_key()));
         let ours = Introduction { split, old, run: OsRng.next_u64() };
-        let letter = serde_json::to_vec(&ours).expect("numbers and a text are JSON");
+        let message = serde_json::to_vec(&ours).expect("numbers and a text are JSON");
         let mut all = BTreeMap::from([(self.me.clone(), ours.clone())]);
-        for (signer, items) in rounds.exchange(|_| vec![letter.clone()]).await? {
+        for (signer, items) in rounds.exchange(|_| vec![message.clone()]).await? {
             let theirs = items.first().and_then(|item| serde_json::from_slice::<Introduction>(item).ok());
             let theirs = theirs.ok_or_else(|| DealingError::Wrong(signer.clone()))?;
             if theirs.split != ours.split {
@@ -228,18 +228,18 @@ impl Dealing<'_> {
             DealError::Dealer { id } => DealingError::Wrong(signers[usize::from(id) - 1].clone()),
             error => error.into(),
         };
-        let letters = rounds.exchange(|_| vec![public.clone()]).await?;
-        let theirs = letters.into_iter().map(|(signer, items)| (id_of(signers, &signer), items.concat()));
+        let messages = rounds.exchange(|_| vec![public.clone()]).await?;
+        let theirs = messages.into_iter().map(|(signer, items)| (id_of(signers, &signer), items.concat()));
         let shown: BTreeMap<u16, _> = theirs.chain([(id_of(signers, &self.me), public)]).collect();
         let (collector, pieces) = dealer.deal(&shown).map_err(blame)?;
         // A signer must not show different coefficients to different signers.
         let all = serde_json::to_vec(&(introduced.values().collect::<Vec<_>>(), &shown));
         let digest = Sha256::digest(all.expect("numbers and texts are JSON")).to_vec();
         let piece_for = |signer: &SignerId| pieces.get(&id_of(signers, signer)).map(|piece| piece.to_vec());
-        let letters =
+        let messages =
             rounds.exchange(|signer| [digest.clone()].into_iter().chain(piece_for(signer)).collect());
         let mut received = BTreeMap::new();
-        for (signer, items) in letters.await? {
+        for (signer, items) in messages.await? {
             let mut items = items.into_iter();
             if items.next().as_ref() != Some(&digest) {
                 return Err(DealingError::NotTheSame(signer));
@@ -249,7 +249,7 @@ impl Dealing<'_> {
         collector.finish(received).map_err(blame)
     }
 
-    /// Each set makes a trial signature, and each signer verifies all of them. A letter has one item for each set. It
+    /// Each set makes a trial signature, and each signer verifies all of them. A message has one item for each set. It
     /// is empty if the sender is not in the set.
     async fn try_all_sets(
         &self,
@@ -262,7 +262,8 @@ impl Dealing<'_> {
         let failed = |set: &[&SignerId]| {
             DealingError::Trial(set.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" + "))
         };
-        let (mut all_nonces, mut ours) = (Vec::new(), Items::new());
+        let mut all_nonces = Vec::new();
+        let mut ours = Items::new();
         for set in &sets {
             let mut random = [0; 32];
             OsRng.fill_bytes(&mut random);
@@ -271,7 +272,8 @@ impl Dealing<'_> {
             all_nonces.push(begun.map(|(nonces, _)| nonces));
         }
         let points = self.broadcast(rounds, ours).await?;
-        let (mut all_commitments, mut ours) = (Vec::new(), Items::new());
+        let mut all_commitments = Vec::new();
+        let mut ours = Items::new();
         for (at, (set, nonces)) in sets.iter().zip(all_nonces).enumerate() {
             let commitment = |name: &&SignerId| {
                 Commitment::parse(id_of(signers, name), &item::<64>(&points, name, at)?)
@@ -294,7 +296,7 @@ impl Dealing<'_> {
         Ok(())
     }
 
-    /// A round with the same letter for all. The result has the letter of this signer too.
+    /// A round with the same message for all. The result has the message of this signer too.
     async fn broadcast(
         &self,
         rounds: &mut Rounds<'_>,
@@ -307,11 +309,11 @@ impl Dealing<'_> {
 }
 
 fn item<const N: usize>(
-    letters: &BTreeMap<SignerId, Items>,
+    messages: &BTreeMap<SignerId, Items>,
     signer: &SignerId,
     at: usize,
 ) -> Result<[u8; N], DealingError> {
-    let item = letters.get(signer).and_then(|items| items.get(at)?.as_slice().try_into().ok());
+    let item = messages.get(signer).and_then(|items| items.get(at)?.as_slice().try_into().ok());
     item.ok_or_else(|| DealingError::Wrong(signer.clone()))
 }
 

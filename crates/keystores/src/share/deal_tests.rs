@@ -1,4 +1,4 @@
-//! Three signers make new shares. Their letters pass through relays, which can change those from gamma to alpha.
+//! Three signers make new shares. Their messages pass through relays, which can change those from gamma to alpha.
 
 use super::*;
 use crate::credential::tests::secret_file;
@@ -9,7 +9,7 @@ use interlock_disk::SimDisk;
 use interlock_proto::Role;
 use interlock_proto::cosigner::dealer_client::DealerClient;
 use interlock_proto::cosigner::dealer_server::{Dealer, DealerServer};
-use interlock_proto::cosigner::{Delivered, Letter};
+use interlock_proto::cosigner::{Delivered, Letter as RoundMessage};
 use interlock_shares::check_sets;
 use interlock_testkit::ports::free_port;
 use tokio::sync::mpsc;
@@ -20,27 +20,27 @@ use tonic::{Request, Response, Status};
 const NAMES: [&str; 3] = ["alpha", "beta", "gamma"];
 const PATIENCE: Duration = Duration::from_secs(60);
 
-type Change = Arc<dyn Fn(&mut Letter) + Send + Sync>;
+type Change = Arc<dyn Fn(&mut RoundMessage) + Send + Sync>;
 type Edit = fn(&mut Items);
 type Results = [Result<NewShare, DealingError>; 3];
 
-struct Relay(mpsc::UnboundedSender<Letter>);
+struct Relay(mpsc::UnboundedSender<RoundMessage>);
 
 #[tonic::async_trait]
 impl Dealer for Relay {
-    async fn deliver(&self, request: Request<Letter>) -> Result<Response<Delivered>, Status> {
+    async fn deliver(&self, request: Request<RoundMessage>) -> Result<Response<Delivered>, Status> {
         self.0.send(request.into_inner()).unwrap();
         Ok(Response::new(Delivered {}))
     }
 }
 
-/// Delivers the letters in their order.
-async fn forward(mut letters: mpsc::UnboundedReceiver<Letter>, to: Cosigner, change: Option<Change>) {
-    while let Some(mut letter) = letters.recv().await {
+/// Delivers the messages in their order.
+async fn forward(mut messages: mpsc::UnboundedReceiver<RoundMessage>, to: Cosigner, change: Option<Change>) {
+    while let Some(mut message) = messages.recv().await {
         if let Some(change) = &change {
-            change(&mut letter);
+            change(&mut message);
         }
-        while DealerClient::new(to.channel.clone()).deliver(letter.clone()).await.is_err() {
+        while DealerClient::new(to.channel.clone()).deliver(message.clone()).await.is_err() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
@@ -86,7 +86,7 @@ impl Machines {
         std::fs::read_dir(self.directory.path()).unwrap().map(file).collect()
     }
 
-    async fn run(&self, change: impl Fn(&mut Letter) + Send + Sync + 'static) -> Results {
+    async fn run(&self, change: impl Fn(&mut RoundMessage) + Send + Sync + 'static) -> Results {
         let (pki, change): (_, Change) = (Pki::new(), Arc::new(change));
         let tls = NAMES.map(|name| pki.files(name, Role::Signer).load().unwrap());
         let addresses = NAMES.map(|_| SocketAddr::from(([127, 0, 0, 1], free_port().unwrap())));
@@ -96,11 +96,11 @@ impl Machines {
                 |address: SocketAddr| Cosigner::new(&signer(NAMES[to]), &address.to_string(), &tls[from]);
             let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
             cosigners[from].push(Arc::new(at(listener.local_addr().unwrap()).unwrap()));
-            let (sender, letters) = mpsc::unbounded_channel();
+            let (sender, messages) = mpsc::unbounded_channel();
             let serving = serve_on(listener, tls[to].clone(), Routes::new(DealerServer::new(Relay(sender))));
             relays.spawn(async { serving.await.unwrap() });
             let change = ((from, to) == (2, 0)).then(|| Arc::clone(&change));
-            relays.spawn(forward(letters, at(addresses[to]).unwrap(), change));
+            relays.spawn(forward(messages, at(addresses[to]).unwrap(), change));
         }
         let one = async |at: usize| {
             let ((wanted, chain_id), me, file) = (self.wanted[at], signer(NAMES[at]), &self.path(NAMES[at]));
@@ -111,7 +111,7 @@ impl Machines {
     }
 
     /// All must fail, and no file may change. Returns the error of alpha.
-    async fn refusal(&self, change: impl Fn(&mut Letter) + Send + Sync + 'static) -> String {
+    async fn refusal(&self, change: impl Fn(&mut RoundMessage) + Send + Sync + 'static) -> String {
         let before = self.files();
         let errors = self.run(change).await.map(Result::unwrap_err);
         assert!(!errors.iter().any(|error| matches!(error, DealingError::Missing { .. })), "{errors:?}");
@@ -125,10 +125,10 @@ impl Machines {
     }
 }
 
-fn in_round(round: u32, change: Edit) -> impl Fn(&mut Letter) + Send + Sync {
-    move |letter| {
-        if letter.round == round {
-            change(&mut letter.items);
+fn in_round(round: u32, change: Edit) -> impl Fn(&mut RoundMessage) + Send + Sync {
+    move |message| {
+        if message.round == round {
+            change(&mut message.items);
         }
     }
 }
@@ -154,7 +154,7 @@ async fn each_signer_keeps_its_id_and_its_old_share_and_sees_only_its_own_piece(
 }
 
 #[tokio::test]
-async fn a_wrong_letter_is_noticed_and_changes_no_file() {
+async fn a_wrong_message_is_noticed_and_changes_no_file() {
     let (wrong, other) = ("signer gamma sent wrong values", "got other values than this one");
     let started_again: Edit = |items| {
         let mut introduction: Introduction = serde_json::from_slice(&items[0]).unwrap();
@@ -227,9 +227,9 @@ async fn a_signer_that_cannot_finish_keeps_both_shares_because_the_others_may_ha
     for is_disk_broken in [false, true] {
         let machines = Machines::new();
         let (before, old_file) = (machines.files(), machines.path("alpha.old"));
-        let hinder = move |letter: &mut Letter| match letter.round {
+        let hinder = move |message: &mut RoundMessage| match message.round {
             6 if is_disk_broken => std::fs::create_dir_all(&old_file).unwrap(),
-            6 => letter.failure = "it was stopped".to_owned(),
+            6 => message.failure = "it was stopped".to_owned(),
             _ => {}
         };
         let [alpha, beta, gamma] = machines.run(hinder).await;

@@ -7,7 +7,9 @@ use super::survey::Answers;
 use interlock_client::KeyView;
 use interlock_core::{ChainId, KeyId, KeyName, SignerId};
 use interlock_disk::DirectoryLock;
-use interlock_gate::cosign::{APPROVAL_PATIENCE, Allowed, Heard, KeyReport, KeyShare, NoShare, ShareRequest};
+use interlock_gate::cosign::{
+    APPROVAL_TIMEOUT, Allowed, Judgment, KeyReport, KeyShare, NoShare, ShareRequest,
+};
 use interlock_gate::watermark::{LocalRefusal, Watermark};
 use interlock_shares::{Commitment, Nonces, Share};
 use std::fmt;
@@ -112,12 +114,12 @@ impl SplitKey {
 impl Link {
     /// How long the signer at this place of a set waits for the next one. Each waits less than the one before it, so
     /// that the first learns which signer did not answer.
-    pub(super) fn patience(&self, place: usize) -> Duration {
-        (0..place).fold(self.timeout, |patience, _| patience.mul_f64(0.9))
+    pub(super) fn timeout_at_place(&self, place: usize) -> Duration {
+        (0..place).fold(self.timeout, |timeout, _| timeout.mul_f64(0.9))
     }
 
     /// Waits until a guard node confirms what the message needs: an active key, or an approval. Fails if the guard
-    /// node contradicts it, or after [`APPROVAL_PATIENCE`].
+    /// node contradicts it, or after [`APPROVAL_TIMEOUT`].
     async fn wait_for_report(&self, request: &ShareRequest) -> Result<Option<KeyReport>, NoShare> {
         let mut view = self.view.clone();
         let mut missing = NoShare::NotDescribed;
@@ -125,14 +127,14 @@ impl Link {
             loop {
                 let report = view.borrow_and_update().as_ref().map(report_of);
                 match request.judge(report) {
-                    Heard::Yes => return Ok(report),
-                    Heard::No(reason) => return Err(reason),
-                    Heard::NotYet(reason) => missing = reason,
+                    Judgment::Yes => return Ok(report),
+                    Judgment::No(reason) => return Err(reason),
+                    Judgment::NotYet(reason) => missing = reason,
                 }
                 view.changed().await.map_err(|_| NoShare::NotRunning)?;
             }
         };
-        match timeout(APPROVAL_PATIENCE, confirmed).await {
+        match timeout(APPROVAL_TIMEOUT, confirmed).await {
             Ok(confirmed) => confirmed,
             Err(_) => Err(missing),
         }

@@ -68,7 +68,8 @@ async fn accept(listener: Listener, tls: TlsMaterial, accepted: mpsc::Sender<io:
                 continue;
             }
         };
-        let (tls, accepted) = (tls.clone(), accepted.clone());
+        let tls = tls.clone();
+        let accepted = accepted.clone();
         tokio::spawn(async move {
             match timeout(HANDSHAKE_TIMEOUT, handshake(&tls, stream)).await {
                 Ok(Ok((stream, owner))) => {

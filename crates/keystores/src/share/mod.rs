@@ -10,10 +10,10 @@ mod cosigner;
 mod cosigning_tests;
 mod deal;
 mod give;
-mod letters;
 mod listen;
 mod offline;
 mod place;
+mod rounds;
 mod serve;
 mod survey;
 

@@ -76,7 +76,8 @@ impl cosigner_server::Cosigner for Service {
                 })
             }
             Ok(Err(NoParts { signer, is_unreachable, cause, reason })) => {
-                let (signer, cause) = (signer.to_string(), cause.into());
+                let signer = signer.to_string();
+                let cause = cause.into();
                 sign_response::Outcome::Failure(wire::Failure {
                     signer,
                     unreachable: is_unreachable,
@@ -110,7 +111,8 @@ impl Service {
             self.keys.get(&id).ok_or_else(|| broken(format!("this signer has no share of key {id}")))?;
         let next = request.next.iter().map(|name| SignerId::parse(name).map_err(broken));
         let next: Vec<SignerId> = next.collect::<Result<_, _>>()?;
-        let (mut messages, mut before) = (Vec::new(), Vec::<Vec<Commitment>>::new());
+        let mut messages = Vec::new();
+        let mut before = Vec::<Vec<Commitment>>::new();
         for wire::Message { sign_bytes, commitments } in request.messages {
             if commitments.len() + next.len() >= usize::from(SIGNERS_MAX) {
                 return Err(broken(format!("a set has at most {SIGNERS_MAX} signers")));
@@ -125,14 +127,15 @@ impl Service {
         let link = key.link()?;
         let cosigner = link.cosigners.iter().find(|cosigner| cosigner.name == *name);
         let cosigner = cosigner.ok_or_else(|| NoShare::Stranger(name.clone()))?;
-        let (mut begun, mut asked) = (Vec::new(), Vec::new());
+        let mut begun = Vec::new();
+        let mut asked = Vec::new();
         for (message, before) in messages.into_iter().zip(&before) {
             let (nonces, ours) = key.begin(&message, before)?;
             begun.push((nonces, ours));
             asked.push((message, [&before[..], &[ours]].concat()));
         }
         let place = before.first().map_or(0, Vec::len) + 1;
-        match cosigner.ask(id, asked, rest, link.patience(place)).await {
+        match cosigner.ask(id, asked, rest, link.timeout_at_place(place)).await {
             Ok(after) => allowed.add(begun, &before, &after).map(Ok).map_err(NoShare::Set),
             Err(failure) => Ok(Err(failure)),
         }

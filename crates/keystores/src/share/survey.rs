@@ -95,10 +95,13 @@ impl SplitKey {
 
     /// Returns whether all cosigners gave a valid part.
     pub(super) async fn survey(&self) -> Result<bool, NoShare> {
-        let (link, messages) = (self.link()?, vec![TRIAL.to_vec()]);
+        let link = self.link()?;
+        let messages = vec![TRIAL.to_vec()];
         let mut answers = self.ask_all(link, &messages)?;
         let allowed = self.allow(Caller::ThisSigner, messages).await?;
-        let (mut valid, mut invalid, mut failed) = (Vec::new(), Vec::new(), BTreeMap::new());
+        let mut valid = Vec::new();
+        let mut invalid = Vec::new();
+        let mut failed = BTreeMap::new();
         while let Some(Answer { set, begun, parts }) = answers.recv().await {
             match parts.map(|parts| allowed.join(begun, &parts)) {
                 Ok(Ok(_)) => valid.extend(set),

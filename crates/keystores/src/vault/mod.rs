@@ -241,7 +241,8 @@ impl Vault {
 
 impl VaultKey {
     fn connect(&self) -> Result<Server, StoreError> {
-        let (target, authorities) = (self.target.clone(), self.ca_file.as_deref());
+        let target = self.target.clone();
+        let authorities = self.ca_file.as_deref();
         let Some((certificate, key)) = &self.client else { return Server::open(target, authorities, None) };
         let chain = std::fs::read(certificate).map_err(|error| {
             StoreError::Refused(format!("client_cert_file {}: {error}", certificate.display()))

@@ -67,7 +67,8 @@ impl MessageToSign {
         let malformed = |problem| MessageError::Malformed { kind: name, problem };
         let asked = bytes[1..].first_chunk().ok_or_else(|| malformed("it has no chain"))?;
         if *asked != chain {
-            let (asked, ours) = (format_chain_id(*asked), format_chain_id(chain));
+            let asked = format_chain_id(*asked);
+            let ours = format_chain_id(chain);
             return Err(MessageError::OtherChain { asked, ours });
         }
         let parsed = match kind {

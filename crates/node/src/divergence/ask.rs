@@ -62,9 +62,11 @@ impl ChainAsker {
         request.set_timeout(TIMEOUT);
         let asked_at = Instant::now();
         let answer = client.compare_chain(request).await;
-        let answer = answer.map(Response::into_inner).inspect_err(|status| self.peers.obey_answer(status))?;
+        let answer = answer
+            .map(Response::into_inner)
+            .inspect_err(|status| self.peers.stop_if_answer_refuses(status))?;
         self.metrics.round_trip(target, asked_at.elapsed(), answer.disk_error.as_deref().map(one_line));
-        self.peers.hear(target, answer.presence.as_ref())?;
+        self.peers.accept_presence(target, answer.presence.as_ref())?;
         self.findings.alarms.hear_answer(&answer);
         let chain = answer.chain.as_deref().map(codec::decode_chain).transpose();
         chain.map_err(|error| Status::invalid_argument(format!("field chain: {error}")))

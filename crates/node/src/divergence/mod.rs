@@ -7,15 +7,15 @@
 //! checked, and only at the same log index.
 
 mod ask;
-mod heard;
 mod judge;
+mod peer_reports;
 
 pub(crate) use ask::ChainAsker;
-pub(crate) use heard::Heard;
 use interlock_core::AuditChain;
 use interlock_disk::DiskError;
 use interlock_store::{DivergenceMark, StateHandle, StoredMembership};
 use judge::{Judgement, Values};
+pub(crate) use peer_reports::PeerReports;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -60,7 +60,7 @@ pub(crate) struct Comparison {
     node_id: u64,
     state: StateHandle,
     asker: ChainAsker,
-    heard: Heard,
+    heard: PeerReports,
     mark: DivergenceMark,
     finding: Finding,
     /// Becomes true once the state of this node is confirmed, and stays true. Until then the node serves no requests.
@@ -68,8 +68,8 @@ pub(crate) struct Comparison {
 }
 
 /// Connects the comparison with the rest of the node.
-pub(crate) struct Outlook {
-    pub(crate) heard: Heard,
+pub(crate) struct DivergenceHandle {
+    pub(crate) heard: PeerReports,
     /// Becomes true once this node may serve requests.
     pub(crate) trusted: watch::Receiver<bool>,
     pub(crate) finding: Finding,
@@ -81,11 +81,11 @@ impl Comparison {
         state: StateHandle,
         asker: ChainAsker,
         mark: DivergenceMark,
-    ) -> (Self, Outlook) {
+    ) -> (Self, DivergenceHandle) {
         let (trusted, may_serve) = watch::channel(mark.doubt().is_none());
-        let (heard, finding) = (Heard::default(), Finding::new());
-        let outlook = Outlook { heard: heard.clone(), trusted: may_serve, finding: finding.clone() };
-        (Self { node_id, state, asker, heard, mark, finding, trusted }, outlook)
+        let (heard, finding) = (PeerReports::default(), Finding::new());
+        let handle = DivergenceHandle { heard: heard.clone(), trusted: may_serve, finding: finding.clone() };
+        (Self { node_id, state, asker, heard, mark, finding, trusted }, handle)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds the alarms that are new since the last look. An alarm is reported when it is raised, when its text changes,
+//! Finds the alarms that are new since the last tick. An alarm is reported when it is raised, when its text changes,
 //! and when it ends. This file is pure.
 
 use crate::failover::{Alarm, AlarmKind, Alarms, Ended};
@@ -40,8 +40,8 @@ pub(crate) struct AlarmNews {
 }
 
 impl AlarmNews {
-    /// Returns the alarms that were raised, changed or ended since the last look. `only` selects one key.
-    pub(crate) fn look(&mut self, raised: &Alarms, only: Option<KeyId>) -> Vec<News> {
+    /// Returns the alarms that were raised, changed or ended since the last tick. `only` selects one key.
+    pub(crate) fn tick(&mut self, raised: &Alarms, only: Option<KeyId>) -> Vec<News> {
         let step_downs = raised.step_downs();
         if std::mem::replace(&mut self.step_downs, step_downs) != step_downs {
             // Another node was the leader in between. This node does not know how these alarms ended.
@@ -100,8 +100,8 @@ mod tests {
             self.raised.raise(KEY, AlarmKind::NoCandidate, &name, text.to_owned(), now);
         }
 
-        fn look(&mut self, only: Option<KeyId>) -> Vec<(String, bool)> {
-            self.news.look(&self.raised, only).into_iter().map(|news| (news.text, news.over)).collect()
+        fn tick(&mut self, only: Option<KeyId>) -> Vec<(String, bool)> {
+            self.news.tick(&self.raised, only).into_iter().map(|news| (news.text, news.over)).collect()
         }
     }
 
@@ -112,18 +112,18 @@ mod tests {
     #[test]
     fn an_alarm_is_told_once_again_when_it_says_more_and_when_it_is_over() {
         let mut world = World::new();
-        assert_eq!(world.look(None), []);
+        assert_eq!(world.tick(None), []);
         world.raise("nobody can take it", 0);
-        assert_eq!(world.look(None), reported("nobody can take it", false));
-        assert_eq!(world.look(None), []);
+        assert_eq!(world.tick(None), reported("nobody can take it", false));
+        assert_eq!(world.tick(None), []);
         world.raise("still nobody", 1);
-        assert_eq!(world.look(None), reported("still nobody", false));
+        assert_eq!(world.tick(None), reported("still nobody", false));
         world.raised.clear(KEY, AlarmKind::NoCandidate);
-        assert_eq!(world.look(None), reported("still nobody", true));
-        assert_eq!(world.look(None), []);
+        assert_eq!(world.tick(None), reported("still nobody", true));
+        assert_eq!(world.tick(None), []);
         world.raise("still nobody", 2);
-        assert_eq!(world.look(Some(KeyId([4; 32]))), []);
-        assert_eq!(world.look(Some(KEY)), reported("still nobody", false));
+        assert_eq!(world.tick(Some(KeyId([4; 32]))), []);
+        assert_eq!(world.tick(Some(KEY)), reported("still nobody", false));
     }
 
     /// Bug: if an alarm ended while the leader changed, its end was never reported.
@@ -132,19 +132,19 @@ mod tests {
         let mut world = World::new();
         world.raised.hear(vec![HeardAlarm { key: KEY, kind: AlarmKind::NoCandidate, raised_at_ms: Some(7) }]);
         world.raised.inherit(|_| KeyName::parse("val").ok(), world.start);
-        assert_eq!(world.look(None), []);
+        assert_eq!(world.tick(None), []);
         world.raised.clear(KEY, AlarmKind::NoCandidate);
-        assert_eq!(world.look(None), reported("raised by the leader before this one", true));
+        assert_eq!(world.tick(None), reported("raised by the leader before this one", true));
     }
 
     #[test]
     fn a_node_that_stops_leading_does_not_say_that_all_is_over() {
         let mut world = World::new();
         world.raise("nobody can take it", 0);
-        world.look(None);
+        world.tick(None);
         world.raised.clear_all();
-        assert_eq!(world.look(None), []);
+        assert_eq!(world.tick(None), []);
         world.raise("nobody can take it", 0);
-        assert_eq!(world.look(None), reported("nobody can take it", false), "it leads again");
+        assert_eq!(world.tick(None), reported("nobody can take it", false), "it leads again");
     }
 }

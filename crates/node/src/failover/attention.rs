@@ -1,7 +1,7 @@
 //! Decides which keys the failure detector checks, and when. It is pure, with time as data.
 //!
 //! A key is checked when something changed, and when a time limit of the key ends. Each key is also checked regularly
-//! in a round over all keys, in case a change was missed. With 100,000 keys, checking all of them at every look would
+//! in a round over all keys, in case a change was missed. With 100,000 keys, checking all of them at every tick would
 //! use a whole core.
 
 use interlock_core::KeyId;
@@ -20,12 +20,12 @@ pub(crate) struct Attention {
     round: Vec<KeyId>,
     round_began: Option<Instant>,
     /// How many keys of `round` were checked.
-    looked_at: usize,
+    checked: usize,
 }
 
 impl Attention {
     /// Checks a key at `at`, unless an earlier check is planned.
-    pub(crate) fn look_at(&mut self, key: KeyId, at: Instant) {
+    pub(crate) fn check(&mut self, key: KeyId, at: Instant) {
         if let Some(earlier) = self.at.get(&key).copied() {
             if earlier <= at {
                 return;
@@ -38,18 +38,18 @@ impl Attention {
 
     /// Starts a round over these keys. At each moment, the part of them that is due is checked.
     pub(crate) fn begin_round(&mut self, keys: Vec<KeyId>, now: Instant) {
-        (self.round, self.round_began, self.looked_at) = (keys, Some(now), 0);
+        (self.round, self.round_began, self.checked) = (keys, Some(now), 0);
     }
 
     /// Starts a round in which all these keys are due now.
-    pub(crate) fn look_at_all(&mut self, keys: Vec<KeyId>, now: Instant) {
+    pub(crate) fn check_all(&mut self, keys: Vec<KeyId>, now: Instant) {
         // If the machine has run for less than a round, such an early time does not exist. Then this is a normal round.
         self.begin_round(keys, now.checked_sub(ROUND).unwrap_or(now));
     }
 
     /// Whether all keys of the round were checked, and its time is over.
     pub(crate) fn round_is_over(&self, now: Instant) -> bool {
-        let all_seen = self.looked_at == self.round.len();
+        let all_seen = self.checked == self.round.len();
         all_seen && self.round_began.is_none_or(|began| now.saturating_duration_since(began) >= ROUND)
     }
 
@@ -64,9 +64,9 @@ impl Attention {
             self.at.remove(&key);
             keys.push(key);
         }
-        let end = self.round_until(now).min(self.looked_at + (max - keys.len())).max(self.looked_at);
-        keys.extend(&self.round[self.looked_at..end]);
-        self.looked_at = end;
+        let end = self.round_until(now).min(self.checked + (max - keys.len())).max(self.checked);
+        keys.extend(&self.round[self.checked..end]);
+        self.checked = end;
         keys
     }
 
@@ -99,14 +99,14 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_looked_at_once_at_the_earliest_moment_asked_for() {
+    fn a_key_is_checked_once_at_the_earliest_moment_asked_for() {
         let start = Instant::now();
         let at = |after_ms| start + Duration::from_millis(after_ms);
         let mut attention = Attention::default();
-        attention.look_at(key(1), at(100));
-        attention.look_at(key(1), at(50));
-        attention.look_at(key(1), at(70));
-        attention.look_at(key(2), at(60));
+        attention.check(key(1), at(100));
+        attention.check(key(1), at(50));
+        attention.check(key(1), at(70));
+        attention.check(key(2), at(60));
         assert_eq!((attention.take(at(49), 10), attention.next_at()), (vec![], Some(at(50))));
         assert_eq!(attention.take(at(60), 10), [key(1), key(2)]);
         assert_eq!(
@@ -116,10 +116,10 @@ mod tests {
     }
 
     #[test]
-    fn no_look_takes_more_than_it_may_and_nothing_is_lost() {
+    fn no_tick_takes_more_than_it_may_and_nothing_is_lost() {
         let now = Instant::now();
         let mut attention = Attention::default();
-        (0..100).for_each(|byte| attention.look_at(key(byte), now));
+        (0..100).for_each(|byte| attention.check(key(byte), now));
         let mut taken = Vec::new();
         while let part @ [_, ..] = &*attention.take(now, 30) {
             assert!(part.len() <= 30);
@@ -135,11 +135,11 @@ mod tests {
         assert!(attention.round_is_over(start));
         attention.begin_round((0..100).map(key).collect(), start);
         let mut seen = Vec::new();
-        for look in 0..=500 {
-            let now = start + Duration::from_millis(20) * look;
+        for tick in 0..=500 {
+            let now = start + Duration::from_millis(20) * tick;
             let part = attention.take(now, 1000);
             assert!(part.len() <= 1, "spread evenly");
-            assert_eq!(attention.round_is_over(now), look == 500);
+            assert_eq!(attention.round_is_over(now), tick == 500);
             seen.extend(part);
         }
         assert_eq!(seen, (0..100).map(key).collect::<Vec<_>>());

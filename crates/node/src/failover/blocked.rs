@@ -66,7 +66,7 @@ impl BlockedMoves {
         true
     }
 
-    /// The pause that keeps this lease in place, if the last look found one.
+    /// The pause that keeps this lease in place, if the last tick found one.
     pub(crate) fn pause(&self, key: KeyId) -> Option<&Reason> {
         match self.logged.get(&key) {
             Some((_, Blocked::Paused(why), _)) => Some(why),
@@ -89,18 +89,18 @@ mod tests {
     use crate::failover::testing::{KEY, record};
 
     #[test]
-    fn a_pause_blocks_at_every_look_and_is_known_until_it_ends() {
+    fn a_pause_blocks_at_every_tick_and_is_known_until_it_ends() {
         let (mut moves, key, start) = (BlockedMoves::default(), record(None, None), Instant::now());
-        let look = |moves: &mut BlockedMoves, paused: Option<&Reason>, now: Instant| {
+        let tick = |moves: &mut BlockedMoves, paused: Option<&Reason>, now: Instant| {
             let blocks = moves.blocks((KEY, &key), paused.cloned(), None, (Cause::NoHolder, now));
             moves.forget_old(now);
             assert_eq!((blocks, moves.pause(KEY)), (paused.is_some(), paused));
         };
         let [first, second] = ["upgrade", "drill"].map(|why| Reason::parse(why).unwrap());
         for paused in [Some(&first), Some(&first), Some(&second), None, Some(&first)] {
-            look(&mut moves, paused, start);
+            tick(&mut moves, paused, start);
         }
-        look(&mut moves, Some(&first), start + LOG_AGAIN);
+        tick(&mut moves, Some(&first), start + LOG_AGAIN);
         moves.forget_old(start + 2 * LOG_AGAIN);
         assert_eq!(moves.pause(KEY), None);
     }

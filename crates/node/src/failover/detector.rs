@@ -53,7 +53,7 @@ pub(crate) struct Memory<'a> {
     pub(crate) first_awaited_since: Option<Instant>,
 }
 
-/// The data of one look at the sessions.
+/// The data of one tick at the sessions.
 #[derive(Clone, Copy)]
 pub(crate) struct View<'a> {
     pub(crate) sessions: &'a Table,

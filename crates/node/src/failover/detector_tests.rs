@@ -224,14 +224,14 @@ fn an_hour_that_this_process_slept_is_held_against_nobody() {
     world.connect(&holder("alpha", 1), 0, report(Some(9)));
     world.connect(&holder("beta", 1), 0, report(Some(9)));
     let record = record(Some(holder("alpha", 1)), Some(9));
-    world.watching_since = watch.look(true, world.at(20)).unwrap();
+    world.watching_since = watch.tick(true, world.at(20)).unwrap();
     assert_eq!(world.decide(20, &record), Plain::Keep);
     let hour = 3_600_000;
-    world.watching_since = watch.look(true, world.at(hour)).unwrap();
+    world.watching_since = watch.tick(true, world.at(hour)).unwrap();
     assert_eq!(world.decide(hour, &record), Plain::Keep);
     world.hear(&holder("alpha", 1), hour + 80, report(Some(9)));
     world.hear(&holder("beta", 1), hour + 80, report(Some(9)));
-    world.watching_since = watch.look(true, world.at(hour + 100)).unwrap();
+    world.watching_since = watch.tick(true, world.at(hour + 100)).unwrap();
     assert_eq!(world.decide(hour + 100, &record), Plain::Keep);
     world.hear(&holder("beta", 1), hour + 560, report(Some(9)));
     assert_eq!(world.decide(hour + 580, &record), moves(holder("beta", 1), Cause::HeartbeatsMissed));
@@ -246,7 +246,7 @@ fn no_part_of_the_detector_knows_a_wall_clock() {
         include_str!("candidates.rs"),
         include_str!("detector.rs"),
         include_str!("driver.rs"),
-        include_str!("look.rs"),
+        include_str!("tick.rs"),
         include_str!("signer_health.rs"),
         include_str!("stall.rs"),
         include_str!("suspicion.rs"),

@@ -128,7 +128,7 @@ impl Drains {
         keys.retain(|key| {
             let moving = self.is_moving(*key);
             if moving {
-                attention.look_at(*key, now + TICK);
+                attention.check(*key, now + TICK);
             }
             !moving
         });

@@ -5,11 +5,11 @@ use crate::failover::Findings;
 use crate::failover::alarms::AlarmKind;
 use crate::failover::cause::Cause;
 use crate::failover::drain::Drains;
-use crate::failover::look::{Decisions, Detector, LookInput, give_way};
 use crate::failover::outcome::{Event, FailedMoves, log_moves, log_stuck_keys};
 use crate::failover::overrun::{Freeze, ReportedSignature, confirm};
 use crate::failover::seek::Seeker;
 use crate::failover::signer_health::{DuplicateSigner, LeaseMove, StuckKey};
+use crate::failover::tick::{Decisions, Detector, TickInput, give_way};
 use crate::leadership::Leadership;
 use crate::leadership::hears_majority;
 use crate::proposer::{ProposeError, Proposer};
@@ -24,7 +24,7 @@ use tokio::sync::{broadcast, mpsc};
 use tokio::task::JoinSet;
 use tracing::{error, warn};
 
-/// Shortest pause between two looks. Changes that arrive close together are handled in one look.
+/// Shortest pause between two ticks. Changes that arrive close together are handled in one tick.
 const SPACING: Duration = Duration::from_millis(2);
 /// Longest wait for a linearizable read, which is needed to check a reported signature.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
@@ -64,24 +64,24 @@ pub(crate) async fn run(driver: Driver) {
     let mut running = Running { driver, applied, events, detector, seeking, failed_moves };
     let mut consensus = running.driver.raft.server_metrics();
     loop {
-        let last_look = Instant::now();
-        let next_look = running.next_look(last_look);
+        let last_tick = Instant::now();
+        let next_tick = running.next_tick(last_tick);
         tokio::select! {
             () = running.driver.sessions.changed() => {}
             // A new leader looks immediately.
             Ok(()) = consensus.changed() => {}
             Some(event) = results.recv() => running.handle(event, Instant::now()).await,
-            () = tokio::time::sleep_until(next_look.into()) => {}
+            () = tokio::time::sleep_until(next_tick.into()) => {}
         }
-        if last_look.elapsed() < SPACING {
-            tokio::time::sleep_until((last_look + SPACING).into()).await;
+        if last_tick.elapsed() < SPACING {
+            tokio::time::sleep_until((last_tick + SPACING).into()).await;
         }
         let now = Instant::now();
         while let Ok(event) = results.try_recv() {
             running.handle(event, now).await;
         }
         running.driver.proposer.identity().look();
-        running.look(now).await;
+        running.tick(now).await;
     }
 }
 
@@ -96,17 +96,17 @@ struct Running {
 }
 
 impl Running {
-    fn next_look(&mut self, last_look: Instant) -> Instant {
-        self.detector.next_look(&self.driver.sessions, last_look)
+    fn next_tick(&mut self, last_tick: Instant) -> Instant {
+        self.detector.next_tick(&self.driver.sessions, last_tick)
     }
 
-    async fn look(&mut self, now: Instant) {
+    async fn tick(&mut self, now: Instant) {
         let (is_complete, is_leader) = (self.read_applied(now), self.driver.raft.is_leader());
         if !is_leader {
             self.failed_moves = FailedMoves::default();
         }
         let driver = &self.driver;
-        let input = LookInput {
+        let input = TickInput {
             sessions: &driver.sessions,
             state: &driver.state,
             drains: &driver.drains,
@@ -116,7 +116,7 @@ impl Running {
             hears_majority: driver.hears_majority(),
             is_complete,
         };
-        let Decisions { checked, transfer_leadership, seek_signers } = self.detector.look(&input, now).await;
+        let Decisions { checked, transfer_leadership, seek_signers } = self.detector.tick(&input, now).await;
         if transfer_leadership {
             self.transfer_leadership();
         }
@@ -131,7 +131,7 @@ impl Running {
         }
     }
 
-    /// Processes the entries that were applied since the last look. Returns false if some were missed.
+    /// Processes the entries that were applied since the last tick. Returns false if some were missed.
     fn read_applied(&mut self, now: Instant) -> bool {
         let mut complete = true;
         loop {
@@ -190,7 +190,7 @@ impl Running {
         }
     }
 
-    /// Proposes all leases of one look together.
+    /// Proposes all leases of one tick together.
     fn move_leases(&mut self, lease_moves: Vec<LeaseMove>) {
         let (cluster, grounds) = self.driver.state.read(|applied| {
             let state = &applied.state;
@@ -250,7 +250,7 @@ impl Running {
                         .answered(lease_move.key, if outcome.is_ok() { now } else { now + pause });
                 }
             }
-            // If the check was not conclusive, the next look checks again.
+            // If the check was not conclusive, the next tick checks again.
             Event::ReportChecked(key) => self.detector.health.answered(key, now + READ_TIMEOUT),
             Event::LeadershipNotMoved(why) => {
                 warn!(why, "the leadership did not move: continuing with failovers");

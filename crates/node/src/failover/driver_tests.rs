@@ -1,4 +1,4 @@
-//! The driver carries out the decisions of the failure detector. The test chooses the time of each look.
+//! The driver carries out the decisions of the failure detector. The test chooses the time of each tick.
 
 use super::*;
 use crate::failover::testing::{CLUSTER, acquire, holder, intent, position, report, set_paused};
@@ -52,7 +52,7 @@ async fn every_key_gets_its_alarm_for_each_kind_of_problem() {
     node.connect(&holder("alpha", 2), &keys, unwell);
     let ((mut running, _results), start) = (running(&node), Instant::now());
     for seconds in [0, 61, 72] {
-        running.look(start + Duration::from_secs(seconds)).await;
+        running.tick(start + Duration::from_secs(seconds)).await;
     }
     let kinds = [AlarmKind::NoCandidate, AlarmKind::SignerTwice];
     let expected: Vec<_> = keys.iter().flat_map(|key| kinds.map(|kind| (*key, kind))).collect();
@@ -60,21 +60,21 @@ async fn every_key_gets_its_alarm_for_each_kind_of_problem() {
 }
 
 #[tokio::test]
-async fn all_leases_of_a_look_move_and_only_failovers_are_counted() {
+async fn all_leases_of_a_tick_move_and_only_failovers_are_counted() {
     let (node, alpha, beta) = (LoneNode::leader().await, holder("alpha", 1), holder("beta", 1));
     let keys = node.add_keys(1_030, Policy::default()).await;
     node.apply(keys[0], acquire(&beta)).await;
     node.connect(&alpha, &keys, report(None));
     node.connect(&beta, &keys[..1], KeyReport { fit: false, ..report(None) });
     let (mut running, mut results) = running(&node);
-    running.look(Instant::now()).await;
+    running.tick(Instant::now()).await;
     running.handle(next(&mut results).await, Instant::now()).await;
     assert!(keys.iter().all(|key| node.record(*key).holder.as_ref() == Some(&alpha)));
     let counts = node.findings.counts.all().into_iter().map(|(cause, count)| (cause, count.moves));
     assert_eq!(counts.collect::<Vec<_>>(), [(Cause::Unfit, 1)]);
 
     node.apply(keys[1], Action::Release { holder: alpha, epoch: Epoch(1), give_back: None }).await;
-    running.look(Instant::now()).await;
+    running.tick(Instant::now()).await;
     next(&mut results).await;
     assert_eq!(node.record(keys[1]).epoch, Epoch(2), "the detector goes on with this key");
 }
@@ -132,7 +132,7 @@ async fn every_key_with_an_unapproved_signature_is_frozen_and_checked_again_late
     assert_eq!((node.record(keys[0]).state, alarms(&node)), (KeyState::Active, vec![]), "it may be behind");
 
     let (mut running, mut results) = running(&node);
-    running.look(Instant::now()).await;
+    running.tick(Instant::now()).await;
     for _ in &keys {
         running.handle(next(&mut results).await, Instant::now()).await;
     }

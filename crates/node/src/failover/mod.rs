@@ -30,7 +30,6 @@ mod denials;
 pub(crate) mod detector;
 pub(crate) mod drain;
 mod driver;
-mod look;
 mod outcome;
 mod overrun;
 mod paused;
@@ -38,6 +37,7 @@ mod seek;
 mod signer_health;
 mod stall;
 mod suspicion;
+mod tick;
 mod watch;
 
 #[cfg(test)]
@@ -47,8 +47,6 @@ mod candidates_tests;
 #[cfg(test)]
 mod detector_tests;
 #[cfg(test)]
-mod look_tests;
-#[cfg(test)]
 mod signer_health_tests;
 #[cfg(test)]
 mod stall_tests;
@@ -56,6 +54,8 @@ mod stall_tests;
 mod suspicion_tests;
 #[cfg(test)]
 pub(crate) mod testing;
+#[cfg(test)]
+mod tick_tests;
 #[cfg(test)]
 mod worlds_tests;
 

@@ -7,7 +7,7 @@ use interlock_core::{KeyId, Verdict};
 use std::time::{Duration, Instant};
 use tracing::{debug, info, warn};
 
-/// Most log lines for one look. If there are more results, one line gives their number.
+/// Most log lines for one tick. If there are more results, one line gives their number.
 const LINES_MAX: usize = 8;
 
 /// Pause before the log repeats that leases do not move.
@@ -43,7 +43,7 @@ impl FailedMoves {
 
 /// The result of a task of the driver.
 pub(crate) enum Event {
-    /// The results for the leases of one look.
+    /// The results for the leases of one tick.
     Moved(Vec<(LeaseMove, Result<Verdict, ProposeError>)>),
     /// A reported signature was checked. If it was not approved, its key was frozen.
     ReportChecked(KeyId),
@@ -67,7 +67,7 @@ pub(super) fn log_moves(moved: &[(LeaseMove, Result<Verdict, ProposeError>)], ag
             }
             Ok(verdict) if few => info!(%key, rule = %verdict.rule(), "lease already moved"),
             Ok(_) => failed += 1,
-            // Not committed or unknown. The next look decides again, and the expected lease epoch makes a repetition
+            // Not committed or unknown. The next tick decides again, and the expected lease epoch makes a repetition
             // harmless.
             Err(error) if again => debug!(%key, %to, %cause, %error, "lease still not moved"),
             Err(error) if few => warn!(%key, %to, %cause, %error, "lease not moved yet"),

@@ -1,7 +1,7 @@
-//! What the failure detector remembers between two looks, and the check of some keys. It has no input or output, and
+//! What the failure detector remembers between two ticks, and the check of some keys. It has no input or output, and
 //! time is data.
 //!
-//! A look checks only keys with changes, and keys whose time limit has ended.
+//! A tick checks only keys with changes, and keys whose time limit has ended.
 
 use crate::config::Failover;
 use crate::failover::alarms::AlarmKind;
@@ -91,15 +91,15 @@ struct KeyMemory {
     unreported_since: Option<Instant>,
     /// Since when another signer is ready for the first lease of the key, but its first signer is not.
     first_awaited_since: Option<Instant>,
-    /// What prevented signatures or failovers at the last look.
+    /// What prevented signatures or failovers at the last tick.
     hindrance: Option<Hindrance>,
     /// When the key was unfrozen, or its quarantine was lifted.
     unfrozen_at: Option<Instant>,
-    /// No standby was ready at the last look.
+    /// No standby was ready at the last tick.
     no_standby: bool,
-    /// Two processes of one signer served the key at the last look.
+    /// Two processes of one signer served the key at the last tick.
     has_duplicate: bool,
-    /// A signature without an approval was reported at the last look, while the key was not stopped.
+    /// A signature without an approval was reported at the last tick, while the key was not stopped.
     signed_unapproved: bool,
 }
 
@@ -130,7 +130,7 @@ enum GrantedAbove {
     /// The lease was granted before this node observed the key.
     #[default]
     NotSeen,
-    /// The lease was granted after the last look.
+    /// The lease was granted after the last tick.
     Now,
     Known(Option<Position>),
 }
@@ -175,7 +175,7 @@ pub(crate) struct SignerHealth {
 }
 
 impl SignerHealth {
-    pub(crate) fn look(&mut self, view: &View<'_>, state: &State, keys: &[KeyId]) -> CheckedKeys {
+    pub(crate) fn tick(&mut self, view: &View<'_>, state: &State, keys: &[KeyId]) -> CheckedKeys {
         let mut checked = CheckedKeys::default();
         for key in keys {
             let Some(record) = state.key(*key) else {
@@ -184,7 +184,7 @@ impl SignerHealth {
                 continue;
             };
             if !self.in_flight.contains(key) {
-                self.look_at(view, state, (*key, record), &mut checked);
+                self.check(view, state, (*key, record), &mut checked);
             }
         }
         checked
@@ -195,7 +195,7 @@ impl SignerHealth {
         self.without_majority_at = Some(now);
     }
 
-    fn look_at(
+    fn check(
         &mut self,
         view: &View<'_>,
         state: &State,
@@ -248,7 +248,7 @@ impl SignerHealth {
             checked.ended_alarms.push((key, AlarmKind::NoCandidate));
         }
         if let Some(again_at) = judged.again_at {
-            self.attention.look_at(key, again_at);
+            self.attention.check(key, again_at);
         }
         if !memory.is_empty() {
             self.keys.insert(key, memory);
@@ -262,9 +262,9 @@ impl SignerHealth {
     }
 
     /// Call this when the result of the command is known.
-    pub(crate) fn answered(&mut self, key: KeyId, look_again_at: Instant) {
+    pub(crate) fn answered(&mut self, key: KeyId, check_again_at: Instant) {
         self.in_flight.remove(&key);
-        self.attention.look_at(key, look_again_at);
+        self.attention.check(key, check_again_at);
     }
 
     /// Processes an applied entry. Every node does this, so a new leader knows the failovers under the previous one.
@@ -285,7 +285,7 @@ impl SignerHealth {
         // Skip approvals: they do not change signer health.
         if !matches!(command.action, Action::Approve { .. }) {
             self.changed(settings, command, verdict, now);
-            self.attention.look_at(command.key, now);
+            self.attention.check(command.key, now);
         }
     }
 

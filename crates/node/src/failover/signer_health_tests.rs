@@ -1,4 +1,4 @@
-//! What a node remembers from the log, and how that affects the next look.
+//! What a node remembers from the log, and how that affects the next tick.
 
 use super::alarms::AlarmKind;
 use super::cause::Cause;
@@ -73,7 +73,7 @@ impl Node {
         self.world.hear(holder, at_ms, KeyReport { key: self.key, ..report });
     }
 
-    fn look(&mut self, at_ms: u64) -> CheckedKeys {
+    fn tick(&mut self, at_ms: u64) -> CheckedKeys {
         let keys = [self.key];
         let world = &self.world;
         world.sessions.read(|sessions| {
@@ -83,7 +83,7 @@ impl Node {
                 now: world.at(at_ms),
                 watching_since: world.watching_since,
             };
-            self.health.look(&view, &self.state, &keys)
+            self.health.tick(&view, &self.state, &keys)
         })
     }
 }
@@ -100,13 +100,13 @@ fn moves_are_remembered_from_the_log_and_an_operators_move_clears_them() {
     node.hand_over(0, &alpha, "automatic: no signer holds the lease");
     node.hear(&alpha, 0, KeyReport { fit: false, ..report(Some(9)) });
     node.hear(&beta, 0, report(Some(9)));
-    assert_eq!(moves(&node.look(1)), [(beta.to_string(), Cause::Unfit)], "the first grant was no move");
+    assert_eq!(moves(&node.tick(1)), [(beta.to_string(), Cause::Unfit)], "the first grant was no move");
     node.hand_over(10, &beta, "automatic: signer not healthy");
     node.hand_over(20, &alpha, "automatic: signer not healthy");
-    assert_eq!(moves(&node.look(30)), [], "it waits");
+    assert_eq!(moves(&node.tick(30)), [], "it waits");
     node.hand_over(40, &beta, "ops.operator: maintenance");
     node.hand_over(50, &alpha, "ops.operator: and back");
-    assert_eq!(moves(&node.look(60)), [(beta.to_string(), Cause::Unfit)]);
+    assert_eq!(moves(&node.tick(60)), [(beta.to_string(), Cause::Unfit)]);
 }
 
 #[test]
@@ -114,12 +114,12 @@ fn nothing_is_decided_about_a_key_while_a_command_about_it_is_on_its_way() {
     let mut node = Node::new();
     node.hear(&holder("alpha", 1), 0, report(None));
     let key = node.key;
-    assert_eq!(node.look(1).lease_moves.len(), 1);
+    assert_eq!(node.tick(1).lease_moves.len(), 1);
     assert!(node.health.mark_in_flight(key));
     assert!(!node.health.mark_in_flight(key), "one at a time");
-    assert_eq!(node.look(2).lease_moves.len(), 0);
+    assert_eq!(node.tick(2).lease_moves.len(), 0);
     node.health.answered(key, node.world.at(3));
-    assert_eq!(node.look(3).lease_moves.len(), 1);
+    assert_eq!(node.tick(3).lease_moves.len(), 1);
     assert_eq!(node.health.attention.take(node.world.at(3), 10), [key]);
 }
 
@@ -127,16 +127,16 @@ fn nothing_is_decided_about_a_key_while_a_command_about_it_is_on_its_way() {
 fn an_alarm_ends_when_somebody_can_take_over_and_a_claim_is_made_while_the_key_runs() {
     let mut node = Node::new();
     let (alpha, key) = (holder("alpha", 1), node.key);
-    assert_eq!(node.look(1).stuck_keys.len(), 1);
+    assert_eq!(node.tick(1).stuck_keys.len(), 1);
     node.hear(&alpha, 2, KeyReport { signed: Some(position(3)), ..report(Some(3)) });
-    let found = node.look(3);
+    let found = node.tick(3);
     assert_eq!(found.ended_alarms, [(key, AlarmKind::NoCandidate)]);
     assert_eq!((found.reported.len(), found.reported[0].signed), (1, position(3)));
     let reason = Reason::parse("looked into").unwrap();
     let version = |node: &Node| node.state.key(key).unwrap().version;
     let freeze = Action::Freeze { expected_version: version(&node), reason: reason.clone() };
     node.apply(4, Command { cluster: CLUSTER, key, action: freeze });
-    assert_eq!(node.look(5).reported, [], "it is stopped");
+    assert_eq!(node.tick(5).reported, [], "it is stopped");
     let claim = Claim::Cometbft(CometbftClaim::floor(3));
     let import = Action::Import {
         expected_version: version(&node),
@@ -147,7 +147,7 @@ fn an_alarm_ends_when_somebody_can_take_over_and_a_claim_is_made_while_the_key_r
     node.apply(6, Command { cluster: CLUSTER, key, action: import });
     let unfreeze = Action::Unfreeze { expected_version: version(&node), reason };
     node.apply(7, Command { cluster: CLUSTER, key, action: unfreeze });
-    let found = node.look(8);
+    let found = node.tick(8);
     assert_eq!((found.reported, found.ended_alarms), (vec![], vec![(key, AlarmKind::SignedUnapproved)]));
 }
 
@@ -159,16 +159,16 @@ fn a_holder_that_says_nothing_of_its_key_is_replaced_after_the_timeout() {
     let (alpha, beta, key) = (holder("alpha", 1), holder("beta", 1), node.key);
     node.world.sessions.open(&alpha, 1, "", node.world.at(0)).unwrap();
     let acquire = Action::Acquire { holder: alpha.clone(), expected_epoch: Epoch(0) };
-    node.look(1000);
+    node.tick(1000);
     node.apply(1000, Command { cluster: CLUSTER, key, action: acquire });
     for at_ms in (1010..=1510).step_by(100) {
         node.world.sessions.heard(&alpha, 1, &[], node.world.at(at_ms));
         node.hear(&beta, at_ms, report(Some(9)));
         let expected = if at_ms < 1510 { vec![] } else { vec![(beta.to_string(), Cause::Unfit)] };
-        assert_eq!(moves(&node.look(at_ms)), expected, "{at_ms}");
+        assert_eq!(moves(&node.tick(at_ms)), expected, "{at_ms}");
     }
     node.hear(&alpha, 1511, report(None));
-    assert_eq!(moves(&node.look(1511)), [], "late, but it says so");
+    assert_eq!(moves(&node.tick(1511)), [], "late, but it says so");
 }
 
 /// Beta gets the lease at a position that alpha had approved, and alpha's validator node requests that position again.
@@ -191,14 +191,14 @@ fn a_successor_is_not_blamed_for_what_was_approved_before_it_came() {
     };
     for at_ms in (100..=3000).step_by(100) {
         keep_talking(&node, at_ms, position(9));
-        assert_eq!(moves(&node.look(at_ms)), []);
+        assert_eq!(moves(&node.tick(at_ms)), []);
     }
     for at_ms in (3100..=4300).step_by(100) {
         keep_talking(&node, at_ms, position(10));
-        assert_eq!(moves(&node.look(at_ms)), []);
+        assert_eq!(moves(&node.tick(at_ms)), []);
     }
     keep_talking(&node, 4400, position(10));
-    assert_eq!(moves(&node.look(4400)), [(alpha.to_string(), Cause::Stalled)]);
+    assert_eq!(moves(&node.tick(4400)), [(alpha.to_string(), Cause::Stalled)]);
 }
 
 /// Alpha has the lease and has signed height 9. Both validator nodes requested it.
@@ -208,7 +208,7 @@ fn signing() -> (Node, Holder, Holder) {
     node.hand_over(0, &alpha, "automatic: no signer holds the lease");
     node.hear(&alpha, 0, KeyReport { signed: Some(position(9)), ..report(Some(9)) });
     node.hear(&beta, 0, report(Some(9)));
-    node.look(0);
+    node.tick(0);
     (node, alpha, beta)
 }
 
@@ -219,7 +219,7 @@ fn pass(node: &mut Node, (from_ms, to_ms): (u64, u64), asked: u64, signed: u64) 
         let own = KeyReport { signed: Some(position(signed)), ..report(Some(asked)) };
         node.hear(&holder("alpha", 1), at_ms, own);
         node.hear(&holder("beta", 1), at_ms, report(Some(asked)));
-        found.extend(moves(&node.look(at_ms)));
+        found.extend(moves(&node.tick(at_ms)));
     }
     found
 }
@@ -228,7 +228,7 @@ fn change(node: &mut Node, at_ms: u64, action: impl FnOnce(u64, Reason) -> Actio
     let (key, reason) = (node.key, Reason::parse("works").unwrap());
     let action = action(node.state.key(key).unwrap().version, reason);
     node.apply(at_ms, Command { cluster: CLUSTER, key, action });
-    node.look(at_ms);
+    node.tick(at_ms);
 }
 
 /// Bug: the lease moved after each unfreeze, because the validator node of a standby had requested signatures all the
@@ -280,7 +280,7 @@ fn the_first_grant_waits_a_moment_for_the_signer_that_is_named_first() {
     let (alpha, beta) = (holder("alpha", 1), holder("beta", 1));
     let granted = |node: &mut Node, at_ms| {
         node.hear(&beta, at_ms, report(None));
-        moves(&node.look(at_ms)).into_iter().map(|(to, _)| to).collect::<Vec<_>>()
+        moves(&node.tick(at_ms)).into_iter().map(|(to, _)| to).collect::<Vec<_>>()
     };
     let mut node = Node::new();
     assert_eq!(granted(&mut node, 1_000), [""; 0]);
@@ -309,7 +309,7 @@ fn two_processes_of_one_signer_are_told_and_a_restart_is_not() {
                 node.hear(&alpha, at_ms, report(Some(9)));
             }
             node.hear(&other, at_ms, report(Some(9)));
-            last = node.look(at_ms);
+            last = node.tick(at_ms);
             assert!(last.duplicates.is_empty() || at_ms >= from_ms + 5_000, "{at_ms}");
         }
         last
@@ -320,7 +320,7 @@ fn two_processes_of_one_signer_are_told_and_a_restart_is_not() {
     assert_eq!(found.duplicates.len(), 1);
     assert_eq!(found.duplicates[0].processes, [alpha.clone(), other.clone()]);
     node.world.sessions.closed(&other, 1, node.world.at(6_100));
-    let found = node.look(6_100);
+    let found = node.tick(6_100);
     assert_eq!((found.duplicates, found.ended_alarms), (vec![], vec![(node.key, AlarmKind::SignerTwice)]));
 }
 
@@ -329,15 +329,15 @@ fn the_alarms_of_a_key_end_when_it_is_retired_or_removed() {
     let mut node = Node::new();
     let key = node.key;
     node.hear(&holder("alpha", 1), 0, KeyReport { signed: Some(position(3)), ..report(Some(3)) });
-    assert_eq!(node.look(1).reported.len(), 1);
+    assert_eq!(node.tick(1).reported.len(), 1);
     let reason = Reason::parse("sold").unwrap();
     let action = Action::Retire { expected_version: node.state.key(key).unwrap().version, reason };
     node.apply(2, Command { cluster: CLUSTER, key, action });
-    let found = node.look(3);
+    let found = node.tick(3);
     assert_eq!((found.reported, found.ended_alarms), (vec![], vec![(key, AlarmKind::SignedUnapproved)]));
     node.key = KeyId([9; 32]);
     assert_eq!(
-        node.look(4).ended_alarms,
+        node.tick(4).ended_alarms,
         AlarmKind::ALL.map(|kind| (node.key, kind)),
         "nobody knows this key"
     );

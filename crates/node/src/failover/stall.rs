@@ -59,7 +59,7 @@ fn is_in_reach(asked: Position, record: &KeyRecord) -> bool {
     asked.height.saturating_sub(record.reach_height()) <= record.policy.max_jump_heights
 }
 
-/// Returns the unsigned position after this look. `before` is the result of the last look.
+/// Returns the unsigned position after this tick. `before` is the result of the last tick.
 pub(crate) fn unsigned(
     view: &View<'_>,
     key: KeyId,

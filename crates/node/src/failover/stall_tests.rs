@@ -31,7 +31,7 @@ fn run(world: &mut World, from_ms: u64, to_ms: u64, alpha: KeyReport, beta: KeyR
     for at_ms in (from_ms..=to_ms).step_by(100) {
         world.hear(&holder("alpha", 1), at_ms, alpha);
         world.hear(&holder("beta", 1), at_ms, beta);
-        last = world.look(at_ms, &record);
+        last = world.tick(at_ms, &record);
         if last != Plain::Keep {
             break;
         }
@@ -92,7 +92,7 @@ fn an_approval_that_was_never_used_hides_nothing() {
         world.hear(&holder("alpha", 1), at_ms, signed(9));
         world.hear(&holder("beta", 1), at_ms, refused);
         let expected = if at_ms < 1400 { Plain::Keep } else { moves(holder("beta", 1), Cause::Stalled) };
-        assert_eq!(world.look(at_ms, &approved), expected);
+        assert_eq!(world.tick(at_ms, &approved), expected);
     }
 }
 
@@ -111,10 +111,10 @@ fn what_was_approved_before_the_grant_or_lies_below_the_floor_does_not_count() {
     };
     watermark.floor_height = 17;
     world.hear(&holder("beta", 1), 100, asking(17));
-    assert_eq!(world.look(100, &floored), Plain::Keep);
+    assert_eq!(world.tick(100, &floored), Plain::Keep);
     assert_eq!(world.unsigned, None);
     world.hear(&holder("beta", 1), 200, asking(18));
-    world.look(200, &floored);
+    world.tick(200, &floored);
     assert!(world.unsigned.is_some());
 }
 
@@ -165,8 +165,8 @@ fn a_new_lease_begins_anew_and_a_drained_holder_is_silent_for_a_reason() {
     let mut regranted = record(Some(holder("alpha", 1)), Some(9));
     regranted.epoch = Epoch(2);
     world.hear(&holder("beta", 1), 1400, asking(10));
-    assert_eq!(world.look(1400, &regranted), Plain::Keep);
-    assert_eq!(world.look(1700, &regranted), Plain::Keep);
+    assert_eq!(world.tick(1400, &regranted), Plain::Keep);
+    assert_eq!(world.tick(1700, &regranted), Plain::Keep);
     let drained = KeyReport { drained_epoch: Some(Epoch(1)), ..signed(9) };
     let mut world = self::world();
     assert_eq!(run(&mut world, 100, 5000, drained, asking(10)), Plain::Keep);

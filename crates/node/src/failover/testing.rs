@@ -157,8 +157,8 @@ impl World {
         View { sessions, settings, now, watching_since }
     }
 
-    /// The decision of one look in a series. It uses the result of the last one.
-    pub(crate) fn look(&mut self, at_ms: u64, record: &KeyRecord) -> Plain {
+    /// The decision of one tick in a series. It uses the result of the last one.
+    pub(crate) fn tick(&mut self, at_ms: u64, record: &KeyRecord) -> Plain {
         let before = self.unsigned.take();
         let blame = Blame { since: self.blame.since.max(self.watching_since), ..self.blame };
         self.unsigned =

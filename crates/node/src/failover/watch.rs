@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 /// Pause before something is looked at again that may change without a message.
 pub(crate) const TICK: Duration = Duration::from_millis(20);
-/// Longest pause between two looks of a leader with connected signers. It looks earlier if something changes or a time
+/// Longest pause between two ticks of a leader with connected signers. It looks earlier if something changes or a time
 /// limit ends. It must be short, because a stop of the process during this pause is not noticed.
 const LEADER_PAUSE: Duration = Duration::from_millis(100);
-/// Longest pause between two looks of another node. It only reads what was applied, before the channel is full.
+/// Longest pause between two ticks of another node. It only reads what was applied, before the channel is full.
 const OTHER_PAUSE: Duration = Duration::from_millis(500);
-/// If a look is later than planned by more than this, the process itself was stopped for a while.
+/// If a tick is later than planned by more than this, the process itself was stopped for a while.
 const STALL: Duration = Duration::from_millis(250);
 /// Shortest time between two restarts of the observation.
 const RESTART_AGAIN: Duration = Duration::from_secs(10);
@@ -21,7 +21,7 @@ const RESTART_AGAIN: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct Watch {
     since: Option<Instant>,
-    /// The latest time for the next look.
+    /// The latest time for the next tick.
     planned: Instant,
     restarted_at: Option<Instant>,
 }
@@ -31,15 +31,15 @@ impl Watch {
         Self { since: None, planned: now, restarted_at: None }
     }
 
-    /// Plans the next look, if nothing happens before. `due`: when the next time limit ends.
-    pub(crate) fn plan(&mut self, last_look: Instant, has_signers: bool, due: Option<Instant>) -> Instant {
-        let latest = last_look + if has_signers { LEADER_PAUSE } else { OTHER_PAUSE };
+    /// Plans the next tick, if nothing happens before. `due`: when the next time limit ends.
+    pub(crate) fn plan(&mut self, last_tick: Instant, has_signers: bool, due: Option<Instant>) -> Instant {
+        let latest = last_tick + if has_signers { LEADER_PAUSE } else { OTHER_PAUSE };
         self.planned = due.map_or(latest, |due| due.min(latest));
         self.planned
     }
 
-    /// Call this at each look. Returns since when missing heartbeats count. `None`: this node is not the leader.
-    pub(crate) fn look(&mut self, is_leader: bool, now: Instant) -> Option<Instant> {
+    /// Call this at each tick. Returns since when missing heartbeats count. `None`: this node is not the leader.
+    pub(crate) fn tick(&mut self, is_leader: bool, now: Instant) -> Option<Instant> {
         let paused = now.saturating_duration_since(self.planned) > STALL;
         self.planned = now;
         if !is_leader {
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn without_news_the_next_look_is_at_the_next_time_limit() {
+    fn without_news_the_next_tick_is_at_the_next_time_limit() {
         let start = Instant::now();
         let (soon, late) = (start + Duration::from_millis(3), start + Duration::from_secs(1));
         for (has_signers, latest) in [(true, LEADER_PAUSE), (false, OTHER_PAUSE)] {
@@ -78,12 +78,12 @@ mod tests {
     fn a_planned_rest_is_no_pause_of_the_process() {
         let start = Instant::now();
         let mut watch = Watch::new(start);
-        watch.look(false, start);
+        watch.tick(false, start);
         let elected = watch.plan(start, false, None);
-        assert_eq!(watch.look(true, elected), Some(elected));
+        assert_eq!(watch.tick(true, elected), Some(elected));
         watch.plan(elected, true, None);
         let awake = elected + Duration::from_secs(2);
-        assert_eq!(watch.look(true, awake), Some(awake), "this pause was not planned");
+        assert_eq!(watch.tick(true, awake), Some(awake), "this pause was not planned");
     }
 
     #[test]
@@ -91,30 +91,30 @@ mod tests {
         let start = Instant::now();
         let at = |after_ms| start + Duration::from_millis(after_ms);
         let mut watch = Watch::new(start);
-        assert_eq!(watch.look(false, at(20)), None);
-        assert_eq!(watch.look(true, at(40)), Some(at(40)));
-        assert_eq!(watch.look(true, at(60)), Some(at(40)));
-        assert_eq!(watch.look(false, at(80)), None);
-        assert_eq!(watch.look(true, at(100)), Some(at(100)));
+        assert_eq!(watch.tick(false, at(20)), None);
+        assert_eq!(watch.tick(true, at(40)), Some(at(40)));
+        assert_eq!(watch.tick(true, at(60)), Some(at(40)));
+        assert_eq!(watch.tick(false, at(80)), None);
+        assert_eq!(watch.tick(true, at(100)), Some(at(100)));
     }
 
     #[test]
     fn after_its_own_pause_a_leader_listens_afresh() {
         let start = Instant::now();
         let mut watch = Watch::new(start);
-        watch.look(true, start);
+        watch.tick(true, start);
         let awake = start + Duration::from_secs(30);
-        assert_eq!(watch.look(true, awake), Some(awake));
+        assert_eq!(watch.tick(true, awake), Some(awake));
     }
 
-    /// Bug: a leader that was slow at every look always restarted its observation, and never replaced a dead signer.
+    /// Bug: a leader that was slow at every tick always restarted its observation, and never replaced a dead signer.
     #[test]
     fn a_leader_that_is_always_slow_still_judges() {
         let start = Instant::now();
         let mut watch = Watch::new(start);
-        let looks: Vec<Instant> = (1..=30).map(|look| start + look * Duration::from_millis(300)).collect();
-        let since: Vec<Instant> = looks.iter().filter_map(|now| watch.look(true, *now)).collect();
-        assert!(since.iter().all(|since| *since == looks[0]), "excused once within ten seconds");
+        let ticks: Vec<Instant> = (1..=30).map(|tick| start + tick * Duration::from_millis(300)).collect();
+        let since: Vec<Instant> = ticks.iter().filter_map(|now| watch.tick(true, *now)).collect();
+        assert!(since.iter().all(|since| *since == ticks[0]), "excused once within ten seconds");
     }
 
     #[test]
@@ -122,7 +122,7 @@ mod tests {
         let start = Instant::now();
         let at = |after_ms: u64| start + Duration::from_millis(after_ms);
         let mut watch = Watch::new(start);
-        let mut since: Vec<Instant> = (1..=70).filter_map(|look| watch.look(true, at(look * 500))).collect();
+        let mut since: Vec<Instant> = (1..=70).filter_map(|tick| watch.tick(true, at(tick * 500))).collect();
         since.dedup();
         assert_eq!(since, [500, 10_500, 20_500, 30_500].map(at));
     }

@@ -223,7 +223,9 @@ impl Answers {
                 received = tokio::time::timeout(STALL, self.answers.message()) => received,
             };
             match received {
-                Ok(message) => break message.inspect_err(|status| self.peers.obey_answer(status))?,
+                Ok(message) => {
+                    break message.inspect_err(|status| self.peers.stop_if_answer_refuses(status))?;
+                }
                 Err(_) if self.outstanding.has_stalled() => {
                     return Err(Status::deadline_exceeded(format!(
                         "no answer to an append within {STALL:?}"
@@ -235,7 +237,7 @@ impl Answers {
             }
         };
         let Some(message) = message else { return Ok(None) };
-        self.peers.hear(self.target, message.presence.as_ref())?;
+        self.peers.accept_presence(self.target, message.presence.as_ref())?;
         if let Some(presence) = &message.presence {
             self.peers.steady.record(self.target, presence.run);
         }

@@ -47,8 +47,8 @@ impl Peers {
         if self.is_removed(owner) {
             return Err(Status::permission_denied(format!("node {owner} was removed from this cluster")));
         }
-        self.hear(owner, sender.presence.as_ref())?;
-        self.obey(sender.refusal.as_ref())
+        self.accept_presence(owner, sender.presence.as_ref())?;
+        self.stop_if_refused(sender.refusal.as_ref())
     }
 }
 

@@ -156,12 +156,12 @@ impl Peer {
 
     /// Returns the answer. If the peer refuses this node, the node stops.
     pub(super) fn answer<T>(&self, answer: Result<Response<T>, Status>) -> Result<T, Status> {
-        answer.map(Response::into_inner).inspect_err(|status| self.peers.obey_answer(status))
+        answer.map(Response::into_inner).inspect_err(|status| self.peers.stop_if_answer_refuses(status))
     }
 
-    /// Checks what the peer says about its data. See [`Peers::hear`].
-    pub(super) fn hear(&self, presence: Option<&proto::Presence>) -> Result<(), Status> {
-        self.peers.hear(self.target, presence)
+    /// Checks what the peer says about its data. See [`Peers::accept_presence`].
+    pub(super) fn accept_presence(&self, presence: Option<&proto::Presence>) -> Result<(), Status> {
+        self.peers.accept_presence(self.target, presence)
     }
 
     fn vote_answer(
@@ -169,7 +169,7 @@ impl Peer {
         answer: Result<Response<proto::VoteResponse>, Status>,
     ) -> Result<VoteResponse<TypeConfig>, Status> {
         let response = self.answer(answer)?;
-        self.hear(response.presence.as_ref())?;
+        self.accept_presence(response.presence.as_ref())?;
         wire::vote_response_from_wire(response)
     }
 
@@ -186,7 +186,7 @@ impl Peer {
         };
         let answer = client?.introduce(request).await;
         let response = self.answer(answer)?;
-        self.hear(response.presence.as_ref())
+        self.accept_presence(response.presence.as_ref())
     }
 
     fn request<T>(message: T, option: &RPCOption) -> Request<T> {
@@ -214,7 +214,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             request.set_timeout(APPEND_TIMEOUT);
             let answer = self.client(lane)?.append(request).await;
             let response = self.answer(answer)?;
-            self.hear(response.presence.as_ref())?;
+            self.accept_presence(response.presence.as_ref())?;
             wire::append_response_from_wire(response)
         };
         call.await.map_err(|status| RPCError::Unreachable(unreachable(&status)))

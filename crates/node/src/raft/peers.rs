@@ -1,6 +1,6 @@
 //! What this node tells its peers about its data, what it remembers of theirs, and which peers it accepts.
 //!
-//! Invariant: no message of a peer reaches openraft before [`Peers::hear`] has accepted the peer's data. This node
+//! Invariant: no message of a peer reaches openraft before [`Peers::accept_presence`] has accepted the peer's data. This node
 //! sends no message of openraft before its own data is admitted.
 
 use crate::config::PeerOverride;
@@ -88,7 +88,11 @@ impl Peers {
 
     /// Accepts a peer's description of its data, or returns why the peer is refused. The requests and answers of a
     /// refused peer are ignored.
-    pub(crate) fn hear(&self, node_id: u64, presence: Option<&proto::Presence>) -> Result<(), Status> {
+    pub(crate) fn accept_presence(
+        &self,
+        node_id: u64,
+        presence: Option<&proto::Presence>,
+    ) -> Result<(), Status> {
         let presence = wire::presence_from_wire(presence)?;
         // This process probes its own address. It is not its own peer.
         if (presence.run, presence.incarnation.to_be_bytes()) == (self.local.run, self.local.incarnation)
@@ -113,7 +117,7 @@ impl Peers {
     }
 
     /// Stops this node if the peer refuses exactly this process.
-    pub(crate) fn obey(&self, refusal: Option<&proto::Refusal>) -> Result<(), Status> {
+    pub(crate) fn stop_if_refused(&self, refusal: Option<&proto::Refusal>) -> Result<(), Status> {
         match refusal {
             Some(refusal) if refusal.run == self.local.run => {
                 self.admission.refuse(&refusal.reason);
@@ -124,7 +128,7 @@ impl Peers {
     }
 
     /// Stops this node if the answer refuses it.
-    pub(crate) fn obey_answer(&self, status: &Status) {
+    pub(crate) fn stop_if_answer_refuses(&self, status: &Status) {
         if status.code() == Code::FailedPrecondition && status.metadata().contains_key(REFUSED_KEY) {
             self.admission.refuse(status.message());
         }
@@ -156,7 +160,8 @@ impl Peers {
 
     /// Stops this node if a peer remembers other or newer data of it.
     fn check_own_mark(&self, reported: &PeerMark) -> Result<(), Status> {
-        let (node_id, found) = (self.local.node_id, u128::from_be_bytes(self.local.incarnation));
+        let node_id = self.local.node_id;
+        let found = u128::from_be_bytes(self.local.incarnation);
         let opened = self.flushed.opened();
         let refused = if reported.incarnation != found {
             PeerRefused::OtherData { node_id, known: reported.incarnation, found }

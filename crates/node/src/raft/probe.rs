@@ -74,9 +74,12 @@ impl Prober {
             lazy_client(&self.tls, node_id, address, PROBE_TIMEOUT).map_err(Status::invalid_argument)?;
         let request =
             proto::IntroduceRequest { sender: Some(self.peers.sender(node_id)), probes: probes.to_vec() };
-        let answer = client.introduce(request).await.inspect_err(|status| self.peers.obey_answer(status))?;
+        let answer = client
+            .introduce(request)
+            .await
+            .inspect_err(|status| self.peers.stop_if_answer_refuses(status))?;
         let answer = answer.into_inner();
-        self.peers.hear(node_id, answer.presence.as_ref())?;
+        self.peers.accept_presence(node_id, answer.presence.as_ref())?;
         Ok(answer.results)
     }
 

@@ -49,9 +49,10 @@ impl RegionAsker {
         request.set_timeout(ANSWER_TIMEOUT);
         let asked = tokio::time::timeout(ANSWER_TIMEOUT, client.region(request)).await;
         let answered = asked.map_err(|_| Status::deadline_exceeded("no answer in time"))?;
-        let answer =
-            answered.map(Response::into_inner).inspect_err(|status| self.peers.obey_answer(status))?;
-        self.peers.hear(node_id, answer.presence.as_ref())?;
+        let answer = answered
+            .map(Response::into_inner)
+            .inspect_err(|status| self.peers.stop_if_answer_refuses(status))?;
+        self.peers.accept_presence(node_id, answer.presence.as_ref())?;
         Ok(answer)
     }
 }

@@ -56,8 +56,8 @@ impl RulesAsker {
         request.set_timeout(ANSWER_TIMEOUT);
         let asked = tokio::time::timeout(ANSWER_TIMEOUT, client.known_rules(request));
         let answered = asked.await.map_err(|_| Status::deadline_exceeded("no answer in time"))?;
-        let answer = answered.inspect_err(|status| self.peers.obey_answer(status))?.into_inner();
-        self.peers.hear(node_id, answer.presence.as_ref())?;
+        let answer = answered.inspect_err(|status| self.peers.stop_if_answer_refuses(status))?.into_inner();
+        self.peers.accept_presence(node_id, answer.presence.as_ref())?;
         Ok(answer.newest)
     }
 }

@@ -53,7 +53,7 @@ impl Peer {
         request.set_timeout(OFFSET_TIMEOUT);
         let answer = self.client(Lane::Snapshot)?.snapshot_offset(request).await;
         let response = self.answer(answer)?;
-        self.hear(response.presence.as_ref())?;
+        self.accept_presence(response.presence.as_ref())?;
         Ok(response.received)
     }
 
@@ -70,7 +70,7 @@ impl Peer {
         request.set_timeout(TRANSFER_TIMEOUT + Duration::from_secs(rest / SLOWEST_BYTES_PER_SECOND));
         let answer = self.client(Lane::Snapshot)?.install_snapshot(request).await;
         let response = self.answer(answer)?;
-        self.hear(response.presence.as_ref())?;
+        self.accept_presence(response.presence.as_ref())?;
         Ok(SnapshotResponse::new(wire::vote_from_wire(response.vote)?))
     }
 }

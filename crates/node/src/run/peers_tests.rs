@@ -11,7 +11,7 @@ fn hear_of_progress(node: &RunningNode, dir: &Path) -> impl Fn() -> bool + use<>
     let hear = |next_index| {
         let mark = Some(Mark { next_index, ..Mark::default() });
         let presence = Presence { incarnation: vec![7; 16], run: 1, opened: mark, flushed: mark };
-        node.network.peers().hear(2, Some(&presence)).unwrap();
+        node.network.peers().accept_presence(2, Some(&presence)).unwrap();
     };
     let file = dir.join("node-1/peers");
     hear(1);

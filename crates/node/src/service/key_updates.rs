@@ -59,7 +59,8 @@ impl KeyUpdates {
                 let record = applied.state.key(*key)?;
                 // A signer that is no longer registered must still learn that it has lost the lease.
                 let concerned = record.is_registered(&own.signer) || sent.says_holder(*key, own);
-                (concerned && sent.may_be_news(*key, record, own)).then(|| (*key, KeySummary::of(record)))
+                (concerned && sent.may_have_changed(*key, record, own))
+                    .then(|| (*key, KeySummary::of(record)))
             };
             let records: Vec<(KeyId, KeySummary)> = keys.iter().filter_map(record).collect();
             (records, applied.state.applied().map_or(0, |at| at.log_index))
@@ -71,7 +72,7 @@ impl KeyUpdates {
             if now.holder.as_ref() != Some(own) {
                 now.signatures = self.sessions.signatures_of(key);
             }
-            updates.extend(self.sent.note(key, now, log_index));
+            updates.extend(self.sent.record(key, now, log_index));
         }
         updates
     }

@@ -3,7 +3,7 @@
 //! its data.
 
 use crate::admission::caller::caller;
-use crate::divergence::Heard;
+use crate::divergence::PeerReports;
 use crate::failover::{Findings, HeardAlarm, Hearing};
 use crate::health::Monitor;
 use crate::leadership::Leadership;
@@ -26,7 +26,7 @@ pub(crate) struct PeerService {
     leadership: Leadership,
     peers: Arc<Peers>,
     prober: Prober,
-    heard: Heard,
+    heard: PeerReports,
     inbox: SnapshotInbox,
     state: StateHandle,
     hearing: Hearing,
@@ -37,7 +37,7 @@ pub(crate) struct PeerService {
 }
 
 impl PeerService {
-    pub(crate) fn new(shared: &Shared, heard: Heard, inbox: SnapshotInbox) -> Self {
+    pub(crate) fn new(shared: &Shared, heard: PeerReports, inbox: SnapshotInbox) -> Self {
         Self {
             raft: shared.raft.clone(),
             leadership: shared.leadership.clone(),

@@ -3,7 +3,7 @@
 use super::PeerService;
 use crate::admission::{Accounts, CallerInfo, PortListener};
 use crate::config::Limits;
-use crate::divergence::{ChainAsker, Heard};
+use crate::divergence::{ChainAsker, PeerReports};
 use crate::raft::{Peers, Prober, RegionAsker, RulesAsker, join, wire};
 use crate::test_nodes::eventually;
 use crate::test_services::{LoneNode, store};
@@ -106,7 +106,7 @@ impl FakePeer {
 
     /// The peer uses the certificate of `node`, so it has ID 1 too.
     async fn serve(self, node: &LoneNode) -> GuardNode {
-        node.peers.hear(1, Some(&known_disk())).unwrap();
+        node.peers.accept_presence(1, Some(&known_disk())).unwrap();
         let listener = Listener::bind(([127, 0, 0, 1], 0).into()).await.unwrap();
         let peer_address = listener.local_addr().unwrap().to_string();
         let accounts = Accounts::new(Limits::default(), Arc::default());
@@ -251,8 +251,8 @@ async fn no_answer_of_a_peer_with_an_older_disk_counts() {
 async fn a_node_stops_if_any_answer_rejects_its_data() {
     for call in CALLS_WITH_PRESENCE {
         let node = admitted_node().await;
-        node.peers.hear(2, Some(&known_disk())).unwrap();
-        let rejection = node.peers.hear(2, Some(&older_disk())).unwrap_err();
+        node.peers.accept_presence(2, Some(&known_disk())).unwrap();
+        let rejection = node.peers.accept_presence(2, Some(&older_disk())).unwrap_err();
         let peer = FakePeer { call, answer: Err(rejection) }.serve(&node).await;
         assert_call_fails(&node, &peer, call, OLDER_DISK).await;
         assert!(is_rejected(&node.peers), "{call:?}");
@@ -274,7 +274,7 @@ async fn a_probe_checks_the_data_of_both_nodes() {
         .await;
     };
     assert_error(Ok(older_disk()), OLDER_DISK).await;
-    assert_error(node.peers.hear(1, Some(&older_disk())).map(|()| known_disk()), OLDER_DISK).await;
+    assert_error(node.peers.accept_presence(1, Some(&older_disk())).map(|()| known_disk()), OLDER_DISK).await;
     assert!(is_rejected(&node.peers));
 }
 
@@ -336,7 +336,7 @@ fn request<T>(message: T) -> Request<T> {
 }
 
 fn service(node: &LoneNode) -> PeerService {
-    PeerService::new(node, Heard::default(), store(None).inbox)
+    PeerService::new(node, PeerReports::default(), store(None).inbox)
 }
 
 /// The node gets a request that has only a sender. Returns its error.
@@ -385,7 +385,7 @@ async fn assert_refused(node: &LoneNode, sender: proto::Sender, call: Call, reas
 #[tokio::test]
 async fn no_request_of_a_peer_with_an_older_disk_is_handled() {
     let node = admitted_node().await;
-    node.peers.hear(2, Some(&known_disk())).unwrap();
+    node.peers.accept_presence(2, Some(&known_disk())).unwrap();
     for call in CALLS_WITH_PRESENCE.into_iter().chain([Call::TransferLeader]) {
         assert_refused(&node, node_2(&node, older_disk()), call, OLDER_DISK).await;
     }
@@ -442,7 +442,7 @@ async fn a_node_stops_if_a_request_rejects_its_data_or_remembers_more_of_it() {
 #[tokio::test]
 async fn the_state_in_the_question_of_a_peer_is_kept_for_the_comparison() {
     let node = admitted_node().await;
-    let heard = Heard::default();
+    let heard = PeerReports::default();
     let chain = node.state.read(|applied| applied.state.audit_chain());
     let sender = Some(node_2(&node, known_disk()));
     let question =

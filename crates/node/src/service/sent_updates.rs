@@ -100,7 +100,7 @@ impl SentUpdates {
 
     /// Whether there may be an update for a key of this session. Signatures of another process are not in the record.
     /// So if another process has the lease, the answer is always yes.
-    pub(super) fn may_be_news(&self, key: KeyId, record: &KeyRecord, own: &Holder) -> bool {
+    pub(super) fn may_have_changed(&self, key: KeyId, record: &KeyRecord, own: &Holder) -> bool {
         let of_another = record.holder.as_ref().is_some_and(|holder| holder != own);
         match self.0.get(&key) {
             Some(Some(sent)) => of_another || sent.signed.is_some() || !sent.still_matches(record),
@@ -110,7 +110,7 @@ impl SentUpdates {
     }
 
     /// Stores the new data and returns the update. `None`: nothing has changed.
-    pub(super) fn note(&mut self, key: KeyId, now: KeySummary, log_index: u64) -> Option<v1::KeyUpdate> {
+    pub(super) fn record(&mut self, key: KeyId, now: KeySummary, log_index: u64) -> Option<v1::KeyUpdate> {
         let sent = self.0.get_mut(&key).filter(|sent| (**sent).as_ref() != Some(&now))?;
         let update = now.to_wire(sent.as_ref(), key, log_index);
         *sent = Some(now);
@@ -142,7 +142,7 @@ mod tests {
 
     fn sent_of(record: &KeyRecord) -> SentUpdates {
         let mut sent = SentUpdates::nothing([KEY]);
-        assert!(sent.note(KEY, KeySummary::of(record), 1).is_some(), "the first word is news");
+        assert!(sent.record(KEY, KeySummary::of(record), 1).is_some(), "the first word is news");
         sent
     }
 
@@ -151,7 +151,7 @@ mod tests {
         let own = holder("alpha", 1);
         let before = record(Some(own.clone()), Some(5));
         let sent = sent_of(&before);
-        assert!(!sent.may_be_news(KEY, &before, &own), "nothing has changed");
+        assert!(!sent.may_have_changed(KEY, &before, &own), "nothing has changed");
         let frozen = KeyState::Frozen { reason: Reason::parse("x").unwrap() };
         let (mut window, mut shared) = (before.clone(), before.clone());
         (window.policy.window_heights, shared.policy.shared) = (3, true);
@@ -163,8 +163,8 @@ mod tests {
             ("window", window),
             ("shared", shared),
         ] {
-            assert!(sent.may_be_news(KEY, &after, &own), "{what}");
-            assert!(sent_of(&before).note(KEY, KeySummary::of(&after), 2).is_some(), "{what}");
+            assert!(sent.may_have_changed(KEY, &after, &own), "{what}");
+            assert!(sent_of(&before).record(KEY, KeySummary::of(&after), 2).is_some(), "{what}");
         }
     }
 
@@ -173,13 +173,13 @@ mod tests {
         let (own, other) = (holder("alpha", 1), holder("beta", 2));
         let theirs = record(Some(other), Some(5));
         let mut sent = sent_of(&theirs);
-        assert!(sent.may_be_news(KEY, &theirs, &own));
+        assert!(sent.may_have_changed(KEY, &theirs, &own));
         let signed = KeySummary { signed: Some(position(5)), ..KeySummary::of(&theirs) };
-        assert!(sent.note(KEY, signed.clone(), 2).is_some());
-        assert!(sent.note(KEY, signed, 2).is_none(), "told twice");
+        assert!(sent.record(KEY, signed.clone(), 2).is_some());
+        assert!(sent.record(KEY, signed, 2).is_none(), "told twice");
         let ours = KeyRecord { holder: Some(own.clone()), ..theirs };
-        assert!(sent.may_be_news(KEY, &ours, &own));
-        assert!(!sent.may_be_news(KeyId([1; 32]), &ours, &own), "of another session");
+        assert!(sent.may_have_changed(KEY, &ours, &own));
+        assert!(!sent.may_have_changed(KeyId([1; 32]), &ours, &own), "of another session");
     }
 
     fn approve(key: u8, intent: Intent) -> Command {

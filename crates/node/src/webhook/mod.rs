@@ -190,7 +190,7 @@ impl AlarmPoster {
             self.unsent.forget_sent(self.cluster.present_leader().await.is_some(), now);
             return;
         }
-        let news = self.alarms.look(&self.findings.alarms, None);
+        let news = self.alarms.tick(&self.findings.alarms, None);
         let news = news.iter().filter(|news| self.recent.is_news(news, now)).map(of_alarm).collect();
         self.add_messages(news);
         self.send_waiting();

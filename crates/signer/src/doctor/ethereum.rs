@@ -37,7 +37,7 @@ pub(super) fn check(config: &SignerConfig) -> Result<(), ConfigError> {
 #[must_use]
 pub fn fork_warning(config: &SignerConfig) -> Option<String> {
     let network = config.ethereum.as_ref()?.network().ok()?;
-    let Finding { severity, message, fix, .. } = fork::look(&network, now());
+    let Finding { severity, message, fix, .. } = fork::check(&network, now());
     (severity > Severity::Good).then(|| format!("{message}: {fix}"))
 }
 
@@ -45,7 +45,7 @@ fn now() -> u64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
-pub(super) async fn look(
+pub(super) async fn check_keys(
     config: &SignerConfig,
     certificate: Option<(TlsMaterial, SignerId)>,
     ask_guard: bool,
@@ -72,7 +72,7 @@ pub(super) async fn look(
         }
     }
     findings.push(match network(config, root) {
-        Some(network) => fork::look(&network, now()),
+        Some(network) => fork::check(&network, now()),
         None => {
             let message =
                 "the network of the keys is not built in, so the date of its next fork is unknown here";
@@ -271,7 +271,7 @@ mod tests {
         Journal::create(&RealDisk, &config.state_dir, &owner("hoodi"), &marks).unwrap();
         check(&config).unwrap();
         let mut findings = Vec::new();
-        look(&config, None, false, &mut findings).await;
+        check_keys(&config, None, false, &mut findings).await;
         let found: Vec<_> = findings.iter().map(|found| (found.severity, found.check)).collect();
         assert_eq!(found, [(Severity::Good, WATERMARK), (Severity::Good, fork::FORK)], "{findings:?}");
         assert_eq!(findings[1].about, "hoodi");
@@ -280,7 +280,7 @@ mod tests {
         for (name, is_foreign) in [("alpha", false), ("beta", true)] {
             let certificate = (pki.files(name, Role::Signer).load().unwrap(), SignerId::parse(name).unwrap());
             findings.clear();
-            look(&config, Some(certificate), false, &mut findings).await;
+            check_keys(&config, Some(certificate), false, &mut findings).await;
             let is_wrong = findings.iter().any(|found| found.severity == Severity::Wrong);
             assert_eq!(is_wrong, is_foreign, "{findings:?}");
         }

@@ -10,7 +10,7 @@ const DAY_S: u64 = 86_400;
 const NOTICE_S: u64 = 30 * DAY_S;
 const SET_EPOCH: &str = "set gloas_epoch in [ethereum] of signer.toml on every signer, as soon as the release notes of your client name it";
 
-pub(super) fn look(network: &Network, now: u64) -> Finding {
+pub(super) fn check(network: &Network, now: u64) -> Finding {
     match network.gloas() {
         ForkDate::Epoch(epoch) => with_epoch(network, epoch, now),
         ForkDate::Day { unix_seconds } => {
@@ -88,7 +88,7 @@ mod tests {
     const ANNOUNCED: u64 = 1_800_921_600;
 
     fn looked(network: &Network, now: u64) -> (Severity, String) {
-        let Finding { severity, message, .. } = look(network, now);
+        let Finding { severity, message, .. } = check(network, now);
         (severity, message)
     }
 

@@ -12,7 +12,7 @@ const CERTIFICATE: &str = "certificate";
 pub(super) const GUARD: &str = "guard";
 
 /// Checks the certificate as a start does. `None`: this signer would not start.
-pub(super) fn look_at_certificate(
+pub(super) fn check_certificate(
     config: &SignerConfig,
     findings: &mut Vec<Finding>,
 ) -> Option<(TlsMaterial, SignerId)> {
@@ -25,11 +25,11 @@ pub(super) fn look_at_certificate(
         }
     };
     findings.push(Finding::good(CERTIFICATE, "tls", format!("signer {signer}")));
-    look_at_expiries(&tls.status().expiries, unix_seconds(SystemTime::now()), findings);
+    check_expiries(&tls.status().expiries, unix_seconds(SystemTime::now()), findings);
     Some((tls, signer))
 }
 
-fn look_at_expiries(expiries: &[Expiry], now: i64, findings: &mut Vec<Finding>) {
+fn check_expiries(expiries: &[Expiry], now: i64, findings: &mut Vec<Finding>) {
     for expiry in expiries {
         let (Some(urgency), Some(warning)) = (expiry.urgency(now), expiry.warning(now)) else { continue };
         let fix = "run `interlock pki renew` on the machine of the CA, and copy the new files here; no restart is necessary";
@@ -40,7 +40,7 @@ fn look_at_expiries(expiries: &[Expiry], now: i64, findings: &mut Vec<Finding>) 
     }
 }
 
-pub(super) async fn look(
+pub(super) async fn check(
     config: &SignerConfig,
     (tls, signer): (TlsMaterial, SignerId),
     keys: &[OwnKey],
@@ -195,7 +195,7 @@ mod tests {
     fn each_certificate_is_a_warning_in_its_last_month_and_wrong_in_its_last_week() {
         let expiries = [90, 20, 3, -1].map(|days| Expiry { of: Of::Own, at_unix_seconds: days * 86_400 });
         let mut findings = Vec::new();
-        look_at_expiries(&expiries, 0, &mut findings);
+        check_expiries(&expiries, 0, &mut findings);
         let found: Vec<_> = findings.iter().map(|finding| finding.severity).collect();
         assert_eq!(found, [Severity::Warning, Severity::Wrong, Severity::Wrong]);
     }

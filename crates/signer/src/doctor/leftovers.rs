@@ -16,7 +16,7 @@ const DEPTH_MAX: usize = 2;
 const ENTRIES_MAX: usize = 10_000;
 
 /// Searches the directories of the shares and of the certificate, and the state directory.
-pub(super) fn look(config: &SignerConfig, keys: &[OwnKey], findings: &mut Vec<Finding>) {
+pub(super) fn check(config: &SignerConfig, keys: &[OwnKey], findings: &mut Vec<Finding>) {
     let split: Vec<_> = config
         .keys
         .iter()

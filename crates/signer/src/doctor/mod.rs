@@ -132,24 +132,24 @@ pub fn check_examined(config: &SignerConfig) -> Result<(), ConfigError> {
 /// Runs all checks. Those of the signer's own files come first.
 pub async fn examine(config: &SignerConfig, surroundings: &Surroundings) -> Vec<Finding> {
     let mut findings = Vec::new();
-    own_files::look_at_state_dir(&config.state_dir, &mut findings);
+    own_files::check_state_dir(&config.state_dir, &mut findings);
     let keys: Vec<OwnKey> =
-        config.keys.iter().map(|key| own_files::look_at_key(config, key, &mut findings)).collect();
-    own_files::look_at_sections(&keys, &mut findings);
-    own_files::look_at_clusters(&keys, &mut findings);
-    leftovers::look(config, &keys, &mut findings);
-    own_files::look_at_noise(config, &mut findings);
+        config.keys.iter().map(|key| own_files::check_key(config, key, &mut findings)).collect();
+    own_files::check_sections(&keys, &mut findings);
+    own_files::check_clusters(&keys, &mut findings);
+    leftovers::check(config, &keys, &mut findings);
+    own_files::check_noise(config, &mut findings);
     for home in &surroundings.node_homes {
-        node_home::look(home, config, &keys, &mut findings);
+        node_home::check(home, config, &keys, &mut findings);
     }
     for (form, path) in &surroundings.state_files {
-        state_files::look(*form, path, &keys, &mut findings);
+        state_files::check(*form, path, &keys, &mut findings);
     }
-    let certificate = guard::look_at_certificate(config, &mut findings);
+    let certificate = guard::check_certificate(config, &mut findings);
     if config.keys.is_empty() {
-        ethereum::look(config, certificate, surroundings.ask_guard, &mut findings).await;
+        ethereum::check_keys(config, certificate, surroundings.ask_guard, &mut findings).await;
     } else if let Some(certificate) = certificate.filter(|_| surroundings.ask_guard) {
-        guard::look(config, certificate, &keys, &mut findings).await;
+        guard::check(config, certificate, &keys, &mut findings).await;
     }
     findings
 }

@@ -18,7 +18,7 @@ const DOUBLE_SIGN_CHECK: &str = "double-sign-check";
 const KEY_LEFT: &str = "key-left";
 const CHAIN_ID: &str = "chain-id";
 
-pub(super) fn look(home: &Path, config: &SignerConfig, keys: &[OwnKey], findings: &mut Vec<Finding>) {
+pub(super) fn check(home: &Path, config: &SignerConfig, keys: &[OwnKey], findings: &mut Vec<Finding>) {
     let node = match NodeHome::open(home) {
         Ok(node) => node,
         Err(problem) => {
@@ -28,7 +28,7 @@ pub(super) fn look(home: &Path, config: &SignerConfig, keys: &[OwnKey], findings
     };
     findings.push(listens(home, &node.signer_address, config));
     findings.push(double_sign_check(home, node.double_sign_check_height));
-    look_at_key_file(&node, keys, findings);
+    check_key_file(&node, keys, findings);
     findings.push(chain_id(&node, keys));
 }
 
@@ -90,7 +90,7 @@ fn double_sign_check(home: &Path, height: i64) -> Finding {
 }
 
 /// Checks whether the node still has the key, and whether it signed something that this signer does not know.
-fn look_at_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding>) {
+fn check_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding>) {
     let about = node.key_file.display();
     let found = match public_half(&node.key_file) {
         Ok(found) => found,
@@ -98,7 +98,7 @@ fn look_at_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding
             findings.push(Finding::good(KEY_LEFT, about, "the node has no key file"));
             // The key file was moved away, but the record of what the node signed is still there.
             if !keys.is_empty() && node.state_file.exists() {
-                look_at_state(keys, node, findings);
+                check_state(keys, node, findings);
             }
             return;
         }
@@ -117,7 +117,7 @@ fn look_at_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding
             let message = format!("the node still has the key {}: it could sign without Interlock", key.name);
             let fix = "copy the file to the signer and an offline backup, then remove it from this machine";
             findings.push(Finding::wrong(KEY_LEFT, about, message, fix));
-            look_at_state(&same, node, findings);
+            check_state(&same, node, findings);
         }
         None => findings.push(Finding::good(KEY_LEFT, about, ANOTHER_KEY)),
     }
@@ -126,7 +126,7 @@ fn look_at_key_file(node: &NodeHome, keys: &[OwnKey], findings: &mut Vec<Finding
 const ANOTHER_KEY: &str = "the node has its own new key, which CometBFT creates when no key file exists; its state file does not apply to the \
     keys of this signer";
 
-fn look_at_state(keys: &[OwnKey], node: &NodeHome, findings: &mut Vec<Finding>) {
+fn check_state(keys: &[OwnKey], node: &NodeHome, findings: &mut Vec<Finding>) {
     if let Err(problem) = state_files::compare_all(StateForm::Cometbft, &node.state_file, keys, findings) {
         let fix = "find out what the node signed before this signer signs";
         findings.push(Finding::warning("state-file", node.state_file.display(), problem, fix));

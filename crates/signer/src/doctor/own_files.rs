@@ -21,7 +21,7 @@ const CLUSTER: &str = "cluster";
 const NOISE: &str = "noise";
 
 /// A user who can write to this directory can delete the local watermarks.
-pub(super) fn look_at_state_dir(state_dir: &Path, findings: &mut Vec<Finding>) {
+pub(super) fn check_state_dir(state_dir: &Path, findings: &mut Vec<Finding>) {
     let about = state_dir.display();
     let found = match std::fs::metadata(state_dir) {
         Ok(found) => found,
@@ -40,7 +40,7 @@ pub(super) fn look_at_state_dir(state_dir: &Path, findings: &mut Vec<Finding>) {
     });
 }
 
-pub(super) fn look_at_key(config: &SignerConfig, key: &KeyConfig, findings: &mut Vec<Finding>) -> OwnKey {
+pub(super) fn check_key(config: &SignerConfig, key: &KeyConfig, findings: &mut Vec<Finding>) -> OwnKey {
     let ours = match open_key(config, key) {
         Ok(ours) => {
             findings.push(match ours.store_works() {
@@ -55,7 +55,7 @@ pub(super) fn look_at_key(config: &SignerConfig, key: &KeyConfig, findings: &mut
                     Finding::good(KEY_STORE, &key.name, message)
                 }
             });
-            look_at_credentials(key, findings);
+            check_credentials(key, findings);
             Some(ours)
         }
         Err(error @ StartError::Key { source: KeyError::Store { .. }, .. }) => {
@@ -91,7 +91,7 @@ pub(super) fn look_at_key(config: &SignerConfig, key: &KeyConfig, findings: &mut
 }
 
 /// Warns if the credentials of a key store expire soon, because the key then stops signing.
-fn look_at_credentials(key: &KeyConfig, findings: &mut Vec<Finding>) {
+fn check_credentials(key: &KeyConfig, findings: &mut Vec<Finding>) {
     let fix = "replace the credentials as docs/operating/key-stores.md shows";
     if let Some(warning) = key.place.warning() {
         findings.push(Finding::warning(KEY_STORE, &key.name, warning, fix));
@@ -117,7 +117,7 @@ fn look_at_credentials(key: &KeyConfig, findings: &mut Vec<Finding>) {
 }
 
 /// Two sections for one key would sign independently of each other.
-pub(super) fn look_at_sections(keys: &[OwnKey], findings: &mut Vec<Finding>) {
+pub(super) fn check_sections(keys: &[OwnKey], findings: &mut Vec<Finding>) {
     let mut known = BTreeMap::new();
     for key in keys {
         let Some(public_key) = &key.public_key else { continue };
@@ -179,7 +179,7 @@ fn watermark(
 }
 
 /// Nodes at a `noise://` address must know the peer ID of this signer.
-pub(super) fn look_at_noise(config: &SignerConfig, findings: &mut Vec<Finding>) {
+pub(super) fn check_noise(config: &SignerConfig, findings: &mut Vec<Finding>) {
     for node in config.keys.iter().flat_map(|key| &key.nodes) {
         let Address::Noise { port, .. } = &node.address else { continue };
         findings.push(match noise_key::read(&RealDisk, config) {
@@ -202,7 +202,7 @@ pub(super) fn look_at_noise(config: &SignerConfig, findings: &mut Vec<Finding>) 
 }
 
 /// One process can serve only one guard cluster.
-pub(super) fn look_at_clusters(keys: &[OwnKey], findings: &mut Vec<Finding>) {
+pub(super) fn check_clusters(keys: &[OwnKey], findings: &mut Vec<Finding>) {
     let mut enrolled = keys.iter().filter_map(|key| Some((key, key.watermark?.cluster)));
     let Some((_, first)) = enrolled.next() else { return };
     for (key, cluster) in enrolled.filter(|(_, cluster)| *cluster != first) {

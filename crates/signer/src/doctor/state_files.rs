@@ -8,7 +8,7 @@ use std::path::Path;
 const STATE_FILE: &str = "state-file";
 
 /// A state file does not name its key, so it is compared with each key that it could belong to.
-pub(super) fn look(form: StateForm, path: &Path, keys: &[OwnKey], findings: &mut Vec<Finding>) {
+pub(super) fn check(form: StateForm, path: &Path, keys: &[OwnKey], findings: &mut Vec<Finding>) {
     if let Err(problem) = compare_all(form, path, keys, findings) {
         let fix = "give the file of this chain, with the option for the signer that wrote it: tmkms counts its steps from 0 to 2, \
             CometBFT from 1 to 3";

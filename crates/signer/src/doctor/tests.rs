@@ -286,7 +286,7 @@ fn a_state_directory_is_wrong_if_it_is_absent_or_another_user_can_write_to_it() 
     let directory = tempfile::tempdir().unwrap();
     let looked = |path: &Path| {
         let mut findings = Vec::new();
-        own_files::look_at_state_dir(path, &mut findings);
+        own_files::check_state_dir(path, &mut findings);
         findings[0].severity
     };
     for (mode, expected) in [(0o755, Severity::Good), (0o720, Severity::Wrong), (0o702, Severity::Wrong)] {
@@ -317,8 +317,8 @@ fn all_keys_are_compared_also_behind_one_that_does_not_open() {
         key("twice", "one", Some(1)),
     ];
     let mut findings = Vec::new();
-    own_files::look_at_sections(&keys, &mut findings);
-    own_files::look_at_clusters(&keys, &mut findings);
+    own_files::check_sections(&keys, &mut findings);
+    own_files::check_clusters(&keys, &mut findings);
     let found: Vec<_> = findings.iter().map(|found| (found.severity, found.about.as_str())).collect();
     assert_eq!(found, [(Severity::Wrong, "twice"), (Severity::Wrong, "other-cluster")]);
 }

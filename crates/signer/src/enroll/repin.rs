@@ -44,7 +44,10 @@ pub async fn repin(config: &SignerConfig) -> Result<Repinned, EnrollError> {
 pub async fn repin_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Repinned, EnrollError> {
     let Enrolling { signer, leader, _lock } = Enrolling::begin(disk, config, |_, _| Ok(()))?;
     // Check everything before the first file is changed.
-    let (mut found, mut refused, mut pinned, mut unenrolled) = (Vec::new(), Vec::new(), None, None);
+    let mut found = Vec::new();
+    let mut refused = Vec::new();
+    let mut pinned = None;
+    let mut unenrolled = None;
     let all = open_all(disk, config)?;
     // Without a watermark, this may be the wrong directory. Its report would say that this signer signed nothing.
     if all.iter().any(|local| local.watermark.is_some()) {

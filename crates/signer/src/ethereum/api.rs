@@ -106,12 +106,12 @@ impl Api {
     /// The checks have the same order as in Web3Signer: the body comes before the key.
     async fn sign(&self, identifier: &str, http_request: &HttpRequest) -> Answer {
         let since = Instant::now();
-        let path = &self.keys.path;
-        let request = match SignRequest::parse(&http_request.body, &path.network) {
+        let signer = &self.keys.shared_signer;
+        let request = match SignRequest::parse(&http_request.body, &signer.network) {
             Ok(request) => request,
             Err(error) => {
                 self.counts.malformed.add_one();
-                self.keys.path.metrics.malformed();
+                self.keys.shared_signer.metrics.malformed();
                 tracing::warn!("sign request refused: {error}");
                 return Answer::from(&error);
             }
@@ -128,7 +128,7 @@ impl Api {
         };
         let signed = match request {
             SignRequest::Slashable(message) => {
-                let signed = path.sign(&key.shared, message).await;
+                let signed = signer.sign(&key.shared, message).await;
                 self.report(key.shared.key.id(), message.intent().position(), &signed);
                 let signed = signed.and_then(|signature| {
                     self.record(&key.shared.key, &message, &http_request.body, &signature)?;
@@ -139,7 +139,7 @@ impl Api {
                 signed
             }
             SignRequest::Unslashable(message) if self.keys.standing.is_active(key.shared.key.id()) => {
-                path.sign_unslashable(&key.shared, message).await
+                signer.sign_unslashable(&key.shared, message).await
             }
             SignRequest::Unslashable(_) => {
                 let rule = Rule::KeyActive;
@@ -147,7 +147,7 @@ impl Api {
                 Err(Refused::Denied(Refusal { rule: rule.number(), message }))
             }
         };
-        self.keys.path.metrics.decided(&signed, since.elapsed());
+        self.keys.shared_signer.metrics.decided(&signed, since.elapsed());
         match signed {
             Ok(signature) => Answer::signature(&signature, http_request.accept.as_deref()),
             Err(refused) => {
@@ -170,7 +170,8 @@ impl Api {
     ) -> Result<(), Refused> {
         let Some(signature_log) = &self.signature_log else { return Ok(()) };
         let internal = |error: &dyn Display| Refused::Internal(error.to_string());
-        let exact = exact_message(body, &self.keys.path.network).map_err(|error| internal(&error))?;
+        let exact =
+            exact_message(body, &self.keys.shared_signer.network).map_err(|error| internal(&error))?;
         let (Some(exact), Intent::Ethereum(intent)) = (exact, message.intent()) else {
             return Err(internal(&"this message has no place in the signature tap"));
         };

@@ -44,7 +44,7 @@ pub(crate) struct Reload {
 /// All keys.
 #[derive(Debug)]
 pub(crate) struct Keys {
-    pub(crate) path: Arc<SharedSigner>,
+    pub(crate) shared_signer: Arc<SharedSigner>,
     pub(crate) chain: ChainIdentity,
     pub(crate) folders: Vec<KeyFolder>,
     pub(crate) signer: SignerId,
@@ -79,7 +79,7 @@ fn lock<T>(mutex: &Lock<T>) -> MutexGuard<'_, T> {
 
 /// What all keys share.
 pub(crate) struct SharedParts {
-    pub(crate) path: Arc<SharedSigner>,
+    pub(crate) shared_signer: Arc<SharedSigner>,
     pub(crate) chain: ChainIdentity,
     pub(crate) folders: Vec<KeyFolder>,
     pub(crate) signer: SignerId,
@@ -95,9 +95,9 @@ impl Keys {
         given_up: BTreeSet<KeyId>,
         (loaded, loaded_folders): (LoadedKeys, Vec<LoadedFolder>),
     ) -> Self {
-        let SharedParts { path, chain, folders, signer, cluster, leader, standing } = shared_parts;
+        let SharedParts { shared_signer, chain, folders, signer, cluster, leader, standing } = shared_parts;
         let keys = Self {
-            path,
+            shared_signer,
             chain,
             folders,
             signer,
@@ -152,7 +152,7 @@ impl Keys {
     /// Returns the key with its marks. If it has no marks, returns the secret.
     fn enrolled(&self, secret: ValidatorKey) -> Result<Arc<LoadedKey>, Box<ValidatorKey>> {
         let id = self.id(&secret.public_key());
-        let Some(watermark) = self.path.watermarks.get(id) else { return Err(Box::new(secret)) };
+        let Some(watermark) = self.shared_signer.watermarks.get(id) else { return Err(Box::new(secret)) };
         let keystore = secret.keystore.clone();
         let key = Arc::new(secret.into_key(&self.chain));
         Ok(Arc::new(LoadedKey { shared: Arc::new(SharedKey { key, watermark }), keystore }))
@@ -162,7 +162,7 @@ impl Keys {
         let here: BTreeSet<KeyId> = key_map.values().map(|key| key.shared.key.id()).collect();
         let absent = {
             let mut absent = lock(&self.absent);
-            absent.compare(self.path.watermarks.enrolled().into_iter(), &here);
+            absent.compare(self.shared_signer.watermarks.enrolled().into_iter(), &here);
             absent.keys()
         };
         self.standing.follow(here.into_iter().collect(), &absent);
@@ -192,7 +192,8 @@ impl Keys {
         if asked.is_empty() {
             return 0;
         }
-        let mut findings = absent::check(&self.leader, &self.signer, &self.path.network, asked).await;
+        let mut findings =
+            absent::check(&self.leader, &self.signer, &self.shared_signer.network, asked).await;
         let (missing, idle) = (std::mem::take(&mut findings.missing), findings.idle.len());
         if lock(&self.absent).apply(findings) {
             self.install(KeyMap::clone(&self.key_map()));
@@ -343,7 +344,7 @@ impl Keys {
 
     /// A key that was left out signs again only when the guard cluster knows everything that was signed here.
     fn check_left_out(&self, key: KeyId, guarded: &EthereumRecord) -> Result<(), String> {
-        match self.path.watermarks.left_out(key) {
+        match self.shared_signer.watermarks.left_out(key) {
             Some(known) if !guarded.covers(&known.claim()) => Err(
                 "signed more here than the guard cluster knows: stop this signer and run `interlock signer enroll --repin`, which says how to tell it"
                     .to_owned(),
@@ -358,7 +359,7 @@ impl Keys {
         secret: ValidatorKey,
         newest: EthereumRecord,
     ) -> Result<Arc<LoadedKey>, EthereumError> {
-        let written = self.path.raise(self.id(&secret.public_key()), newest).await;
+        let written = self.shared_signer.raise(self.id(&secret.public_key()), newest).await;
         written.map_err(|refused| EthereumError::Lost { reason: refused.to_string() })?;
         self.enrolled(secret).map_err(|_| EthereumError::Task("a key lost its marks".to_owned()))
     }
@@ -385,7 +386,7 @@ impl Keys {
         // The key has marks now, but it did not arrive. So it must not count as missing.
         if stored.is_err() && !was_expected {
             lock(&self.absent).give_up([id]);
-            self.path.give_up(id).await.map_err(|refused| refused.to_string())?;
+            self.shared_signer.give_up(id).await.map_err(|refused| refused.to_string())?;
         }
         stored?;
         let mut key_map = KeyMap::clone(&self.key_map());
@@ -410,15 +411,15 @@ impl Keys {
             self.install(key_map);
             drop(removed.shared.watermark.lock().await);
         }
-        self.path.give_up(id).await.map_err(|refused| refused.to_string())
+        self.shared_signer.give_up(id).await.map_err(|refused| refused.to_string())
     }
 
     /// The marks of a key that was ever enrolled.
     pub(crate) async fn newest(&self, key: &PublicKey) -> Option<EthereumRecord> {
         let id = self.id(key);
-        match self.path.watermarks.get(id) {
+        match self.shared_signer.watermarks.get(id) {
             Some(watermark) => Some(watermark.lock().await.newest()),
-            None => self.path.watermarks.left_out(id),
+            None => self.shared_signer.watermarks.left_out(id),
         }
     }
 }

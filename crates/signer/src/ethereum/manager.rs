@@ -45,7 +45,7 @@ impl Manager {
     }
 
     pub(crate) async fn import(self: Arc<Self>, request: ImportRequest) -> Answer {
-        let root = self.keys.path.network.genesis_validators_root();
+        let root = self.keys.shared_signer.network.genesis_validators_root();
         let claims = |text: &str| HistoryClaims::read(text.as_bytes())?.of_network(root);
         let history = match request.slashing_protection.as_deref().map(claims).transpose() {
             Ok(history) => history.unwrap_or_default(),
@@ -109,7 +109,7 @@ impl Manager {
 
     async fn guarded(&self, key: &PublicKey) -> Result<Guarded, String> {
         let chain = ChainIdentity::Ethereum {
-            genesis_validators_root: self.keys.path.network.genesis_validators_root(),
+            genesis_validators_root: self.keys.shared_signer.network.genesis_validators_root(),
         };
         let found = self.keys.guarded(vec![KeyId::of(&chain, key)]).await.into_values().next();
         found
@@ -134,7 +134,7 @@ impl Manager {
                 Err(problem) => DeleteResult::Error(problem),
             });
         }
-        let root = self.keys.path.network.genesis_validators_root();
+        let root = self.keys.shared_signer.network.genesis_validators_root();
         let history = Interchange::of_records(root, records.iter().map(|(key, newest)| (key, newest)));
         Answer::deleted(&results, &history.to_json())
     }

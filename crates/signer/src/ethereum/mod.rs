@@ -194,7 +194,7 @@ impl EthereumSigner {
         let signature_log = signature_log.map(|path| SignatureLog::open(path, me.clone())).transpose()?;
         let channels = Channels::new(&config.guards, &tls)?;
         let leader = LeaderClient::new(channels.clone());
-        let path = Arc::new(SharedSigner {
+        let shared_signer = Arc::new(SharedSigner {
             guard: Guard::new(leader.clone(), owner.cluster, me.incarnation, config.timing.attempt_timeout()),
             watermarks: opened.into(),
             yield_time: ethereum.yields(),
@@ -207,7 +207,7 @@ impl EthereumSigner {
         let standing = Standing::new(Arc::clone(&disk), config, &leader, owner.cluster, me.incarnation);
         let chain = ChainIdentity::Ethereum { genesis_validators_root: network.genesis_validators_root() };
         let shared_parts =
-            SharedParts { path, chain, folders, signer, cluster: owner.cluster, leader, standing };
+            SharedParts { shared_signer, chain, folders, signer, cluster: owner.cluster, leader, standing };
         let keys = Arc::new(Keys::new(shared_parts, given_up, loaded));
         let api = Arc::new(Api::new(Arc::clone(&keys), disk, ethereum, signature_log));
         let (listener, address) = listen(ethereum.listen).await?;
@@ -266,7 +266,7 @@ impl EthereumSigner {
 
     /// Waits until a write to the local watermarks fails. Then nothing is signed any more, until this process restarts.
     pub async fn lost(&self) -> EthereumError {
-        let mut lost = self.keys.path.lost.subscribe();
+        let mut lost = self.keys.shared_signer.lost.subscribe();
         match lost.wait_for(Option::is_some).await.map(|lost| lost.clone()) {
             Ok(Some(reason)) => EthereumError::Lost { reason },
             _ => unreachable!("the sender lives in this signer, and there is one when the wait ends"),

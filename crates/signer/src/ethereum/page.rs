@@ -28,7 +28,7 @@ impl KeysPage for SharedKeys {
     }
 
     fn requests(&self) -> &SignMetrics {
-        &self.api.keys.path.metrics
+        &self.api.keys.shared_signer.metrics
     }
 
     fn is_open_to(&self, headers: &HeaderMap) -> bool {
@@ -36,7 +36,8 @@ impl KeysPage for SharedKeys {
     }
 
     fn show(&self, page: &mut Page) {
-        let (counts, times, keys) = (&self.api.counts, &self.api.keys.path.times, self.api.keys.count());
+        let (counts, times, keys) =
+            (&self.api.counts, &self.api.keys.shared_signer.times, self.api.keys.count());
         page.family("process_release", Kind::Gauge, "The program that runs; always 1.");
         page.sample(&[("version", env!("CARGO_PKG_VERSION"))], 1);
         let loaded = "Keys that sign.";

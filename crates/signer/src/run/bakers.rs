@@ -21,7 +21,7 @@ pub(super) async fn open(config: &SignerConfig) -> Result<Option<BakerPort>, Sta
 pub(super) fn serve(
     port: BakerPort,
     config: &SignerConfig,
-    paths: &[Arc<LeasedSigner>],
+    signers: &[Arc<LeasedSigner>],
     adapters: &mut [JoinSet<()>],
     stop: &watch::Receiver<bool>,
 ) -> Result<SocketAddr, StartError> {
@@ -32,8 +32,8 @@ pub(super) fn serve(
         prove_possession: tezos.allow_to_prove_possession,
     };
     let is_baking = |at: &usize| config.keys[*at].protocol == KeyProtocol::Tezos;
-    let indexes: Vec<usize> = (0..paths.len()).filter(is_baking).collect();
-    let api = Arc::new(BakerApi::new(indexes.iter().map(|at| &paths[*at]), permissions));
+    let indexes: Vec<usize> = (0..signers.len()).filter(is_baking).collect();
+    let api = Arc::new(BakerApi::new(indexes.iter().map(|at| &signers[*at]), permissions));
     let (running, ended) = watch::channel(());
     for (index, at) in indexes.iter().enumerate() {
         adapters[*at].spawn(until_answered(&api, index, ended.clone()));

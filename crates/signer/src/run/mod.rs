@@ -55,9 +55,9 @@ pub struct Signer {
     disk: Arc<dyn Disk>,
     config: SignerConfig,
     me: Holder,
-    paths: Vec<Arc<LeasedSigner>>,
+    signers: Vec<Arc<LeasedSigner>>,
     lost: Arc<watch::Sender<Option<WatermarkLost>>>,
-    /// The connections to the validator nodes of each key, in the order of `paths`.
+    /// The connections to the validator nodes of each key, in the order of `signers`.
     adapters: Vec<JoinSet<()>>,
     stop: watch::Sender<bool>,
     sessions: Sessions,
@@ -68,13 +68,13 @@ pub struct Signer {
 }
 
 impl Signer {
-    /// Starts a signer on this machine's disk. If `tap` is given, every signature is appended to that file before it
+    /// Starts a signer on this machine's disk. If `signature_log` is given, every signature is appended to that file before it
     /// leaves.
     ///
     /// # Errors
     /// See [`StartError`]. No validator node was dialed then.
-    pub async fn start(config: &SignerConfig, tap: Option<&Path>) -> Result<Self, StartError> {
-        Self::start_on(Arc::new(RealDisk), config, tap).await
+    pub async fn start(config: &SignerConfig, signature_log: Option<&Path>) -> Result<Self, StartError> {
+        Self::start_on(Arc::new(RealDisk), config, signature_log).await
     }
 
     /// As [`Signer::start`], with the state directory on another disk.
@@ -84,7 +84,7 @@ impl Signer {
     pub async fn start_on(
         disk: Arc<dyn Disk>,
         config: &SignerConfig,
-        tap: Option<&Path>,
+        signature_log: Option<&Path>,
     ) -> Result<Self, StartError> {
         config.check()?;
         let (tls, signer) = open_certificate(config)?;
@@ -95,31 +95,32 @@ impl Signer {
         let (shares, keys): (Vec<_>, Vec<_>) =
             keys.into_iter().map(|mut key| (key.shares.take(), key)).unzip();
         let me = new_process(signer)?;
-        let tap = tap.map(|path| SignatureLog::open(path, me.clone()).map(Arc::new)).transpose()?;
+        let signature_log =
+            signature_log.map(|path| SignatureLog::open(path, me.clone()).map(Arc::new)).transpose()?;
         tracing::info!(holder = %me, %cluster, keys = keys.len(), "signer starts");
         let bakers = bakers::open(config).await?;
-        let running = assemble(config, &tls, keys, cluster, &me, tap, &lock)?;
-        let SignerParts { sessions, channels, paths, lost } = running;
-        let mut background = start_background(&*disk, config, &sessions, &paths)?;
+        let running = assemble(config, &tls, keys, cluster, &me, signature_log, &lock)?;
+        let SignerParts { sessions, channels, signers, lost } = running;
+        let mut background = start_background(&*disk, config, &sessions, &signers)?;
         let cosigning =
-            split_keys::connect(config, &tls, &me.signer, &paths, shares, &lock, &mut background)?;
+            split_keys::connect(config, &tls, &me.signer, &signers, shares, &lock, &mut background)?;
         if let Some(address) = config.listen.http {
-            let keys = LeasedKeys { paths: paths.clone(), sessions: sessions.open(), cosigning };
+            let keys = LeasedKeys { signers: signers.clone(), sessions: sessions.open(), cosigning };
             let (signer, started_at) = (me.signer.clone(), SystemTime::now());
             let site = Site { signer, cluster, keys, tls: tls.clone(), token, started_at };
             background.spawn(serve(address, site));
         }
         background.spawn(tls.keep_fresh(LOOK_EVERY));
         let (stop, stopped) = watch::channel(false);
-        let mut adapters = start_adapters(&*disk, config, &paths, &stopped)?;
-        let baker_address = bakers.map(|port| bakers::serve(port, config, &paths, &mut adapters, &stopped));
+        let mut adapters = start_adapters(&*disk, config, &signers, &stopped)?;
+        let baker_address = bakers.map(|port| bakers::serve(port, config, &signers, &mut adapters, &stopped));
         let baker_address = baker_address.transpose()?;
         let config = config.clone();
         Ok(Self {
             disk,
             config,
             me,
-            paths,
+            signers,
             lost,
             adapters,
             stop,
@@ -170,7 +171,7 @@ impl Signer {
     }
 
     async fn signs_no_more(&self) {
-        while self.paths.iter().any(|path| path.held().is_some() && !path.board.is_lost()) {
+        while self.signers.iter().any(|signer| signer.held().is_some() && !signer.health.is_lost()) {
             sleep(LOOK_FOR_END_EVERY).await;
         }
     }
@@ -179,18 +180,18 @@ impl Signer {
         sleep(Duration::from_millis(self.config.timing.restart_after_ms)).await;
         // One healthy key shows that the disk works: the disk probe reports to all keys, and only those with a failed
         // watermark stay unhealthy.
-        while !(self.paths.iter().any(|path| path.board.is_fit()) && self.would_start().await) {
+        while !(self.signers.iter().any(|signer| signer.health.is_fit()) && self.would_start().await) {
             sleep(LOOK_FOR_END_EVERY).await;
         }
     }
 
     async fn would_start(&self) -> bool {
         let (disk, config) = (Arc::clone(&self.disk), self.config.clone());
-        let paths = self.paths.clone();
+        let signers = self.signers.clone();
         let state_lock = Arc::clone(&self.state_lock);
         let look = move || {
             let _state_lock = state_lock;
-            is_startable(&*disk, &config, &paths)
+            is_startable(&*disk, &config, &signers)
         };
         interlock_host::blocking(look).await.unwrap_or(false)
     }
@@ -199,8 +200,8 @@ impl Signer {
     pub async fn shutdown(self) {
         tracing::info!(holder = %self.me, "signer shuts down");
         self.stop.send_replace(true);
-        let keys = self.paths.into_iter().zip(self.adapters);
-        let mut leaving: JoinSet<()> = keys.map(|(path, adapters)| leave(path, adapters)).collect();
+        let keys = self.signers.into_iter().zip(self.adapters);
+        let mut leaving: JoinSet<()> = keys.map(|(signer, adapters)| leave(signer, adapters)).collect();
         while leaving.join_next().await.is_some() {}
         drop(self.sessions);
     }
@@ -208,14 +209,14 @@ impl Signer {
 
 /// Ends the work for one key. Keys do not wait for each other. The validator nodes of this key are disconnected, so the
 /// guard cluster would soon move its lease, and exclude the rest of its window.
-async fn leave(path: Arc<LeasedSigner>, mut adapters: JoinSet<()>) {
+async fn leave(signer: Arc<LeasedSigner>, mut adapters: JoinSet<()>) {
     let drained = timeout(DRAIN_TIMEOUT, async { while adapters.join_next().await.is_some() {} }).await;
     if drained.is_err() {
-        tracing::warn!(key = %path.name, "request timeout at shutdown; connection dropped");
+        tracing::warn!(key = %signer.name, "request timeout at shutdown; connection dropped");
         adapters.shutdown().await;
     }
-    if let Some(epoch) = path.lease() {
-        path.give_back_at_exit(epoch, Instant::now() + RELEASE_TIMEOUT).await;
+    if let Some(epoch) = signer.lease() {
+        signer.give_back_at_exit(epoch, Instant::now() + RELEASE_TIMEOUT).await;
     }
 }
 
@@ -239,38 +240,38 @@ fn random<const N: usize>() -> Result<[u8; N], StartError> {
 /// Failed watermarks are opened like at a start, which writes to them. That is safe, because this process never writes
 /// to them again. The others are only read, because this process still writes to them. During such a write, a file may
 /// look damaged. At the next check it is whole again.
-fn is_startable(disk: &dyn Disk, config: &SignerConfig, paths: &[Arc<LeasedSigner>]) -> bool {
-    let would_open = |(key, path): (&KeyConfig, &Arc<LeasedSigner>)| {
+fn is_startable(disk: &dyn Disk, config: &SignerConfig, signers: &[Arc<LeasedSigner>]) -> bool {
+    let would_open = |(key, signer): (&KeyConfig, &Arc<LeasedSigner>)| {
         // A start needs only the share file of a split key, and no trial signature.
-        let is_split = path.key.split().is_some();
-        let public = match path.key.store_works().filter(|_| !is_split) {
+        let is_split = signer.key.split().is_some();
+        let public = match signer.key.store_works().filter(|_| !is_split) {
             // The key store is not opened a second time, because many devices allow only one connection.
-            Some(works) if *works.borrow() => path.key.id(),
+            Some(works) if *works.borrow() => signer.key.id(),
             Some(_) => return false,
             None => match open_private_key(config, key, None) {
                 Ok(ours) => ours.id(),
                 Err(_) => return false,
             },
         };
-        if is_split && path.board.is_lost() && !path.board.has_lost_shares() {
+        if is_split && signer.health.is_lost() && !signer.health.has_lost_shares() {
             // This process still gives its share to other holders.
             Watermark::open(disk, &config.state_dir, &key.name, public).is_ok()
                 && read_record(disk, &share_path_of(&config.state_dir, &key.name)).is_ok()
-        } else if path.board.is_lost() {
+        } else if signer.health.is_lost() {
             Watermark::open(disk, &config.state_dir, &key.name, public).is_ok()
-                && open_shares(disk, config, key, &path.key).is_ok()
+                && open_shares(disk, config, key, &signer.key).is_ok()
         } else {
             let found = read_record(disk, &path_of(&config.state_dir, &key.name));
             found.is_ok_and(|found| found.key == public)
         }
     };
-    config.keys.iter().zip(paths).all(would_open) && config.tls.load().is_ok()
+    config.keys.iter().zip(signers).all(would_open) && config.tls.load().is_ok()
 }
 
 struct SignerParts {
     sessions: Sessions,
     channels: Channels,
-    paths: Vec<Arc<LeasedSigner>>,
+    signers: Vec<Arc<LeasedSigner>>,
     lost: Arc<watch::Sender<Option<WatermarkLost>>>,
 }
 
@@ -280,7 +281,7 @@ fn assemble(
     keys: Vec<OpenKey<'_>>,
     cluster: ClusterId,
     me: &Holder,
-    tap: Option<Arc<SignatureLog>>,
+    signature_log: Option<Arc<SignatureLog>>,
     state_lock: &Arc<DirectoryLock>,
 ) -> Result<SignerParts, StartError> {
     let channels = Channels::new(&config.guards, tls)?;
@@ -294,32 +295,32 @@ fn assemble(
     let sessions =
         Sessions::start_reporting(leader, identity, session_settings(config), health, reporter.sender());
     let (lost, metrics) = (Arc::new(watch::channel(None).0), Arc::new(SignMetrics::default()));
-    let path = |(key, board): (OpenKey<'_>, KeyBoard)| {
+    let signer = |(key, board): (OpenKey<'_>, KeyBoard)| {
         let view = sessions.view(key.key.id()).expect("a view exists for every key given to the sessions");
         let window = Window::new(cluster, key.key.id(), me.clone());
-        let turn = |watermark| SigningState { watermark, window, unsettled: None };
+        let state = |watermark| SigningState { watermark, window, unsettled: None };
         Arc::new(LeasedSigner {
             name: key.config.name.clone(),
             chain_id: key.config.chain_id.clone(),
             has_nodes: key.config.protocol == KeyProtocol::Tezos || !key.config.nodes.is_empty(),
             key: key.key,
-            turn: Arc::new(Mutex::new(turn(key.watermark))),
-            gate: Arc::new(DrainGate::new()),
+            state: Arc::new(Mutex::new(state(key.watermark))),
+            drain_gate: Arc::new(DrainGate::new()),
             extending: Extending::default(),
             guard: guard.clone(),
             me: me.clone(),
             view,
-            board,
+            health: board,
             metrics: KeyMetrics::new(&metrics, key.config.chain().protocol()),
             lost: Arc::clone(&lost),
-            tap: tap.clone(),
+            signature_log: signature_log.clone(),
             timing: config.timing,
             undecided: key.config.undecided,
             state_lock: Arc::downgrade(state_lock),
         })
     };
-    let paths = keys.into_iter().zip(boards).map(path).collect();
-    Ok(SignerParts { sessions, channels, paths, lost })
+    let signers = keys.into_iter().zip(boards).map(signer).collect();
+    Ok(SignerParts { sessions, channels, signers, lost })
 }
 
 /// Starts the background tasks: drain orders, health of key stores, state of the chains, and the disk probe.
@@ -327,29 +328,29 @@ fn start_background(
     disk: &dyn Disk,
     config: &SignerConfig,
     sessions: &Sessions,
-    paths: &[Arc<LeasedSigner>],
+    signers: &[Arc<LeasedSigner>],
 ) -> Result<JoinSet<()>, StartError> {
     let mut background = JoinSet::new();
-    for (key, path) in config.keys.iter().zip(paths) {
-        let orders = sessions.drain(path.key.id()).expect("every key given to the sessions can be drained");
-        background.spawn(Arc::clone(path).follow_drains(orders));
-        if let Some(works) = path.key.store_works() {
-            background.spawn(path.board.clone().follow_store(works));
-            let board = path.board.clone();
+    for (key, signer) in config.keys.iter().zip(signers) {
+        let orders = sessions.drain(signer.key.id()).expect("every key given to the sessions can be drained");
+        background.spawn(Arc::clone(signer).follow_drains(orders));
+        if let Some(works) = signer.key.store_works() {
+            background.spawn(signer.health.clone().follow_store(works));
+            let board = signer.health.clone();
             background
-                .spawn(keep_token(path.name.clone(), key.place.clone(), move |at| board.token_expires(at)));
+                .spawn(keep_token(signer.name.clone(), key.place.clone(), move |at| board.token_expires(at)));
         }
-        if let Some(split) = path.key.split() {
-            background.spawn(path.board.clone().follow_shares(split.shares()));
+        if let Some(split) = signer.key.split() {
+            background.spawn(signer.health.clone().follow_shares(split.shares()));
         }
-        if !path.has_nodes {
-            path.board.set_cosigner_only();
+        if !signer.has_nodes {
+            signer.health.set_cosigner_only();
         }
-        if let Some(watch) = ChainWatch::new(key, path.board.clone()) {
+        if let Some(watch) = ChainWatch::new(key, signer.health.clone()) {
             background.spawn(watch.run());
         }
     }
-    let boards = paths.iter().map(|path| path.board.clone()).collect();
+    let boards = signers.iter().map(|signer| signer.health.clone()).collect();
     let (every, patience) = (config.timing.probe_interval(), config.timing.probe_timeout());
     let probe = Probe::open(disk, &config.state_dir, boards, every, patience).map_err(StateDirError::Disk)?;
     background.spawn(probe.run());
@@ -359,13 +360,13 @@ fn start_background(
 fn start_adapters(
     disk: &dyn Disk,
     config: &SignerConfig,
-    paths: &[Arc<LeasedSigner>],
+    signers: &[Arc<LeasedSigner>],
     stop: &watch::Receiver<bool>,
 ) -> Result<Vec<JoinSet<()>>, StartError> {
     let connection_key = Arc::new(noise_key::open(disk, config)?);
-    let open = |(key, path): (&KeyConfig, &Arc<LeasedSigner>)| {
+    let open = |(key, signer): (&KeyConfig, &Arc<LeasedSigner>)| {
         let adapter = |node: &NodeConfig| CometAdapter {
-            path: Arc::clone(path),
+            signer: Arc::clone(signer),
             node: node.name.clone(),
             address: node.address.clone(),
             connection_key: Arc::clone(&connection_key),
@@ -374,7 +375,7 @@ fn start_adapters(
         };
         key.nodes.iter().map(|node| adapter(node).run()).collect()
     };
-    Ok(config.keys.iter().zip(paths).map(open).collect())
+    Ok(config.keys.iter().zip(signers).map(open).collect())
 }
 
 #[cfg(test)]

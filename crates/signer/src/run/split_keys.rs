@@ -22,40 +22,40 @@ pub(super) struct Cosigning {
 }
 
 /// Lets the signer use its shares, and serves the other signers. `watermarks` has what this signer gave each share for,
-/// in the order of `paths`.
+/// in the order of `signers`.
 pub(super) fn connect(
     config: &SignerConfig,
     tls: &TlsMaterial,
     me: &SignerId,
-    paths: &[Arc<LeasedSigner>],
+    signers: &[Arc<LeasedSigner>],
     watermarks: Vec<Option<Watermark>>,
     state_lock: &Arc<DirectoryLock>,
     background: &mut JoinSet<()>,
 ) -> Result<Cosigning, StartError> {
     let cosigners = cosigners_of(config, tls, me)?;
     let mut keys: BTreeMap<KeyId, Arc<SplitKey>> = BTreeMap::new();
-    for (path, watermark) in paths.iter().zip(watermarks) {
-        let (Some(split), Some(watermark)) = (path.key.split(), watermark) else { continue };
-        let of_key = Arc::downgrade(path);
+    for (signer, watermark) in signers.iter().zip(watermarks) {
+        let (Some(split), Some(watermark)) = (signer.key.split(), watermark) else { continue };
+        let of_key = Arc::downgrade(signer);
         split.connect(Link {
-            name: path.name.clone(),
-            key: path.key.id(),
-            chain_id: path.chain_id.clone(),
-            view: path.view.clone(),
+            name: signer.name.clone(),
+            key: signer.key.id(),
+            chain_id: signer.chain_id.clone(),
+            view: signer.view.clone(),
             watermark: Some(Arc::new(Mutex::new(watermark))),
             cosigners: cosigners.clone(),
             timeout: config.timing.key_store_timeout(),
             state_lock: Arc::downgrade(state_lock),
             lost: Box::new(move |reason| {
-                if let Some(path) = of_key.upgrade() {
-                    path.board.lose_shares();
-                    path.lose_watermark(reason);
+                if let Some(signer) = of_key.upgrade() {
+                    signer.health.lose_shares();
+                    signer.lose_watermark(reason);
                 }
             }),
         });
         background.spawn(Arc::clone(split).keep_trying());
         background.spawn(Arc::clone(split).keep_surveying());
-        keys.insert(path.key.id(), Arc::clone(split));
+        keys.insert(signer.key.id(), Arc::clone(split));
     }
     let given = Arc::new(Given::default());
     if let Some(address) = config.listen.cosigners {

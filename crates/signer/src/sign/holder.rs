@@ -45,7 +45,7 @@ impl LeasedSigner {
             tracing::debug!(key = %self.name, %position, "the holder signed another message");
             return std::future::pending().await;
         };
-        self.turn.lock().await.watermark.check(asked.mark)?;
+        self.state.lock().await.watermark.check(asked.mark)?;
         tracing::debug!(key = %self.name, %position, "returned the signature of the holder");
         Ok(SignatureFound { signature, is_own: false })
     }

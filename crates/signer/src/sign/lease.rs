@@ -72,7 +72,9 @@ impl LeaseWait<'_> {
             return Decision::Wait(format!("{}: the holder is unknown", Rule::HolderMatches));
         };
         let not_holder = || {
-            let (holder, epoch, asked) = (view.holder.clone(), view.epoch, self.me.clone());
+            let holder = view.holder.clone();
+            let epoch = view.epoch;
+            let asked = self.me.clone();
             Denial::NotHolder { holder, epoch, asked }.to_string()
         };
         if view.holder.as_ref() == Some(self.me) {

@@ -45,7 +45,7 @@ struct Waited {
 /// Waits for height 10: at most 300 ms for the lease, and 1 s for the end of a drain.
 async fn wait_on(
     view: watch::Receiver<Option<KeyView>>,
-    gate: watch::Receiver<DrainState>,
+    drain_gate: watch::Receiver<DrainState>,
     after: Option<Epoch>,
 ) -> Waited {
     let (boards, mut health) = boards(&[KeyId([1; 32])], &Default::default());
@@ -54,7 +54,7 @@ async fn wait_on(
     let board = &boards[0];
     let me = &process("alpha");
     let wait = LeaseWait { me, asked: position(10), until, drained_until, after, board };
-    let result = wait.run(view, gate).await;
+    let result = wait.run(view, drain_gate).await;
     let may_change = matches!(result, Err(Refused::NoLease { may_change: true, .. }));
     let result = result.map_err(|refused| refused.to_string());
     let was_waiting = health.has_changed().unwrap();

@@ -1,7 +1,7 @@
 //! Signs for one key with a lease, and answers each request before its deadline.
 
 use super::approve::approve;
-use super::gate::{DrainGate, InFlight};
+use super::drain_gate::{DrainGate, InFlight};
 use super::lease::LeaseWait;
 use super::metrics::KeyMetrics;
 use super::signature_log::{SignatureLog, kind_of};
@@ -39,18 +39,18 @@ pub(crate) struct LeasedSigner {
     /// Without a validator node, this signer only gives its share of the key.
     pub(crate) has_nodes: bool,
     /// One request locks it at a time, from the check of the local watermark to the signature.
-    pub(crate) turn: Arc<Mutex<SigningState>>,
-    pub(crate) gate: Arc<DrainGate>,
+    pub(crate) state: Arc<Mutex<SigningState>>,
+    pub(crate) drain_gate: Arc<DrainGate>,
     pub(crate) extending: Extending,
     pub(crate) guard: Guard,
     pub(crate) me: Holder,
     pub(crate) view: watch::Receiver<Option<KeyView>>,
-    pub(crate) board: KeyBoard,
+    pub(crate) health: KeyBoard,
     pub(crate) metrics: KeyMetrics,
     /// Shared by all keys of the process: the first local watermark that failed.
     pub(crate) lost: Arc<watch::Sender<Option<WatermarkLost>>>,
-    /// `--signature-tap`: each signature is written there before it leaves this process.
-    pub(crate) tap: Option<Arc<SignatureLog>>,
+    /// `--signature-signature_log`: each signature is written there before it leaves this process.
+    pub(crate) signature_log: Option<Arc<SignatureLog>>,
     pub(crate) timing: Timing,
     pub(crate) undecided: Undecided,
     /// Each write holds this lock. So a write that hangs cannot end after another process has started.
@@ -107,7 +107,7 @@ impl LeasedSigner {
         let (found, is_unreported) = match self.sign_at_once(&request).await {
             Some(found) => (found, true),
             None => {
-                self.board.asked(position);
+                self.health.asked(position);
                 (self.sign_in_time(request).await, false)
             }
         };
@@ -118,7 +118,8 @@ impl LeasedSigner {
     }
 
     fn report_refusal(&self, asked: interlock_core::Position, found: &Result<SignatureFound, Refused>) {
-        let (reporter, key) = (&self.board.reporter, self.key.id());
+        let reporter = &self.health.reporter;
+        let key = self.key.id();
         match found {
             Ok(SignatureFound { is_own: true, .. }) => {}
             // A standby is not supposed to sign.
@@ -134,7 +135,7 @@ impl LeasedSigner {
     /// Counts and reports a request for a signature that cannot be parsed, such as one for another chain.
     pub(crate) fn report_malformed(&self, problem: &impl ToString) {
         self.metrics.all.malformed();
-        self.board.reporter.add_refusal(self.key.id(), None, false, &problem.to_string());
+        self.health.reporter.add_refusal(self.key.id(), None, false, &problem.to_string());
     }
 
     /// Whether the key was stopped when this refusal was made. An operator can let it sign again.
@@ -158,11 +159,11 @@ impl LeasedSigner {
     /// Reports an answer to the guard cluster.
     pub(crate) fn report_signed(&self, report: SignedReport) {
         if report.is_unreported {
-            self.board.asked(report.asked);
+            self.health.asked(report.asked);
         }
         tracing::debug!(key = %self.name, asked = %report.asked, signed = report.made.is_some(), "answered");
         if let Some(made) = report.made {
-            self.board.signed(made);
+            self.health.signed(made);
         }
     }
 
@@ -173,12 +174,12 @@ impl LeasedSigner {
         request: &SignRequest,
     ) -> Option<Result<SignatureFound, Refused>> {
         let held = self.held().filter(|_| self.key.is_in_memory())?;
-        let mut turn = self.turn.try_lock().ok()?;
-        if !turn.window.covers(held.epoch, request.mark.position.height) {
+        let mut state = self.state.try_lock().ok()?;
+        if !state.window.covers(held.epoch, request.mark.position.height) {
             return None;
         }
-        let mut passed = self.gate.enter(request.mark.position, held.epoch)?;
-        Some(self.sign_in_window(&mut turn, request, &mut passed, held).await)
+        let mut in_flight = self.drain_gate.enter(request.mark.position, held.epoch)?;
+        Some(self.sign_in_window(&mut state, request, &mut in_flight, held).await)
     }
 
     async fn sign_in_time(self: &Arc<Self>, request: SignRequest) -> Result<SignatureFound, Refused> {
@@ -199,22 +200,25 @@ impl LeasedSigner {
         deadline: Instant,
     ) -> Result<SignatureFound, Refused> {
         let until = deadline.min(Instant::now() + Duration::from_millis(self.timing.hold_ms));
-        let (mut after, mut has_retried) = (None, false);
+        let mut after = None;
+        let mut has_retried = false;
         loop {
-            let (me, position, board) = (&self.me, request.mark.position, &self.board);
+            let me = &self.me;
+            let position = request.mark.position;
+            let board = &self.health;
             let wait = LeaseWait { me, asked: position, until, drained_until: deadline, after, board };
             let waited = tokio::select! {
                 biased;
                 // Checked before the wait: the same update can bring the holder's signature and end the wait with a
                 // refusal.
                 passed_on = self.pass_on(&request) => return passed_on,
-                waited = wait.run(self.view.clone(), self.gate.state()) => waited,
+                waited = wait.run(self.view.clone(), self.drain_gate.state()) => waited,
             };
             let epoch = waited?;
-            let Some(mut passed) = self.gate.enter(position, epoch) else { continue };
-            let turn = timeout_at(deadline, Arc::clone(&self.turn).lock_owned());
-            let turn = turn.await.map_err(|_| Refused::Busy)?;
-            match self.attempt(turn, &request, &mut passed, deadline).await {
+            let Some(mut in_flight) = self.drain_gate.enter(position, epoch) else { continue };
+            let state = timeout_at(deadline, Arc::clone(&self.state).lock_owned());
+            let state = state.await.map_err(|_| Refused::Busy)?;
+            match self.attempt(state, &request, &mut in_flight, deadline).await {
                 // The lease moved, but the view does not show it yet. The new lease may belong to this process, under a
                 // new lease epoch.
                 Err(Refused::Denied(refusal))
@@ -236,67 +240,68 @@ impl LeasedSigner {
     /// Signs under a lease of this process, if the local watermark and the guard cluster allow it.
     async fn attempt(
         self: &Arc<Self>,
-        mut turn: OwnedMutexGuard<SigningState>,
+        mut state: OwnedMutexGuard<SigningState>,
         request: &SignRequest,
-        passed: &mut InFlight,
+        in_flight: &mut InFlight,
         deadline: Instant,
     ) -> Result<SignatureFound, Refused> {
-        let (epoch, mark) = (passed.epoch(), request.mark);
+        let epoch = in_flight.epoch();
+        let mark = request.mark;
         let height = mark.position.height;
-        turn.watermark.check(mark).inspect_err(|refusal| self.note_failure(refusal))?;
-        if let Some(other) = turn.window.epoch().filter(|open| *open < epoch) {
-            turn.lose_window(other);
+        state.watermark.check(mark).inspect_err(|refusal| self.note_failure(refusal))?;
+        if let Some(other) = state.window.epoch().filter(|open| *open < epoch) {
+            state.lose_window(other);
         }
         // Cosigners give no share for messages that the guard cluster has not approved, so a split key has no window.
         let may_reserve = |held: &HeldLease| held.epoch == epoch && self.key.split().is_none();
         let ahead = self.held().filter(may_reserve).map_or(0, |held| held.ahead);
         let held = HeldLease { epoch, ahead };
-        if !turn.window.covers(epoch, height) && (ahead > 0 || turn.may_have_window(epoch)) {
-            turn = self.open_window(turn, held, height, deadline).await?;
+        if !state.window.covers(epoch, height) && (ahead > 0 || state.may_have_window(epoch)) {
+            state = self.open_window(state, held, height, deadline).await?;
         }
         let is_late = || Instant::now() >= deadline;
-        if turn.window.covers(epoch, height) {
+        if state.window.covers(epoch, height) {
             return if is_late() {
                 Err(Refused::Late)
             } else {
-                self.sign_in_window(&mut turn, request, passed, held).await
+                self.sign_in_window(&mut state, request, in_flight, held).await
             };
         }
-        let is_far = self.is_far(&turn, height);
+        let is_far = self.is_far(&state, height);
         let approval = self.guard.approve(self.key.id(), epoch, &request.intent, deadline);
-        let asking = Asking { path: self, turn, epoch, message: &request.message };
-        let (Asking { mut turn, .. }, pending, permit) = approve(asking, is_far, approval).await?;
+        let asking = Asking { signer: self, state, epoch, message: &request.message };
+        let (Asking { mut state, .. }, pending, permit) = approve(asking, is_far, approval).await?;
         if is_late() {
             return Err(Refused::Late);
         }
-        self.seal(&mut turn, pending, permit, request, passed).await
+        self.sign_approved(&mut state, pending, permit, request, in_flight).await
     }
 
     async fn sign_in_window(
         self: &Arc<Self>,
-        turn: &mut SigningState,
+        state: &mut SigningState,
         request: &SignRequest,
-        passed: &mut InFlight,
+        in_flight: &mut InFlight,
         held: HeldLease,
     ) -> Result<SignatureFound, Refused> {
-        let (pending, permit) = self.permit_in_window(turn, request)?;
-        let found = self.seal(turn, pending, permit, request, passed).await?;
-        self.extend_when_near(turn, held, request.mark.position.height);
+        let (pending, permit) = self.permit_in_window(state, request)?;
+        let found = self.sign_approved(state, pending, permit, request, in_flight).await?;
+        self.extend_when_near(state, held, request.mark.position.height);
         Ok(found)
     }
 
     /// Signs the approved message. Writes the signature to the signature log before it returns.
-    async fn seal(
+    async fn sign_approved(
         &self,
-        turn: &mut SigningState,
+        state: &mut SigningState,
         pending: Pending,
         permit: Permit,
         request: &SignRequest,
-        passed: &mut InFlight,
+        in_flight: &mut InFlight,
     ) -> Result<SignatureFound, Refused> {
         let position = request.mark.position;
         let signed = self.key.sign(pending, permit).await?;
-        turn.watermark.signed(&signed);
+        state.watermark.signed(&signed);
         let Signed { sign_bytes, signature, timestamp, extension, .. } = signed;
         self.record(kind_of(&request.intent), Some(position), &sign_bytes, &signature)?;
         let extension_signature = match extension {
@@ -306,7 +311,7 @@ impl LeasedSigner {
             }
             None => Vec::new(),
         };
-        passed.signed(position);
+        in_flight.signed(position);
         let signature = HolderSignature { position, signature, timestamp, extension_signature };
         Ok(SignatureFound { signature, is_own: true })
     }
@@ -314,7 +319,7 @@ impl LeasedSigner {
     /// Signs a message that needs no approval and belongs to no height. Only the holder of an active key signs it.
     /// Guard nodes report the lease to this process, so a disconnected signer learns of a failover later.
     pub(crate) async fn sign_as_holder(&self, message: &Unslashable) -> Result<Vec<u8>, Refused> {
-        let held_back = self.gate.state().borrow().held_back;
+        let held_back = self.drain_gate.state().borrow().held_back;
         if self.held().is_none_or(|held| held_back >= Some(held.epoch)) {
             let rule = Rule::HolderMatches;
             let text = format!("{rule}: only the holder signs raw bytes, and this signer is not the holder");
@@ -332,26 +337,26 @@ impl LeasedSigner {
         sign_bytes: &[u8],
         signature: &[u8],
     ) -> Result<(), Refused> {
-        let Some(tap) = &self.tap else { return Ok(()) };
-        let recorded = tap.record(&self.chain_id, kind, position, sign_bytes, signature);
+        let Some(signature_log) = &self.signature_log else { return Ok(()) };
+        let recorded = signature_log.record(&self.chain_id, kind, position, sign_bytes, signature);
         recorded.map_err(|error| Refused::Internal(error.to_string()))
     }
 
     /// Whether the height is more than [`NEAR_HEIGHTS`] above what this signer and the guard cluster have reached. In
     /// normal operation, a chain does not advance that far between two requests.
-    fn is_far(&self, turn: &SigningState, height: u64) -> bool {
+    fn is_far(&self, state: &SigningState, height: u64) -> bool {
         let approved = self.view.borrow().as_ref().and_then(|view| view.approved);
-        let reached = turn.watermark.reach_height().max(approved.map_or(0, |position| position.height));
+        let reached = state.watermark.reach_height().max(approved.map_or(0, |position| position.height));
         height.saturating_sub(reached) > NEAR_HEIGHTS
     }
 
     /// Runs `work` on a thread that may block. The locked state moves there, and comes back with the result.
     pub(super) async fn on_disk<T: Send + 'static>(
         &self,
-        mut turn: OwnedMutexGuard<SigningState>,
+        mut state: OwnedMutexGuard<SigningState>,
         work: impl FnOnce(&mut SigningState) -> Result<T, LocalRefusal> + Send + 'static,
     ) -> Result<(OwnedMutexGuard<SigningState>, T), Refused> {
-        self.write(move || work(&mut turn).map(|value| (turn, value))).await
+        self.write(move || work(&mut state).map(|value| (state, value))).await
     }
 
     /// Runs a durable change of the watermark on a thread that may block. After a failure, this process must end: see
@@ -388,7 +393,7 @@ impl LeasedSigner {
     /// Reports the key as not healthy until this process ends. [`crate::Signer::lost`] then decides when the process
     /// should end.
     pub(crate) fn lose_watermark(&self, reason: &str) {
-        self.board.unfit();
+        self.health.unfit();
         self.lost.send_if_modified(|lost| {
             let is_first = lost.is_none();
             lost.get_or_insert_with(|| WatermarkLost { key: self.name.clone(), reason: reason.to_owned() });

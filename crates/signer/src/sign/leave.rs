@@ -25,15 +25,15 @@ impl LeasedSigner {
 
     /// Carries out drain orders, until no more can come.
     pub(crate) async fn follow_drains(self: Arc<Self>, mut orders: watch::Receiver<Option<DrainOrder>>) {
-        let mut gate = self.gate.state();
+        let mut gate = self.drain_gate.state();
         loop {
-            let state = *gate.borrow_and_update();
-            match state.drained {
+            let drain = *gate.borrow_and_update();
+            match drain.drained {
                 Some(epoch) => self.finish_drain(epoch).await,
-                None => self.board.drained(None),
+                None => self.health.drained(None),
             }
             let ends = async {
-                match state.until {
+                match drain.until {
                     Some(until) => sleep_until(until).await,
                     None => std::future::pending().await,
                 }
@@ -45,7 +45,7 @@ impl LeasedSigner {
                     }
                     if let Some(order) = *orders.borrow_and_update() {
                         tracing::info!(key = %self.name, epoch = %order.epoch, "drain requested");
-                        self.gate.order(order, self.lease());
+                        self.drain_gate.order(order, self.lease());
                     }
                 }
                 changed = gate.changed() => {
@@ -53,7 +53,7 @@ impl LeasedSigner {
                         return;
                     }
                 }
-                () = ends => self.gate.tick(),
+                () = ends => self.drain_gate.tick(),
             }
         }
     }
@@ -62,8 +62,8 @@ impl LeasedSigner {
     /// guard cluster moves the lease. With a window, such a move would exclude the heights that are left in it. So this
     /// signer returns the lease together with the closed window.
     async fn finish_drain(&self, epoch: Epoch) {
-        if !self.turn.lock().await.may_have_window(epoch) {
-            self.board.drained(Some(epoch));
+        if !self.state.lock().await.may_have_window(epoch) {
+            self.health.drained(Some(epoch));
             return;
         }
         let closed = self.close(epoch, self.deadline()).await;
@@ -78,7 +78,7 @@ impl LeasedSigner {
 
     /// Returns a lease because the process ends.
     pub(crate) async fn give_back_at_exit(self: Arc<Self>, epoch: Epoch, deadline: Instant) {
-        if self.gate.has_left(epoch) {
+        if self.drain_gate.has_left(epoch) {
             // A drain returns it already, and knows what was signed in the window.
             let mut view = self.view.clone();
             let left = view.wait_for(|view| {
@@ -127,14 +127,14 @@ impl LeasedSigner {
 
     /// Stops signing under this lease permanently, and returns the proof that the guard cluster needs.
     async fn close(&self, epoch: Epoch, deadline: Instant) -> Closed {
-        let mut turn = Arc::clone(&self.turn).lock_owned().await;
-        self.recover_unknown_window(&mut turn, epoch, deadline).await;
-        let closed = turn.window.close(epoch);
-        self.gate.leave_for_good(epoch);
+        let mut state = Arc::clone(&self.state).lock_owned().await;
+        self.recover_unknown_window(&mut state, epoch, deadline).await;
+        let closed = state.window.close(epoch);
+        self.drain_gate.leave_for_good(epoch);
         if closed.had_window() {
-            turn.watermark.leave_window();
+            state.watermark.leave_window();
             // If this write fails, the file still excludes the whole window. That is more than necessary, never less.
-            if let Err(refused) = self.on_disk(turn, |turn| turn.watermark.write()).await {
+            if let Err(refused) = self.on_disk(state, |state| state.watermark.write()).await {
                 tracing::error!(key = %self.name, "end of the reserved window not written: {refused}");
             }
         }
@@ -143,13 +143,13 @@ impl LeasedSigner {
 
     /// After a reservation with an unknown outcome, the guard cluster may have a window open, and would exclude its
     /// heights. So this reserves the same window again, to return it unused.
-    async fn recover_unknown_window(&self, turn: &mut SigningState, epoch: Epoch, deadline: Instant) {
-        let unsettled = turn.unsettled.take().filter(|asked| asked.epoch == epoch);
-        let Some(unsettled) = unsettled.filter(|_| turn.window.epoch() != Some(epoch)) else { return };
+    async fn recover_unknown_window(&self, state: &mut SigningState, epoch: Epoch, deadline: Instant) {
+        let unsettled = state.unsettled.take().filter(|asked| asked.epoch == epoch);
+        let Some(unsettled) = unsettled.filter(|_| state.window.epoch() != Some(epoch)) else { return };
         match self.reserve(unsettled, deadline).await {
             ReserveOutcome::Reserved(reservation) => {
                 // Not written to disk: the window is closed before the lock is released, so nothing is signed in it.
-                if let Err(refused) = turn.window.open(reservation) {
+                if let Err(refused) = state.window.open(reservation) {
                     tracing::debug!(key = %self.name, "{refused}");
                 }
             }

@@ -18,7 +18,7 @@
 
 mod approve;
 mod drain;
-mod gate;
+mod drain_gate;
 mod holder;
 mod lease;
 mod leased;
@@ -29,7 +29,7 @@ mod signature_log;
 mod signing_state;
 mod window;
 
-pub(crate) use gate::DrainGate;
+pub(crate) use drain_gate::DrainGate;
 pub(crate) use leased::{LeasedSigner, SignatureFound, SignedReport};
 pub(crate) use metrics::{KeyMetrics, SignMetrics};
 pub(crate) use shared::{Bulk, SharedKey, SharedSigner, Times};

@@ -109,7 +109,7 @@ impl SharedSigner {
         let is_far = self.is_far(&watermark.newest(), &asked);
         let intent = message.intent();
         let approval = self.guard.approve(key.key.id(), Epoch::NONE, &intent, deadline);
-        let asking = Asking { path: &self, watermark, message };
+        let asking = Asking { signer: &self, watermark, message };
         let (_asking, pending, permit) = approve(asking, is_far, approval).await?;
         let is_block = matches!(asked, EthereumIntent::Block { .. });
         self.times.approvals[usize::from(!is_block)].observe(since.elapsed());
@@ -199,7 +199,7 @@ fn check_time(network: &Network, asked: &EthereumIntent, now: SystemTime) -> Res
 
 /// A request that the guard cluster is asked to approve, with the marks of its key.
 struct Asking<'a> {
-    path: &'a SharedSigner,
+    signer: &'a SharedSigner,
     watermark: LockedWatermark<'a>,
     message: SlashableMessage,
 }
@@ -208,7 +208,7 @@ impl Record for Asking<'_> {
     async fn begin(mut self) -> Result<(Self, Pending), Refused> {
         let is_repeat = self.watermark.is_repeat(&self.message);
         let begun = self.watermark.begin(self.message);
-        let pending = if is_repeat { begun.await? } else { self.path.await_disk(begun).await? };
+        let pending = if is_repeat { begun.await? } else { self.signer.await_disk(begun).await? };
         Ok((self, pending))
     }
 

@@ -55,8 +55,8 @@ impl SigningState {
 
 /// A request that waits for the guard cluster's approval, with the locked state of its key.
 pub(super) struct Asking<'a> {
-    pub(super) path: &'a LeasedSigner,
-    pub(super) turn: OwnedMutexGuard<SigningState>,
+    pub(super) signer: &'a LeasedSigner,
+    pub(super) state: OwnedMutexGuard<SigningState>,
     pub(super) epoch: Epoch,
     pub(super) message: &'a Arc<BftMessage>,
 }
@@ -64,16 +64,18 @@ pub(super) struct Asking<'a> {
 impl Record for Asking<'_> {
     async fn begin(self) -> Result<(Self, Pending), Refused> {
         let message = Arc::clone(self.message);
-        let (turn, pending) = self.path.on_disk(self.turn, move |turn| turn.watermark.begin(message)).await?;
-        Ok((Self { turn, ..self }, pending))
+        let (state, pending) =
+            self.signer.on_disk(self.state, move |state| state.watermark.begin(message)).await?;
+        Ok((Self { state, ..self }, pending))
     }
 
     async fn withdraw(mut self, pending: Option<Pending>, refusal: Option<&Refusal>) -> Result<(), Refused> {
         if refusal.is_some_and(|refusal| refusal.is(Rule::WindowRespected)) {
-            let (epoch, height) = (self.epoch, self.message.position().height);
-            self.turn.unsettled = Some(Wanted { epoch, height, up_to_height: height });
+            let epoch = self.epoch;
+            let height = self.message.position().height;
+            self.state.unsettled = Some(Wanted { epoch, height, up_to_height: height });
         }
         let Some(pending) = pending else { return Ok(()) };
-        self.path.on_disk(self.turn, move |turn| turn.watermark.withdraw(pending)).await.map(drop)
+        self.signer.on_disk(self.state, move |state| state.watermark.withdraw(pending)).await.map(drop)
     }
 }

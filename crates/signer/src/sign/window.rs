@@ -52,48 +52,48 @@ impl LeasedSigner {
     /// Returns both proofs for a message inside the open window. From here on, its mark counts as signed.
     pub(super) fn permit_in_window(
         &self,
-        turn: &mut SigningState,
+        state: &mut SigningState,
         asked: &SignRequest,
     ) -> Result<(Pending, Permit), Refused> {
-        turn.watermark.check(asked.mark).inspect_err(|refusal| self.note_failure(refusal))?;
-        let permit = match turn.window.permit(&asked.intent) {
+        state.watermark.check(asked.mark).inspect_err(|refusal| self.note_failure(refusal))?;
+        let permit = match state.window.permit(&asked.intent) {
             Some(Ok(permit)) => permit,
             Some(Err(NoPermit::Denied(refusal))) => return Err(Refused::Denied(refusal)),
             Some(Err(NoPermit::Echo(mismatch))) => return Err(Refused::Internal(mismatch.to_string())),
             None => return Err(Refused::Internal("no reserved window is open".to_owned())),
         };
-        Ok((turn.watermark.begin_in_window(Arc::clone(&asked.message))?, permit))
+        Ok((state.watermark.begin_in_window(Arc::clone(&asked.message))?, permit))
     }
 
     /// Reserves a window for a request at this height, and returns the locked state. The window is then open, with one
     /// exception: a rule refused the window, but the guard cluster may still approve the single payload.
     pub(super) async fn open_window(
         &self,
-        mut turn: OwnedMutexGuard<SigningState>,
+        mut state: OwnedMutexGuard<SigningState>,
         held: HeldLease,
         height: u64,
         deadline: Instant,
     ) -> Result<OwnedMutexGuard<SigningState>, Refused> {
         let wanted = Wanted { epoch: held.epoch, height, up_to_height: height.saturating_add(held.ahead) };
-        let before = turn.unsettled.replace(wanted);
+        let before = state.unsettled.replace(wanted);
         match self.reserve(wanted, deadline).await {
             ReserveOutcome::Reserved(reservation) => {
-                turn.unsettled = None;
-                self.begin_window(turn, reservation).await
+                state.unsettled = None;
+                self.begin_window(state, reservation).await
             }
             ReserveOutcome::Denied { refusal, after_unknown } => {
                 if !after_unknown {
-                    turn.unsettled = before;
+                    state.unsettled = before;
                 }
                 if ends_the_window(refusal.rule) {
-                    turn.lose_window(held.epoch);
+                    state.lose_window(held.epoch);
                     return Err(Refused::Denied(refusal));
                 }
                 tracing::debug!(key = %self.name, ?wanted, "reserved window refused: {refusal}");
-                Ok(turn)
+                Ok(state)
             }
             ReserveOutcome::Unavailable { message } => {
-                turn.unsettled = before;
+                state.unsettled = before;
                 Err(Refused::Unavailable(message))
             }
             ReserveOutcome::Unknown(cause) => Err(Refused::Unknown(cause.to_string())),
@@ -107,30 +107,32 @@ impl LeasedSigner {
 
     async fn begin_window(
         &self,
-        turn: OwnedMutexGuard<SigningState>,
+        state: OwnedMutexGuard<SigningState>,
         reservation: Reservation,
     ) -> Result<OwnedMutexGuard<SigningState>, Refused> {
-        if !turn.window.accepts(&reservation) {
-            let (rule, epoch) = (Rule::HolderMatches, reservation.epoch());
+        if !state.window.accepts(&reservation) {
+            let rule = Rule::HolderMatches;
+            let epoch = reservation.epoch();
             let text = format!("{rule}: the lease with lease epoch {epoch} ended");
             return Err(Refused::NoLease { text, may_change: true });
         }
-        let (epoch, up_to_height) = (reservation.epoch(), reservation.up_to_height());
-        let write = move |turn: &mut SigningState| Watermark::enter_window(turn, up_to_height);
-        let (mut turn, ()) = self.on_disk(turn, write).await?;
-        let opened = turn.window.open(reservation);
+        let epoch = reservation.epoch();
+        let up_to_height = reservation.up_to_height();
+        let write = move |state: &mut SigningState| Watermark::enter_window(state, up_to_height);
+        let (mut state, ()) = self.on_disk(state, write).await?;
+        let opened = state.window.open(reservation);
         opened.map_err(|refused| Refused::Internal(refused.to_string()))?;
         tracing::info!(key = %self.name, %epoch, up_to_height, "reserved window open");
-        Ok(turn)
+        Ok(state)
     }
 
     /// Reserves more heights in the background when at most half of the allowed heights are left. So no request has to
     /// wait for that.
-    pub(super) fn extend_when_near(self: &Arc<Self>, turn: &SigningState, held: HeldLease, height: u64) {
-        let Some(open_up_to) = turn.window.up_to_height() else { return };
+    pub(super) fn extend_when_near(self: &Arc<Self>, state: &SigningState, held: HeldLease, height: u64) {
+        let Some(open_up_to) = state.window.up_to_height() else { return };
         let up_to_height = height.saturating_add(held.ahead);
         let is_near = open_up_to.saturating_sub(height) <= held.ahead / 2 && up_to_height > open_up_to;
-        if !is_near || self.gate.is_ordered() || self.extending.0.swap(true, Ordering::AcqRel) {
+        if !is_near || self.drain_gate.is_ordered() || self.extending.0.swap(true, Ordering::AcqRel) {
             return;
         }
         let wanted = Wanted { epoch: held.epoch, height, up_to_height };
@@ -140,16 +142,16 @@ impl LeasedSigner {
     /// Like [`Self::begin_window`], for a window that stays open meanwhile: requests inside it do not wait for the
     /// disk.
     async fn extend_window(self: &Arc<Self>, reservation: Reservation) {
-        let turn = Arc::clone(&self.turn).lock_owned().await;
-        if !turn.window.accepts(&reservation) {
+        let state = Arc::clone(&self.state).lock_owned().await;
+        if !state.window.accepts(&reservation) {
             tracing::debug!(key = %self.name, "reserved window not extended: it was already closed");
             return;
         }
         let up_to_height = reservation.up_to_height();
-        if let Err(refused) = self.write(move || Watermark::enter_window(turn, up_to_height)).await {
+        if let Err(refused) = self.write(move || Watermark::enter_window(state, up_to_height)).await {
             return tracing::error!(key = %self.name, "reserved window not extended: {refused}");
         }
-        match self.turn.lock().await.window.open(reservation) {
+        match self.state.lock().await.window.open(reservation) {
             Ok(()) => tracing::debug!(key = %self.name, up_to_height, "reserved window extended"),
             Err(refused) => tracing::debug!(key = %self.name, "{refused}"),
         }
@@ -157,15 +159,15 @@ impl LeasedSigner {
 }
 
 async fn extend(extension: Extension, wanted: Wanted) {
-    let path = &extension.0;
-    match path.reserve(wanted, path.deadline()).await {
-        ReserveOutcome::Reserved(reservation) => path.extend_window(reservation).await,
+    let signer = &extension.0;
+    match signer.reserve(wanted, signer.deadline()).await {
+        ReserveOutcome::Reserved(reservation) => signer.extend_window(reservation).await,
         ReserveOutcome::Denied { refusal, .. } if ends_the_window(refusal.rule) => {
-            tracing::warn!(key = %path.name, epoch = %wanted.epoch, "reserved window ends: {refusal}");
-            path.turn.lock().await.lose_window(wanted.epoch);
+            tracing::warn!(key = %signer.name, epoch = %wanted.epoch, "reserved window ends: {refusal}");
+            signer.state.lock().await.lose_window(wanted.epoch);
         }
         // The window stays open up to its old end, and the next request tries again to extend it.
-        outcome => tracing::debug!(key = %path.name, ?wanted, ?outcome, "reserved window not extended"),
+        outcome => tracing::debug!(key = %signer.name, ?wanted, ?outcome, "reserved window not extended"),
     }
 }
 

@@ -124,7 +124,8 @@ impl Manager<'_> {
             (TARGET, target.map_err(|_| Failure::lasting("the operation is no header"))?),
         ];
         let request = || {
-            let (host, region) = (service.authority(), self.region.as_str());
+            let host = service.authority();
+            let region = self.region.as_str();
             let post = Post { service: "secretsmanager", host, region, headers: &headers, body: &body };
             let signed = post.sign(&*self.credentials.current()?, OffsetDateTime::now_utc());
             let signed = signed.map_err(|_| {

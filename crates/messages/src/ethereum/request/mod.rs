@@ -266,7 +266,8 @@ impl<'a> Message<'a> {
         wanted: [Path; WANTED],
     ) -> Result<(Chunk, [Option<Chunk>; WANTED]), RequestError> {
         let reader = Reader::new(self.network.sizes(), wanted);
-        let (name, value) = (self.form.field, reader.value(kind));
+        let name = self.form.field;
+        let value = reader.value(kind);
         let root = match inner {
             None => read(self.body, Member { name, seed: value }),
             Some(inner) => read(self.body, Member { name, seed: Member { name: inner, seed: value } }),
@@ -368,8 +369,8 @@ impl<'a> Message<'a> {
 
     /// The record of a key is only for one network.
     fn check_network(&self) -> Result<(), RequestError> {
-        let (ours, asked) =
-            (self.network.genesis_validators_root(), Digest(self.fork_info()?.genesis_validators_root.0));
+        let ours = self.network.genesis_validators_root();
+        let asked = Digest(self.fork_info()?.genesis_validators_root.0);
         if ours == asked { Ok(()) } else { Err(RequestError::OtherNetwork { ours, asked }) }
     }
 }

@@ -27,7 +27,8 @@ impl<'de, S: DeserializeSeed<'de>> Visitor<'de> for Member<S> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<S::Value, A::Error> {
-        let (mut seed, mut value) = (Some(self.seed), None);
+        let mut seed = Some(self.seed);
+        let mut value = None;
         while let Some(is_it) = map.next_key_seed(IsNamed(self.name))? {
             if !is_it {
                 map.next_value::<IgnoredAny>()?;

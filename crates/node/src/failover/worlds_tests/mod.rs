@@ -10,8 +10,8 @@ mod hosts;
 
 use super::alarms::Alarms;
 use super::drain::Drains;
-use super::look::{Detector, LookInput};
 use super::testing::holder;
+use super::tick::{Detector, TickInput};
 use crate::config::Failover;
 use crate::sessions::{KeyReport, Sessions};
 use futures::FutureExt as _;
@@ -256,7 +256,7 @@ impl World {
             }
         }
         if self.leader.paused_until_us <= now_us {
-            self.look();
+            self.tick();
         }
     }
 
@@ -396,12 +396,12 @@ impl World {
     }
 
     /// The failure detector checks the key. Its decision passes the gate and goes into the log.
-    fn look(&mut self) {
+    fn tick(&mut self) {
         let now = self.clock_of_leader();
         let Self { leader, state, key, .. } = self;
         let Leader { term, gate, sessions, detector, .. } = leader;
         gate.look(*term, now - self.origin);
-        let seen = LookInput {
+        let seen = TickInput {
             sessions,
             state: &*state,
             drains: &Drains::default(),
@@ -411,7 +411,7 @@ impl World {
             hears_majority: true,
             is_complete: true,
         };
-        let decided = detector.look(&seen, now).now_or_never().expect("one key is looked at without a pause");
+        let decided = detector.tick(&seen, now).now_or_never().expect("one key is looked at without a pause");
         for step in decided.checked.lease_moves {
             let action = step.action(None);
             match gate.admit(*term, *key, state.key(*key), &action, now - self.origin) {

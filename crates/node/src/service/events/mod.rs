@@ -161,7 +161,7 @@ impl EventStreamer {
         alarms: &mut AlarmNews,
         certificates: &mut alarms::CertificateWarnings,
     ) -> Result<(), StreamEnd> {
-        let news = alarms.look(&self.shared.findings.alarms, self.thread.key);
+        let news = alarms.tick(&self.shared.findings.alarms, self.thread.key);
         let mut events: Vec<_> =
             news.into_iter().filter(|news| !news.kind.is_warning()).map(alarms::event).collect();
         if self.thread.key.is_none() {

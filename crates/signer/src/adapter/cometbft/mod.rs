@@ -37,7 +37,7 @@ const SEND_TIMEOUT: Duration = Duration::from_millis(5_000);
 /// One node to sign for.
 #[derive(Debug)]
 pub(crate) struct CometAdapter {
-    pub(crate) path: Arc<LeasedSigner>,
+    pub(crate) signer: Arc<LeasedSigner>,
     pub(crate) node: NodeName,
     pub(crate) address: Address,
     /// Identifies this signer to the node. Over `noise://`, the node expects this key. A SecretConnection accepts any
@@ -89,7 +89,7 @@ impl CometAdapter {
                         tracing::debug!(node = %self.node, "{error}");
                     } else {
                         (has_warned, refused) = (true, false);
-                        tracing::warn!(key = %self.path.name, node = %self.node, "{error}; retrying");
+                        tracing::warn!(key = %self.signer.name, node = %self.node, "{error}; retrying");
                     }
                 }
             }
@@ -106,7 +106,7 @@ impl CometAdapter {
     async fn serve(&mut self, connection: Connection, refused: bool) -> bool {
         // Over a unix socket and over `noise://`, the connection exists before the node accepts this signer. Only a
         // first request shows that it did.
-        let connected = connection.remote_id().map(|_| self.path.board.connected());
+        let connected = connection.remote_id().map(|_| self.signer.health.connected());
         let mut link = NodeConnection { connection, connected, next_request: None, is_logged: !refused };
         if link.is_logged {
             self.log_connected();
@@ -121,7 +121,7 @@ impl CometAdapter {
             if !refused {
                 let ours = NoiseId::of(&self.connection_key.verifying_key());
                 tracing::warn!(
-                    key = %self.path.name, node = %self.node,
+                    key = %self.signer.name, node = %self.node,
                     "the validator node closed the connection before any request: check that its priv_validator_laddr \
                      starts with noise://{ours}@"
                 );
@@ -130,15 +130,15 @@ impl CometAdapter {
         }
         match ended {
             ConnectionEnd::Stopping | ConnectionEnd::Recv(RecvError::Closed) => {
-                tracing::info!(key = %self.path.name, node = %self.node, "connection ended: {ended}");
+                tracing::info!(key = %self.signer.name, node = %self.node, "connection ended: {ended}");
             }
-            _ => tracing::warn!(key = %self.path.name, node = %self.node, "connection dropped: {ended}"),
+            _ => tracing::warn!(key = %self.signer.name, node = %self.node, "connection dropped: {ended}"),
         }
         false
     }
 
     fn log_connected(&self) {
-        tracing::info!(key = %self.path.name, node = %self.node, address = %self.address, "connected");
+        tracing::info!(key = %self.signer.name, node = %self.node, address = %self.address, "connected");
     }
 
     async fn serve_one(&mut self, link: &mut NodeConnection) -> Result<(), ConnectionEnd> {
@@ -152,7 +152,7 @@ impl CometAdapter {
                 () = stopped(&mut self.stop) => return Err(ConnectionEnd::Stopping),
             },
         };
-        link.connected.get_or_insert_with(|| self.path.board.connected());
+        link.connected.get_or_insert_with(|| self.signer.health.connected());
         if !std::mem::replace(&mut link.is_logged, true) {
             self.log_connected();
         }
@@ -172,7 +172,7 @@ impl CometAdapter {
         if let Some(report) = report {
             // If the answer did not reach the node, standbys must not learn of a signature: they would refuse the
             // position.
-            self.path.report_signed(if sent.is_ok() { report } else { report.without_signature() });
+            self.signer.report_signed(if sent.is_ok() { report } else { report.without_signature() });
         }
         sent
     }
@@ -183,15 +183,15 @@ impl CometAdapter {
     /// repeats the request, 50 times in all. If this signer closed connections early, it would use up these attempts
     /// sooner.
     async fn answer_when_decided(&self, request: Message) -> Option<Outcome> {
-        if self.path.undecided == Undecided::Refuse {
-            return answer(&self.path, request, &self.node).await;
+        if self.signer.undecided == Undecided::Refuse {
+            return answer(&self.signer, request, &self.node).await;
         }
         let began = Instant::now();
         let mut is_held = false;
         loop {
             let next = Instant::now() + self.redial;
-            let answer = answer(&self.path, request.clone(), &self.node).await?;
-            let (key, node) = (&self.path.name, &self.node);
+            let answer = answer(&self.signer, request.clone(), &self.node).await?;
+            let (key, node) = (&self.signer.name, &self.node);
             match &answer.reply {
                 Ok(_) => {
                     if is_held {
@@ -213,7 +213,7 @@ impl CometAdapter {
             // The guard cluster records each refusal, so a frozen key does not ask again before it may sign.
             let mut stop = self.stop.clone();
             tokio::select! {
-                () = self.path.active() => {}
+                () = self.signer.active() => {}
                 () = stopped(&mut stop) => {}
             }
         }

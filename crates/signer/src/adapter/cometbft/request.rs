@@ -43,42 +43,42 @@ pub(crate) fn signed_reply(message: &BftMessage, made: &HolderSignature) -> Resu
 }
 
 /// Returns the answer to a node. `None`: the message was not a request.
-pub(super) async fn answer(path: &Arc<LeasedSigner>, request: Message, node: &NodeName) -> Option<Outcome> {
+pub(super) async fn answer(signer: &Arc<LeasedSigner>, request: Message, node: &NodeName) -> Option<Outcome> {
     Some(match request {
         Message::PingRequest(_) => Message::PingResponse(PingResponse {}).into(),
-        Message::PubKeyRequest(request) => public_key(path, &request.chain_id, node).into(),
+        Message::PubKeyRequest(request) => public_key(signer, &request.chain_id, node).into(),
         Message::SignVoteRequest(request) => {
-            let parsed = parse_sign_vote(&path.chain_id, request, node).map(BftMessage::Vote);
-            sign(path, RequestKind::Vote, parsed, node).await
+            let parsed = parse_sign_vote(&signer.chain_id, request, node).map(BftMessage::Vote);
+            sign(signer, RequestKind::Vote, parsed, node).await
         }
         Message::SignProposalRequest(request) => {
-            let parsed = parse_sign_proposal(&path.chain_id, request, node).map(BftMessage::Proposal);
-            sign(path, RequestKind::Proposal, parsed, node).await
+            let parsed = parse_sign_proposal(&signer.chain_id, request, node).map(BftMessage::Proposal);
+            sign(signer, RequestKind::Proposal, parsed, node).await
         }
         // This always gets an answer. If the signer closed the connection instead, the node would ask 50 times while
         // its consensus waits.
-        Message::SignBytesRequest(request) => raw_bytes(path, &request, node).await.into(),
+        Message::SignBytesRequest(request) => raw_bytes(signer, &request, node).await.into(),
         _ => return None,
     })
 }
 
 async fn sign(
-    path: &Arc<LeasedSigner>,
+    signer: &Arc<LeasedSigner>,
     kind: RequestKind,
     parsed: Result<BftMessage, RequestError>,
     node: &NodeName,
 ) -> Outcome {
     let message = match parsed {
         Ok(message) => Arc::new(message),
-        Err(error) => return malformed(path, kind, &error, node).into(),
+        Err(error) => return malformed(signer, kind, &error, node).into(),
     };
     let asked = message.position();
-    let (signed, report) = path.sign(Arc::clone(&message)).await;
+    let (signed, report) = signer.sign(Arc::clone(&message)).await;
     let reply = signed.and_then(|made| signed_reply(&message, &made));
     let reply = match reply {
         Err(refused)
-            if path.undecided == Undecided::AskAgain
-                && (refused.is_undecided() || path.is_stopped(&refused)) =>
+            if signer.undecided == Undecided::AskAgain
+                && (refused.is_undecided() || signer.is_stopped(&refused)) =>
         {
             Err(refused)
         }
@@ -87,9 +87,9 @@ async fn sign(
                 // A standby refuses every request, because its holder has signed. That is normal, so it is logged at
                 // debug level.
                 Refused::NoLease { may_change: false, .. } => {
-                    tracing::debug!(key = %path.name, %node, %asked, "sign request refused: {refused}");
+                    tracing::debug!(key = %signer.name, %node, %asked, "sign request refused: {refused}");
                 }
-                _ => tracing::warn!(key = %path.name, %node, %asked, "sign request refused: {refused}"),
+                _ => tracing::warn!(key = %signer.name, %node, %asked, "sign request refused: {refused}"),
             }
             Ok(error_reply(kind, &refused.to_string()))
         }
@@ -98,9 +98,9 @@ async fn sign(
     Outcome { reply, report: Some(report) }
 }
 
-fn malformed(path: &LeasedSigner, kind: RequestKind, error: &RequestError, node: &NodeName) -> Message {
-    path.report_malformed(error);
-    tracing::warn!(key = %path.name, %node, "sign request refused: {error}");
+fn malformed(signer: &LeasedSigner, kind: RequestKind, error: &RequestError, node: &NodeName) -> Message {
+    signer.report_malformed(error);
+    tracing::warn!(key = %signer.name, %node, "sign request refused: {error}");
     error_reply(kind, &error.to_string())
 }
 
@@ -110,27 +110,27 @@ fn malformed(path: &LeasedSigner, kind: RequestKind, error: &RequestError, node:
 /// build of `interlock_privval` proves this. So these signatures have no position, need no approval, and do not raise a
 /// watermark. A refusal is final: the node sends the announcement only once, and the holder is the same as for the
 /// proposal.
-async fn raw_bytes(path: &LeasedSigner, request: &SignBytesRequest, node: &NodeName) -> Message {
-    let raw_bytes = match parse_sign_bytes(&path.chain_id, request) {
+async fn raw_bytes(signer: &LeasedSigner, request: &SignBytesRequest, node: &NodeName) -> Message {
+    let raw_bytes = match parse_sign_bytes(&signer.chain_id, request) {
         Ok(raw_bytes) => Unslashable::RawBytes(raw_bytes),
-        Err(error) => return malformed(path, RequestKind::Bytes, &error, node),
+        Err(error) => return malformed(signer, RequestKind::Bytes, &error, node),
     };
-    match path.sign_as_holder(&raw_bytes).await {
+    match signer.sign_as_holder(&raw_bytes).await {
         Ok(signature) => {
-            tracing::debug!(key = %path.name, %node, "raw bytes signed");
+            tracing::debug!(key = %signer.name, %node, "raw bytes signed");
             Message::SignBytesResponse(SignBytesResponse::signed(signature))
         }
         Err(refused) => {
-            tracing::debug!(key = %path.name, %node, "raw bytes refused: {refused}");
+            tracing::debug!(key = %signer.name, %node, "raw bytes refused: {refused}");
             error_reply(RequestKind::Bytes, &refused.to_string())
         }
     }
 }
 
-fn public_key(path: &LeasedSigner, chain_id: &str, node: &NodeName) -> Message {
-    let ours = path.chain_id.as_str();
+fn public_key(signer: &LeasedSigner, chain_id: &str, node: &NodeName) -> Message {
+    let ours = signer.chain_id.as_str();
     if chain_id == ours {
-        let key = path.key.public_key();
+        let key = signer.key.public_key();
         let bytes = key.as_bytes().to_vec();
         let kind = match key {
             SchemeKey::Ed25519(_) => Some(PublicKeyKind::Ed25519(bytes)),
@@ -143,6 +143,6 @@ fn public_key(path: &LeasedSigner, chain_id: &str, node: &NodeName) -> Message {
     }
     let asked: String = chain_id.chars().take(64).collect();
     let text = format!("the validator node uses chain {asked:?}, but this key is for chain {ours:?}");
-    tracing::warn!(key = %path.name, %node, "{text}");
+    tracing::warn!(key = %signer.name, %node, "{text}");
     error_reply(RequestKind::PublicKey, &text)
 }

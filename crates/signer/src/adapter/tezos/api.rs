@@ -33,7 +33,7 @@ pub(crate) struct BakerApi {
 }
 
 struct BakersKey {
-    path: Arc<LeasedSigner>,
+    signer: Arc<LeasedSigner>,
     public_key: PublicKey,
     chain: [u8; 4],
     presence: Presence,
@@ -42,16 +42,16 @@ struct BakersKey {
 impl BakerApi {
     /// Serves the Tezos keys among these, in their order.
     pub(crate) fn new<'a>(
-        paths: impl Iterator<Item = &'a Arc<LeasedSigner>>,
+        signers: impl Iterator<Item = &'a Arc<LeasedSigner>>,
         permissions: Permissions,
     ) -> Self {
-        let key = |path: &Arc<LeasedSigner>| {
-            let SchemeKey::Tezos(public_key) = *path.key.public_key() else { return None };
-            let chain = parse_chain_id(path.chain_id.as_str())?;
-            let presence = Presence::new(path.board.clone());
-            Some(BakersKey { path: Arc::clone(path), public_key, chain, presence })
+        let key = |signer: &Arc<LeasedSigner>| {
+            let SchemeKey::Tezos(public_key) = *signer.key.public_key() else { return None };
+            let chain = parse_chain_id(signer.chain_id.as_str())?;
+            let presence = Presence::new(signer.health.clone());
+            Some(BakersKey { signer: Arc::clone(signer), public_key, chain, presence })
         };
-        let keys: Vec<BakersKey> = paths.filter_map(key).collect();
+        let keys: Vec<BakersKey> = signers.filter_map(key).collect();
         let index_of = keys.iter().enumerate().map(|(at, key)| (key.public_key.address(), at)).collect();
         Self { keys, index_of, permissions }
     }
@@ -91,7 +91,7 @@ impl BakerApi {
         if query.is_some_and(|query| query.split('&').any(|field| field.starts_with("bls_pk="))) {
             return refused("this signer proves only the possession of the key itself");
         }
-        match key.path.key.prove_possession() {
+        match key.signer.key.prove_possession() {
             Some(proof) => {
                 answer::found("bls_prove_possession", json!(key.public_key.signature_text(&proof)))
             }
@@ -104,37 +104,37 @@ impl BakerApi {
         let bytes =
             serde_json::from_slice::<String>(&asked.body).ok().and_then(|text| hex::decode(text).ok());
         let Some(bytes) = bytes else {
-            key.path.metrics.all.malformed();
+            key.signer.metrics.all.malformed();
             let text = "the body is not a JSON string of hex digits";
             return answer::error(StatusCode::BAD_REQUEST, false, text);
         };
         let (authorized, address) = (&self.permissions.authorized, key.public_key.address());
         if let Err(problem) = authenticate(authorized, &address, asked.query.as_deref(), &bytes) {
-            tracing::warn!(key = %key.path.name, "sign request refused: {problem}");
+            tracing::warn!(key = %key.signer.name, "sign request refused: {problem}");
             return answer::error(StatusCode::FORBIDDEN, false, problem);
         }
         key.presence.note();
         let message = match MessageToSign::parse(&bytes, key.chain) {
             Ok(message) => Arc::new(BftMessage::Tezos(message)),
             Err(problem) => {
-                key.path.metrics.all.malformed();
-                tracing::warn!(key = %key.path.name, "sign request refused: {problem}");
+                key.signer.metrics.all.malformed();
+                tracing::warn!(key = %key.signer.name, "sign request refused: {problem}");
                 return answer::malformed(&problem);
             }
         };
-        let (signed, report) = key.path.sign(message).await;
+        let (signed, report) = key.signer.sign(message).await;
         // The report wakes the sessions, which would delay the answer.
-        let path = Arc::clone(&key.path);
-        tokio::spawn(async move { path.report_signed(report) });
+        let signer = Arc::clone(&key.signer);
+        tokio::spawn(async move { signer.report_signed(report) });
         match signed {
             Ok(made) => answer::found("signature", json!(key.public_key.signature_text(&made.signature))),
             Err(refused) => {
                 match refused {
                     // A standby refuses what its holder has signed.
                     Refused::NoLease { may_change: false, .. } => {
-                        tracing::debug!(key = %key.path.name, "sign request refused: {refused}");
+                        tracing::debug!(key = %key.signer.name, "sign request refused: {refused}");
                     }
-                    _ => tracing::warn!(key = %key.path.name, "sign request refused: {refused}"),
+                    _ => tracing::warn!(key = %key.signer.name, "sign request refused: {refused}"),
                 }
                 answer::refused(&refused)
             }

@@ -76,7 +76,7 @@ struct World {
     disk: SimDisk,
     /// Holds the syncs of the watermark while it is closed.
     syncs: Arc<Gate>,
-    path: Arc<LeasedSigner>,
+    signer: Arc<LeasedSigner>,
     view: watch::Sender<Option<KeyView>>,
     health: watch::Receiver<Vec<KeyHealth>>,
     lock: Option<Arc<DirectoryLock>>,
@@ -105,38 +105,39 @@ impl World {
         let syncs = Arc::new(Gate::default());
         let gated = GatedDisk::new(disk.clone(), &syncs);
         let watermark = Watermark::open(&gated, Path::new("/"), &name, key).unwrap();
-        let turn = SigningState { watermark, window: Window::new(CLUSTER, key, me.clone()), unsettled: None };
+        let state =
+            SigningState { watermark, window: Window::new(CLUSTER, key, me.clone()), unsettled: None };
         let tls = guard.tls("alpha", Role::Signer).load().unwrap();
         let leader = LeaderClient::new(Channels::new(&guard.endpoints, &tls).unwrap());
         let ((mut boards, health), view) =
             (boards(&[key], &Default::default()), watch::Sender::new(Some(first_view(window_heights))));
         let lock = Arc::new(disk.lock(Path::new("/lock")).unwrap());
-        let path = Arc::new(LeasedSigner {
+        let signer = Arc::new(LeasedSigner {
             name,
             chain_id,
             key: ours.into(),
             has_nodes: true,
-            turn: Arc::new(Mutex::new(turn)),
-            gate: Arc::new(DrainGate::new()),
+            state: Arc::new(Mutex::new(state)),
+            drain_gate: Arc::new(DrainGate::new()),
             extending: Extending::default(),
             guard: Guard::new(leader, CLUSTER, me.incarnation, PATIENCE),
             me,
             view: view.subscribe(),
-            board: boards.remove(0),
+            health: boards.remove(0),
             metrics: KeyMetrics::new(&Arc::new(SignMetrics::default()), Protocol::Cometbft),
             lost: Arc::new(watch::Sender::new(None)),
-            tap: None,
+            signature_log: None,
             timing: Timing { answer_deadline_ms: 30_000, hold_ms: 15_000, ..Timing::default() },
             undecided: Undecided::default(),
             state_lock: Arc::downgrade(&lock),
         });
-        Self { guard, key, disk, syncs, path, view, health, lock: Some(lock) }
+        Self { guard, key, disk, syncs, signer, view, health, lock: Some(lock) }
     }
 
     /// Requests a prevote, and reports the answer like an adapter.
     async fn sign(&self, height: u64, block: u8) -> Result<HolderSignature, Refused> {
-        let (signed, report) = Box::pin(self.path.sign(Arc::new(prevote(height, block)))).await;
-        self.path.report_signed(report);
+        let (signed, report) = Box::pin(self.signer.sign(Arc::new(prevote(height, block)))).await;
+        self.signer.report_signed(report);
         signed
     }
 
@@ -167,12 +168,14 @@ impl World {
     }
 
     fn order_drain(&self) {
-        self.path.gate.order(DrainOrder { epoch: FIRST, until: Instant::now() + 3 * PATIENCE }, Some(FIRST));
+        self.signer
+            .drain_gate
+            .order(DrainOrder { epoch: FIRST, until: Instant::now() + 3 * PATIENCE }, Some(FIRST));
     }
 
     /// What a start finds after a power cut.
     fn durable(&self) -> Watermark {
-        Watermark::open(&self.disk.durable_copy(Path::new("/")), Path::new("/"), &self.path.name, self.key)
+        Watermark::open(&self.disk.durable_copy(Path::new("/")), Path::new("/"), &self.signer.name, self.key)
             .unwrap()
     }
 
@@ -182,7 +185,7 @@ impl World {
     }
 
     fn is_lost(&self) -> bool {
-        self.path.lost.borrow().is_some() && self.path.board.is_lost()
+        self.signer.lost.borrow().is_some() && self.signer.health.is_lost()
     }
 
     fn asked(&self) -> usize {
@@ -209,7 +212,7 @@ async fn an_approved_request_is_not_signed_if_its_answer_might_come_too_late() {
     world.syncs.set_closed(true);
     let slow_disk = async {
         tokio::task::yield_now().await;
-        let too_late = Instant::now() + Duration::from_millis(world.path.timing.answer_deadline_ms - 45);
+        let too_late = Instant::now() + Duration::from_millis(world.signer.timing.answer_deadline_ms - 45);
         tokio::time::sleep(Duration::from_millis(200)).await;
         tokio::time::pause();
         tokio::time::advance(too_late.saturating_duration_since(Instant::now())).await;
@@ -258,9 +261,9 @@ async fn a_refusal_keeps_the_marks_before_it_and_a_failure_to_write_that_is_repo
     world.fail_after(1);
     world.guard.script(1, Answer::Deny);
     assert!(matches!(world.sign(6, 1).await, Err(Refused::Local(LocalRefusal::Failed { .. }))));
-    let first = world.path.lost.borrow().clone().unwrap();
-    world.path.lose_watermark("a later failure");
-    assert_eq!(*world.path.lost.borrow(), Some(first));
+    let first = world.signer.lost.borrow().clone().unwrap();
+    world.signer.lose_watermark("a later failure");
+    assert_eq!(*world.signer.lost.borrow(), Some(first));
 }
 
 #[tokio::test]
@@ -290,17 +293,17 @@ async fn only_a_standby_passes_a_signature_on_and_it_is_not_reported_as_its_own(
         view.signatures.add(made.clone());
     });
     assert_eq!(world.sign(5, 1).await.unwrap().signature, made.signature);
-    assert_eq!((world.path.board.now().unwrap().signed, world.durable().reach_height()), (None, FLOOR));
+    assert_eq!((world.signer.health.now().unwrap().signed, world.durable().reach_height()), (None, FLOOR));
     world.hear(|view| view.holder = Some(alpha(1)));
     world.sign(5, 1).await.unwrap();
-    assert_eq!((world.asked(), world.path.board.now().unwrap().signed), (1, Some(made.position)));
+    assert_eq!((world.asked(), world.signer.health.now().unwrap().signed), (1, Some(made.position)));
 }
 
 #[tokio::test]
 async fn only_the_present_holder_of_an_active_key_signs_raw_bytes() {
     let world = World::new(0).await;
     let request = SignBytesRequest { value: CHAIN.into(), raw_bytes: vec![1], unique_id: vec![b'a'] };
-    let raw = Unslashable::RawBytes(parse_sign_bytes(&world.path.chain_id, &request).unwrap());
+    let raw = Unslashable::RawBytes(parse_sign_bytes(&world.signer.chain_id, &request).unwrap());
     let ours = first_view(0);
     for (view, lease, signs) in [
         (None, None, false),
@@ -310,28 +313,28 @@ async fn only_the_present_holder_of_an_active_key_signs_raw_bytes() {
         (Some(ours), Some(FIRST), true),
     ] {
         world.view.send_replace(view.clone());
-        let found = (world.path.lease(), world.path.sign_as_holder(&raw).await.is_ok());
+        let found = (world.signer.lease(), world.signer.sign_as_holder(&raw).await.is_ok());
         assert_eq!(found, (lease, signs), "{view:?}");
     }
     world.order_drain();
-    world.path.sign_as_holder(&raw).await.unwrap_err();
+    world.signer.sign_as_holder(&raw).await.unwrap_err();
     world.hear(|view| view.epoch = Epoch(2));
-    world.path.sign_as_holder(&raw).await.unwrap();
+    world.signer.sign_as_holder(&raw).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_key_is_stopped_if_a_refusal_or_an_update_says_so() {
     let world = World::new(0).await;
-    let is_active = || async { timeout(std::time::Duration::ZERO, world.path.active()).await.is_ok() };
+    let is_active = || async { timeout(std::time::Duration::ZERO, world.signer.active()).await.is_ok() };
     world.guard.script(1, Answer::Deny);
     let other = world.sign(5, 1).await.unwrap_err();
     world.guard.freeze(world.key);
     let frozen = world.sign(5, 1).await.unwrap_err();
-    assert!(world.path.is_stopped(&frozen) && !world.path.is_stopped(&other) && is_active().await);
+    assert!(world.signer.is_stopped(&frozen) && !world.signer.is_stopped(&other) && is_active().await);
     world.hear(|view| view.active = false);
-    assert!(world.path.is_stopped(&other) && !is_active().await);
+    assert!(world.signer.is_stopped(&other) && !is_active().await);
     world.view.send_replace(None);
-    assert!(!world.path.is_stopped(&other) && is_active().await);
+    assert!(!world.signer.is_stopped(&other) && is_active().await);
 }
 
 #[tokio::test]
@@ -340,6 +343,6 @@ async fn a_signature_that_the_signature_log_lacks_does_not_leave() {
     let (reader, writer) = std::io::pipe().unwrap();
     let log = SignatureLog::open(Path::new(&format!("/dev/fd/{}", writer.as_raw_fd())), alpha(1)).unwrap();
     drop(reader);
-    Arc::get_mut(&mut world.path).unwrap().tap = Some(Arc::new(log));
+    Arc::get_mut(&mut world.signer).unwrap().signature_log = Some(Arc::new(log));
     assert!(matches!(world.sign(5, 1).await, Err(Refused::Internal(_))));
 }

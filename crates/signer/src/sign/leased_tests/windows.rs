@@ -35,19 +35,19 @@ impl World {
     }
 
     async fn window(&self) -> Option<u64> {
-        self.path.turn.lock().await.window.up_to_height()
+        self.signer.state.lock().await.window.up_to_height()
     }
 
     async fn open_window(&self, height: u64, deadline: Instant) -> Result<(), Refused> {
-        let (turn, held) =
-            (Arc::clone(&self.path.turn).lock_owned().await, HeldLease { epoch: FIRST, ahead: AHEAD });
-        Box::pin(self.path.open_window(turn, held, height, deadline)).await.map(drop)
+        let (state, held) =
+            (Arc::clone(&self.signer.state).lock_owned().await, HeldLease { epoch: FIRST, ahead: AHEAD });
+        Box::pin(self.signer.open_window(state, held, height, deadline)).await.map(drop)
     }
 
     /// Waits until no request and no extension runs. Each of them has a handle of the signer.
     async fn settle(&self) {
         let idle = async {
-            while Arc::strong_count(&self.path) > 1 {
+            while Arc::strong_count(&self.signer) > 1 {
                 sleep(Duration::from_millis(1)).await;
             }
         };
@@ -56,7 +56,7 @@ impl World {
 
     /// Returns the lease as at a shutdown. The result is the floor of the guard cluster.
     async fn leave(&self) -> u64 {
-        Box::pin(Arc::clone(&self.path).give_back_at_exit(FIRST, Instant::now() + PATIENCE)).await;
+        Box::pin(Arc::clone(&self.signer).give_back_at_exit(FIRST, Instant::now() + PATIENCE)).await;
         assert_eq!(self.guard.holder(self.key), None);
         self.guard.floor(self.key)
     }
@@ -74,7 +74,7 @@ async fn the_end_of_a_window_is_on_disk_after_each_extension() {
         world.sign(height, 1).await.unwrap();
         world.settle().await;
         assert_eq!((world.window().await, world.durable().reach_height()), (Some(end), end), "{height}");
-        let (health, position) = (world.path.board.now().unwrap(), Some(mark(height, 1).position));
+        let (health, position) = (world.signer.health.now().unwrap(), Some(mark(height, 1).position));
         assert_eq!((health.asked, health.signed), (position, position));
     }
     assert_eq!(world.asked(), 0);
@@ -148,14 +148,17 @@ async fn a_window_of_unknown_outcome_is_returned_whatever_the_next_reservation_m
 async fn a_drain_returns_a_window_of_unknown_outcome() {
     let world = World::with_unknown_window().await;
     let (orders, received) = watch::channel(None);
-    tokio::spawn(Arc::clone(&world.path).follow_drains(received));
-    world.path.gate.enter(mark(5, 1).position, FIRST).unwrap().signed(precommit(5));
+    tokio::spawn(Arc::clone(&world.signer).follow_drains(received));
+    world.signer.drain_gate.enter(mark(5, 1).position, FIRST).unwrap().signed(precommit(5));
     orders.send_replace(Some(DrainOrder { epoch: FIRST, until: Instant::now() + 3 * PATIENCE }));
     world
         .guard
         .wait("a free lease", |inner| inner.state.key(world.key)?.holder.is_none().then_some(()))
         .await;
-    assert_eq!((world.guard.floor(world.key), world.path.board.now().unwrap().drained_epoch), (FLOOR, None));
+    assert_eq!(
+        (world.guard.floor(world.key), world.signer.health.now().unwrap().drained_epoch),
+        (FLOOR, None)
+    );
 }
 
 fn precommit(height: u64) -> Position {
@@ -178,7 +181,7 @@ async fn after_the_lease_is_returned_the_file_has_the_newest_mark_and_nothing_is
 #[tokio::test]
 async fn a_drain_allows_no_extension_and_no_further_height_of_the_window() {
     let world = World::in_window().await;
-    world.path.gate.enter(mark(7, 1).position, FIRST).unwrap();
+    world.signer.drain_gate.enter(mark(7, 1).position, FIRST).unwrap();
     world.order_drain();
     world.sign(7, 1).await.unwrap();
     world.settle().await;
@@ -198,12 +201,12 @@ async fn the_window_of_an_earlier_lease_is_neither_used_nor_mistaken_for_the_new
     assert_eq!((world.window().await, world.reserved()), (None, 1));
     world.hear(|view| view.window_heights = AHEAD);
     world.sign(10, 1).await.unwrap();
-    let mut turn = world.path.turn.lock().await;
+    let mut state = world.signer.state.lock().await;
     // The refusal of an extension under the earlier lease may arrive now.
-    turn.lose_window(FIRST);
-    turn.watermark.write().unwrap();
-    assert_eq!((turn.window.up_to_height(), world.durable().reach_height()), (Some(14), 14));
-    assert!(turn.may_have_window(Epoch(3)) && !turn.may_have_window(FIRST));
+    state.lose_window(FIRST);
+    state.watermark.write().unwrap();
+    assert_eq!((state.window.up_to_height(), world.durable().reach_height()), (Some(14), 14));
+    assert!(state.may_have_window(Epoch(3)) && !state.may_have_window(FIRST));
 }
 
 #[tokio::test]
@@ -228,15 +231,15 @@ async fn a_refusal_because_of_an_unknown_window_is_retried_exactly_once() {
 async fn a_request_that_gets_its_turn_too_late_is_not_signed_in_the_window() {
     let world = World::in_window().await;
     world.settle().await;
-    let turn = world.path.turn.lock().await;
+    let state = world.signer.state.lock().await;
     tokio::time::pause();
     let release = async {
         for _ in 0..20 {
             tokio::task::yield_now().await;
         }
-        drop(turn);
+        drop(state);
         // The node still waits, but an answer might not reach it any more.
-        tokio::time::advance(Duration::from_millis(world.path.timing.answer_deadline_ms - 25)).await;
+        tokio::time::advance(Duration::from_millis(world.signer.timing.answer_deadline_ms - 25)).await;
     };
     let (answer, ()) = tokio::join!(world.sign(6, 1), release);
     tokio::time::resume();

@@ -12,7 +12,7 @@ pub(super) type Reports = BTreeMap<u64, BTreeMap<u64, AuditChain>>;
 
 /// The gRPC service writes here, and the comparison reads.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Heard {
+pub(crate) struct PeerReports {
     inner: Arc<Mutex<Inner>>,
 }
 
@@ -22,7 +22,7 @@ struct Inner {
     settled_up_to: Option<u64>,
 }
 
-impl Heard {
+impl PeerReports {
     /// Stores the value of a peer whose certificate and data were checked.
     pub(crate) fn note(&self, log_index: u64, node_id: u64, chain: AuditChain) {
         let mut inner = self.inner();
@@ -56,13 +56,13 @@ impl Heard {
 mod tests {
     use super::*;
 
-    fn indexes(heard: &Heard) -> Vec<u64> {
+    fn indexes(heard: &PeerReports) -> Vec<u64> {
         heard.all().into_keys().collect()
     }
 
     #[test]
     fn the_newest_indexes_are_remembered() {
-        let heard = Heard::default();
+        let heard = PeerReports::default();
         for log_index in 0..INDEXES_MAX as u64 + 3 {
             heard.note(log_index, 2, AuditChain::start());
             heard.note(log_index, 3, AuditChain::start());
@@ -74,7 +74,7 @@ mod tests {
     /// Otherwise the old report of a stopped peer could later make other nodes unconfirmed, when they are alone.
     #[test]
     fn what_a_majority_has_confirmed_is_not_doubted_again() {
-        let heard = Heard::default();
+        let heard = PeerReports::default();
         heard.note(5, 2, AuditChain::start());
         heard.note(7, 2, AuditChain::start());
         heard.settle(6);

@@ -20,7 +20,7 @@ pub(crate) struct DrainGate {
 /// A request that passed the gate. Dropping it tells the gate that the request is answered.
 #[derive(Debug)]
 pub(crate) struct InFlight {
-    gate: Arc<DrainGate>,
+    drain_gate: Arc<DrainGate>,
     epoch: Epoch,
     signed: Option<Position>,
 }
@@ -58,7 +58,7 @@ impl DrainGate {
     /// Lets a request under this lease pass. `None`: wait until [`Self::state`] changes, then try again.
     pub(crate) fn enter(self: &Arc<Self>, asked: Position, epoch: Epoch) -> Option<InFlight> {
         let passes = self.change(|drain| drain.enter(asked, epoch, Instant::now()));
-        passes.then(|| InFlight { gate: Arc::clone(self), epoch, signed: None })
+        passes.then(|| InFlight { drain_gate: Arc::clone(self), epoch, signed: None })
     }
 
     /// Takes a drain order of the guard cluster. `held` is the lease that this process holds.
@@ -101,7 +101,8 @@ impl InFlight {
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        let (epoch, signed) = (self.epoch, self.signed);
-        self.gate.change(|drain| drain.leave(epoch, signed));
+        let epoch = self.epoch;
+        let signed = self.signed;
+        self.drain_gate.change(|drain| drain.leave(epoch, signed));
     }
 }

@@ -3,11 +3,11 @@
 use super::alarms::{AlarmKind, Alarms, HeardAlarm};
 use super::cause::Cause;
 use super::drain::Drains;
-use super::look::{Decisions, Detector, LookInput};
 use super::testing::{
     CLUSTER, World, acquire, add_key, command, freeze, holder, position, raise_rules, reason, report,
     set_paused,
 };
+use super::tick::{Decisions, Detector, TickInput};
 use crate::sessions::KeyReport;
 use interlock_core::book::RULES_NEWEST;
 use interlock_core::generic::GenericIntent;
@@ -111,14 +111,14 @@ impl Node {
         self.world.sessions.closed(process, 1, self.world.at(self.now_ms));
     }
 
-    async fn look(&mut self) -> Decisions {
+    async fn tick(&mut self) -> Decisions {
         self.now_ms += STEP_MS;
         let now = self.world.at(self.now_ms);
         for (process, report) in &self.talking {
             let reports: Vec<_> = self.keys.iter().map(|key| KeyReport { key: *key, ..*report }).collect();
             self.world.sessions.heard(process, 1, &reports, now);
         }
-        let input = LookInput {
+        let input = TickInput {
             sessions: &self.world.sessions,
             state: &self.state,
             drains: &self.drains,
@@ -128,14 +128,14 @@ impl Node {
             hears_majority: self.hears_majority,
             is_complete: self.is_complete,
         };
-        self.detector.look(&input, now).await
+        self.detector.tick(&input, now).await
     }
 
     /// The number of each key whose lease should move in this time, with the cause.
     async fn moves_within(&mut self, span_ms: u64) -> Vec<(usize, Cause)> {
         let mut moves = Vec::new();
         for _ in 0..span_ms / STEP_MS {
-            let decided = self.look().await;
+            let decided = self.tick().await;
             moves.extend(decided.checked.lease_moves.iter().map(|step| (self.number(step.key), step.cause)));
         }
         moves.sort_unstable();
@@ -243,9 +243,9 @@ async fn a_shared_key_without_signers_is_an_alarm_also_during_a_pause() {
     node.apply(key, Action::Approve { holder: alpha(), epoch: Epoch::NONE, intent });
     node.apply(KeyId::of_cluster(CLUSTER), set_paused(0, true));
     node.says(alpha(), unfit());
-    assert_eq!(node.look().await.checked.stuck_keys.len(), 0, "beta can sign");
+    assert_eq!(node.tick().await.checked.stuck_keys.len(), 0, "beta can sign");
     node.says(beta(), unfit());
-    let decided = node.look().await;
+    let decided = node.tick().await;
     let causes: Vec<Cause> = decided.checked.stuck_keys.iter().map(|stuck| stuck.cause).collect();
     assert_eq!((causes, decided.seek_signers, node.alarms()), (vec![Cause::NoSigner], true, vec![]));
     node.raise(0, AlarmKind::NoCandidate);
@@ -258,12 +258,12 @@ async fn another_leader_is_sought_if_any_key_has_no_process() {
     let mut node = Node::new(1).await;
     node.says(alpha(), unfit());
     node.says(beta(), unfit());
-    let decided = node.look().await;
+    let decided = node.tick().await;
     assert_eq!((decided.checked.stuck_keys.len(), decided.seek_signers), (1, false), "the holder is here");
     let Command { key, action, .. } = add_key(1, Policy::default());
     node.apply(key, action);
     node.says(beta(), KeyReport { catching_up: true, ..well() });
-    let decided = node.look().await;
+    let decided = node.tick().await;
     assert_eq!((decided.checked.stuck_keys.len(), decided.seek_signers), (2, true));
 }
 
@@ -278,13 +278,13 @@ async fn sessions_that_end_together_delay_only_the_leases_of_lost_holders() {
             node.ends(other);
         }
         node.ends(&alpha());
-        let decided = node.look().await;
+        let decided = node.tick().await;
         let causes: Vec<Cause> = decided.checked.lease_moves.iter().map(|step| step.cause).collect();
         assert_eq!((decided.transfer_leadership, causes), (true, vec![Cause::NoHolder]));
         if transfer_fails {
             node.detector.transfer_failed(node.world.at(node.now_ms));
         } else {
-            assert!(!node.look().await.transfer_leadership, "one transfer is enough");
+            assert!(!node.tick().await.transfer_leadership, "one transfer is enough");
             assert_eq!(node.moves_within(800).await, []);
         }
         assert_eq!(node.moves_within(100).await, [(0, Cause::SessionClosed)]);
@@ -296,10 +296,10 @@ async fn a_leader_that_lost_all_sessions_raises_no_alarm_before_it_tried_to_give
     let mut node = Node::new(1).await;
     node.ends(&alpha());
     node.ends(&beta());
-    let decided = node.look().await;
+    let decided = node.tick().await;
     assert_eq!((decided.transfer_leadership, decided.checked.stuck_keys.len()), (true, 0));
     node.moves_within(900).await;
-    assert_eq!(node.look().await.checked.stuck_keys.len(), 1);
+    assert_eq!(node.tick().await.checked.stuck_keys.len(), 1);
 }
 
 #[tokio::test]
@@ -328,10 +328,10 @@ async fn a_missed_entry_is_found_at_once_if_that_is_known_and_else_in_the_next_r
 }
 
 #[tokio::test]
-async fn one_look_finds_the_problems_of_more_keys_than_one_lock_covers() {
+async fn one_tick_finds_the_problems_of_more_keys_than_one_lock_covers() {
     let mut node = Node::new(1_100).await;
     node.says(alpha(), unfit());
-    let moved: BTreeSet<KeyId> = node.look().await.checked.lease_moves.iter().map(|step| step.key).collect();
+    let moved: BTreeSet<KeyId> = node.tick().await.checked.lease_moves.iter().map(|step| step.key).collect();
     assert_eq!(moved.len(), 1_100);
 }
 
@@ -369,7 +369,7 @@ async fn inherited_alarms_end_unless_the_problem_is_found_again_or_the_key_is_st
     let mut node = Node::new(3).await;
     node.apply(node.keys[2], freeze(1));
     node.is_leader = false;
-    node.look().await;
+    node.tick().await;
     let all = [(0, AlarmKind::NoCandidate), (1, AlarmKind::NoCandidate), (2, AlarmKind::SignedUnapproved)];
     let heard = |key, kind| HeardAlarm { key, kind, raised_at_ms: None };
     let removed = heard(KeyId([9; 32]), AlarmKind::NoCandidate);
@@ -390,7 +390,7 @@ async fn a_second_process_of_any_signer_is_found_and_its_alarm_ends_with_it() {
         node.says(copy.clone(), well());
         node.moves_within(5_000).await;
         node.says(copy.clone(), KeyReport { chain_height: Some(9), ..well() });
-        let found = node.look().await.checked.duplicates;
+        let found = node.tick().await.checked.duplicates;
         let pairs: Vec<[Holder; 2]> = found.into_iter().map(|found| found.processes).collect();
         assert_eq!(pairs, [[holder(name, 1), copy.clone()]]);
         node.raise(0, AlarmKind::SignerTwice);
@@ -409,7 +409,7 @@ async fn the_highest_signature_without_an_approval_is_reported_even_by_a_process
     node.says(beta(), signed(7));
     node.says(holder("stranger", 1), signed(9));
     let reported = async |node: &mut Node| {
-        let reported = node.look().await.checked.reported;
+        let reported = node.tick().await.checked.reported;
         reported.into_iter().map(|found| (found.by, found.signed.height)).collect::<Vec<_>>()
     };
     assert_eq!(reported(&mut node).await, [(beta(), 7)]);
@@ -425,13 +425,13 @@ async fn the_highest_signature_without_an_approval_is_reported_even_by_a_process
 }
 
 #[tokio::test]
-async fn the_next_look_is_no_later_than_the_next_time_limit() {
+async fn the_next_tick_is_no_later_than_the_next_time_limit() {
     let mut node = Node::new(1).await;
     let next_ms = |node: &mut Node, after_ms| {
-        let next = node.detector.next_look(&node.world.sessions, node.world.at(node.now_ms + after_ms));
+        let next = node.detector.next_tick(&node.world.sessions, node.world.at(node.now_ms + after_ms));
         (next - node.world.at(node.now_ms)).as_millis()
     };
     assert_eq!(next_ms(&mut node, 450), 500, "then the signers are unreachable");
-    node.detector.health.attention.look_at(node.keys[0], node.world.at(node.now_ms + 30));
+    node.detector.health.attention.check(node.keys[0], node.world.at(node.now_ms + 30));
     assert_eq!(next_ms(&mut node, 0), 30);
 }

@@ -1,7 +1,7 @@
-//! One look of the failure detector: from the data of this node to decisions about leases. Time is data, and nothing
+//! One tick of the failure detector: from the data of this node to decisions about leases. Time is data, and nothing
 //! here waits for input or output.
 //!
-//! The driver and the tests call [`Detector::look`]. It decides which keys need a check, and whether this leader itself
+//! The driver and the tests call [`Detector::tick`]. It decides which keys need a check, and whether this leader itself
 //! may be disconnected. It also respects planned failovers and pauses by operators.
 
 use crate::config::Failover;
@@ -42,8 +42,8 @@ impl ReadState for State {
     }
 }
 
-/// The input of one look.
-pub(super) struct LookInput<'a, S> {
+/// The input of one tick.
+pub(super) struct TickInput<'a, S> {
     pub(super) sessions: &'a Sessions,
     pub(super) state: &'a S,
     /// Planned failovers by operators. The failure detector ignores their keys.
@@ -54,11 +54,11 @@ pub(super) struct LookInput<'a, S> {
     pub(super) is_leader: bool,
     /// Whether a majority has answered this leader recently.
     pub(super) hears_majority: bool,
-    /// Whether all entries since the last look were processed.
+    /// Whether all entries since the last tick were processed.
     pub(super) is_complete: bool,
 }
 
-/// The decisions of one look. Call [`SignerHealth::answered`] for each key with a lease move or a reported signature.
+/// The decisions of one tick. Call [`SignerHealth::answered`] for each key with a lease move or a reported signature.
 #[derive(Debug, Default)]
 pub(super) struct Decisions {
     pub(super) checked: CheckedKeys,
@@ -96,12 +96,12 @@ impl Detector {
         }
     }
 
-    /// Plans the next look, if nothing happens before.
-    pub(super) fn next_look(&mut self, sessions: &Sessions, last_look: Instant) -> Instant {
+    /// Plans the next tick, if nothing happens before.
+    pub(super) fn next_tick(&mut self, sessions: &Sessions, last_tick: Instant) -> Instant {
         let timeout = Duration::from_millis(self.settings.heartbeat_timeout_ms);
         let silence = self.leading_since.and_then(|_| sessions.next_silence(timeout));
         let due = silence.into_iter().chain(self.health.attention.next_at()).min();
-        self.watch.plan(last_look, silence.is_some(), due)
+        self.watch.plan(last_tick, silence.is_some(), due)
     }
 
     pub(super) fn applied(&mut self, entry: &AppliedEntry, now: Instant) {
@@ -113,8 +113,8 @@ impl Detector {
         self.suspicion.transfer_failed(now, &self.settings);
     }
 
-    /// Does one look. Between many keys it yields to other tasks, but it waits for nothing else.
-    pub(super) async fn look<S: ReadState>(&mut self, input: &LookInput<'_, S>, now: Instant) -> Decisions {
+    /// Does one tick. Between many keys it yields to other tasks, but it waits for nothing else.
+    pub(super) async fn tick<S: ReadState>(&mut self, input: &TickInput<'_, S>, now: Instant) -> Decisions {
         let timeout = Duration::from_millis(self.settings.heartbeat_timeout_ms);
         let news = input.sessions.take_news(now, timeout);
         if now.saturating_duration_since(self.forgot_at) >= FORGET_EVERY {
@@ -122,7 +122,7 @@ impl Detector {
             self.health.forget(&self.settings, now);
             self.blocked_moves.forget_old(now);
         }
-        let Some(watching_since) = self.watch.look(input.is_leader, now) else {
+        let Some(watching_since) = self.watch.tick(input.is_leader, now) else {
             self.stop_checking(input.alarms);
             return Decisions::default();
         };
@@ -133,12 +133,12 @@ impl Detector {
         }
         if self.leading_since.is_none() || !input.is_complete {
             self.leading_since.get_or_insert(now);
-            self.health.attention.look_at_all(all_keys(), now);
+            self.health.attention.check_all(all_keys(), now);
         } else if self.health.attention.round_is_over(now) {
             self.health.attention.begin_round(all_keys(), now);
         }
         for (number, key) in news.into_iter().enumerate() {
-            self.health.attention.look_at(key, now);
+            self.health.attention.check(key, now);
             give_way(number).await;
         }
         if !input.hears_majority {
@@ -159,7 +159,7 @@ impl Detector {
     }
 
     /// Ends inherited alarms, if this leader had enough time to find the same problem and did not find it.
-    fn end_inherited<S: ReadState>(&self, input: &LookInput<'_, S>, now: Instant) {
+    fn end_inherited<S: ReadState>(&self, input: &TickInput<'_, S>, now: Instant) {
         let wait = self.settings.longest_wait() * 2;
         for (key, kind, since) in input.alarms.inherited() {
             let led = now.saturating_duration_since(since);
@@ -184,7 +184,7 @@ impl Detector {
     /// Checks the keys that have changed, or whose time limit has ended.
     async fn check_due_keys<S: ReadState>(
         &mut self,
-        input: &LookInput<'_, S>,
+        input: &TickInput<'_, S>,
         watching_since: Instant,
         now: Instant,
     ) -> CheckedKeys {
@@ -199,7 +199,7 @@ impl Detector {
             let (settings, health) = (&self.settings, &mut self.health);
             let checked = input.sessions.read(|sessions| {
                 let view = View { sessions, settings, now, watching_since };
-                input.state.read_state(|state| health.look(&view, state, &keys))
+                input.state.read_state(|state| health.tick(&view, state, &keys))
             });
             self.paused.clear_resolved(input.alarms, &keys, &checked);
             all.add(checked);
@@ -227,7 +227,7 @@ impl Detector {
         if response == Response::ReplaceHolders {
             return false;
         }
-        uncertain.into_iter().for_each(|key| self.health.attention.look_at(key, now + TICK));
+        uncertain.into_iter().for_each(|key| self.health.attention.check(key, now + TICK));
         checked.lease_moves.retain(|lease_move| !lease_move.cause.may_be_leader_fault());
         checked.stuck_keys.retain(|stuck| !stuck.cause.may_be_leader_fault());
         response == Response::TransferLeadership
@@ -237,7 +237,7 @@ impl Detector {
     /// lease has not expired.
     async fn remove_blocked<S: ReadState>(
         &mut self,
-        input: &LookInput<'_, S>,
+        input: &TickInput<'_, S>,
         checked: &mut CheckedKeys,
         now: Instant,
     ) {
@@ -258,7 +258,7 @@ impl Detector {
     /// Whether the lease of this key may move now.
     fn may_move<S: ReadState>(
         &mut self,
-        input: &LookInput<'_, S>,
+        input: &TickInput<'_, S>,
         key: KeyId,
         cause: Cause,
         now: Instant,
@@ -280,7 +280,7 @@ impl Detector {
             None => self.paused.clear(input.alarms, key),
         }
         if blocked.is_some() {
-            self.health.attention.look_at(key, now + BLOCKED_AGAIN);
+            self.health.attention.check(key, now + BLOCKED_AGAIN);
         }
         blocked.is_none()
     }
@@ -340,7 +340,7 @@ mod tests {
         let mut detector = Detector::new(Failover::default(), start);
         let hear = |at_ms| sessions.heard(&alpha, 1, &[KeyReport { key, ..report(None) }], at(at_ms));
         let mut moves = |is_leader, at_ms| {
-            let input = LookInput {
+            let input = TickInput {
                 sessions: &sessions,
                 state: &state,
                 drains: &drains,
@@ -353,8 +353,8 @@ mod tests {
             if at_ms == 2_000 {
                 detector.health.answered(key, at(at_ms));
             }
-            let decided = detector.look(&input, at(at_ms)).now_or_never();
-            decided.expect("a look at one key waits for nobody").checked.lease_moves.len()
+            let decided = detector.tick(&input, at(at_ms)).now_or_never();
+            decided.expect("a tick at one key waits for nobody").checked.lease_moves.len()
         };
         sessions.open(&alpha, 1, "", start).unwrap();
         hear(0);

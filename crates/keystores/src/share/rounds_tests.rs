@@ -1,4 +1,4 @@
-//! What alpha makes of the letters in its inbox.
+//! What alpha makes of the messages in its inbox.
 
 use super::dealer_server::Dealer as _;
 use super::*;
@@ -14,13 +14,13 @@ type Sent = (&'static str, u32, u8);
 
 async fn deliver(inbox: &Inbox, (from, round, item): Sent) -> Result<(), Code> {
     let failure = if round == 0 { "no disk".to_owned() } else { String::new() };
-    let mut request = Request::new(Letter { round, items: vec![vec![item]], failure });
+    let mut request = Request::new(RoundMessage { round, items: vec![vec![item]], failure });
     request.extensions_mut().insert(Identity::new(from, Role::Signer).unwrap());
     inbox.deliver(request).await.map(drop).map_err(|status| status.code())
 }
 
-/// The letters arrive one a second. Returns the items of round 1 or the error, and the seconds that the round took.
-async fn first_round(letters: &[Sent]) -> (Result<Vec<u8>, String>, u64) {
+/// The messages arrive one a second. Returns the items of round 1 or the error, and the seconds that the round took.
+async fn first_round(messages: &[Sent]) -> (Result<Vec<u8>, String>, u64) {
     let tls = Pki::new().files("alpha", Role::Signer).load().unwrap();
     let bind = || Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0)));
     let silent = bind().await.unwrap();
@@ -32,9 +32,9 @@ async fn first_round(letters: &[Sent]) -> (Result<Vec<u8>, String>, u64) {
     assert_eq!(deliver(&inbox, ("delta", 1, 9)).await, Err(Code::PermissionDenied));
     assert_eq!(deliver(&inbox, ("beta", ROUNDS_MAX + 1, 9)).await, Err(Code::InvalidArgument));
     let arriving = async {
-        for letter in letters {
+        for message in messages {
             sleep(Duration::from_secs(1)).await;
-            deliver(&inbox, *letter).await.unwrap();
+            deliver(&inbox, *message).await.unwrap();
         }
     };
     let round = async { (rounds.exchange(|_| Items::new()).await, since.elapsed().as_secs()) };
@@ -46,24 +46,24 @@ async fn first_round(letters: &[Sent]) -> (Result<Vec<u8>, String>, u64) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_round_ends_with_the_letters_of_all_signers() {
-    for (letters, what) in [
-        ([("beta", 1, 1), ("beta", 1, 1), ("gamma", 1, 2)], "a letter that is sent again"),
+async fn a_round_ends_with_the_messages_of_all_signers() {
+    for (messages, what) in [
+        ([("beta", 1, 1), ("beta", 1, 1), ("gamma", 1, 2)], "a message that is sent again"),
         ([("gamma", 1, 2), ("gamma", 2, 7), ("beta", 1, 1)], "a signer that is ahead"),
-        ([("beta", 1, 1), ("beta", 0, 0), ("gamma", 1, 2)], "a signer that gives up after its letter"),
+        ([("beta", 1, 1), ("beta", 0, 0), ("gamma", 1, 2)], "a signer that gives up after its message"),
     ] {
-        assert_eq!(first_round(&letters).await, (Ok(vec![1, 2]), 3), "{what}");
+        assert_eq!(first_round(&messages).await, (Ok(vec![1, 2]), 3), "{what}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_round_names_the_signer_that_gave_up_started_again_or_is_silent() {
-    for (letters, expected, seconds) in [
+    for (messages, expected, seconds) in [
         (&[("gamma", 0, 0)][..], "signer gamma gave up: no disk", 1),
         (&[("gamma", 1, 1), ("gamma", 1, 2), ("beta", 1, 1)], "signer gamma gave up: it started again", 2),
         (&[("beta", 1, 1), ("gamma", 2, 2)], "signer gamma did not take part within 10 s", 10),
     ] {
-        let (found, took) = first_round(letters).await;
+        let (found, took) = first_round(messages).await;
         assert!(found.as_ref().is_err_and(|error| error.starts_with(expected)), "{found:?}");
         assert_eq!(took, seconds, "{expected}");
     }
