@@ -138,7 +138,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let keystore = folder.path().join("keystore.json");
         std::fs::write(&keystore, "{}").unwrap();
-        let name = "key::in_use::tests::a_keystore_that_another_process_has_locked_is_in_use";
+        let name = "in_use::tests::a_keystore_that_another_process_has_locked_is_in_use";
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args([name, "--exact", "--nocapture"])
             .env(LOCKED_BY_CHILD, &keystore)

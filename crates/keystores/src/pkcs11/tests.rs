@@ -43,7 +43,7 @@ fn keys_in_softhsm() {
     fs::create_dir(&tokens).unwrap();
     fs::write(&configuration, format!("directories.tokendir = {}\n", tokens.display())).unwrap();
     let mut tests = Command::new(env::current_exe().unwrap());
-    tests.args(["--exact", "key::pkcs11::tests::keys_in_softhsm"]).env(CONFIGURATION, configuration);
+    tests.args(["--exact", "pkcs11::tests::keys_in_softhsm"]).env(CONFIGURATION, configuration);
     let output = tests.output().unwrap();
     let said = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success() && said.contains("1 passed"), "{said}");
