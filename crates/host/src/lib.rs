@@ -14,6 +14,7 @@ mod net;
 mod random;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+mod slots;
 mod worker;
 
 pub use blocking::blocking;
@@ -21,4 +22,5 @@ pub use hangup::Hangup;
 pub use mailbox::{Mailbox, Sender, Silence, mailbox};
 pub use net::{Listener, Stream, closes_unconfirmed, listen};
 pub use random::random_bytes;
+pub use slots::{Slot, Slots};
 pub use worker::{Worker, disk_takes_time, processors, rest, yield_to_others};

@@ -76,7 +76,7 @@ const ARROWS: [Arrow; 35] = [
     arrow(PROTO, &[CORE, HEALTH], &[]),
     arrow(STORE, &[CORE, DISK, HOST], &[TESTKIT]),
     arrow(HTTP, &[HOST], &[TLS]),
-    arrow(TELEMETRY, &[HTTP], &[TESTKIT]),
+    arrow(TELEMETRY, &[HOST, HTTP], &[TESTKIT]),
     arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
     arrow(NODE, &[CORE, DISK, HEALTH, HOST, PROTO, STORE, TELEMETRY, TLS], &[AGENT, CLIENT, TESTKIT]),
     arrow(CLIENT, &[CORE, HEALTH, PERMIT, PROTO, TLS], &[NODE, DISK, STORE, TESTKIT]),

@@ -1,18 +1,17 @@
 //! Connections from the other signers of split keys. Every caller needs the certificate of a signer.
 
 use interlock_core::SignerId;
-use interlock_host::{Listener, Stream};
+use interlock_host::{Listener, Slot, Slots, Stream};
 use interlock_proto::{Identity, Role};
 use interlock_tls::{Guarded, Speaks, TlsMaterial, owner_of};
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
@@ -27,8 +26,6 @@ const CONNECTIONS_MAX: usize = 32;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// After this idle time, the server checks that the client is alive. It waits as long again for the answer.
 const KEEPALIVE: Duration = Duration::from_secs(5);
-/// Pause after a failure to listen or to accept.
-pub(super) const LISTEN_AGAIN: Duration = Duration::from_secs(1);
 
 /// The signer that sent a request.
 pub(super) fn caller_of<T>(request: &Request<T>) -> Result<SignerId, Status> {
@@ -56,18 +53,9 @@ pub(super) async fn serve_on(
 }
 
 async fn accept(listener: Listener, tls: TlsMaterial, accepted: mpsc::Sender<io::Result<Connection>>) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let slots = Slots::new(CONNECTIONS_MAX, "connections of cosigners");
     loop {
-        // Without a free place, further callers wait in the listener.
-        let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
-        let (stream, from) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept connections of cosigners");
-                sleep(LISTEN_AGAIN).await;
-                continue;
-            }
-        };
+        let ((stream, from), slot) = slots.accept(|| listener.accept()).await;
         let tls = tls.clone();
         let accepted = accepted.clone();
         tokio::spawn(async move {
@@ -75,7 +63,7 @@ async fn accept(listener: Listener, tls: TlsMaterial, accepted: mpsc::Sender<io:
                 Ok(Ok((stream, owner))) => {
                     let server = accepted.clone();
                     let ended = Box::pin(async move { server.closed().await });
-                    let connection = Connection { stream, owner, ended, _place: place };
+                    let connection = Connection { stream, owner, ended, _slot: slot };
                     // The server may have ended.
                     let _ended = accepted.send(Ok(connection)).await;
                 }
@@ -101,7 +89,7 @@ struct Connection {
     owner: Identity,
     /// Ready when the server is dropped. Without this, its connections would outlive it.
     ended: Pin<Box<dyn Future<Output = ()> + Send>>,
-    _place: tokio::sync::OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 impl Connected for Connection {

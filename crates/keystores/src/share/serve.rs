@@ -5,7 +5,7 @@
 
 use super::cosigner::{NoParts, commitment_from_wire, commitment_to_wire};
 use super::give::{Caller, SplitKey};
-use super::listen::{LISTEN_AGAIN, caller_of, serve_on};
+use super::listen::{caller_of, serve_on};
 use interlock_core::{KeyId, SignerId};
 use interlock_gate::cosign::{NoShare, Parts};
 use interlock_host::Listener;
@@ -18,9 +18,13 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::sleep;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
+
+/// Pause after a failure to listen.
+const LISTEN_AGAIN: Duration = Duration::from_secs(1);
 
 /// How often this signer gave its share to others, and how often it refused.
 #[derive(Debug, Default)]

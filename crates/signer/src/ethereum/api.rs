@@ -41,7 +41,7 @@ pub(crate) struct Api {
     /// `None`: key managers may not change keys.
     manager: Option<Arc<Manager>>,
     /// Records each signed block and attestation before the answer is sent.
-    signature_log: Option<SignatureLog>,
+    signature_log: Option<Arc<SignatureLog>>,
 }
 
 impl Handler for Api {
@@ -96,7 +96,7 @@ impl Api {
         keys: Arc<Keys>,
         disk: Arc<dyn Disk>,
         config: &EthereumConfig,
-        signature_log: Option<SignatureLog>,
+        signature_log: Option<Arc<SignatureLog>>,
     ) -> Self {
         let folder = config.key_configurations.clone().filter(|_| config.key_manager);
         let manager = folder.map(|folder| Arc::new(Manager::new(Arc::clone(&keys), disk, folder)));

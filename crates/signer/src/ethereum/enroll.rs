@@ -3,10 +3,10 @@
 use super::guarded::{Guarded, Newest, NotGuarded, read};
 use super::load::public_keys;
 use super::open_journal;
-use super::{EthereumError, check_owner, open_certificate};
+use super::{EthereumError, check_owner};
 use crate::config::SignerConfig;
 use crate::enroll::{make_state_dir, report};
-use crate::run::lock_state_dir;
+use crate::run::{lock_state_dir, open_certificate};
 use interlock_client::{Channels, KeyState, LeaderClient};
 use interlock_core::ethereum::EthereumRecord;
 use interlock_core::{ChainIdentity, ClusterId, Digest, KeyId, PublicKey, SignerId};

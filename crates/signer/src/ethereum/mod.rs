@@ -20,13 +20,10 @@ pub use inspect::read_validator_marks;
 
 use crate::config::{ConfigError, SignerConfig};
 use crate::http_server::{Hosts, HttpsError, Origins, Server};
-use crate::run::{
-    Site, StartError, StateDirError, check_process, lock_state_dir, new_process, open_certificate,
-    open_token, serve,
-};
-use crate::sign::{Bulk, SharedSigner, SignMetrics, SignatureLog, SignatureLogError, Times};
+use crate::run::{LocalState, Process, StartError, StateDirError, check_process};
+use crate::sign::{Bulk, SharedSigner, SignMetrics, SignatureLogError, Times};
 use api::Api;
-use interlock_client::{Channels, ChannelsError, Guard, LOOK_EVERY, LeaderClient};
+use interlock_client::{Channels, ChannelsError};
 use interlock_core::{ChainIdentity, ClusterId, Digest, Holder, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, RealDisk};
 use interlock_gate::watermark::JournalError;
@@ -39,7 +36,6 @@ use standing::Standing;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
-use std::time::SystemTime;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -111,14 +107,10 @@ impl From<MarksError> for EthereumError {
 /// A running signer. Dropping it stops everything at once, as a crash would.
 #[derive(Debug)]
 pub struct EthereumSigner {
-    me: Holder,
     keys: Arc<Keys>,
-    channels: Channels,
     address: SocketAddr,
-    stop: watch::Sender<bool>,
     server: JoinSet<()>,
-    _background: JoinSet<()>,
-    _state_lock: Arc<DirectoryLock>,
+    process: Process,
 }
 
 /// Makes the checks of a start that need neither the state directory nor the keys. Must be called inside a tokio
@@ -174,28 +166,23 @@ impl EthereumSigner {
         signature_log: Option<&Path>,
     ) -> Result<Self, EthereumError> {
         let ethereum = config.check_ethereum()?;
-        let (tls, signer) = open_certificate(config)?;
-        let token = open_token(config)?;
+        let local = LocalState::open(&*disk, config)?;
         let https = ethereum
             .https
             .as_ref()
             .map(|https| Ok::<_, EthereumError>(https.files()?.load()?))
             .transpose()?;
         let network = ethereum.network()?;
-        let state_lock = Arc::new(lock_state_dir(&*disk, &config.state_dir)?);
-        let mut opened = open_journal(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&state_lock))?;
-        check_owner(&opened.owner, &signer, network.genesis_validators_root())?;
+        let mut opened = open_journal(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&local.lock))?;
+        check_owner(&opened.owner, &local.signer, network.genesis_validators_root())?;
         let folders = ethereum.folders()?;
         let loaded = load_all(&folders).await?;
         absent::give_up_at_first_start(&*disk, &config.state_dir, &mut opened, &loaded.0).await?;
-        let owner = opened.owner.clone();
+        let cluster = opened.owner.cluster;
         let given_up = std::mem::take(&mut opened.noted.given_up);
-        let me = new_process(signer.clone())?;
-        let signature_log = signature_log.map(|path| SignatureLog::open(path, me.clone())).transpose()?;
-        let channels = Channels::new(&config.guards, &tls)?;
-        let leader = LeaderClient::new(channels.clone());
+        let mut process = local.connect(config, cluster, signature_log)?;
         let shared_signer = Arc::new(SharedSigner {
-            guard: Guard::new(leader.clone(), owner.cluster, me.incarnation, config.timing.attempt_timeout()),
+            guard: process.guard.clone(),
             watermarks: opened.into(),
             yield_time: ethereum.yields(),
             bulk: Bulk::start().map_err(|error| EthereumError::Task(error.to_string()))?,
@@ -204,52 +191,36 @@ impl EthereumSigner {
             times: Times::default(),
             network: network.clone(),
         });
-        let standing = Standing::new(Arc::clone(&disk), config, &leader, owner.cluster, me.incarnation);
+        let leader = process.leader.clone();
+        let standing = Standing::new(Arc::clone(&disk), config, &leader, cluster, process.me.incarnation);
         let chain = ChainIdentity::Ethereum { genesis_validators_root: network.genesis_validators_root() };
-        let shared_parts =
-            SharedParts { shared_signer, chain, folders, signer, cluster: owner.cluster, leader, standing };
+        let signer = process.me.signer.clone();
+        let shared_parts = SharedParts { shared_signer, chain, folders, signer, cluster, leader, standing };
         let keys = Arc::new(Keys::new(shared_parts, given_up, loaded));
-        let api = Arc::new(Api::new(Arc::clone(&keys), disk, ethereum, signature_log));
+        let api = Arc::new(Api::new(Arc::clone(&keys), disk, ethereum, process.signature_log.clone()));
         let (listener, address) = listen(ethereum.listen).await?;
         let (hosts, origins) = (Hosts::new(&ethereum.allowed_hosts), Origins::new(&ethereum.allowed_origins));
-        let (stop, stopped) = watch::channel(false);
         let server = Server { listener, https, hosts, origins, idle: ethereum.idle_timeout() };
-        let server = JoinSet::from_iter([server.run(Arc::clone(&api), stopped)]);
-        let mut background = JoinSet::new();
-        if let Some(address) = config.listen.http {
-            let keys = SharedKeys { api, hosts: Hosts::new(&ethereum.metrics_hosts) };
-            let (signer, started_at) = (me.signer.clone(), SystemTime::now());
-            let site = Site { signer, cluster: owner.cluster, keys, tls: tls.clone(), token, started_at };
-            background.spawn(serve(address, site));
-        }
-        background.spawn(tls.keep_fresh(LOOK_EVERY));
-        background.spawn(Arc::clone(&keys).keep_looking_for_absent());
+        let server = JoinSet::from_iter([server.run(Arc::clone(&api), process.stop.subscribe())]);
+        process.serve_page(config, SharedKeys { api, hosts: Hosts::new(&ethereum.metrics_hosts) });
+        process.background.spawn(Arc::clone(&keys).keep_looking_for_absent());
         tracing::info!(
-            holder = %me, cluster = %owner.cluster, keys = keys.key_map().len(), network = network.name(), %address,
+            holder = %process.me, %cluster, keys = keys.key_map().len(), network = network.name(), %address,
             "Ethereum signer starts"
         );
-        Ok(Self {
-            me,
-            keys,
-            channels,
-            address,
-            stop,
-            server,
-            _background: background,
-            _state_lock: state_lock,
-        })
+        Ok(Self { keys, address, server, process })
     }
 
     /// This process as the guard cluster knows it.
     #[must_use]
     pub fn holder(&self) -> &Holder {
-        &self.me
+        &self.process.me
     }
 
     /// The channels to the guard nodes. They follow changes of the configuration.
     #[must_use]
     pub fn channels(&self) -> &Channels {
-        &self.channels
+        &self.process.channels
     }
 
     /// The address of the server for validator clients.
@@ -275,8 +246,7 @@ impl EthereumSigner {
 
     /// Completes the running requests, then stops.
     pub async fn shutdown(mut self) {
-        tracing::info!(holder = %self.me, "signer shuts down");
-        self.stop.send_replace(true);
+        self.process.stop_adapters();
         while self.server.join_next().await.is_some() {}
     }
 }

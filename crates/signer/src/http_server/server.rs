@@ -10,15 +10,15 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use interlock_host::{Listener, Stream};
+use interlock_host::{Listener, Slots, Stream};
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
 /// Most open connections. Further ones wait in the backlog of the operating system. Some clients open one for each
@@ -26,8 +26,6 @@ use tokio_rustls::TlsAcceptor;
 const CONNECTIONS_MAX: usize = 4096;
 /// Longest TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Pause after a failed accept.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// On shutdown, running requests get this long.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -152,25 +150,14 @@ impl Server {
         mut stop: watch::Receiver<bool>,
     ) {
         let Self { listener, https, hosts, origins, idle } = self;
-        let free_slots = Arc::new(Semaphore::new(connections_max));
+        let slots = Slots::new(connections_max, "connections of validator clients");
         let (hosts, origins) = (Arc::new(hosts), Arc::new(origins));
         let mut connections = JoinSet::new();
         loop {
-            let next = async {
-                let slot = Arc::clone(&free_slots).acquire_owned().await;
-                (slot, listener.accept().await)
-            };
-            let (slot, stream) = tokio::select! {
+            let ((stream, _), slot) = tokio::select! {
                 () = stopped(&mut stop) => break,
                 Some(_) = connections.join_next() => continue,
-                (slot, accepted) = next => match accepted {
-                    Ok((stream, _)) => (slot, stream),
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot accept connections of validator clients");
-                        sleep(ACCEPT_PAUSE).await;
-                        continue;
-                    }
-                },
+                accepted = slots.accept(|| listener.accept()) => accepted,
             };
             let connection = Connection {
                 handler: Arc::clone(&handler),

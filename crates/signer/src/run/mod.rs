@@ -6,26 +6,25 @@ mod leased_keys;
 pub(crate) mod noise_key;
 mod open;
 mod page;
+mod process;
 mod share_commands;
 mod split_keys;
 
 pub(crate) use open::{
-    Sections, check_process, lock_state_dir, open, open_certificate, open_key, open_shares, open_token,
+    Sections, check_process, lock_state_dir, open, open_certificate, open_key, open_shares,
 };
 pub use open::{StartError, StateDirError, check_start};
-pub(crate) use page::{KeysPage, Site, serve};
+pub(crate) use page::KeysPage;
+pub(crate) use process::{LocalState, Process};
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
 use crate::adapter::cometbft::{ChainWatch, CometAdapter};
 use crate::config::{KeyConfig, KeyProtocol, NodeConfig, SignerConfig};
 use crate::health::{KeyBoard, Probe, Reporter, WatermarkLost, boards};
-use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SignatureLog, SigningState};
-use interlock_client::{
-    Channels, Guard, LOOK_EVERY, LeaderClient, SessionIdentity, SessionSettings, Sessions, TlsMaterial,
-    Window,
-};
-use interlock_core::{ClusterId, Holder, Incarnation, KeyId, SignerId};
-use interlock_disk::{DirectoryLock, Disk, RealDisk};
+use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SigningState};
+use interlock_client::{Channels, SessionIdentity, SessionSettings, Sessions, Window};
+use interlock_core::{Holder, KeyId};
+use interlock_disk::{Disk, RealDisk};
 use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_keystores::keep_token;
 use leased_keys::LeasedKeys;
@@ -33,7 +32,7 @@ use open::{OpenKey, one_cluster, open_keys, open_private_key};
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -54,22 +53,18 @@ const LOOK_FOR_END_EVERY: Duration = Duration::from_secs(1);
 pub struct Signer {
     disk: Arc<dyn Disk>,
     config: SignerConfig,
-    me: Holder,
     signers: Vec<Arc<LeasedSigner>>,
     lost: Arc<watch::Sender<Option<WatermarkLost>>>,
     /// The connections to the validator nodes of each key, in the order of `signers`.
     adapters: Vec<JoinSet<()>>,
-    stop: watch::Sender<bool>,
     sessions: Sessions,
-    channels: Channels,
     baker_address: Option<SocketAddr>,
-    _background: JoinSet<()>,
-    state_lock: Arc<DirectoryLock>,
+    process: Process,
 }
 
 impl Signer {
-    /// Starts a signer on this machine's disk. If `signature_log` is given, every signature is appended to that file before it
-    /// leaves.
+    /// Starts a signer on this machine's disk. If `signature_log` is given, every signature is appended to that file
+    /// before it leaves.
     ///
     /// # Errors
     /// See [`StartError`]. No validator node was dialed then.
@@ -87,49 +82,25 @@ impl Signer {
         signature_log: Option<&Path>,
     ) -> Result<Self, StartError> {
         config.check()?;
-        let (tls, signer) = open_certificate(config)?;
-        let token = open_token(config)?;
-        let lock = Arc::new(lock_state_dir(&*disk, &config.state_dir)?);
-        let keys = open_keys(&*disk, config, &signer)?;
+        let local = LocalState::open(&*disk, config)?;
+        let mut keys = open_keys(&*disk, config, &local.signer)?;
         let cluster = one_cluster(&keys)?;
-        let (shares, keys): (Vec<_>, Vec<_>) =
-            keys.into_iter().map(|mut key| (key.shares.take(), key)).unzip();
-        let me = new_process(signer)?;
-        let signature_log =
-            signature_log.map(|path| SignatureLog::open(path, me.clone()).map(Arc::new)).transpose()?;
-        tracing::info!(holder = %me, %cluster, keys = keys.len(), "signer starts");
+        let mut process = local.connect(config, cluster, signature_log)?;
+        tracing::info!(holder = %process.me, %cluster, keys = keys.len(), "signer starts");
         let bakers = bakers::open(config).await?;
-        let running = assemble(config, &tls, keys, cluster, &me, signature_log, &lock)?;
-        let SignerParts { sessions, channels, signers, lost } = running;
-        let mut background = start_background(&*disk, config, &sessions, &signers)?;
-        let cosigning =
-            split_keys::connect(config, &tls, &me.signer, &signers, shares, &lock, &mut background)?;
-        if let Some(address) = config.listen.http {
-            let keys = LeasedKeys { signers: signers.clone(), sessions: sessions.open(), cosigning };
-            let (signer, started_at) = (me.signer.clone(), SystemTime::now());
-            let site = Site { signer, cluster, keys, tls: tls.clone(), token, started_at };
-            background.spawn(serve(address, site));
-        }
-        background.spawn(tls.keep_fresh(LOOK_EVERY));
-        let (stop, stopped) = watch::channel(false);
+        let shares = keys.iter_mut().map(|key| key.shares.take()).collect();
+        let SignerParts { sessions, signers, lost } = assemble(config, &process, keys);
+        start_background(&*disk, config, &sessions, &signers, &mut process.background)?;
+        let cosigning = split_keys::connect(config, &mut process, &signers, shares)?;
+        process.serve_page(
+            config,
+            LeasedKeys { signers: signers.clone(), sessions: sessions.open(), cosigning },
+        );
+        let stopped = process.stop.subscribe();
         let mut adapters = start_adapters(&*disk, config, &signers, &stopped)?;
         let baker_address = bakers.map(|port| bakers::serve(port, config, &signers, &mut adapters, &stopped));
         let baker_address = baker_address.transpose()?;
-        let config = config.clone();
-        Ok(Self {
-            disk,
-            config,
-            me,
-            signers,
-            lost,
-            adapters,
-            stop,
-            sessions,
-            channels,
-            baker_address,
-            _background: background,
-            state_lock: lock,
-        })
+        Ok(Self { disk, config: config.clone(), signers, lost, adapters, sessions, baker_address, process })
     }
 
     /// The address for bakers. `None`: this signer has no Tezos key.
@@ -141,13 +112,13 @@ impl Signer {
     /// This process, as the guard cluster knows it.
     #[must_use]
     pub fn holder(&self) -> &Holder {
-        &self.me
+        &self.process.me
     }
 
     /// The channels to the guard nodes. After a change of the configuration, call [`Channels::set_endpoints`].
     #[must_use]
     pub fn channels(&self) -> &Channels {
-        &self.channels
+        &self.process.channels
     }
 
     /// Waits until the watermark of a key could not be written, and this process may end because of that. This process
@@ -188,7 +159,7 @@ impl Signer {
     async fn would_start(&self) -> bool {
         let (disk, config) = (Arc::clone(&self.disk), self.config.clone());
         let signers = self.signers.clone();
-        let state_lock = Arc::clone(&self.state_lock);
+        let state_lock = Arc::clone(&self.process.state_lock);
         let look = move || {
             let _state_lock = state_lock;
             is_startable(&*disk, &config, &signers)
@@ -198,8 +169,7 @@ impl Signer {
 
     /// Finishes the running requests, returns the leases, then ends.
     pub async fn shutdown(self) {
-        tracing::info!(holder = %self.me, "signer shuts down");
-        self.stop.send_replace(true);
+        self.process.stop_adapters();
         let keys = self.signers.into_iter().zip(self.adapters);
         let mut leaving: JoinSet<()> = keys.map(|(signer, adapters)| leave(signer, adapters)).collect();
         while leaving.join_next().await.is_some() {}
@@ -218,11 +188,6 @@ async fn leave(signer: Arc<LeasedSigner>, mut adapters: JoinSet<()>) {
     if let Some(epoch) = signer.lease() {
         signer.give_back_at_exit(epoch, Instant::now() + RELEASE_TIMEOUT).await;
     }
-}
-
-/// Gives this process a new identity, which no guard node knows yet.
-pub(crate) fn new_process(signer: SignerId) -> Result<Holder, StartError> {
-    Ok(Holder { signer, incarnation: Incarnation(random()?) })
 }
 
 pub(crate) fn session_settings(config: &SignerConfig) -> SessionSettings {
@@ -270,30 +235,25 @@ fn is_startable(disk: &dyn Disk, config: &SignerConfig, signers: &[Arc<LeasedSig
 
 struct SignerParts {
     sessions: Sessions,
-    channels: Channels,
     signers: Vec<Arc<LeasedSigner>>,
     lost: Arc<watch::Sender<Option<WatermarkLost>>>,
 }
 
-fn assemble(
-    config: &SignerConfig,
-    tls: &TlsMaterial,
-    keys: Vec<OpenKey<'_>>,
-    cluster: ClusterId,
-    me: &Holder,
-    signature_log: Option<Arc<SignatureLog>>,
-    state_lock: &Arc<DirectoryLock>,
-) -> Result<SignerParts, StartError> {
-    let channels = Channels::new(&config.guards, tls)?;
-    let leader = LeaderClient::new(channels.clone());
-    let guard = Guard::new(leader.clone(), cluster, me.incarnation, config.timing.attempt_timeout());
+fn assemble(config: &SignerConfig, process: &Process, keys: Vec<OpenKey<'_>>) -> SignerParts {
+    let Process { me, leader, guard, signature_log, state_lock, .. } = process;
+    let cluster = guard.cluster();
     let ids: Vec<KeyId> = keys.iter().map(|key| key.key.id()).collect();
     let reporter = Reporter::default();
     let (boards, health) = boards(&ids, &reporter);
     let region = config.region.clone().unwrap_or_default();
     let identity = SessionIdentity { cluster, incarnation: me.incarnation, keys: ids, region };
-    let sessions =
-        Sessions::start_reporting(leader, identity, session_settings(config), health, reporter.sender());
+    let sessions = Sessions::start_reporting(
+        leader.clone(),
+        identity,
+        session_settings(config),
+        health,
+        reporter.sender(),
+    );
     let (lost, metrics) = (Arc::new(watch::channel(None).0), Arc::new(SignMetrics::default()));
     let signer = |(key, board): (OpenKey<'_>, KeyBoard)| {
         let view = sessions.view(key.key.id()).expect("a view exists for every key given to the sessions");
@@ -320,7 +280,7 @@ fn assemble(
         })
     };
     let signers = keys.into_iter().zip(boards).map(signer).collect();
-    Ok(SignerParts { sessions, channels, signers, lost })
+    SignerParts { sessions, signers, lost }
 }
 
 /// Starts the background tasks: drain orders, health of key stores, state of the chains, and the disk probe.
@@ -329,8 +289,8 @@ fn start_background(
     config: &SignerConfig,
     sessions: &Sessions,
     signers: &[Arc<LeasedSigner>],
-) -> Result<JoinSet<()>, StartError> {
-    let mut background = JoinSet::new();
+    background: &mut JoinSet<()>,
+) -> Result<(), StartError> {
     for (key, signer) in config.keys.iter().zip(signers) {
         let orders = sessions.drain(signer.key.id()).expect("every key given to the sessions can be drained");
         background.spawn(Arc::clone(signer).follow_drains(orders));
@@ -354,7 +314,7 @@ fn start_background(
     let (every, patience) = (config.timing.probe_interval(), config.timing.probe_timeout());
     let probe = Probe::open(disk, &config.state_dir, boards, every, patience).map_err(StateDirError::Disk)?;
     background.spawn(probe.run());
-    Ok(background)
+    Ok(())
 }
 
 fn start_adapters(

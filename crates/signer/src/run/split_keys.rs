@@ -1,18 +1,17 @@
 //! Connects split keys to the guard cluster and to the other signers.
 
+use super::Process;
 use super::open::StartError;
 use crate::config::{ConfigError, CosignerConfig, SignerConfig};
 use crate::sign::LeasedSigner;
 use interlock_client::TlsMaterial;
 use interlock_core::{KeyId, KeyName, SignerId};
-use interlock_disk::DirectoryLock;
 use interlock_gate::watermark::Watermark;
 use interlock_keystores::{Cosigner, Given, Link, Service, SplitKey, StoredKey, serve_cosigners};
 use interlock_telemetry::metrics::{Kind, Page};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 /// The other signers, and what this one did for them.
 #[derive(Default)]
@@ -25,14 +24,12 @@ pub(super) struct Cosigning {
 /// in the order of `signers`.
 pub(super) fn connect(
     config: &SignerConfig,
-    tls: &TlsMaterial,
-    me: &SignerId,
+    process: &mut Process,
     signers: &[Arc<LeasedSigner>],
     watermarks: Vec<Option<Watermark>>,
-    state_lock: &Arc<DirectoryLock>,
-    background: &mut JoinSet<()>,
 ) -> Result<Cosigning, StartError> {
-    let cosigners = cosigners_of(config, tls, me)?;
+    let Process { me, tls, state_lock, background, .. } = process;
+    let cosigners = cosigners_of(config, tls, &me.signer)?;
     let mut keys: BTreeMap<KeyId, Arc<SplitKey>> = BTreeMap::new();
     for (signer, watermark) in signers.iter().zip(watermarks) {
         let (Some(split), Some(watermark)) = (signer.key.split(), watermark) else { continue };

@@ -4,6 +4,7 @@
 //! some time, even if bytes of a request still arrive.
 
 use axum::serve::Listener;
+use interlock_host::{Slot, Slots};
 use std::collections::BTreeMap;
 use std::future::Future as _;
 use std::io;
@@ -14,7 +15,6 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, Sleep, sleep};
 
 /// Most open connections. Further ones wait in the system's backlog.
@@ -24,8 +24,6 @@ const CONNECTIONS_PER_ADDRESS_MAX: usize = 16;
 /// Longest time without writing a part of an answer. The request must be complete by then. Event streams send something
 /// more often than this.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
-/// Pause after a failed accept.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 type ByAddress = Arc<Mutex<BTreeMap<IpAddr, usize>>>;
 
@@ -33,7 +31,7 @@ type ByAddress = Arc<Mutex<BTreeMap<IpAddr, usize>>>;
 #[derive(Debug)]
 pub struct Bounded {
     listener: TcpListener,
-    slots: Arc<Semaphore>,
+    slots: Slots,
     by_address: ByAddress,
     silence: Duration,
 }
@@ -42,7 +40,7 @@ impl Bounded {
     /// A listener with the limits of this port.
     #[must_use]
     pub fn new(listener: TcpListener) -> Self {
-        let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let slots = Slots::new(CONNECTIONS_MAX, "HTTP connections");
         Self { listener, slots, by_address: ByAddress::default(), silence: SILENCE_MAX }
     }
 
@@ -64,20 +62,9 @@ impl Listener for Bounded {
 
     async fn accept(&mut self) -> (Answering<TcpStream>, SocketAddr) {
         loop {
-            let Ok(slot) = Arc::clone(&self.slots).acquire_owned().await else {
-                // The semaphore is never closed.
-                std::future::pending::<()>().await;
-                continue;
-            };
-            match self.listener.accept().await {
-                Ok((stream, from)) => {
-                    let Some(place) = self.take_place(from.ip().to_canonical()) else { continue };
-                    return (Answering::new(stream, self.silence, Some((slot, place))), from);
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept HTTP connections");
-                    sleep(ACCEPT_PAUSE).await;
-                }
+            let ((stream, from), slot) = self.slots.accept(|| self.listener.accept()).await;
+            if let Some(place) = self.take_place(from.ip().to_canonical()) {
+                return (Answering::new(stream, self.silence, Some((slot, place))), from);
             }
         }
     }
@@ -113,11 +100,11 @@ pub struct Answering<S> {
     idle_timer: Pin<Box<Sleep>>,
     silence: Duration,
     /// Returned when the connection closes.
-    _places: Option<(OwnedSemaphorePermit, Place)>,
+    _places: Option<(Slot, Place)>,
 }
 
 impl<S> Answering<S> {
-    fn new(stream: S, silence: Duration, places: Option<(OwnedSemaphorePermit, Place)>) -> Self {
+    fn new(stream: S, silence: Duration, places: Option<(Slot, Place)>) -> Self {
         Self { stream, idle_timer: Box::pin(sleep(silence)), silence, _places: places }
     }
 
