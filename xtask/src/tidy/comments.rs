@@ -1,12 +1,11 @@
 //! Hard words in comments of the product's crates.
 
-use super::words::{TOOLS, hard_words};
+use super::words::{hard_words, is_product};
 use super::{Problem, SourceFile, masked};
 
 pub(super) fn check(file: &SourceFile) -> Vec<Problem> {
     let path = file.path.as_str();
-    let is_product = path.starts_with("crates/") && !TOOLS.iter().any(|tool| path.starts_with(tool));
-    if !is_product || !path.ends_with(".rs") {
+    if !is_product(path) || !path.ends_with(".rs") {
         return Vec::new();
     }
     let comments = masked::comments(&file.text);
@@ -37,6 +36,6 @@ mod tests {
         let found: Vec<String> = problems("crates/a/src/b.rs").iter().map(Problem::to_string).collect();
         assert_eq!(found.len(), 2, "{found:?}");
         assert!(found[0].starts_with("crates/a/src/b.rs:1: `nobody` in a comment: "), "{found:?}");
-        assert!(problems("crates/testkit/src/b.rs").is_empty());
+        assert!(problems("crates/toychain/src/b.rs").is_empty());
     }
 }

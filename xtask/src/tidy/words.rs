@@ -34,9 +34,14 @@ const HARD: [(&str, &str); 25] = [
 /// Files whose whole text is visible to operators: help, the status page, alerts.
 const SHOWN: [&str; 3] =
     ["crates/cli/tests/golden/help.txt", "crates/node/assets/page/", "deploy/prometheus/alerts.yml"];
-/// Crates that only tests and developers use.
-pub(super) const TOOLS: [&str; 4] =
-    ["crates/checker/", "crates/fuzz/", "crates/testkit/", "crates/toychain/"];
+/// Crates for tests whose reports and messages operators read, because `interlock-chaos` has them.
+const SHOWN_TOOLS: [&str; 2] = ["chaos-tests/bench/", "chaos-tests/chaos/"];
+
+/// Whether operators read the messages of this crate. The toy chain only stands in for a real one.
+pub(super) fn is_product(path: &str) -> bool {
+    let is_tool = SHOWN_TOOLS.iter().any(|tool| path.starts_with(tool));
+    is_tool || path.starts_with("crates/") && !path.starts_with("crates/toychain/")
+}
 
 pub(super) fn check(file: &SourceFile) -> Vec<Problem> {
     let text = match Kind::of(&file.path) {
@@ -65,10 +70,10 @@ impl Kind {
     fn of(path: &str) -> Self {
         // The changelog quotes old lines.
         let is_page = path.starts_with("docs/") || !path.contains('/') && path != "CHANGELOG.md";
-        let is_source = path.starts_with("crates/") && path.contains("/src/") && !path.contains("tests");
+        let is_source = path.split_once("/src/").is_some_and(|(_, file)| !file.contains("tests"));
         match path.rsplit_once('.') {
             Some((_, "md")) if is_page => Self::Page,
-            Some((_, "rs")) if is_source && !TOOLS.iter().any(|tool| path.starts_with(tool)) => Self::Source,
+            Some((_, "rs")) if is_source && is_product(path) => Self::Source,
             _ if SHOWN.iter().any(|shown| path.starts_with(shown)) => Self::Shown,
             _ => Self::Other,
         }
@@ -138,7 +143,7 @@ mod tests {
             ["`nobody`: name who does not", "`the guard`: write `the guard cluster` or `the guard node`"];
         let expected = expected.map(|problem| format!("crates/a/src/b.rs:5: {problem}"));
         assert_eq!(found("crates/a/src/b.rs", &source), expected);
-        assert_eq!(found("crates/testkit/src/b.rs", &source), [""; 0]);
+        assert_eq!(found("crates/toychain/src/b.rs", &source), [""; 0]);
     }
 
     #[test]

@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn requests_are_built_like_those_of_the_vectors() {
-        let vectors = include_str!("../../messages/tests/ethereum/vectors/requests.json");
+        let vectors = include_str!("../../../crates/messages/tests/ethereum/vectors/requests.json");
         let vectors: Vec<Value> = serde_json::from_str(vectors).unwrap();
         let attestation = Attestation { slot: 64, head: 1, source: (1, 2), target: (2, 3) };
         let block = Block { slot: 64, proposer: 5, parent: 1 };

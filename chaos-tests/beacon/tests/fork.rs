@@ -17,7 +17,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-const VECTORS: &str = include_str!("../../messages/tests/ethereum/vectors/requests.json");
+const VECTORS: &str = include_str!("../../../crates/messages/tests/ethereum/vectors/requests.json");
 /// Longer than any condition takes to become true.
 const DEADLINE: Duration = Duration::from_secs(40);
 
