@@ -5,7 +5,7 @@ use crate::audit::args::AuditCommand;
 use crate::automation::AutomationCommand;
 use crate::backup::args::BackupCommand;
 use crate::cluster::args::ClusterCommand;
-use crate::config::check::ConfigCommand;
+use crate::config_check::ConfigCommand;
 use crate::demo::DemoArgs;
 use crate::doctor::DoctorArgs;
 use crate::drill::DrillArgs;
@@ -20,12 +20,12 @@ use crate::pki::args::PkiCommand;
 use crate::plan::PlanArgs;
 use crate::restore::args::RestoreArgs;
 use crate::setup::args::SetupArgs;
-use crate::signer::args::SignerCommand;
 use crate::status::StatusArgs;
 use crate::tools::bench_args::BenchCommand;
 use crate::tools::chaos_args::ChaosCommand;
-use crate::web3signer::Web3signerArgs;
 use clap::{Parser, Subcommand};
+use interlock_command::signer::args::SignerCommand;
+use interlock_command::web3signer::Web3signerArgs;
 
 /// The commit that the program is built from. `--version` writes it on stderr, because scripts read the version from
 /// stdout.

@@ -1,6 +1,7 @@
 //! Reads files that operators give to a command, up to a size limit.
 
 use crate::error::CliError;
+use interlock_command::error::CommandError;
 use interlock_document as document;
 use std::borrow::Cow;
 use std::path::Path;
@@ -22,5 +23,5 @@ pub(crate) fn read_text(path: &Path, bytes_max: u64) -> std::io::Result<String> 
 }
 
 pub(crate) fn wrong(path: &Path, problem: &dyn std::fmt::Display) -> CliError {
-    CliError::InputFile { path: path.to_owned(), problem: problem.to_string() }
+    CommandError::InputFile { path: path.to_owned(), problem: problem.to_string() }.into()
 }

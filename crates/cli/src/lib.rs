@@ -9,7 +9,7 @@ mod audit;
 mod automation;
 mod backup;
 mod cluster;
-mod config;
+mod config_check;
 mod confirm;
 mod demo;
 #[cfg(test)]
@@ -23,7 +23,6 @@ mod failover;
 mod input_file;
 mod key;
 mod key_file;
-mod logging;
 mod manual;
 mod new_files;
 mod node;
@@ -32,28 +31,22 @@ mod output;
 mod pki;
 mod plan;
 mod restore;
+#[cfg(test)]
+mod settings_tests;
 mod setup;
-mod shutdown;
-mod signer;
 mod signing_history;
 mod status;
 #[cfg(test)]
 mod test_disk;
 pub mod tools;
-mod web3signer;
 
-use args::{Cli, Command};
-use clap::Parser as _;
-use config::check::ConfigCommand;
-use error::{CliError, report};
+use args::{BUILD, Cli, Command};
+use config_check::ConfigCommand;
+use error::CliError;
+use interlock_command::{signer, web3signer};
 use node::args::NodeCommand;
 use std::process::ExitCode;
-use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
-
-/// How long the runtime waits at the end for files that are being written. If the disk no longer answers, the process
-/// would otherwise never end, and the service manager would not start a new one.
-const END_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The program `interlock`.
 pub fn main() -> ExitCode {
@@ -62,18 +55,11 @@ pub fn main() -> ExitCode {
 
 /// Reads the command line, runs the command, and reports its error.
 fn main_with(run: impl AsyncFnOnce(Command) -> Result<(), CliError>) -> ExitCode {
-    let form = report::form(std::env::args_os());
-    let cli = match Cli::try_parse() {
-        Ok(cli) => cli,
-        Err(error) => return report::usage(&error, form),
-    };
-    let runtime = runtime(&cli.command).expect("the system gives threads and file descriptors");
-    let exit = match runtime.block_on(run(cli.command)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => report::error(&error, form),
-    };
-    runtime.shutdown_timeout(END_TIMEOUT);
-    exit
+    interlock_command::run_program(
+        BUILD,
+        |cli: &Cli| runtime(&cli.command),
+        async |cli| run(cli.command).await,
+    )
 }
 
 /// A guard node answers its peers and signers on one thread. Long work runs on other threads.
@@ -90,8 +76,8 @@ async fn run(command: Command) -> Result<(), CliError> {
         Command::Status(args) => status::run(&args).await,
         Command::Pki(command) => pki::run(&command),
         Command::Node(command) => node::run(&command).await,
-        Command::Signer(command) => signer::run(&command).await,
-        Command::Web3signer(args) => web3signer::run(&args).await,
+        Command::Signer(command) => Ok(signer::run(&command).await?),
+        Command::Web3signer(args) => Ok(web3signer::run(&args).await?),
         Command::Agent(command) => agent::run(&command).await,
         Command::Key(command) => key::run(&command).await,
         Command::KeyFile(command) => key_file::run(&command).await,
@@ -104,7 +90,7 @@ async fn run(command: Command) -> Result<(), CliError> {
         Command::Backup(command) => backup::run(&command).await,
         Command::Restore(args) => restore::run(&args).await,
         Command::Doctor(args) => doctor::run(&args).await,
-        Command::Config(ConfigCommand::Check(args)) => config::check::run(&args),
+        Command::Config(ConfigCommand::Check(args)) => config_check::run(&args),
         Command::Plan(args) => plan::run(&args),
         Command::Bench(_) | Command::Chaos(_) => Err(tools::start()),
         Command::Explain(args) => explain::run(&args),

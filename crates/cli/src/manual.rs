@@ -5,6 +5,7 @@ use crate::args::Cli;
 use crate::error::CliError;
 use crate::output;
 use clap::{Args, CommandFactory as _};
+use interlock_command::error::CommandError;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -32,5 +33,5 @@ pub(crate) fn completions(args: &CompletionsArgs) -> Result<(), CliError> {
 /// Writes one page for each command. The directory must exist.
 pub(crate) fn man(args: &ManArgs) -> Result<(), CliError> {
     clap_mangen::generate_to(Cli::command(), &args.dir)
-        .map_err(|source| CliError::CannotWrite { path: args.dir.clone(), source })
+        .map_err(|source| CommandError::CannotWrite { path: args.dir.clone(), source }.into())
 }

@@ -1,13 +1,14 @@
 //! Connects the commands of operators to the guard cluster: configuration, client and checks of arguments.
 
-use crate::config::location::ConfigKind;
-use crate::config::{ConfigError, ConfigFile};
 use crate::error::CliError;
 use clap::Args;
 use interlock_client::{Channels, GuardEndpoint, KeySelector, OperatorClient, OperatorError, TlsFiles};
+use interlock_command::config::location::ConfigKind;
+use interlock_command::config::{ConfigFile, check_identity, require_tls};
+use interlock_command::error::CommandError;
 use interlock_core::KeyName;
 use interlock_core::text::TextError;
-use interlock_proto::{Identity, Role, v1};
+use interlock_proto::{Role, v1};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -60,30 +61,6 @@ pub(crate) fn check(path: &Path) -> Result<String, CliError> {
     Ok(format!("{identity}, {} guard node(s)", config.guard.len()))
 }
 
-/// Returns the owner of the certificate. It is an error if its role is not one of `roles`.
-pub(crate) fn check_identity(path: &Path, tls: &TlsFiles, roles: &[Role]) -> Result<Identity, CliError> {
-    let wrong = |problem| ConfigError::Wrong { path: path.to_owned(), problem };
-    let material = tls.load().map_err(|error| wrong(error.to_string()))?;
-    let identity = material.identity();
-    if roles.contains(&identity.role) {
-        return Ok(identity.clone());
-    }
-    let fits: Vec<String> = roles.iter().map(|role| format!("{role:?}").to_lowercase()).collect();
-    Err(wrong(format!(
-        "tls.cert belongs to {identity}: this file needs a certificate of role {}",
-        fits.join(" or ")
-    ))
-    .into())
-}
-
-/// Checks that the files of `[tls]` exist, so that the error names the field.
-pub(crate) fn require_tls(file: &ConfigFile, tls: &TlsFiles) -> Result<(), CliError> {
-    for (field, path) in [("tls.ca", &tls.ca), ("tls.cert", &tls.cert), ("tls.key", &tls.key)] {
-        file.require_file(field, path)?;
-    }
-    Ok(())
-}
-
 /// Reads one key by name.
 pub(crate) async fn read_key(client: &OperatorClient, name: &str) -> Result<v1::Key, CliError> {
     Ok(read_key_and_automation(client, name).await?.0)
@@ -115,7 +92,7 @@ pub fn argument<T, E: std::fmt::Display>(
 
 /// An error about the value of an argument.
 pub(crate) fn wrong_argument(argument: &'static str, value: &str, problem: impl Into<String>) -> CliError {
-    CliError::Argument { argument, value: value.to_owned(), problem: problem.into() }
+    CommandError::Argument { argument, value: value.to_owned(), problem: problem.into() }.into()
 }
 
 /// Checks a reason for the audit trail.

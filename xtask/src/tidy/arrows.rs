@@ -54,12 +54,13 @@ const HTTP: &str = "interlock-http";
 const COMPARE: &str = "interlock-compare";
 const TLS: &str = "interlock-tls";
 const FUZZ: &str = "interlock-fuzz";
+const COMMAND: &str = "interlock-command";
 const CLI: &str = "interlock-cli";
 const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 const STAND_IN: &str = "base2histogram";
 
-const ARROWS: [Arrow; 35] = [
+const ARROWS: [Arrow; 36] = [
     // Replaces an external crate, only for openraft.
     arrow(STAND_IN, &[], &[]),
     arrow(CORE, &[], &[]),
@@ -103,11 +104,13 @@ const ARROWS: [Arrow; 35] = [
     arrow(CHECKER, &[], &[]),
     arrow(CHAOS, &[CHECKER, NODE, CORE, TESTKIT, PRIVVAL, TOYCHAIN, HTTP], &[]),
     arrow(BENCH, &[CORE, PROTO, CLIENT, HTTP], &[]),
+    // It runs beside the keys: no guard node, agent or toy chain.
+    arrow(COMMAND, &[CORE, MESSAGES, HISTORY, DISK, PROTO, CLIENT, SIGNER, TELEMETRY, TLS], &[]),
     arrow(
         CLI,
         &[
             CORE, DOCUMENT, MESSAGES, HISTORY, DISK, PROTO, NODE, CLIENT, SIGNER, AGENT, TOYCHAIN, BENCH,
-            CHAOS, CHECKER, TELEMETRY, TLS, HTTP, HEALTH,
+            CHAOS, CHECKER, COMMAND, TLS, HTTP, HEALTH,
         ],
         &[PRIVVAL, STORE, TESTKIT],
     ),

@@ -1,8 +1,8 @@
 //! Arguments of `interlock agent`.
 
-use crate::logging::LogFormat;
 use crate::output::OutputFormat;
 use clap::{Args, Subcommand};
+use interlock_command::logging::LogFormat;
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]

@@ -2,15 +2,17 @@
 
 pub(crate) mod args;
 
-use crate::config::location::ConfigKind;
-use crate::config::{ConfigFile, guard_list};
 use crate::error::CliError;
-use crate::error::codes::Exit;
 use crate::error::start::at_start;
-use crate::shutdown::{survive_hangup, wait_for_shutdown};
-use crate::{logging, operator, output};
+use crate::output;
 use args::{AgentCheckArgs, AgentCommand, AgentFenceArgs, AgentStartArgs, GuardChildArgs};
 use interlock_agent::{Agent, AgentConfig, AgentError, ConfigError, FenceConfig, Timeline};
+use interlock_command::config::location::ConfigKind;
+use interlock_command::config::{ConfigFile, check_identity, guard_list, require_tls};
+use interlock_command::error::CommandError;
+use interlock_command::error::codes::Exit;
+use interlock_command::logging;
+use interlock_command::shutdown::{survive_hangup, wait_for_shutdown};
 use interlock_proto::Role;
 use serde::Serialize;
 use std::io;
@@ -30,11 +32,11 @@ pub(crate) async fn run(command: &AgentCommand) -> Result<(), CliError> {
 }
 
 async fn start(args: &AgentStartArgs) -> Result<(), CliError> {
-    survive_hangup().map_err(CliError::Signals)?;
+    survive_hangup().map_err(CommandError::Signals)?;
     logging::start(args.log_format);
     let path = ConfigKind::Agent.path(args.config.as_deref()).map_err(at_start)?;
     let (config, _) = read(&path).map_err(at_start)?;
-    let mut step_down = signal(SignalKind::user_defined1()).map_err(CliError::Signals)?;
+    let mut step_down = signal(SignalKind::user_defined1()).map_err(CommandError::Signals)?;
     let mut agent = Box::pin(Agent::start(&config)).await.map_err(at_start)?;
     logging::note(args.log_format, &format!("agent {} runs for key {}", agent.holder(), config.key));
     let _following = JoinSet::from_iter([guard_list::follow(path, agent.channels().clone())]);
@@ -48,7 +50,7 @@ async fn start(args: &AgentStartArgs) -> Result<(), CliError> {
                 agent.step_down();
             }
             reason = &mut shutdown => {
-                logging::note(args.log_format, &format!("shutting down after {}", reason.map_err(CliError::Signals)?));
+                logging::note(args.log_format, &format!("shutting down after {}", reason.map_err(CommandError::Signals)?));
                 agent.stop();
                 return Ok(agent.ended().await?);
             }
@@ -72,7 +74,7 @@ struct TimelineView {
 fn check(args: &AgentCheckArgs) -> Result<(), CliError> {
     let path = ConfigKind::Agent.path(args.config.as_deref())?;
     let (config, timeline) = read(&path)?;
-    operator::check_identity(&path, &config.tls, &[Role::Signer])?;
+    check_identity(&path, &config.tls, &[Role::Signer])?;
     interlock_agent::verify_hooks(&config).map_err(AgentError::Config)?;
     for warning in config.warnings() {
         output::note(&format!("warning: {warning}"));
@@ -131,7 +133,7 @@ fn watchdog() -> Result<(), CliError> {
     let ignored =
         [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup(), SignalKind::quit()];
     let _ignored: Vec<_> =
-        ignored.into_iter().map(signal).collect::<io::Result<_>>().map_err(CliError::Signals)?;
+        ignored.into_iter().map(signal).collect::<io::Result<_>>().map_err(CommandError::Signals)?;
     Ok(interlock_agent::run_watchdog()?)
 }
 
@@ -146,7 +148,7 @@ pub(crate) fn read(path: &Path) -> Result<(AgentConfig, Timeline), CliError> {
         ConfigError::Timeline(_) => CliError::from(AgentError::Config(error)),
         other => file.wrong(other.to_string()).into(),
     })?;
-    operator::require_tls(&file, &config.tls)?;
+    require_tls(&file, &config.tls)?;
     file.require_directory("state_dir", &config.state_dir)?;
     Ok((config, timeline))
 }

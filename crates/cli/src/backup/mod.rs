@@ -7,6 +7,7 @@ mod series;
 use crate::error::CliError;
 use crate::key::view::KeyView;
 use crate::operator::connect;
+use crate::operator::wrong_argument;
 use crate::restore::Origin;
 use crate::{node, output};
 use args::{BackupCommand, BackupRestoreArgs, BackupSaveArgs, BackupVerifyArgs};
@@ -100,7 +101,7 @@ async fn save(args: &BackupSaveArgs) -> Result<(), CliError> {
     // Do not create this directory. If its disk is not mounted, the backup would be on the disk below the mount point.
     if let Some(missing) = args.dir.as_ref().filter(|directory| !directory.is_dir()) {
         let problem = "it is not a directory; create it, or mount its disk".to_owned();
-        return Err(CliError::Argument { argument: "--dir", value: missing.display().to_string(), problem });
+        return Err(wrong_argument("--dir", &missing.display().to_string(), problem));
     }
     let bytes = connect(&args.operator)?.save_backup().await?;
     let in_series = args.dir.as_ref().map(|dir| dir.join(series::name(OffsetDateTime::now_utc())));

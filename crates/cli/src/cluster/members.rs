@@ -250,6 +250,7 @@ fn draw(view: &MembersView) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_command::error::Failure as _;
 
     /// Bug: "2 voters tolerate no more failures than 1" reads as if one could fail.
     #[test]

@@ -53,6 +53,7 @@ fn transferred(to: Option<u64>, leader: u64, already: bool) -> Result<TransferVi
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_command::error::Failure as _;
 
     #[test]
     fn another_leader_than_the_one_asked_for_is_no_success() {

@@ -3,6 +3,7 @@
 use crate::cluster::status::problems::Problem;
 use crate::error::CliError;
 use crate::explain::shown_by;
+use interlock_command::error::Failure as _;
 use interlock_signer::Severity;
 use serde::Serialize;
 

@@ -1,8 +1,9 @@
 //! Finds the parts of Interlock on this machine: running processes, and configurations in the usual places.
 
 use super::DoctorArgs;
-use crate::config::location::ConfigKind;
 use crate::error::CliError;
+use crate::operator::wrong_argument;
+use interlock_command::config::location::ConfigKind;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
@@ -49,13 +50,11 @@ pub(super) fn parts(args: &DoctorArgs) -> Result<Vec<Part>, CliError> {
         }
     }
     if parts.is_empty() {
-        return Err(CliError::Argument {
-            argument: "--node, --signer, --agent, --operator",
-            value: String::new(),
-            problem:
-                "no process of Interlock runs here, and no configuration is in a usual place; name the file"
-                    .to_owned(),
-        });
+        return Err(wrong_argument(
+            "--node, --signer, --agent, --operator",
+            "",
+            "no process of Interlock runs here, and no configuration is in a usual place; name the file",
+        ));
     }
     Ok(parts)
 }

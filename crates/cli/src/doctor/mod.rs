@@ -10,6 +10,7 @@ use crate::error::CliError;
 use crate::output::{self, OutputFormat};
 use clap::Args;
 use finding::Finding;
+use interlock_command::error::CommandError;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
@@ -51,7 +52,7 @@ pub(crate) async fn run(args: &DoctorArgs) -> Result<(), CliError> {
     }
     let wrong = findings.iter().filter(|finding| finding.is_wrong()).count();
     output::show(args.output, &findings, |findings| draw(findings))?;
-    if wrong == 0 { Ok(()) } else { Err(CliError::DoctorFound { wrong }) }
+    if wrong == 0 { Ok(()) } else { Err(CommandError::DoctorFound { wrong }.into()) }
 }
 
 fn draw(findings: &[Finding]) -> String {

@@ -4,12 +4,13 @@ use super::DoctorArgs;
 use super::finding::Finding;
 use super::machine::{Part, Process};
 use crate::cluster::status;
-use crate::config::ConfigFile;
-use crate::config::location::ConfigKind;
 use crate::error::CliError;
 use crate::operator::{self, OperatorArgs};
-use crate::{agent, node, signer, web3signer};
+use crate::{agent, node};
 use interlock_client::TlsFiles;
+use interlock_command::config::ConfigFile;
+use interlock_command::config::location::ConfigKind;
+use interlock_command::{signer, web3signer};
 use interlock_http::{Client, Request, Settings, StatusCode, Target};
 use interlock_signer::comet_rpc::CometNode;
 use interlock_signer::{SignerConfig, Surroundings, examine};
@@ -71,7 +72,7 @@ async fn check_signer(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
             // Paths in the options start in the working directory of the process.
             let directory = part.process.as_ref().and_then(|process| process.directory.as_ref());
             let _readable_only_for_its_user = directory.map(std::env::set_current_dir);
-            web3signer::configuration_of(options)
+            web3signer::configuration_of(options).map_err(CliError::from)
         }
         None => read_signer(&part.file),
     };
@@ -98,7 +99,7 @@ async fn check_signer(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
     if options.is_none() && !findings.iter().any(Finding::is_wrong) {
         findings.push(match signer::check(&part.file) {
             Ok(summary) => Finding::good(SIGNER, CONFIGURATION, about, summary),
-            Err(error) => Finding::error(SIGNER, CONFIGURATION, about, &error),
+            Err(error) => Finding::error(SIGNER, CONFIGURATION, about, &error.into()),
         });
     }
     findings.extend(config.keys.iter().flat_map(|key| &key.nodes).filter_map(|node| {

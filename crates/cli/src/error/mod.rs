@@ -1,25 +1,23 @@
 //! The errors of all commands, with their codes and texts.
 
 pub(crate) mod classify;
-pub(crate) mod codes;
-pub(crate) mod report;
 pub(crate) mod start;
 
-use crate::config::ConfigError;
 use crate::demo::DemoError;
 use crate::pki::PkiError;
 use classify::{
-    agent_code, backup_code, dealing_code, enroll_code, ethereum_code, format_code, key_code, node_code,
-    operator_code, restore_code, shares_code, signer_code, stop_code,
+    agent_code, backup_code, dealing_code, format_code, node_code, operator_code, restore_code, shares_code,
+    stop_code,
 };
-use codes::{Code, Exit};
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
 use interlock_client::{KeyState, OperatorError};
+use interlock_command::config::ConfigError;
+use interlock_command::error::classify::{key_code, signer_code};
+use interlock_command::error::codes::{self, Code};
+use interlock_command::error::{CommandError, Failure};
 use interlock_node::{BackupError, FormatError, RestoreError, RevocationError, StopError};
 use interlock_proto::ConversionError;
-use interlock_signer::{
-    EnrollError, EthereumError, KeyError, SharesError, SplitKeyError, ValidatorError, WatermarkLost,
-};
+use interlock_signer::{KeyError, SharesError, SplitKeyError, ValidatorError};
 use std::path::{Path, PathBuf};
 
 /// An error of a crate that only `interlock-chaos` uses.
@@ -29,13 +27,11 @@ type ToolError = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
     #[error(transparent)]
-    Config(#[from] ConfigError),
+    Command(#[from] CommandError),
     #[error(transparent)]
     Pki(#[from] PkiError),
     #[error("{problem}")]
     ClaimMissing { problem: String },
-    #[error("{}: {problem}", path.display())]
-    InputFile { path: PathBuf, problem: String },
     #[error("{}: {error}", path.display())]
     Validator {
         path: PathBuf,
@@ -78,8 +74,6 @@ pub enum CliError {
     },
     #[error("nothing was restored: {0}")]
     Restore(#[source] Box<RestoreError>),
-    #[error("{argument} {value:?}: {problem}")]
-    Argument { argument: &'static str, value: String, problem: String },
     #[error(transparent)]
     Operator(#[from] OperatorError),
     #[error(transparent)]
@@ -117,8 +111,6 @@ pub enum CliError {
         "the clock of this machine is {minutes} minutes ahead of the guard nodes, so the keys would not sign for {minutes} minutes: correct the clock"
     )]
     ClockAhead { minutes: u64 },
-    #[error("{refused} of {keys} keys were refused, as listed above")]
-    SomeRefused { refused: usize, keys: usize },
     #[error(
         "{in_use} of {keys} keys are not frozen: the file would miss later signatures, and another signer could sign twice; run `interlock key \
             freeze-all` first"
@@ -135,24 +127,12 @@ pub enum CliError {
     NotReady(#[source] Box<Self>),
     #[error("the node stopped: {0}")]
     NodeStopped(#[source] StopError),
-    #[error("cannot enroll: {0}")]
-    Enroll(#[source] Box<EnrollError>),
-    #[error("cannot start the signer: {0}")]
-    Signer(#[source] Box<interlock_signer::StartError>),
-    #[error("Ethereum signer: {0}")]
-    Ethereum(#[source] Box<EthereumError>),
-    #[error("the signer stopped: {0}")]
-    SignerStopped(#[source] WatermarkLost),
     #[error("the agent failed: {0}")]
     Agent(#[source] Box<AgentError>),
     #[error(transparent)]
     Watchdog(#[from] WatchdogError),
     #[error(transparent)]
     GuardChild(#[from] GuardChildError),
-    #[error("--otlp-endpoint: {0}")]
-    Export(#[source] interlock_telemetry::otlp::ExportError),
-    #[error("cannot wait for signals: {0}")]
-    Signals(#[source] std::io::Error),
     #[error("the measurement failed: {0}")]
     Bench(#[source] ToolError),
     #[error(transparent)]
@@ -179,18 +159,12 @@ pub enum CliError {
     AuditUnreadable { problem: String },
     #[error("the report does not cover the whole period: {missing}")]
     ReportIncomplete { missing: String },
-    #[error("{wrong} check(s) failed, as listed above")]
-    DoctorFound { wrong: usize },
     #[error("{problems} problem(s), as listed above")]
     NotWell { problems: usize },
-    #[error("cannot write into {}: {source}", path.display())]
-    CannotWrite { path: PathBuf, source: std::io::Error },
     #[error("the drill failed: {problem}")]
     Drill { problem: String },
     #[error("no guard node sends events after log index {after}: {problem}")]
     EventsLost { after: u64, problem: String },
-    #[error("cannot write the result: {0}")]
-    Output(#[source] std::io::Error),
 }
 
 impl From<RestoreError> for CliError {
@@ -211,21 +185,15 @@ impl From<interlock_node::StartError> for CliError {
     }
 }
 
-impl From<EnrollError> for CliError {
-    fn from(error: EnrollError) -> Self {
-        Self::Enroll(Box::new(error))
-    }
-}
-
-impl From<EthereumError> for CliError {
-    fn from(error: EthereumError) -> Self {
-        Self::Ethereum(Box::new(error))
+impl From<ConfigError> for CliError {
+    fn from(error: ConfigError) -> Self {
+        Self::Command(error.into())
     }
 }
 
 impl From<interlock_signer::StartError> for CliError {
     fn from(error: interlock_signer::StartError) -> Self {
-        Self::Signer(Box::new(error))
+        Self::Command(error.into())
     }
 }
 
@@ -245,14 +213,14 @@ impl CliError {
     pub(crate) fn backup(path: &Path, error: BackupError) -> Self {
         Self::Backup { path: path.to_owned(), error: Box::new(error) }
     }
+}
 
-    pub(crate) fn code(&self) -> &'static Code {
+impl Failure for CliError {
+    fn code(&self) -> &'static Code {
         match self {
-            Self::Config(error) => error.code(),
+            Self::Command(error) => error.code(),
             Self::Pki(error) => error.code(),
-            Self::Argument { .. } => &codes::BAD_ARGUMENT,
             Self::ClaimMissing { .. } => &codes::CLAIM_MISSING,
-            Self::InputFile { .. } => &codes::INPUT_FILE_WRONG,
             Self::Validator { .. } => &codes::VALIDATOR_UNUSABLE,
             Self::KeyFile(error) => key_code(error),
             Self::Shares(error) => shares_code(error),
@@ -272,7 +240,6 @@ impl CliError {
             | Self::SomeInUse { .. }
             | Self::StillHeld { .. }
             | Self::ClockAhead { .. } => &codes::NOT_POSSIBLE,
-            Self::SomeRefused { .. } => &codes::SOME_KEYS_REFUSED,
             Self::Backup { error, .. } => backup_code(error),
             Self::Restore(error) => restore_code(error),
             Self::Revocations(error) => classify::revocation_code(error),
@@ -290,13 +257,8 @@ impl CliError {
             Self::Node(error) => node_code(error),
             Self::NotReady(error) => error.code(),
             Self::NodeStopped(error) => stop_code(error),
-            Self::Enroll(error) => enroll_code(error),
-            Self::Signer(error) => signer_code(error),
-            Self::Ethereum(error) => ethereum_code(error),
             Self::Agent(error) => agent_code(error),
             Self::Watchdog(_) | Self::GuardChild(_) => &codes::AGENT_WATCHDOG,
-            Self::Export(_) => &codes::EXPORT_WRONG,
-            Self::Signals(_) | Self::SignerStopped(_) => &codes::SIGNER_FAILED,
             Self::Bench(_) => &codes::BENCH_FAILED,
             Self::Demo(_) => &codes::DEMO_FAILED,
             Self::ChaosUnsafe { .. } => &codes::CHAOS_UNSAFE,
@@ -308,29 +270,16 @@ impl CliError {
             Self::AuditBroken { .. } => &codes::AUDIT_BROKEN,
             Self::AuditUnreadable { .. } => &codes::AUDIT_UNREADABLE,
             Self::ReportIncomplete { .. } => &codes::REPORT_INCOMPLETE,
-            Self::DoctorFound { .. } => &codes::DOCTOR_FOUND,
             Self::NotWell { .. } => &codes::NOT_WELL,
-            Self::CannotWrite { .. } => &codes::WRITE_FAILED,
             Self::Drill { .. } => &codes::DRILL_FAILED,
             Self::EventsLost { .. } => &codes::EVENTS_LOST,
-            Self::Output(_) => &codes::OUTPUT_FAILED,
         }
     }
 
-    /// The exit code of the process.
-    pub(crate) fn exit(&self) -> Exit {
+    fn is_retried(&self) -> bool {
         match self {
-            Self::NotReady(_) => Exit::Failed,
-            _ => self.code().exit,
+            Self::Command(error) => error.is_retried(),
+            _ => matches!(self, Self::NotReady(_)),
         }
-    }
-
-    /// What the operator can do.
-    pub(crate) fn hint(&self) -> String {
-        let again = match self {
-            Self::NotReady(_) => "; systemd retries the start until then",
-            _ => "",
-        };
-        format!("{}{again}", self.code().hint)
     }
 }

@@ -3,6 +3,7 @@
 mod text;
 
 use crate::error::CliError;
+use crate::operator::wrong_argument;
 use crate::output::{self, OutputFormat, table};
 use clap::Args;
 use serde::Serialize;
@@ -45,10 +46,8 @@ pub(crate) fn run(args: &ExplainArgs) -> Result<(), CliError> {
         return output::show(args.output, &list, |list| draw_list(list));
     }
     let asked = args.name.join(" ");
-    let page = find(&asked).ok_or_else(|| CliError::Argument {
-        argument: "NAME",
-        problem: "unknown error, alert or rule; `interlock explain` lists all".to_owned(),
-        value: asked,
+    let page = find(&asked).ok_or_else(|| {
+        wrong_argument("NAME", &asked, "unknown error, alert or rule; `interlock explain` lists all")
     })?;
     output::show(args.output, &page, |page| plain(page.text.as_deref().unwrap_or_default()))
 }

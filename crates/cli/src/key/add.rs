@@ -133,7 +133,7 @@ fn reach(claim: &CometbftClaim) -> u64 {
 /// Compares the claim with a node of the chain. Returns false if an operator must confirm it: it has no height, or a
 /// typed one that is far below the chain or was compared with an old block.
 async fn compare_with_chain(args: &KeyAddArgs, subject: &Subject, url: &str) -> Result<bool, CliError> {
-    let wrong = |problem| CliError::Argument { argument: "--comet-rpc", value: url.to_owned(), problem };
+    let wrong = |problem| wrong_argument("--comet-rpc", url, problem);
     let Claim::Cometbft(claim) = &subject.claim else {
         return Err(wrong(format!("a {} key has no CometBFT node", args.protocol.name())));
     };
@@ -330,10 +330,12 @@ fn request(args: &KeyAddArgs, subject: &Subject) -> Result<v1::AddKeyRequest, Cl
 }
 
 fn parse_chain(args: &KeyAddArgs) -> Result<String, CliError> {
-    let wrong = |argument, problem: &str| CliError::Argument {
-        argument,
-        value: args.chain_id.clone().or(args.genesis_validators_root.clone()).unwrap_or_default(),
-        problem: problem.to_owned(),
+    let wrong = |argument, problem: &str| {
+        wrong_argument(
+            argument,
+            &args.chain_id.clone().or(args.genesis_validators_root.clone()).unwrap_or_default(),
+            problem,
+        )
     };
     match (args.protocol, &args.chain_id, &args.genesis_validators_root) {
         (ProtocolName::Ethereum, None, Some(root)) => {

@@ -5,7 +5,7 @@ use crate::error::CliError;
 use crate::failover::epoch_of;
 use crate::key::args::{KeyPolicyArgs, KeyReasonArgs, KeyRetireArgs, KeySignersArgs, OnOff, PolicyFlags};
 use crate::key::signer_names::unknown_signers;
-use crate::operator::{argument, connect, read_key, reason};
+use crate::operator::{argument, connect, read_key, reason, wrong_argument};
 use crate::output::{self, OutputFormat};
 use interlock_client::{Change, KeyState, OperatorClient, frozen_reason};
 use interlock_core::Epoch;
@@ -105,7 +105,7 @@ pub(crate) async fn policy(args: &KeyPolicyArgs) -> Result<(), CliError> {
     if args.policy == PolicyFlags::default() && args.shared.is_none() {
         let (argument, value) = ("key policy", args.name.clone());
         let problem = "give --max-jump, --lock-rule, --window-heights, --lease-ttl or --shared".to_owned();
-        return Err(CliError::Argument { argument, value, problem });
+        return Err(wrong_argument(argument, &value, problem));
     }
     let client = connect(&args.operator)?;
     let key = read_key(&client, &args.name).await?;
@@ -138,7 +138,7 @@ pub(crate) async fn policy(args: &KeyPolicyArgs) -> Result<(), CliError> {
 fn lease_after(shared: bool, given: Option<u32>, before: Option<u32>) -> Result<v1::policy::Lease, CliError> {
     if let (true, Some(ms)) = (shared, given) {
         let problem = "a shared key has no lease: run `interlock key policy --shared off` first".to_owned();
-        return Err(CliError::Argument { argument: "--lease-ttl", value: ms.to_string(), problem });
+        return Err(wrong_argument("--lease-ttl", &ms.to_string(), problem));
     }
     Ok(match given.or(before) {
         _ if shared => v1::policy::Lease::Shared(v1::Nothing {}),
@@ -194,7 +194,7 @@ fn with_changes(
     for signer in remove {
         let Some(at) = signers.iter().position(|registered| registered == signer) else {
             let problem = format!("it is not registered for this key; use one of {}", signers.join(", "));
-            return Err(CliError::Argument { argument: "--remove", value: signer.clone(), problem });
+            return Err(wrong_argument("--remove", signer, problem));
         };
         signers.remove(at);
     }
@@ -205,7 +205,7 @@ fn with_changes(
     }
     if signers.is_empty() {
         let problem = "it is the only signer of this key; add another signer first".to_owned();
-        return Err(CliError::Argument { argument: "--remove", value: remove.join(", "), problem });
+        return Err(wrong_argument("--remove", &remove.join(", "), problem));
     }
     Ok(signers)
 }

@@ -6,7 +6,7 @@ use crate::key::future::future_watermark;
 use crate::output::table;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_core::cometbft::{Position, Step};
+use interlock_command::position::PositionView;
 use interlock_core::{StateName, tezos};
 use interlock_health::Kind;
 use interlock_messages::tezos as tezos_chain;
@@ -152,36 +152,6 @@ impl From<interlock_core::Position> for AtView {
             }
             Any::Generic(numbers) => Self::Generic { numbers },
         }
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(crate) struct PositionView {
-    pub(crate) height: u64,
-    pub(crate) round: u32,
-    pub(crate) step: &'static str,
-}
-
-impl PositionView {
-    pub(crate) fn read(wire: &v1::CometbftPosition) -> Result<Self, ConversionError> {
-        interlock_proto::position_from_wire(wire).map(Self::from)
-    }
-}
-
-impl From<Position> for PositionView {
-    fn from(Position { height, round, step }: Position) -> Self {
-        let step = match step {
-            Step::Proposal => "proposal",
-            Step::Prevote => "prevote",
-            Step::Precommit => "precommit",
-        };
-        Self { height, round, step }
-    }
-}
-
-impl std::fmt::Display for PositionView {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}/{}", self.height, self.round, self.step)
     }
 }
 

@@ -12,6 +12,7 @@ use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::{Args, Subcommand};
+use interlock_command::error::CommandError;
 use interlock_signer::{EncryptedKey, Wanted, encrypt_key_file, open_encrypted_key_file};
 use serde::Serialize;
 use shares::{JoinArgs, SplitArgs};
@@ -80,7 +81,7 @@ fn encrypt(args: &EncryptArgs) -> Result<(), CliError> {
     if open_encrypted_key_file(out, passphrase_file).map_err(failed)? != public_key {
         let problem =
             "the new file contains another key than the old one: delete it and check this disk".to_owned();
-        return Err(CliError::InputFile { path: out.clone(), problem });
+        return Err(CommandError::InputFile { path: out.clone(), problem }.into());
     }
     output::note(&format!("created and verified {}", out.display()));
     output::note(&format!(

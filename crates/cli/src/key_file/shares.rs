@@ -2,11 +2,13 @@
 
 use crate::error::CliError;
 use crate::new_files::{NewFile, create_all, create_directory};
+use crate::operator::wrong_argument;
 use crate::output::{self, OutputFormat};
 use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::Args;
+use interlock_command::error::CommandError;
 use interlock_core::SignerId;
 use interlock_disk::directory_of;
 use interlock_signer::{NewKeyFiles, check_share_files, join_share_files, split_key_file};
@@ -75,7 +77,7 @@ pub(super) fn split(args: &SplitArgs) -> Result<(), CliError> {
     let mut names = BTreeSet::new();
     if let Some(twice) = signers.iter().find(|signer| !names.insert(*signer)) {
         let problem = "this signer is given twice: each one gets one share".to_owned();
-        return Err(CliError::Argument { argument: "--signer", value: twice.to_string(), problem });
+        return Err(wrong_argument("--signer", &twice.to_string(), problem));
     }
     let NewKeyFiles { public_key, texts } =
         split_key_file(key_file, *threshold, signers.len()).map_err(CliError::Shares)?;
@@ -132,11 +134,11 @@ fn make_directories(out: &Path, files: &[PathBuf]) -> Result<(), CliError> {
         files.iter().map(|file| directory_of(file)).find(|path| path.symlink_metadata().is_ok())
     {
         let problem = "this directory exists already: give another --out".to_owned();
-        return Err(CliError::InputFile { path: exists.to_owned(), problem });
+        return Err(CommandError::InputFile { path: exists.to_owned(), problem }.into());
     }
-    let make = |path: &Path| {
+    let make = |path: &Path| -> Result<(), CliError> {
         let made = create_directory(path);
-        made.map_err(|source| CliError::CannotWrite { path: path.to_owned(), source })
+        made.map_err(|source| CommandError::CannotWrite { path: path.to_owned(), source }.into())
     };
     make(out)?;
     files.iter().try_for_each(|file| make(directory_of(file)))

@@ -1,13 +1,13 @@
 //! `interlock key-file check-shares`, `reshare` and `create-shares`. An operator runs each on all signers of a split
 //! key at the same time.
 
-use crate::config::ConfigFile;
-use crate::config::location::ConfigKind;
 use crate::error::CliError;
 use crate::output::{self, OutputFormat};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::Args;
+use interlock_command::config::ConfigFile;
+use interlock_command::config::location::ConfigKind;
 use interlock_core::KeyName;
 use interlock_signer::{CheckedSet, NewShare, SignerConfig, TrialError, Wanted, check_shares, make_shares};
 use serde::Serialize;

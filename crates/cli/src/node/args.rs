@@ -1,10 +1,10 @@
 //! Arguments of `interlock node`.
 
 use crate::backup::args::FloorFlags;
-use crate::logging::LogFormat;
-use crate::logging::args::ExportArgs;
 use crate::output::OutputFormat;
 use clap::{Args, Subcommand};
+use interlock_command::logging::LogFormat;
+use interlock_command::logging::args::ExportArgs;
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]

@@ -3,16 +3,18 @@
 pub(crate) mod args;
 mod recover;
 
-use crate::config::ConfigFile;
-use crate::config::location::ConfigKind;
 use crate::error::CliError;
 use crate::error::start::at_start;
-use crate::operator;
-use crate::shutdown::{end_within, survive_hangup, wait_for_shutdown};
+use crate::output;
 use crate::signing_history::parse_cluster_id;
-use crate::{logging, output};
 use args::{NodeCommand, NodeFormatArgs, NodeStartArgs, NodeTestWebhookArgs};
 use interlock_client::TlsFiles;
+use interlock_command::config::location::ConfigKind;
+use interlock_command::config::{ConfigFile, check_identity};
+use interlock_command::error::CommandError;
+use interlock_command::error::Failure as _;
+use interlock_command::logging;
+use interlock_command::shutdown::{end_within, survive_hangup, wait_for_shutdown};
 use interlock_core::ClusterId;
 use interlock_node::{NodeConfig, TestWebhookError};
 use interlock_proto::Role;
@@ -78,7 +80,7 @@ fn format(args: &NodeFormatArgs) -> Result<(), CliError> {
 }
 
 async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
-    survive_hangup().map_err(CliError::Signals)?;
+    survive_hangup().map_err(CommandError::Signals)?;
     let path = ConfigKind::Node.path(args.config.as_deref()).map_err(at_start)?;
     let (_, config) = read(&path).map_err(at_start)?;
     let node_id = config.node_id;
@@ -92,7 +94,7 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     );
     let reason = tokio::select! {
         Err(stopped) = node.stopped() => Err(CliError::NodeStopped(stopped)),
-        reason = wait_for_shutdown(args.end_with_stdin) => reason.map_err(CliError::Signals),
+        reason = wait_for_shutdown(args.end_with_stdin) => reason.map_err(|error| CommandError::Signals(error).into()),
     };
     end_within(END_TIMEOUT, reason.as_ref().map_or_else(|error| error.exit() as i32, |_| 0));
     let reason = reason?;
@@ -146,7 +148,7 @@ pub(crate) fn check(path: &Path) -> Result<String, CliError> {
     }
     let tls = &config.tls;
     let tls = TlsFiles { ca: tls.ca.clone(), cert: tls.cert.clone(), key: tls.key.clone() };
-    let identity = operator::check_identity(path, &tls, &[Role::Node])?;
+    let identity = check_identity(path, &tls, &[Role::Node])?;
     if identity.name != config.node_id.to_string() {
         let node_id = config.node_id;
         return Err(file.wrong(format!("node_id is {node_id}, but tls.cert belongs to {identity}")).into());

@@ -10,10 +10,10 @@ mod show;
 pub(crate) use authority::{create_authority, issue_certificate};
 
 use crate::error::CliError;
-use crate::error::codes::{self, Code};
 use crate::new_files::NewFileError;
 use crate::output;
 use args::{PkiCommand, PkiInitArgs, PkiIssueArgs, PkiOwnerArgs};
+use interlock_command::error::codes::{self, Code};
 use interlock_proto::{Identity, IdentityError, Role};
 use std::io;
 use std::path::PathBuf;

@@ -6,11 +6,11 @@
 mod file;
 mod model;
 
-use crate::config::ConfigFile;
 use crate::error::CliError;
 use crate::output::{self, OutputFormat};
 use clap::Args;
 use file::PlanFile;
+use interlock_command::config::ConfigFile;
 use model::{Fit, Placement, Topology};
 use serde::Serialize;
 use std::fmt::Write as _;

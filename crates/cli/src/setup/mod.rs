@@ -11,6 +11,7 @@ mod other_signer;
 
 use crate::error::CliError;
 use crate::new_files::{NewFile, NewFileError, create_all, sync_directory};
+use crate::operator::wrong_argument;
 use crate::output;
 use crate::pki::{self, PkiError};
 use args::{GuardArg, SetupArgs, SignerArg};
@@ -202,7 +203,7 @@ fn identity(name: &str, role: Role) -> Result<Identity, CliError> {
 }
 
 fn argument(argument: &'static str, problem: &str) -> CliError {
-    CliError::Argument { argument, value: String::new(), problem: problem.to_owned() }
+    wrong_argument(argument, "", problem)
 }
 
 impl Share {

@@ -9,6 +9,7 @@ use crate::error::CliError;
 use crate::input_file::wrong;
 use crate::key::args::ClaimFlags;
 use crate::operator::argument;
+use crate::operator::wrong_argument;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::generic::GenericClaim;
@@ -106,11 +107,9 @@ pub(crate) fn read_interchange(path: &Path) -> Result<HistoryClaims, CliError> {
 /// The protocol with this name.
 pub(crate) fn protocol(name: &str) -> Result<Protocol, CliError> {
     let all = [Protocol::Cometbft, Protocol::Ethereum, Protocol::Tezos, Protocol::Generic];
-    all.into_iter().find(|protocol| protocol.name() == name).ok_or_else(|| CliError::Argument {
-        argument: "protocol",
-        value: name.to_owned(),
-        problem: "use cometbft, ethereum, tezos or generic".to_owned(),
-    })
+    all.into_iter()
+        .find(|protocol| protocol.name() == name)
+        .ok_or_else(|| wrong_argument("protocol", name, "use cometbft, ethereum, tezos or generic"))
 }
 
 impl ClaimFlags {
@@ -190,19 +189,15 @@ fn ethereum(flags: &ClaimFlags) -> Result<EthereumClaim, CliError> {
 
 fn number(argument: &'static str, whole: &str, part: &str) -> Result<u64, CliError> {
     let digits = !part.is_empty() && part.bytes().all(|digit| digit.is_ascii_digit());
-    part.parse().ok().filter(|_| digits).ok_or_else(|| CliError::Argument {
-        argument,
-        value: whole.to_owned(),
-        problem: format!("{part:?} is not a number"),
-    })
+    part.parse()
+        .ok()
+        .filter(|_| digits)
+        .ok_or_else(|| wrong_argument(argument, whole, format!("{part:?} is not a number")))
 }
 
 fn parse_epochs(text: &str) -> Result<ClaimedEpochs, CliError> {
-    let (source, target) = text.split_once('/').ok_or_else(|| CliError::Argument {
-        argument: "--at-epochs",
-        value: text.to_owned(),
-        problem: "use SOURCE/TARGET".to_owned(),
-    })?;
+    let (source, target) =
+        text.split_once('/').ok_or_else(|| wrong_argument("--at-epochs", text, "use SOURCE/TARGET"))?;
     let part = |part| number("--at-epochs", text, part);
     Ok(ClaimedEpochs { source_epoch: part(source)?, target_epoch: part(target)? })
 }
@@ -213,7 +208,7 @@ fn parse_position(text: &str) -> Result<[u64; 3], CliError> {
     let parts: Vec<&str> = text.split('/').collect();
     if parts.len() > position.len() {
         let (argument, problem) = ("--at-position", format!("it has {} numbers; use at most 3", parts.len()));
-        return Err(CliError::Argument { argument, value: text.to_owned(), problem });
+        return Err(wrong_argument(argument, text, problem));
     }
     for (number_at, part) in position.iter_mut().zip(parts) {
         *number_at = number("--at-position", text, part)?;

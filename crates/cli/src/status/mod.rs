@@ -5,13 +5,13 @@
 use crate::cluster::status::keys::KeyStatus;
 use crate::cluster::status::problems::{self, Problem, age};
 use crate::cluster::status::{self, ClusterView};
-use crate::config::ConfigFile;
-use crate::config::location::ConfigKind;
 use crate::error::CliError;
 use crate::key::view::ActivityView;
 use crate::operator::{self, OperatorArgs};
 use crate::output::{self, OutputFormat, table};
 use clap::Args;
+use interlock_command::config::location::ConfigKind;
+use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_proto::Role;
 use interlock_signer::SignerConfig;
 use serde::Serialize;
@@ -120,8 +120,8 @@ fn signer_beside(operator: &Path) -> Result<Option<String>, CliError> {
     }
     let (file, mut config) = ConfigFile::read::<SignerConfig>(&path)?;
     config.resolve_paths(file.directory());
-    operator::require_tls(&file, &config.tls)?;
-    Ok(Some(operator::check_identity(&path, &config.tls, &[Role::Signer])?.name))
+    require_tls(&file, &config.tls)?;
+    Ok(Some(check_identity(&path, &config.tls, &[Role::Signer])?.name))
 }
 
 impl StatusView {

@@ -13,6 +13,7 @@ pub use crate::output::{OutputFormat, data, note, show, table};
 use crate::args::Command;
 use bench_args::BenchCommand;
 use chaos_args::ChaosCommand;
+use interlock_command::error::CommandError;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -29,11 +30,12 @@ pub fn main(
     crate::main_with(async |command| match command {
         Command::Bench(command) => bench(&command).await,
         Command::Chaos(command) => chaos(&command),
-        _ => Err(CliError::Argument {
+        _ => Err(CommandError::Argument {
             argument: "command",
             value: std::env::args_os().nth(1).unwrap_or_default().to_string_lossy().into_owned(),
             problem: format!("{TOOLS} has only `bench` and `chaos`; run `interlock`"),
-        }),
+        }
+        .into()),
     })
 }
 

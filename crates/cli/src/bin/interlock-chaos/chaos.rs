@@ -9,6 +9,7 @@ use interlock_chaos::{
 use interlock_checker::{Class, Report, check_file};
 use interlock_cli::tools::chaos_args::{ChaosCheckArgs, ChaosCommand, ChaosPresetsArgs, ChaosRunArgs};
 use interlock_cli::tools::{CliError, note, product, show, table};
+use interlock_command::error::CommandError;
 use serde::Serialize;
 use std::ffi::OsString;
 use std::path::Path;
@@ -56,7 +57,7 @@ fn run_scenario(args: &ChaosRunArgs) -> Result<(), CliError> {
     let outcome =
         worker.map_err(|_| CliError::ChaosPanicked)?.map_err(|error| CliError::Chaos(error.into()))?;
     interlock_chaos::report::write(&args.report, &outcome)
-        .map_err(|error| CliError::CannotWrite { path: error.path, source: error.source })?;
+        .map_err(|error| CommandError::CannotWrite { path: error.path, source: error.source })?;
     show(args.output, &outcome, |outcome| draw(outcome, &args.report))?;
     verdict(&outcome)
 }
@@ -97,16 +98,17 @@ fn scenario(args: &ChaosRunArgs) -> Result<Scenario, CliError> {
 
 /// The directory must be empty, so that a run neither overwrites an earlier report nor mixes its files with others.
 fn check_directory(directory: &Path) -> Result<(), CliError> {
-    let cannot = |source| CliError::CannotWrite { path: directory.to_owned(), source };
+    let cannot = |source| CommandError::CannotWrite { path: directory.to_owned(), source };
     std::fs::create_dir_all(directory).map_err(cannot)?;
     if std::fs::read_dir(directory).map_err(cannot)?.next().is_none() {
         return Ok(());
     }
-    Err(CliError::Argument {
+    Err(CommandError::Argument {
         argument: "--report",
         value: directory.display().to_string(),
         problem: "it is not empty; give an empty or new directory".to_owned(),
-    })
+    }
+    .into())
 }
 
 fn new_seed() -> Result<u64, CliError> {
@@ -152,7 +154,7 @@ fn verdict(outcome: &Outcome) -> Result<(), CliError> {
 
 fn check(args: &ChaosCheckArgs) -> Result<(), CliError> {
     let report = check_file(&args.file)
-        .map_err(|error| CliError::InputFile { path: args.file.clone(), problem: error.to_string() })?;
+        .map_err(|error| CommandError::InputFile { path: args.file.clone(), problem: error.to_string() })?;
     show(args.output, &report, ToString::to_string)?;
     let first = |class: Class| {
         let found = report.violations.iter().find(|violation| violation.check.class() == class);

@@ -1,6 +1,7 @@
 //! What `cluster status` shows for healthy clusters, outages and two clusters.
 
 use super::*;
+use interlock_command::error::Failure as _;
 use interlock_tls::unix_seconds;
 use std::time::SystemTime;
 

@@ -16,6 +16,7 @@ use crate::output::{self, OutputFormat};
 use crate::signing_history::read_interchange;
 use args::{KeyAddAllArgs, KeyExportAllArgs, KeyImportAllArgs, NetworkArgs};
 use interlock_client::{Changes, KeyState, OperatorClient};
+use interlock_command::error::CommandError;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::{Claim, Digest, KeyName, PublicKey};
 use interlock_history::ethereum::Interchange;
@@ -114,7 +115,7 @@ impl AllView {
         output::show(format, &self, |_| String::new())?;
         match self.refused.len() {
             0 => Ok(()),
-            refused => Err(CliError::SomeRefused { refused, keys: self.keys }),
+            refused => Err(CommandError::SomeRefused { refused, keys: self.keys }.into()),
         }
     }
 }
@@ -276,7 +277,7 @@ fn floor(epoch: Option<u64>, network: Option<Network>, now: u64) -> Result<Ether
     {
         let problem =
             format!("the network is in epoch {present}, and the keys would not sign before this one");
-        return Err(CliError::Argument { argument: "--epoch", value: epoch.to_string(), problem });
+        return Err(wrong_argument("--epoch", &epoch.to_string(), problem));
     }
     let epoch = epoch.or(present);
     let Some(epoch) = epoch else {

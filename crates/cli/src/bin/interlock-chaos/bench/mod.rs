@@ -15,6 +15,7 @@ use interlock_cli::tools::bench_args::{
 };
 use interlock_cli::tools::{CliError, argument, connect, operator_config};
 use interlock_client::{SessionSettings, TlsFiles};
+use interlock_command::error::CommandError;
 use rows::{Row, row, series, show};
 use std::path::Path;
 use std::time::Duration;
@@ -77,9 +78,11 @@ async fn approve(args: &BenchApproveArgs) -> Result<(), Failure> {
     retired?;
     if let Some(path) = &args.plot {
         let svg = latency_against_load("approvals", &series(&rows));
-        let wrong =
-            |error: std::io::Error| CliError::InputFile { path: path.clone(), problem: error.to_string() };
-        std::fs::write(path, svg).map_err(wrong)?;
+        let wrong = |error: std::io::Error| CommandError::InputFile {
+            path: path.clone(),
+            problem: error.to_string(),
+        };
+        std::fs::write(path, svg).map_err(wrong).map_err(CliError::from)?;
     }
     Ok(show(args.target.output, &rows)?)
 }

@@ -1,11 +1,11 @@
 //! Writes the log lines of long-running processes to stderr. `RUST_LOG` selects the lines, and `--log-format` their
 //! format. With a collector, it also exports traces of approvals.
 
-pub(crate) mod args;
+pub mod args;
 mod repeats;
 mod stderr;
 
-use crate::error::CliError;
+use crate::error::CommandError;
 use args::ExportArgs;
 use interlock_telemetry::otlp;
 use repeats::{SUMMARIES, WithoutRepeats};
@@ -22,7 +22,7 @@ const DEFAULT_FILTER: &str = "info,openraft=warn";
 
 /// How a line looks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum LogFormat {
+pub enum LogFormat {
     /// For people.
     Text,
     /// One JSON object in each line, with the fields of the event and of its spans.
@@ -30,7 +30,7 @@ pub(crate) enum LogFormat {
 }
 
 /// Starts logging. Only long-running commands call this, once.
-pub(crate) fn start(format: LogFormat) {
+pub fn start(format: LogFormat) {
     registry().with(lines(format)).init();
 }
 
@@ -61,26 +61,27 @@ fn colours() -> bool {
 }
 
 /// The process that exports traces.
-pub(crate) struct Process<'a> {
+pub struct Process<'a> {
     /// The kind of process, such as `interlock-signer`.
-    pub(crate) service: &'static str,
+    pub service: &'static str,
     /// Distinguishes processes of one kind.
-    pub(crate) instance: &'a str,
+    pub instance: &'a str,
 }
 
 /// Starts logging, and the export of traces if a collector is given. The log lines do not depend on the export.
-pub(crate) fn start_exporting(
+pub fn start_exporting(
     format: LogFormat,
     export: &ExportArgs,
     process: Process<'_>,
-) -> Result<(), CliError> {
+) -> Result<(), CommandError> {
     let rate = export.otlp_sample_rate;
     let endpoint = export.otlp_endpoint.as_deref().filter(|endpoint| !endpoint.is_empty());
     let Some(endpoint) = endpoint.filter(|_| !rate.is_off()) else {
         start(format);
         return Ok(());
     };
-    let spans = otlp::start(endpoint, rate, process.service, process.instance).map_err(CliError::Export)?;
+    let spans =
+        otlp::start(endpoint, rate, process.service, process.instance).map_err(CommandError::Export)?;
     // With this hint, the layers below do not have to check each span.
     let ours = filter_fn(is_exported).with_max_level_hint(Level::DEBUG);
     registry().with(lines(format)).with(spans.with_filter(ours)).init();
@@ -93,13 +94,14 @@ fn is_exported(metadata: &Metadata<'_>) -> bool {
 }
 
 /// Writes a line about the process itself, in the format of the other log lines.
-pub(crate) fn note(format: LogFormat, text: &str) {
+pub fn note(format: LogFormat, text: &str) {
     match format {
         LogFormat::Text => {
             // Write it like a log line: a reader that has stalled must not block this process.
             let _nobody_reads =
                 std::io::Write::write_all(&mut stderr::stderr(), format!("{text}\n").as_bytes());
         }
-        LogFormat::Json => tracing::info!("{text}"),
+        // Filters and searches of operators contain this target.
+        LogFormat::Json => tracing::info!(target: "interlock_cli::logging", "{text}"),
     }
 }

@@ -4,8 +4,9 @@
 
 use crate::error::CliError;
 use crate::output::{self, OutputFormat};
-use crate::{node, operator, signer};
+use crate::{node, operator};
 use clap::{ArgGroup, Args, Subcommand};
+use interlock_command::signer;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 

@@ -5,7 +5,7 @@
 
 mod known;
 
-use crate::error::CliError;
+use crate::error::CommandError;
 use known::{ETH2, FAMILIES, GLOBAL, KnownOption, Support};
 use std::collections::BTreeMap;
 use std::env;
@@ -37,17 +37,20 @@ pub(crate) struct Options {
     pub(crate) notes: Vec<String>,
 }
 
-fn wrong(value: &str, problem: impl Into<String>) -> CliError {
-    CliError::Argument { argument: "web3signer", value: value.to_owned(), problem: problem.into() }
+fn wrong(value: &str, problem: impl Into<String>) -> CommandError {
+    CommandError::Argument { argument: "web3signer", value: value.to_owned(), problem: problem.into() }
 }
 
 impl Options {
     /// Reads everything that Web3Signer would read.
-    pub(crate) fn read(arguments: &[String]) -> Result<Self, CliError> {
+    pub(crate) fn read(arguments: &[String]) -> Result<Self, CommandError> {
         Self::read_in(arguments, |name| env::var(name).ok())
     }
 
-    fn read_in(arguments: &[String], variable: impl Fn(&str) -> Option<String>) -> Result<Self, CliError> {
+    fn read_in(
+        arguments: &[String],
+        variable: impl Fn(&str) -> Option<String>,
+    ) -> Result<Self, CommandError> {
         let mut options = Self::default();
         options.take_line(arguments)?;
         for (table, prefix) in [(GLOBAL, "WEB3SIGNER_"), (ETH2, "WEB3SIGNER_ETH2_")] {
@@ -82,7 +85,7 @@ impl Options {
         }
     }
 
-    fn take_line(&mut self, arguments: &[String]) -> Result<(), CliError> {
+    fn take_line(&mut self, arguments: &[String]) -> Result<(), CommandError> {
         let mut table = GLOBAL;
         let mut rest = arguments.iter().peekable();
         while let Some(argument) = rest.next() {
@@ -118,7 +121,7 @@ impl Options {
         table: &'static [KnownOption],
         name: &str,
         value: String,
-    ) -> Result<(), CliError> {
+    ) -> Result<(), CommandError> {
         let known = table.iter().find(|known| known.is_named(name));
         let family =
             || FAMILIES.iter().find(|(family, _)| name.starts_with(family)).map(|(_, support)| *support);
@@ -140,7 +143,7 @@ impl Options {
         Ok(())
     }
 
-    fn set(&mut self, source: Source, known: &KnownOption, value: String) -> Result<(), CliError> {
+    fn set(&mut self, source: Source, known: &KnownOption, value: String) -> Result<(), CommandError> {
         let name = known.names[0];
         match self.values.get_mut(name) {
             None => drop(self.values.insert(name, (source, value))),
@@ -162,18 +165,18 @@ impl Options {
     }
 
     /// A switch that is off by default.
-    pub(crate) fn is_on(&self, name: &'static str) -> Result<bool, CliError> {
+    pub(crate) fn is_on(&self, name: &'static str) -> Result<bool, CommandError> {
         self.is_on_or(name, false)
     }
 
-    fn is_on_or(&self, name: &'static str, default: bool) -> Result<bool, CliError> {
+    fn is_on_or(&self, name: &'static str, default: bool) -> Result<bool, CommandError> {
         match self.get(name).map(str::to_ascii_lowercase).as_deref() {
             None => Ok(default),
             Some("false") => Ok(false),
             Some("true") => Ok(true),
             Some(other) => {
                 let value = other.to_owned();
-                Err(CliError::Argument {
+                Err(CommandError::Argument {
                     argument: name,
                     value,
                     problem: "expected true or false".to_owned(),
@@ -182,10 +185,14 @@ impl Options {
         }
     }
 
-    pub(crate) fn number<T: std::str::FromStr>(&self, name: &'static str, default: T) -> Result<T, CliError> {
+    pub(crate) fn number<T: std::str::FromStr>(
+        &self,
+        name: &'static str,
+        default: T,
+    ) -> Result<T, CommandError> {
         let Some(value) = self.get(name) else { return Ok(default) };
         let problem = || "the number is out of range".to_owned();
-        value.parse().map_err(|_| CliError::Argument {
+        value.parse().map_err(|_| CommandError::Argument {
             argument: name,
             value: value.to_owned(),
             problem: problem(),
@@ -210,8 +217,8 @@ impl Options {
 }
 
 /// The values in a configuration file. Names are as on the command line, but without dashes.
-fn file_values(path: &Path) -> Result<Vec<(String, String)>, CliError> {
-    let input = |problem: String| CliError::InputFile { path: path.to_owned(), problem };
+fn file_values(path: &Path) -> Result<Vec<(String, String)>, CommandError> {
+    let input = |problem: String| CommandError::InputFile { path: path.to_owned(), problem };
     let text = std::fs::read_to_string(path).map_err(|error| input(error.to_string()))?;
     let values: BTreeMap<String, serde_json::Value> = serde_saphyr::from_str(&text)
         .map_err(|error| input(format!("it is not a valid configuration: {error}")))?;

@@ -6,7 +6,7 @@ mod options;
 
 use crate::config::ConfigFile;
 use crate::config::location::ConfigKind;
-use crate::error::CliError;
+use crate::error::CommandError;
 use crate::error::start::at_start;
 use crate::logging::LogFormat;
 use crate::logging::args::ExportArgs;
@@ -23,7 +23,7 @@ use std::path::PathBuf;
 const AUTHORITIES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
 #[derive(Debug, Args)]
-pub(crate) struct Web3signerArgs {
+pub struct Web3signerArgs {
     /// Options of Web3Signer, then `eth2` with its options. Also: --interlock-config FILE, the signer.toml with the
     /// guard cluster [default: $INTERLOCK_CONFIG, else /etc/interlock/signer.toml], --enroll, which makes the local
     /// watermarks of all keys once and ends, and --enroll-again, the same for keys that were removed and added again
@@ -33,8 +33,8 @@ pub(crate) struct Web3signerArgs {
     export: ExportArgs,
 }
 
-pub(crate) async fn run(args: &Web3signerArgs) -> Result<(), CliError> {
-    crate::shutdown::survive_hangup().map_err(CliError::Signals)?;
+pub async fn run(args: &Web3signerArgs) -> Result<(), CommandError> {
+    crate::shutdown::survive_hangup().map_err(CommandError::Signals)?;
     let options = Options::read(&args.options)?;
     if options.is_on("--version")? {
         return output::show(OutputFormat::Table, &env!("CARGO_PKG_VERSION"), |version| {
@@ -58,11 +58,11 @@ pub(crate) async fn run(args: &Web3signerArgs) -> Result<(), CliError> {
 }
 
 /// The configuration of a signer with these arguments, which begin after `web3signer`.
-pub(crate) fn configuration_of(arguments: &[String]) -> Result<SignerConfig, CliError> {
+pub fn configuration_of(arguments: &[String]) -> Result<SignerConfig, CommandError> {
     configuration(&Options::read(arguments)?).map(|(_, config)| config)
 }
 
-fn configuration(options: &Options) -> Result<(PathBuf, SignerConfig), CliError> {
+fn configuration(options: &Options) -> Result<(PathBuf, SignerConfig), CommandError> {
     let named = options.get("--interlock-config").map(PathBuf::from);
     let path = ConfigKind::Signer.path(named.as_deref()).map_err(at_start)?;
     let (file, mut config) = ConfigFile::read::<SignerConfig>(&path).map_err(at_start)?;
@@ -78,7 +78,7 @@ fn configuration(options: &Options) -> Result<(PathBuf, SignerConfig), CliError>
 }
 
 /// A setting that would restrict the clients, if the options turned HTTPS on.
-fn ignored_tls(options: &Options, config: &SignerConfig) -> Result<Option<&'static str>, CliError> {
+fn ignored_tls(options: &Options, config: &SignerConfig) -> Result<Option<&'static str>, CommandError> {
     let settings = [
         ("--tls-known-clients-file", options.get("--tls-known-clients-file").is_some()),
         ("--tls-allow-ca-clients", options.is_on("--tls-allow-ca-clients")?),
@@ -93,17 +93,17 @@ fn address(
     host: &'static str,
     port: &'static str,
     usual: u16,
-) -> Result<SocketAddr, CliError> {
+) -> Result<SocketAddr, CommandError> {
     let (name, port) = (options.get(host).unwrap_or("127.0.0.1"), options.number(port, usual)?);
     // A name, such as that of a container, resolves to an address of this machine.
     let problem = || "expected an address or a name of this machine, or 0.0.0.0".to_owned();
     let found =
         (name, port).to_socket_addrs().ok().and_then(|addresses| addresses.min_by_key(SocketAddr::is_ipv6));
-    found.ok_or_else(|| CliError::Argument { argument: host, value: name.to_owned(), problem: problem() })
+    found.ok_or_else(|| CommandError::Argument { argument: host, value: name.to_owned(), problem: problem() })
 }
 
 /// Copies the options into the configuration. Relative paths start in the working directory, as in Web3Signer.
-fn apply_options(options: &Options, config: &mut SignerConfig) -> Result<(), CliError> {
+fn apply_options(options: &Options, config: &mut SignerConfig) -> Result<(), CommandError> {
     let path = |name| options.get(name).map(PathBuf::from);
     let usual = ["localhost", "127.0.0.1"];
     let base = config.ethereum.take().unwrap_or_default();
@@ -141,7 +141,7 @@ fn apply_options(options: &Options, config: &mut SignerConfig) -> Result<(), Cli
     Ok(())
 }
 
-fn https(options: &Options) -> Result<Option<HttpsConfig>, CliError> {
+fn https(options: &Options) -> Result<Option<HttpsConfig>, CommandError> {
     let Some(file) = options.get("--tls-keystore-file").map(PathBuf::from) else { return Ok(None) };
     let authorities =
         || env::var_os("SSL_CERT_FILE").map_or_else(|| PathBuf::from(AUTHORITIES), PathBuf::from);
@@ -159,14 +159,14 @@ mod tests {
     use super::*;
 
     /// The configuration with these options, if `signer.toml` has these settings in `[ethereum]`.
-    fn configured(settings: &str, line: &str) -> Result<SignerConfig, CliError> {
+    fn configured(settings: &str, line: &str) -> Result<SignerConfig, CommandError> {
         let head = "state_dir = 's'\nguard = []\n[tls]\nca = 'a'\ncert = 'b'\nkey = 'c'\n[ethereum]\n";
         let mut config: SignerConfig = toml::from_str(&format!("{head}{settings}")).unwrap();
         let arguments: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
         apply_options(&Options::read(&arguments)?, &mut config).map(|()| config)
     }
 
-    fn taken(line: &str) -> Result<SignerConfig, CliError> {
+    fn taken(line: &str) -> Result<SignerConfig, CommandError> {
         configured("yield_ms = 7", line)
     }
 

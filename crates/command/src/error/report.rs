@@ -1,7 +1,6 @@
 //! Reports an error on stderr: as text for people, followed by one line of JSON if the command was to answer in JSON.
 
-use crate::args::BUILD;
-use crate::error::CliError;
+use crate::error::Failure;
 use crate::error::codes::{self, Code, Exit};
 use crate::output::{self, OutputFormat};
 use clap::error::ErrorKind;
@@ -29,7 +28,7 @@ struct ErrorView {
 }
 
 impl ErrorView {
-    fn of(error: &CliError) -> Self {
+    fn from_failure(error: &impl Failure) -> Self {
         Self::new(error.code(), error.exit(), error.to_string(), error.hint(), causes(error))
     }
 
@@ -65,12 +64,12 @@ pub(crate) fn form(arguments: impl Iterator<Item = OsString>) -> OutputFormat {
 }
 
 /// Reports why a command failed. Returns the exit code.
-pub(crate) fn error(error: &CliError, form: OutputFormat) -> ExitCode {
-    ErrorView::of(error).print(form)
+pub(crate) fn error(error: &impl Failure, form: OutputFormat) -> ExitCode {
+    ErrorView::from_failure(error).print(form)
 }
 
 /// Reports a wrong command line. For people, clap prints it with a usage line and suggestions.
-pub(crate) fn usage(error: &clap::Error, form: OutputFormat) -> ExitCode {
+pub(crate) fn usage(error: &clap::Error, form: OutputFormat, build: &str) -> ExitCode {
     let is_help = matches!(
         error.kind(),
         ErrorKind::DisplayHelp
@@ -78,7 +77,7 @@ pub(crate) fn usage(error: &clap::Error, form: OutputFormat) -> ExitCode {
             | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
     );
     if error.kind() == ErrorKind::DisplayVersion && std::env::args_os().any(|word| word == "--version") {
-        output::note(BUILD);
+        output::note(build);
     }
     if is_help || form == OutputFormat::Table {
         error.exit();
@@ -108,12 +107,13 @@ fn causes(error: &dyn Error) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::CommandError;
 
     #[test]
     fn an_error_is_one_line_of_json_with_its_causes() {
         let source = std::io::Error::other("the disk is full");
-        let error = CliError::CannotWrite { path: "out".into(), source };
-        let view = ErrorView::of(&error);
+        let error = CommandError::CannotWrite { path: "out".into(), source };
+        let view = ErrorView::from_failure(&error);
         let json = serde_json::to_value(&view).unwrap();
         let expected = serde_json::json!({
             "code": "IL-0012", "message": "cannot write into out: the disk is full", "hint": codes::WRITE_FAILED.hint,

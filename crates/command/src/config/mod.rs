@@ -2,14 +2,13 @@
 //!
 //! The types of the fields belong to the crates that use them, not to this module.
 
-pub(crate) mod check;
-pub(crate) mod guard_list;
-pub(crate) mod location;
-#[cfg(test)]
-mod settings_tests;
+pub mod guard_list;
+pub mod location;
 
 use crate::error::classify::{may_be_temporary, read_code};
 use crate::error::codes::{self, Code};
+use interlock_client::TlsFiles;
+use interlock_proto::{Identity, Role};
 use interlock_tls::credentials;
 use location::VARIABLE;
 use serde::de::DeserializeOwned;
@@ -45,7 +44,7 @@ pub enum ConfigError {
 }
 
 impl ConfigError {
-    pub(crate) fn code(&self) -> &'static Code {
+    pub fn code(&self) -> &'static Code {
         match self {
             Self::Unreadable { source, .. } => read_code(source, &codes::CONFIG_UNREADABLE),
             Self::NowhereFound { .. } => &codes::CONFIG_UNREADABLE,
@@ -62,13 +61,13 @@ fn listed(places: &[PathBuf]) -> String {
 }
 
 /// A configuration file that was read. It checks the paths in its fields.
-pub(crate) struct ConfigFile {
+pub struct ConfigFile {
     path: PathBuf,
 }
 
 impl ConfigFile {
     /// Reads and parses `path`.
-    pub(crate) fn read<T: DeserializeOwned>(path: &Path) -> Result<(Self, T), ConfigError> {
+    pub fn read<T: DeserializeOwned>(path: &Path) -> Result<(Self, T), ConfigError> {
         let unreadable = |source| ConfigError::Unreadable { path: path.to_owned(), source };
         let mut text = String::new();
         let file = File::open(path).map_err(unreadable)?;
@@ -84,22 +83,22 @@ impl ConfigFile {
     }
 
     /// The directory of the file. Relative paths in a configuration start here.
-    pub(crate) fn directory(&self) -> &Path {
+    pub fn directory(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))
     }
 
     /// Replaces a path of the configuration by one that can be opened.
-    pub(crate) fn resolve(&self, field: &mut PathBuf) {
+    pub fn resolve(&self, field: &mut PathBuf) {
         *field = credentials::resolve(self.directory(), field);
     }
 
     /// An error about a value in this file.
-    pub(crate) fn wrong(&self, problem: String) -> ConfigError {
+    pub fn wrong(&self, problem: String) -> ConfigError {
         ConfigError::Wrong { path: self.path.clone(), problem }
     }
 
     /// The directory must exist already. A new, empty one would lack the state that the right directory contains.
-    pub(crate) fn require_directory(&self, field: &'static str, directory: &Path) -> Result<(), ConfigError> {
+    pub fn require_directory(&self, field: &'static str, directory: &Path) -> Result<(), ConfigError> {
         let path = || self.path.clone();
         let directory = || directory.to_owned();
         match std::fs::metadata(directory()) {
@@ -113,7 +112,7 @@ impl ConfigFile {
     }
 
     /// The directory may be new, but its parent must exist. Otherwise the disk is probably not mounted.
-    pub(crate) fn require_parent(&self, field: &'static str, directory: &Path) -> Result<(), ConfigError> {
+    pub fn require_parent(&self, field: &'static str, directory: &Path) -> Result<(), ConfigError> {
         match directory.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => self.require_directory(field, parent),
             _ => Ok(()),
@@ -121,7 +120,7 @@ impl ConfigFile {
     }
 
     /// The file must be there and readable.
-    pub(crate) fn require_file(&self, field: &'static str, file: &Path) -> Result<(), ConfigError> {
+    pub fn require_file(&self, field: &'static str, file: &Path) -> Result<(), ConfigError> {
         if credentials::is_missing(file) {
             let (path, file) = (self.path.clone(), file.to_owned());
             return Err(ConfigError::NoCredentials { path, field, file });
@@ -136,6 +135,29 @@ impl ConfigFile {
             if found.is_dir() { Err(missing(io::Error::from(io::ErrorKind::IsADirectory))) } else { Ok(()) }
         })
     }
+}
+
+/// Returns the owner of the certificate. It is an error if its role is not one of `roles`.
+pub fn check_identity(path: &Path, tls: &TlsFiles, roles: &[Role]) -> Result<Identity, ConfigError> {
+    let wrong = |problem| ConfigError::Wrong { path: path.to_owned(), problem };
+    let material = tls.load().map_err(|error| wrong(error.to_string()))?;
+    let identity = material.identity();
+    if roles.contains(&identity.role) {
+        return Ok(identity.clone());
+    }
+    let fits: Vec<String> = roles.iter().map(|role| format!("{role:?}").to_lowercase()).collect();
+    Err(wrong(format!(
+        "tls.cert belongs to {identity}: this file needs a certificate of role {}",
+        fits.join(" or ")
+    )))
+}
+
+/// Checks that the files of `[tls]` exist, so that the error names the field.
+pub fn require_tls(file: &ConfigFile, tls: &TlsFiles) -> Result<(), ConfigError> {
+    for (field, path) in [("tls.ca", &tls.ca), ("tls.cert", &tls.cert), ("tls.key", &tls.key)] {
+        file.require_file(field, path)?;
+    }
+    Ok(())
 }
 
 /// Describes an error on one line, such as `line 3, data_dir: invalid type ...`. The parser's own text has several

@@ -1,6 +1,6 @@
 //! Reports the keys that `interlock signer enroll` could not enroll, and what an operator must do for each.
 
-use crate::error::CliError;
+use crate::error::CommandError;
 use crate::output;
 use interlock_history::ethereum::Interchange;
 use interlock_messages::ethereum::Network;
@@ -13,18 +13,18 @@ const SHOWN: usize = 10;
 const HISTORY_FILE: &str = "signed-before-restore.json";
 
 /// Reports refused keys with a lease. It is an error if there is one.
-pub(super) fn report_keys(refused: &[EnrollError], keys: usize) -> Result<(), CliError> {
+pub(super) fn report_keys(refused: &[EnrollError], keys: usize) -> Result<(), CommandError> {
     if refused.is_empty() {
         return Ok(());
     }
     refused.iter().for_each(|error| output::note(&format!("not enrolled: {error}")));
     output::note("the signer starts when all keys of its configuration are enrolled in one cluster");
-    Err(CliError::SomeRefused { refused: refused.len(), keys })
+    Err(CommandError::SomeRefused { refused: refused.len(), keys })
 }
 
 /// Reports refused Ethereum keys. It is an error if there is one. There may be thousands, so the signing history that
 /// the guard cluster lacks is written to a file.
-pub(super) fn report_ethereum_keys(enrolled: &EnrolledKeys, state_dir: &Path) -> Result<(), CliError> {
+pub(super) fn report_ethereum_keys(enrolled: &EnrolledKeys, state_dir: &Path) -> Result<(), CommandError> {
     let refused = &enrolled.refused;
     if refused.is_empty() {
         return Ok(());
@@ -42,7 +42,7 @@ pub(super) fn report_ethereum_keys(enrolled: &EnrolledKeys, state_dir: &Path) ->
         let (root, file) = (enrolled.genesis_validators_root, state_dir.join(HISTORY_FILE));
         let (count, records) = (lacking.len(), lacking.iter().map(|(key, newest)| (*key, newest)));
         std::fs::write(&file, Interchange::of_records(root, records).to_json() + "\n")
-            .map_err(|source| CliError::CannotWrite { path: file.clone(), source })?;
+            .map_err(|source| CommandError::CannotWrite { path: file.clone(), source })?;
         let network = Network::of_chain(root).map_or_else(
             || format!("--genesis-validators-root {root}"),
             |network| format!("--network {}", network.name()),
@@ -57,7 +57,7 @@ pub(super) fn report_ethereum_keys(enrolled: &EnrolledKeys, state_dir: &Path) ->
         );
     }
     output::note("these keys do not sign here until they are enrolled; the others do");
-    Err(CliError::SomeRefused {
+    Err(CommandError::SomeRefused {
         refused: refused.len(),
         keys: enrolled.enrolled + enrolled.already + refused.len(),
     })
@@ -101,7 +101,7 @@ mod tests {
         };
         let state_dir = tempfile::tempdir().unwrap();
         let error = report_ethereum_keys(&enrolled, state_dir.path()).unwrap_err();
-        assert!(matches!(error, CliError::SomeRefused { refused: 2, keys: 3 }), "{error}");
+        assert!(matches!(error, CommandError::SomeRefused { refused: 2, keys: 3 }), "{error}");
         let text = std::fs::read_to_string(state_dir.path().join(HISTORY_FILE)).unwrap();
         let claims = Interchange::parse(&text, genesis_validators_root).unwrap().claims();
         assert_eq!(claims, BTreeMap::from([(key(1), claim(Some(300))), (key(2), claim(None))]));
@@ -125,7 +125,7 @@ mod tests {
             EnrolledKeys { cluster, genesis_validators_root, enrolled: 2, already: 1, failures: 0, refused };
         let state_dir = tempfile::tempdir().unwrap();
         let error = report_ethereum_keys(&enrolled, state_dir.path()).unwrap_err();
-        assert!(matches!(error, CliError::SomeRefused { refused: 1, keys: 4 }), "{error}");
+        assert!(matches!(error, CommandError::SomeRefused { refused: 1, keys: 4 }), "{error}");
 
         // More keys than are shown. The file of an earlier try is replaced.
         enrolled.refused.extend((1..=12).map(behind));
@@ -135,7 +135,7 @@ mod tests {
         let claims = Interchange::parse(&text, genesis_validators_root).unwrap().claims();
         assert_eq!(claims, (1..=12).map(|number| (key(number), claim(number))).collect());
         let error = report_ethereum_keys(&enrolled, &state_dir.path().join("missing")).unwrap_err();
-        assert!(matches!(error, CliError::CannotWrite { .. }), "{error}");
+        assert!(matches!(error, CommandError::CannotWrite { .. }), "{error}");
     }
 
     /// Bug: after ten other refusals, the only key that was behind had neither a command nor a file.

@@ -20,7 +20,7 @@ struct Guards {
 type ReadGuards = Result<Vec<GuardEndpoint>, String>;
 
 /// Reads the file as often as the certificates, and on SIGHUP, until the task is dropped.
-pub(crate) async fn follow(path: PathBuf, channels: Channels) {
+pub async fn follow(path: PathBuf, channels: Channels) {
     let mut ticks = interval(LOOK_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let Ok(mut hangup) = signal(SignalKind::hangup()) else { return };

@@ -4,10 +4,10 @@ use clap::Args;
 use interlock_telemetry::otlp::{SampleRate, SampleRateError};
 
 #[derive(Debug, Args)]
-pub(crate) struct ExportArgs {
+pub struct ExportArgs {
     /// Export a trace of each approval to this collector: OTLP over HTTP, such as http://127.0.0.1:4318
     #[arg(long, value_name = "URL", env = "OTEL_EXPORTER_OTLP_ENDPOINT", hide_env_values = true)]
-    pub(crate) otlp_endpoint: Option<String>,
+    pub otlp_endpoint: Option<String>,
     /// Share of approvals to export, 0 to 1; processes with the same share export the same approvals
     #[arg(
         long,
@@ -17,7 +17,7 @@ pub(crate) struct ExportArgs {
         default_value = "1",
         value_parser = sample_rate
     )]
-    pub(crate) otlp_sample_rate: SampleRate,
+    pub otlp_sample_rate: SampleRate,
 }
 
 /// An empty environment variable counts as not set.

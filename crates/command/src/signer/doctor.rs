@@ -2,7 +2,7 @@
 
 use crate::config::ConfigFile;
 use crate::config::location::ConfigKind;
-use crate::error::CliError;
+use crate::error::CommandError;
 use crate::output::{self, OutputFormat};
 use crate::signer::args::SignerDoctorArgs;
 use interlock_history::cometbft::StateForm;
@@ -20,7 +20,7 @@ struct FindingView {
     fix: String,
 }
 
-pub(crate) async fn run(args: &SignerDoctorArgs) -> Result<(), CliError> {
+pub(crate) async fn run(args: &SignerDoctorArgs) -> Result<(), CommandError> {
     let (file, mut config) =
         ConfigFile::read::<SignerConfig>(&ConfigKind::Signer.path(args.config.as_deref())?)?;
     config.resolve_paths(file.directory());
@@ -39,7 +39,7 @@ pub(crate) async fn run(args: &SignerDoctorArgs) -> Result<(), CliError> {
         OutputFormat::Table => output::data(&table(&views))?,
         OutputFormat::Json => output::show(args.output, &views, |_| String::new())?,
     }
-    if wrong == 0 { Ok(()) } else { Err(CliError::DoctorFound { wrong }) }
+    if wrong == 0 { Ok(()) } else { Err(CommandError::DoctorFound { wrong }) }
 }
 
 fn view(finding: Finding) -> FindingView {

@@ -1,18 +1,17 @@
 //! `interlock signer`: enrolls and runs a signer.
 
-pub(crate) mod args;
+pub mod args;
 mod doctor;
 mod refused;
 
 use crate::config::location::ConfigKind;
-use crate::config::{ConfigFile, guard_list};
-use crate::error::CliError;
+use crate::config::{ConfigFile, check_identity, guard_list, require_tls};
+use crate::error::CommandError;
 use crate::error::start::at_start;
-use crate::key::view::PositionView;
 use crate::logging::args::ExportArgs;
 use crate::logging::{self, LogFormat};
-use crate::operator;
 use crate::output::{self, OutputFormat};
+use crate::position::PositionView;
 use crate::shutdown::{survive_hangup, wait_for_shutdown};
 use args::{SignerCommand, SignerEnrollArgs, SignerStartArgs};
 use interlock_proto::Role;
@@ -21,7 +20,7 @@ use serde::Serialize;
 use std::path::{Path, PathBuf};
 use tokio::task::JoinSet;
 
-pub(crate) async fn run(command: &SignerCommand) -> Result<(), CliError> {
+pub async fn run(command: &SignerCommand) -> Result<(), CommandError> {
     match command {
         SignerCommand::Enroll(args) => enroll(args).await,
         SignerCommand::Start(args) => start(args).await,
@@ -41,7 +40,7 @@ struct EnrolledView {
     approved: Option<PositionView>,
 }
 
-async fn enroll(args: &SignerEnrollArgs) -> Result<(), CliError> {
+async fn enroll(args: &SignerEnrollArgs) -> Result<(), CommandError> {
     let (_, config) = read(&ConfigKind::Signer.path(args.config.as_deref())?)?;
     if config.ethereum.is_some() {
         let how = match (args.repin, args.again) {
@@ -114,7 +113,7 @@ pub(crate) async fn enroll_ethereum(
     config: &SignerConfig,
     how: EnrollHow,
     output: OutputFormat,
-) -> Result<(), CliError> {
+) -> Result<(), CommandError> {
     // Opening thousands of keystores takes minutes. The log shows the progress.
     logging::start(LogFormat::Text);
     let keys = match how {
@@ -146,7 +145,7 @@ pub(crate) struct EthereumStart<'a> {
 }
 
 /// Runs a signer of Ethereum keys until it is told to stop.
-pub(crate) async fn start_ethereum(start: EthereumStart<'_>) -> Result<(), CliError> {
+pub(crate) async fn start_ethereum(start: EthereumStart<'_>) -> Result<(), CommandError> {
     let EthereumStart { path, config, log_format, export, tap, end_with_stdin } = start;
     let instance = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     let process = logging::Process { service: "interlock-signer", instance: &instance };
@@ -155,20 +154,21 @@ pub(crate) async fn start_ethereum(start: EthereumStart<'_>) -> Result<(), CliEr
     let (holder, keys, address) = (signer.holder(), signer.key_count(), signer.address());
     logging::note(log_format, &format!("signer {holder} runs with {keys} key(s) on {address}"));
     if let Some(warning) = interlock_signer::fork_warning(&config) {
-        tracing::warn!("{warning}");
+        // Filters and searches of operators contain this target.
+        tracing::warn!(target: "interlock_cli::signer", "{warning}");
     }
     let _following = JoinSet::from_iter([guard_list::follow(path, signer.channels().clone())]);
     let (reason, ended) = tokio::select! {
         lost = signer.lost() => ("a failed write".to_owned(), Err(lost.into())),
-        reason = wait_for_shutdown(end_with_stdin) => (reason.map_err(CliError::Signals)?.to_owned(), Ok(())),
+        reason = wait_for_shutdown(end_with_stdin) => (reason.map_err(CommandError::Signals)?.to_owned(), Ok(())),
     };
     logging::note(log_format, &format!("shutting down after {reason}"));
     signer.shutdown().await;
     ended
 }
 
-async fn start(args: &SignerStartArgs) -> Result<(), CliError> {
-    survive_hangup().map_err(CliError::Signals)?;
+async fn start(args: &SignerStartArgs) -> Result<(), CommandError> {
+    survive_hangup().map_err(CommandError::Signals)?;
     let path = ConfigKind::Signer.path(args.config.as_deref()).map_err(at_start)?;
     let (_, config) = read(&path).map_err(at_start)?;
     if config.ethereum.is_some() {
@@ -195,15 +195,15 @@ async fn start(args: &SignerStartArgs) -> Result<(), CliError> {
     // If a write of a watermark failed, this process never signs with that key again. So it ends, and the service
     // manager starts a new one.
     let (reason, ended) = tokio::select! {
-        lost = signer.lost() => ("a failed write".to_owned(), Err(CliError::SignerStopped(lost))),
-        reason = wait_for_shutdown(args.end_with_stdin) => (reason.map_err(CliError::Signals)?.to_owned(), Ok(())),
+        lost = signer.lost() => ("a failed write".to_owned(), Err(CommandError::SignerStopped(lost))),
+        reason = wait_for_shutdown(args.end_with_stdin) => (reason.map_err(CommandError::Signals)?.to_owned(), Ok(())),
     };
     logging::note(args.log_format, &format!("shutting down after {reason}"));
     signer.shutdown().await;
     ended
 }
 
-fn read(path: &Path) -> Result<(ConfigFile, SignerConfig), CliError> {
+fn read(path: &Path) -> Result<(ConfigFile, SignerConfig), CommandError> {
     let (file, mut config) = ConfigFile::read::<SignerConfig>(path)?;
     config.resolve_paths(file.directory());
     check_files(&file, &config)?;
@@ -211,13 +211,13 @@ fn read(path: &Path) -> Result<(ConfigFile, SignerConfig), CliError> {
 }
 
 /// Checks the values of the configuration, and that its files exist.
-pub(crate) fn check_files(file: &ConfigFile, config: &SignerConfig) -> Result<(), CliError> {
+pub(crate) fn check_files(file: &ConfigFile, config: &SignerConfig) -> Result<(), CommandError> {
     let checked = match config.ethereum {
         Some(_) => config.check_ethereum().map(drop),
         None => config.check(),
     };
     checked.map_err(|error| file.wrong(error.to_string()))?;
-    operator::require_tls(file, &config.tls)?;
+    require_tls(file, &config.tls)?;
     file.require_parent("state_dir", &config.state_dir)?;
     for key in &config.keys {
         if let Some(key_file) = key.key_file() {
@@ -228,9 +228,9 @@ pub(crate) fn check_files(file: &ConfigFile, config: &SignerConfig) -> Result<()
 }
 
 /// Makes all checks that a start makes before it opens the state directory. Returns a summary for people.
-pub(crate) fn check(path: &Path) -> Result<String, CliError> {
+pub fn check(path: &Path) -> Result<String, CommandError> {
     let (file, config) = read(path)?;
-    let identity = operator::check_identity(path, &config.tls, &[Role::Signer])?;
+    let identity = check_identity(path, &config.tls, &[Role::Signer])?;
     if config.ethereum.is_some() {
         interlock_signer::check_start_ethereum(&config).map_err(|error| file.wrong(error.to_string()))?;
         return Ok(format!("{identity}, Ethereum keys, {} guard node(s)", config.guards.len()));

@@ -7,13 +7,13 @@ use tokio::sync::oneshot;
 
 /// From now on SIGHUP does not end this process. A service can be reloaded while it is still starting, and must not
 /// stop. Call this before the service reads its files for the first time.
-pub(crate) fn survive_hangup() -> Result<(), std::io::Error> {
+pub fn survive_hangup() -> Result<(), std::io::Error> {
     // The handler stays installed after its receiver is dropped.
     signal(SignalKind::hangup()).map(drop)
 }
 
 /// Waits for a signal, or for the end of stdin. Returns which of them came.
-pub(crate) async fn wait_for_shutdown(end_with_stdin: bool) -> Result<&'static str, std::io::Error> {
+pub async fn wait_for_shutdown(end_with_stdin: bool) -> Result<&'static str, std::io::Error> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let closed = async { if end_with_stdin { stdin_closed().await } else { std::future::pending().await } };
@@ -26,7 +26,7 @@ pub(crate) async fn wait_for_shutdown(end_with_stdin: bool) -> Result<&'static s
 
 /// Ends this process with `code` if it still runs after `limit`. A disk that hangs can block the one thread of a guard
 /// node. Then no other code of the node can end it.
-pub(crate) fn end_within(limit: Duration, code: i32) {
+pub fn end_within(limit: Duration, code: i32) {
     let waiting = std::thread::Builder::new().spawn(move || {
         std::thread::sleep(limit);
         std::process::exit(code);

@@ -1,13 +1,13 @@
 //! The options for keys in clouds.
 
 use super::options::Options;
-use crate::error::CliError;
+use crate::error::CommandError;
 use interlock_signer::{AwsSecretsConfig, AzureSecretsConfig, GoogleSecretsConfig};
 use std::path::PathBuf;
 
 /// Returns the value of an option that another option requires.
-fn needed<'a>(options: &'a Options, name: &'static str, by: &str) -> Result<&'a str, CliError> {
-    options.get(name).ok_or_else(|| CliError::Argument {
+fn needed<'a>(options: &'a Options, name: &'static str, by: &str) -> Result<&'a str, CommandError> {
+    options.get(name).ok_or_else(|| CommandError::Argument {
         argument: name,
         value: String::new(),
         problem: format!("{by} needs this option"),
@@ -18,7 +18,7 @@ fn needed<'a>(options: &'a Options, name: &'static str, by: &str) -> Result<&'a 
 pub(super) fn aws_secrets(
     options: &Options,
     base: Option<AwsSecretsConfig>,
-) -> Result<Option<AwsSecretsConfig>, CliError> {
+) -> Result<Option<AwsSecretsConfig>, CommandError> {
     if !options.is_on("--aws-secrets-enabled")? {
         return Ok(base);
     }
@@ -48,7 +48,7 @@ pub(super) fn aws_secrets(
         }
         "ENVIRONMENT" | "METADATA" => {}
         _ => {
-            return Err(CliError::Argument {
+            return Err(CommandError::Argument {
                 argument: "--aws-secrets-auth-mode",
                 value: mode,
                 problem: "expected SPECIFIED, ENVIRONMENT or METADATA".to_owned(),
@@ -62,7 +62,7 @@ pub(super) fn aws_secrets(
 pub(super) fn google_secrets(
     options: &Options,
     base: Option<GoogleSecretsConfig>,
-) -> Result<Option<GoogleSecretsConfig>, CliError> {
+) -> Result<Option<GoogleSecretsConfig>, CommandError> {
     if !options.is_on("--gcp-secrets-enabled")? {
         return Ok(base);
     }
@@ -75,7 +75,7 @@ pub(super) fn google_secrets(
 pub(super) fn azure_secrets(
     options: &Options,
     base: Option<AzureSecretsConfig>,
-) -> Result<Option<AzureSecretsConfig>, CliError> {
+) -> Result<Option<AzureSecretsConfig>, CommandError> {
     if !options.is_on("--azure-vault-enabled")? {
         return Ok(base);
     }
@@ -110,7 +110,7 @@ pub(super) fn azure_secrets(
         _ => {
             let problem =
                 "expected CLIENT_SECRET, SYSTEM_ASSIGNED_MANAGED_IDENTITY or USER_ASSIGNED_MANAGED_IDENTITY";
-            return Err(CliError::Argument {
+            return Err(CommandError::Argument {
                 argument: "--azure-vault-auth-mode",
                 value: mode,
                 problem: problem.to_owned(),

@@ -16,7 +16,7 @@ const SYSTEM: &str = "/etc/interlock";
 
 /// Which program reads the configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ConfigKind {
+pub enum ConfigKind {
     Node,
     Signer,
     Agent,
@@ -25,7 +25,7 @@ pub(crate) enum ConfigKind {
 
 impl ConfigKind {
     /// The usual name of the file.
-    pub(crate) fn file_name(self) -> &'static str {
+    pub fn file_name(self) -> &'static str {
         match self {
             Self::Node => "node.toml",
             Self::Signer => "signer.toml",
@@ -35,7 +35,7 @@ impl ConfigKind {
     }
 
     /// Returns the file to read: `named`, else the file of the variable, else the first that exists in a usual place.
-    pub(crate) fn path(self, named: Option<&Path>) -> Result<PathBuf, ConfigError> {
+    pub fn path(self, named: Option<&Path>) -> Result<PathBuf, ConfigError> {
         match named {
             Some(path) => Ok(path.to_owned()),
             None => find(self, &Environment::of_this_process()),
@@ -43,7 +43,7 @@ impl ConfigKind {
     }
 
     /// The configuration that a command would find, if it has the usual name.
-    pub(crate) fn present(self) -> Option<PathBuf> {
+    pub fn present(self) -> Option<PathBuf> {
         let path = self.path(None).ok()?;
         (is_there(&path) && path.file_name()? == self.file_name()).then_some(path)
     }

@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
-pub(crate) enum SignerCommand {
+pub enum SignerCommand {
     /// Create the signer's local watermarks from the guard cluster, once
     Enroll(SignerEnrollArgs),
     /// Run the signer until it is stopped
@@ -17,7 +17,7 @@ pub(crate) enum SignerCommand {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct SignerEnrollArgs {
+pub struct SignerEnrollArgs {
     /// The signer's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/signer.toml]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
@@ -33,7 +33,7 @@ pub(crate) struct SignerEnrollArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct SignerStartArgs {
+pub struct SignerStartArgs {
     /// The signer's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/signer.toml]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
@@ -51,7 +51,7 @@ pub(crate) struct SignerStartArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct SignerDoctorArgs {
+pub struct SignerDoctorArgs {
     /// The signer's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/signer.toml]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,

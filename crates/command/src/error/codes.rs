@@ -4,7 +4,7 @@ use std::fmt;
 
 /// The exit code of the process. Programs rely on these numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Exit {
+pub enum Exit {
     /// The cluster refused. Nothing changed.
     Refused = 1,
     /// Wrong usage or configuration. Nothing was started.
@@ -27,12 +27,19 @@ pub(crate) enum Exit {
     Diverged = 70,
 }
 
+impl Exit {
+    /// Whether systemd leaves a service stopped after this exit code.
+    pub fn prevents_restart(self) -> bool {
+        matches!(self, Self::Usage | Self::Refused)
+    }
+}
+
 /// A kind of error. At the start of a service, `start.rs` may decide on another exit code.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Code {
+pub struct Code {
     number: u16,
-    pub(crate) exit: Exit,
-    pub(crate) hint: &'static str,
+    pub exit: Exit,
+    pub hint: &'static str,
 }
 
 impl fmt::Display for Code {
@@ -43,7 +50,7 @@ impl fmt::Display for Code {
 
 macro_rules! codes {
     ($($number:literal $name:ident $exit:ident $hint:literal;)*) => {
-        $(pub(crate) const $name: Code = Code { number: $number, exit: Exit::$exit, hint: $hint };)*
+        $(pub const $name: Code = Code { number: $number, exit: Exit::$exit, hint: $hint };)*
         #[cfg(test)]
         const ALL: &[Code] = &[$($name),*];
     };
