@@ -71,8 +71,8 @@ pub fn build(name: &str, profile: Profile) -> Result<PathBuf, RunError> {
         Profile::Release => command.arg("--release"),
     };
     if name == "interlock" {
-        // It starts this program for some commands.
-        command.args(["--bin", "interlock-chaos"]);
+        // Commands, packages and images expect these programs beside it.
+        command.args(["--bin", "interlock-chaos", "--bin", "interlock-signer"]);
     }
     run_to_end(&mut command)?;
     Ok(target.join(profile.directory()).join(name))

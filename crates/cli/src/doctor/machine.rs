@@ -9,6 +9,7 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 const PROGRAM: &str = "interlock";
+const SIGNER_PROGRAM: &str = "interlock-signer";
 const KINDS: [ConfigKind; 4] =
     [ConfigKind::Node, ConfigKind::Signer, ConfigKind::Agent, ConfigKind::Operator];
 
@@ -101,19 +102,17 @@ type Service = (ConfigKind, Option<PathBuf>, Option<Vec<String>>);
 /// The service that a command line starts, with its configuration file. `None`: another program or command.
 fn parse_service(words: &[String]) -> Option<Service> {
     let (program, rest) = words.split_first()?;
-    if Path::new(program).file_name()? != PROGRAM {
-        return None;
-    }
+    let program = Path::new(program).file_name()?.to_str()?;
     let value = |name: &str| {
         let joined = rest.iter().find_map(|word| word.strip_prefix(name)?.strip_prefix('='));
         let apart = || Some(rest.get(rest.iter().position(|word| word == name)? + 1)?.as_str());
         joined.or_else(apart).map(PathBuf::from)
     };
-    let kind = match rest.iter().map(String::as_str).collect::<Vec<_>>().as_slice() {
-        ["node", "start", ..] => ConfigKind::Node,
-        ["signer", "start", ..] => ConfigKind::Signer,
-        ["agent", "start", ..] => ConfigKind::Agent,
-        ["web3signer", options @ ..] => {
+    let kind = match (program, rest.iter().map(String::as_str).collect::<Vec<_>>().as_slice()) {
+        (PROGRAM, ["node", "start", ..]) => ConfigKind::Node,
+        (PROGRAM, ["signer", "start", ..]) | (SIGNER_PROGRAM, ["start", ..]) => ConfigKind::Signer,
+        (PROGRAM, ["agent", "start", ..]) => ConfigKind::Agent,
+        (PROGRAM | SIGNER_PROGRAM, ["web3signer", options @ ..]) => {
             let options = options.iter().map(|word| (*word).to_owned()).collect();
             return Some((ConfigKind::Signer, value("--interlock-config"), Some(options)));
         }
@@ -145,7 +144,16 @@ mod tests {
         assert_eq!(found("interlock signer start"), Some((ConfigKind::Signer, None, 0)));
         let web3signer = "interlock web3signer --interlock-config=s.toml eth2 --network=hoodi";
         assert_eq!(found(web3signer), Some((ConfigKind::Signer, file("s.toml"), 3)));
-        for other in ["interlock signer enroll", "interlock doctor", "vim node start", "interlock"] {
+        assert_eq!(found(&web3signer.replacen("interlock", SIGNER_PROGRAM, 1)), found(web3signer));
+        assert_eq!(found("/usr/bin/interlock-signer start"), found("interlock signer start"));
+        for other in [
+            "interlock signer enroll",
+            "interlock-signer enroll",
+            "interlock start",
+            "interlock doctor",
+            "vim node start",
+            "interlock",
+        ] {
             assert_eq!(found(other), None, "{other}");
         }
     }

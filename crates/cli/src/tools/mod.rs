@@ -1,4 +1,4 @@
-//! The commands `bench` and `chaos`. They run in the program `interlock-chaos`, so that the program beside the keys
+//! The commands `bench` and `chaos`. They run in the program `interlock-chaos`, so that `interlock`
 //! contains no test equipment. Both programs read the same command line.
 //!
 //! The public items here are all that `interlock-chaos` uses of this crate.

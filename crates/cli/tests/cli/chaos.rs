@@ -101,21 +101,6 @@ fn a_run_that_makes_no_sense_starts_nothing_and_leaves_nothing() {
 }
 
 #[test]
-fn the_program_beside_the_keys_contains_no_test_equipment() {
-    let contains = |program: &str, name: &str| {
-        let found =
-            Command::new("grep").args(["--quiet", "--text", "--fixed-strings", name, program]).status();
-        found.unwrap().success()
-    };
-    for name in ["interlock_bench", "interlock_checker", "interlock_testkit", "fuser"] {
-        // A symbol has the name of its crate behind the length of that name.
-        let symbol = format!("{}{name}", name.len());
-        assert!(contains(env!("CARGO_BIN_EXE_interlock-chaos"), &symbol), "{symbol} proves nothing");
-        assert!(!contains(env!("CARGO_BIN_EXE_interlock"), &symbol), "interlock contains {name}");
-    }
-}
-
-#[test]
 fn without_the_second_program_the_error_names_it_and_help_still_works() {
     let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     let alone = directory.path().canonicalize().unwrap().join("interlock");

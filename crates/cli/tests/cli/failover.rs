@@ -56,7 +56,8 @@ impl Chain {
     }
 }
 
-/// A guard cluster of one node, the signers alpha and beta, and the chain that sends requests to both.
+/// A guard cluster of one node, the signers alpha and beta, and the chain that sends requests to both. Alpha runs in
+/// `interlock-signer`, and beta in `interlock`.
 fn world() -> (Guard, [Running; 2], Chain) {
     let guard = Guard::start();
     let scratch = &guard.scratch;
@@ -65,18 +66,18 @@ fn world() -> (Guard, [Running; 2], Chain) {
     let key = format!("--name val --chain-id {CHAIN} --public-key {public} --never-signed");
     let added = scratch.run(&format!("key add --config operator.toml {key} --signer alpha --signer beta"));
     assert_eq!(added.code, 0, "{added:?}");
-    let start = |signer: &str| {
+    let start = |signer: &str, program: &str| {
         let mut validator = Validator::bind();
         write_signer(scratch, signer, &guard.guards(), &validator);
-        assert_eq!(scratch.run(&format!("signer enroll --config {signer}.toml")).code, 0);
-        let line = format!("signer start --config {signer}.toml");
+        assert_eq!(scratch.run(&format!("{program} enroll --config {signer}.toml")).code, 0);
+        let line = format!("{program} start --config {signer}.toml");
         let running = Running::start(scratch, &line, &format!("{signer}.log"));
         validator.accept();
         (validator, running)
     };
-    let (first, alpha) = start("alpha");
+    let (first, alpha) = start("alpha", "interlock-signer");
     guard.wait_for_holder("alpha");
-    let (second, beta) = start("beta");
+    let (second, beta) = start("beta", "signer");
     let chain = Chain::run(vec![first, second]);
     chain.goes_on();
     (guard, [alpha, beta], chain)

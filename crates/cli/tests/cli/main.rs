@@ -36,6 +36,7 @@ mod offline;
 mod operator;
 mod pki;
 mod pki_changes;
+mod programs;
 mod recovery;
 mod reload;
 mod restore;

@@ -44,7 +44,7 @@ impl Scratch {
         names
     }
 
-    /// Runs `interlock` with the words of `line`.
+    /// Runs `interlock` with the words of `line`, or `interlock-signer` if that is the first word.
     pub(crate) fn run(&self, line: &str) -> Ended {
         self.run_with(line, |_| {})
     }
@@ -81,7 +81,11 @@ impl Scratch {
     }
 
     pub(crate) fn command(&self, line: &str) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_interlock"));
+        let (program, line) = match line.strip_prefix("interlock-signer ") {
+            Some(line) => (env!("CARGO_BIN_EXE_interlock-signer"), line),
+            None => (env!("CARGO_BIN_EXE_interlock"), line),
+        };
+        let mut command = Command::new(program);
         command.args(line.split_whitespace()).current_dir(self.directory.path());
         command.env_remove("RUST_LOG").env("NO_COLOR", "1").stdin(Stdio::null());
         // A command without `--config` must not find the configuration of the machine that runs the tests.
