@@ -6,7 +6,7 @@
 #   docker build -f deploy/docker/Dockerfile -t interlock --build-arg BINARY=given --build-arg BASE=... .
 ARG BASE=debian:bookworm-slim
 ARG RUST=rust:1.95-slim-bookworm
-# `built` from the sources, or `given` as deploy/docker/interlock and deploy/docker/interlock-chaos.
+# `built` from the sources, or `given` as deploy/docker/interlock, with interlock-signer and interlock-chaos beside it.
 ARG BINARY=built
 
 FROM ${RUST} AS built
@@ -16,7 +16,7 @@ ARG INTERLOCK_COMMIT
 ARG SOURCE_DATE_EPOCH
 COPY . .
 RUN cargo build --locked --profile dist --package interlock-cli && \
-    cp target/dist/interlock target/dist/interlock-chaos /
+    cp target/dist/interlock target/dist/interlock-signer target/dist/interlock-chaos /
 
 FROM scratch AS given
 COPY deploy/docker/interlock* /
@@ -40,12 +40,16 @@ RUN useradd --system --uid 7400 --user-group --home-dir /var/lib/interlock inter
     install -d -o interlock -g interlock -m 0700 /var/lib/interlock && \
     install -d -m 0755 /etc/interlock && \
     install -d /opt/web3signer/bin /opt/web3signer/migrations/postgresql && \
-    printf '#!/bin/sh\nexec /usr/bin/interlock web3signer "$@"\n' >/opt/web3signer/bin/web3signer && \
+    printf '#!/bin/sh\nexec /usr/bin/interlock-signer web3signer "$@"\n' >/opt/web3signer/bin/web3signer && \
     chmod 755 /opt/web3signer/bin/web3signer
 COPY --from=binary /interlock* /usr/bin/
+# If only `interlock` was given, it runs the same signer.
+RUN [ -e /usr/bin/interlock-signer ] || \
+    { printf '#!/bin/sh\n[ "$1" = web3signer ] || set -- signer "$@"\nexec /usr/bin/interlock "$@"\n' >/usr/bin/interlock-signer && \
+      chmod 755 /usr/bin/interlock-signer; }
 # A program that does not start here is found now.
-RUN interlock -V
-# In place of Web3Signer's image, which listens on all addresses. Only `interlock web3signer` reads these.
+RUN interlock -V && interlock-signer -V
+# In place of Web3Signer's image, which listens on all addresses. Only the command `web3signer` reads these.
 ENV WEB3SIGNER_HTTP_LISTEN_HOST=0.0.0.0 WEB3SIGNER_METRICS_HOST=0.0.0.0
 # What a burst or a snapshot needed goes back to the system afterwards (docs/operating/sizing.md).
 ENV MALLOC_ARENA_MAX=2 MALLOC_MMAP_THRESHOLD_=131072 MALLOC_TRIM_THRESHOLD_=131072
@@ -56,7 +60,7 @@ FROM files AS web3signer
 USER web3signer
 WORKDIR /opt/web3signer
 EXPOSE 9000 9001
-ENTRYPOINT ["/usr/bin/interlock", "web3signer"]
+ENTRYPOINT ["/usr/bin/interlock-signer", "web3signer"]
 
 # The last one is built by default.
 FROM files AS interlock

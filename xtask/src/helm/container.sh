@@ -20,6 +20,7 @@ mkdir "$root/proc" "$root/dev"
 mount --rbind /proc "$root/proc"
 mount --rbind /dev "$root/dev"
 bind "$program" /opt/bin/interlock ro
+bind "$program-signer" /opt/bin/interlock-signer ro
 mkdir -p "$root/etc"
 echo 'hosts: files' >"$root/etc/nsswitch.conf"
 while read -r source path access; do

@@ -24,9 +24,10 @@ const EXPOSURE_MAX: &str = "20";
 const EXIT_CANNOT: i32 = 77;
 const UNITS: [&str; 3] = ["interlock-node.service", "interlock-signer.service", "interlock-backup.service"];
 /// What each package must carry.
-const PACKED: [&str; 13] = [
+const PACKED: [&str; 14] = [
     "./usr/bin/interlock",
     "./usr/bin/interlock-chaos",
+    "./usr/bin/interlock-signer",
     "./lib/systemd/system/interlock-node.service",
     "./lib/systemd/system/interlock-signer.service",
     "./lib/systemd/system/interlock-backup.service",

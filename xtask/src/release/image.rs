@@ -52,8 +52,8 @@ fn build_all(programs: &Programs, given: Option<&Path>, scratch: &Path, epoch: &
         let context = scratch.join("context/deploy/docker");
         fs::create_dir_all(&context)?;
         let strip = format!("{}-linux-gnu-strip", arch.linux());
-        let tools = program.with_file_name("interlock-chaos");
-        for (name, file) in [("interlock", program), ("interlock-chaos", &tools)] {
+        for name in ["interlock", "interlock-signer", "interlock-chaos"] {
+            let file = if name == "interlock" { program.clone() } else { program.with_file_name(name) };
             run_command(Command::new(&strip).arg("-o").arg(context.join(name)).arg(file))?;
         }
         for image in IMAGES {
