@@ -39,10 +39,12 @@ const PAGES: [&str; 11] = [
     "operating/on-call.md",
     "operating/replacing-a-signer.md",
     "operating/replacing-a-node.md",
-    "operating/losing-a-majority.md",
+    SURVIVOR,
 ];
 /// The page for the loss of all guard nodes.
 const RESTORE: &str = "operating/backup-and-restore.md";
+/// Its section for the loss of a majority.
+const SURVIVOR: &str = "operating/backup-and-restore.md#losing-a-majority";
 /// The hosts with their names in the page and their regions. Their order determines the addresses in the page.
 const HOSTS: [(&str, &str); 8] = [
     ("guard-1", "fra"),
@@ -200,8 +202,19 @@ fn take_files(machines: &Machines) {
     assert!(copied.success, "{}", copied.output);
 }
 
+/// The text of a page. [`RESTORE`] and [`SURVIVOR`] are two procedures in one file, and each gets only its own.
 fn read(page: &str) -> String {
-    std::fs::read_to_string(std::path::Path::new(DOCS).join(page)).unwrap()
+    let file = if page == SURVIVOR { RESTORE } else { page };
+    let text = std::fs::read_to_string(std::path::Path::new(DOCS).join(file)).unwrap();
+    if file != RESTORE {
+        return text;
+    }
+    let (before, section) = text.split_at(text.find("## Losing a majority\n").unwrap());
+    if page == RESTORE {
+        return before.to_owned();
+    }
+    // Empty lines keep the line numbers of the file.
+    format!("{}{section}", "\n".repeat(before.lines().count()))
 }
 
 /// Tests the other pages, one after the other.
@@ -215,7 +228,7 @@ fn read_on(machines: &Machines) {
         match page {
             "operating/failover.md" => alpha_holds(machines),
             "operating/replacing-a-node.md" => machines.kill("guard-3"),
-            "operating/losing-a-majority.md" => {
+            SURVIVOR => {
                 // The page is about one key, and no signer ever had these.
                 let retire = "for key in cosmos osmosis; do
                     interlock key retire $key --reason 'only added' --config operator.toml; done";

@@ -1,4 +1,4 @@
-//! Figures of the guard alone, for `docs/performance.md`: idle, bursts, memory for each key, windows, stages.
+//! Figures of the guard alone, for `docs/measurements.md`: idle, bursts, memory for each key, windows, stages.
 //!
 //! One line of JSON for each. What a figure says is in its name and its units; what failed is counted in it.
 

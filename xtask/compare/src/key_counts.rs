@@ -11,7 +11,7 @@ use crate::{Outcome, say};
 use interlock_bench::{Phase, closed};
 use serde_json::json;
 
-/// Keys of the cluster: `docs/performance.md` has a figure for the last one.
+/// Keys of the cluster: `docs/measurements.md` has a figure for the last one.
 const COUNTS: [usize; 4] = [1, 1_000, 31_250, 100_000];
 /// Keys of one session at most: the leases of one are waited for together.
 const KEYS_OF_A_SESSION: usize = 10_000;

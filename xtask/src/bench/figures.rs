@@ -1,4 +1,4 @@
-//! `cargo xtask bench figures`: every figure of `docs/performance.md` in one run: the guard cluster alone, the counts,
+//! `cargo xtask bench figures`: every figure of `docs/measurements.md` in one run: the guard cluster alone, the counts,
 //! the signer compared with one without approvals, and the comparison with etcd.
 
 use std::process::Command;

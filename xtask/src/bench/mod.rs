@@ -36,7 +36,7 @@ pub(crate) enum Bench {
     /// How long a key does not sign after each fault, on the hosts of a simulated network. Needs root or user
     /// namespaces, and /dev/net/tun
     Failover(failover::Options),
-    /// All figures of docs/performance.md in one run: all other benchmarks, and the guard cluster alone
+    /// All figures of docs/measurements.md in one run: all other benchmarks, and the guard cluster alone
     Figures {
         /// --shipped, --alone, and the options of compare
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]

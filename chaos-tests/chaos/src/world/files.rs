@@ -9,7 +9,7 @@ use interlock_testkit::files::{ClusterFiles, FilesError, Member, key_sections};
 use super::keys::GuardedKey;
 
 /// Failover timing for one machine that runs everything. The default is for separate machines. Distant nodes need
-/// longer times (`docs/failover-times.md`).
+/// longer times (`docs/measurements.md`).
 const NEAR_TIMING: (u64, u64, u64) = (100, 600, 1_000);
 const FAR_TIMING: (u64, u64, u64) = (200, 900, 1_400);
 const NEAR_UP_TO: Duration = Duration::from_millis(40);

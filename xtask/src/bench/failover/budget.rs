@@ -1,4 +1,4 @@
-//! The time budget of each fault in milliseconds, as explained in `docs/failover-times.md`.
+//! The time budget of each fault in milliseconds, as explained in `docs/measurements.md`.
 
 use super::chain::HEIGHT_MS;
 use super::fault::Fault;

@@ -1,4 +1,4 @@
-//! Every option of Web3Signer 26.10, and what Interlock does with it. `docs/operating/web3signer-options.md` has the
+//! Every option of Web3Signer 26.10, and what Interlock does with it. `docs/operating/ethereum.md` has the
 //! same table.
 
 #[derive(Debug, PartialEq, Eq)]

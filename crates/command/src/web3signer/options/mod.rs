@@ -326,7 +326,7 @@ mod tests {
     /// The page must have every option, so that an operator can check them before stopping the old signer.
     #[test]
     fn the_page_has_every_option() {
-        let page = include_str!("../../../../../docs/operating/web3signer-options.md");
+        let page = include_str!("../../../../../docs/operating/ethereum.md");
         for known in GLOBAL.iter().chain(ETH2) {
             let row = format!("| `{}` |", known.names.join("`, `"));
             let line = page.lines().find(|line| line.starts_with(&row));
