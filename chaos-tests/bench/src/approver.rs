@@ -2,7 +2,7 @@
 
 use crate::keys::BenchKey;
 use crate::load::Client;
-use interlock_client::{ApproveOutcome, Guard};
+use interlock_client::{ApproveOutcome, GuardClient};
 use interlock_core::generic::GenericIntent;
 use interlock_core::{Digest, Intent};
 use std::time::Duration;
@@ -16,14 +16,14 @@ const DEADLINE: Duration = Duration::from_secs(30);
 /// and its permit is dropped.
 #[derive(Debug, Clone)]
 pub struct Approver {
-    guard: Guard,
+    guard: GuardClient,
     key: BenchKey,
     position: u64,
 }
 
 impl Approver {
     /// Starts after the last requested position of the key.
-    pub(crate) fn new(guard: Guard, key: BenchKey) -> Self {
+    pub(crate) fn new(guard: GuardClient, key: BenchKey) -> Self {
         Self { guard, position: key.position, key }
     }
 

@@ -4,7 +4,7 @@ use crate::approver::intent;
 use crate::error::BenchError;
 use crate::keys::{BenchCluster, BenchKey, BenchKeys};
 use crate::load::Measured;
-use interlock_client::{ApproveOutcome, BatchItem, Guard};
+use interlock_client::{ApproveOutcome, BatchItem, GuardClient};
 use interlock_proto::APPROVE_BATCH_MAX;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -67,7 +67,7 @@ fn next(key: BenchKey) -> BatchItem {
 }
 
 async fn ask(
-    guard: &Guard,
+    guard: &GuardClient,
     items: &[BatchItem],
     calls: BurstCalls,
     deadline: Instant,

@@ -4,7 +4,7 @@ use crate::approver::intent;
 use crate::error::BenchError;
 use crate::keys::{BenchCluster, BenchKeys, Standby};
 use crate::load::Measured;
-use interlock_client::{ApproveOutcome, Guard};
+use interlock_client::{ApproveOutcome, GuardClient};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -56,7 +56,7 @@ pub async fn fail_over(
 
 /// Opens every connection, like those of a real standby, whose validator sends requests. Each caller requests an
 /// approval while another process holds the lease, and is refused.
-async fn connect(guards: &[Guard], keys: &BenchKeys) -> Result<(), BenchError> {
+async fn connect(guards: &[GuardClient], keys: &BenchKeys) -> Result<(), BenchError> {
     let Some(held) = keys.keys().first() else { return Ok(()) };
     for guard in guards {
         let (next, deadline) = (intent(held.position + 1), Instant::now() + DEADLINE);

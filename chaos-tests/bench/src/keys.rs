@@ -6,7 +6,7 @@ use crate::approver::Approver;
 use crate::error::BenchError;
 use futures::StreamExt as _;
 use interlock_client::{
-    Change, Channels, Guard, GuardEndpoint, KeyHealth, KeySelector, LeaderClient, OperatorClient,
+    Change, Channels, GuardClient, GuardEndpoint, KeyHealth, KeySelector, LeaderClient, OperatorClient,
     SessionIdentity, SessionSettings, Sessions, TlsMaterial,
 };
 use interlock_core::generic::GenericClaim;
@@ -174,7 +174,7 @@ impl BenchCluster {
         let Standby { cluster, incarnation, .. } = &keys.process;
         let caller = |(index, key): (usize, &BenchKey)| {
             let leader = leaders[index % leaders.len()].clone();
-            Approver::new(Guard::new(leader, *cluster, *incarnation, ATTEMPT_TIMEOUT), *key)
+            Approver::new(GuardClient::new(leader, *cluster, *incarnation, ATTEMPT_TIMEOUT), *key)
         };
         Ok(keys.keys.iter().take(count).enumerate().map(caller).collect())
     }
@@ -184,7 +184,11 @@ impl BenchCluster {
         (0..connections.max(1)).map(connect).collect()
     }
 
-    pub(crate) fn guards(&self, keys: &BenchKeys, connections: usize) -> Result<Vec<Guard>, BenchError> {
+    pub(crate) fn guards(
+        &self,
+        keys: &BenchKeys,
+        connections: usize,
+    ) -> Result<Vec<GuardClient>, BenchError> {
         self.guards_of(keys.process.cluster, keys.process.incarnation, connections)
     }
 
@@ -193,8 +197,8 @@ impl BenchCluster {
         cluster: ClusterId,
         incarnation: Incarnation,
         connections: usize,
-    ) -> Result<Vec<Guard>, BenchError> {
-        let guard = |leader| Guard::new(leader, cluster, incarnation, ATTEMPT_TIMEOUT);
+    ) -> Result<Vec<GuardClient>, BenchError> {
+        let guard = |leader| GuardClient::new(leader, cluster, incarnation, ATTEMPT_TIMEOUT);
         Ok(self.leaders(connections)?.into_iter().map(guard).collect())
     }
 

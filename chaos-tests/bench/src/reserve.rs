@@ -4,7 +4,7 @@ use crate::approver::intent;
 use crate::error::BenchError;
 use crate::keys::{BenchCluster, BenchKey, BenchKeys};
 use crate::load::Measured;
-use interlock_client::{Guard, ReserveOutcome, Window};
+use interlock_client::{GuardClient, ReserveOutcome, Window};
 use interlock_core::{Holder, SignerId};
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -61,7 +61,7 @@ impl ReserveRun {
         Ok(all)
     }
 
-    async fn of_key(self, guard: Guard, key: BenchKey, mut window: Window) -> ReserveMeasured {
+    async fn of_key(self, guard: GuardClient, key: BenchKey, mut window: Window) -> ReserveMeasured {
         let mut measured = ReserveMeasured::default();
         let mut height = key.position;
         for _ in 0..self.rounds {

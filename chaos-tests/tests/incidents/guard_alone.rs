@@ -7,7 +7,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_client::{
-    ApproveOutcome, CallLimits, Channels, Guard, GuardEndpoint, KeyHealth, KeySelector, KeyView,
+    ApproveOutcome, CallLimits, Channels, GuardClient, GuardEndpoint, KeyHealth, KeySelector, KeyView,
     LeaderClient, Repeat, SessionIdentity, SessionSettings, Sessions, TlsFiles, get_key,
 };
 use interlock_core::cometbft::{CometbftIntent, Position, Step, Timestamp};
@@ -40,7 +40,7 @@ pub(crate) struct GuardAlone {
 /// A signer process: its sessions with all nodes, and its view of the lease.
 struct Asker {
     id: KeyId,
-    guard: Guard,
+    guard: GuardClient,
     view: watch::Receiver<Option<KeyView>>,
     _sessions: Sessions,
     _health: watch::Sender<Vec<KeyHealth>>,
@@ -181,7 +181,7 @@ async fn asker(channels: impl FnOnce() -> Channels, incarnation: Incarnation) ->
     };
     let sessions = Sessions::start(leader.clone(), identity, settings, heard);
     let view = sessions.view(id).unwrap();
-    let guard = Guard::new(leader, cluster, incarnation, Duration::from_millis(500));
+    let guard = GuardClient::new(leader, cluster, incarnation, Duration::from_millis(500));
     Asker { id, guard, view, _sessions: sessions, _health: health }
 }
 

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use interlock_client::{ApproveOutcome, Guard, KeyView, Permit};
+use interlock_client::{ApproveOutcome, GuardClient, KeyView, Permit};
 use interlock_core::cometbft::{CometbftIntent, Position, Step, Timestamp};
 use interlock_core::{Digest, Epoch, Intent, KeyId, NodeName};
 use tokio::sync::watch;
@@ -30,7 +30,7 @@ struct Acknowledged {
 /// A key with its signing process.
 pub(crate) struct KeyUnderLoad {
     pub(crate) id: KeyId,
-    pub(crate) guard: Guard,
+    pub(crate) guard: GuardClient,
     pub(crate) view: watch::Receiver<Option<KeyView>>,
     newest: Option<Acknowledged>,
     height: u64,
@@ -55,7 +55,7 @@ fn intent(height: u64, payload: u8, seconds: i64) -> Intent {
 }
 
 impl KeyUnderLoad {
-    pub(crate) fn new(id: KeyId, guard: Guard, view: watch::Receiver<Option<KeyView>>) -> KeyUnderLoad {
+    pub(crate) fn new(id: KeyId, guard: GuardClient, view: watch::Receiver<Option<KeyView>>) -> KeyUnderLoad {
         KeyUnderLoad { id, guard, view, newest: None, height: 0 }
     }
 

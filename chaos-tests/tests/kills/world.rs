@@ -8,7 +8,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_client::{
-    CallLimits, Channels, Guard, GuardEndpoint, KeyHealth, KeySelector, LeaderClient, Repeat,
+    CallLimits, Channels, GuardClient, GuardEndpoint, KeyHealth, KeySelector, LeaderClient, Repeat,
     SessionIdentity, SessionSettings, Sessions, TlsFiles, get_key,
 };
 use interlock_core::{ClusterId, Incarnation, KeyId};
@@ -212,7 +212,7 @@ async fn signer(
         stall_timeout: Duration::from_millis(2_000),
     };
     let sessions = Sessions::start(leader.clone(), identity, settings, heard);
-    let guard = Guard::new(leader, cluster_id, incarnation, Duration::from_millis(500));
+    let guard = GuardClient::new(leader, cluster_id, incarnation, Duration::from_millis(500));
     let keys =
         ids.iter().map(|id| KeyUnderLoad::new(*id, guard.clone(), sessions.view(*id).unwrap())).collect();
     (keys, sessions, health)

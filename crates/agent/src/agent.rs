@@ -11,8 +11,8 @@ use crate::timeline::Timeline;
 use crate::verify::verify_hooks;
 use crate::watchdog::{UnitError, state_of_unit};
 use interlock_client::{
-    CallLimits, Channels, ChannelsError, GetKeyError, Guard, KeySelector, LOOK_EVERY, LeaderClient, Repeat,
-    TlsError, TlsMaterial, get_key,
+    CallLimits, Channels, ChannelsError, GetKeyError, GuardClient, KeySelector, LOOK_EVERY, LeaderClient,
+    Repeat, TlsError, TlsMaterial, get_key,
 };
 use interlock_core::{ClusterId, Holder, Incarnation, KeyId, KeyName, SignerId};
 use interlock_proto::{ConversionError, Role};
@@ -108,7 +108,7 @@ impl Agent {
         let key = find_key(config, &leader, &signer).await?;
         let me = Holder { signer, incarnation: Incarnation(random()?) };
         let attempt = (timeline.renew_every / 2).clamp(ATTEMPT_MIN, ATTEMPT_MAX);
-        let guard = Guard::new(leader, config.cluster_id, me.incarnation, attempt);
+        let guard = GuardClient::new(leader, config.cluster_id, me.incarnation, attempt);
         let caller = Caller {
             guard,
             key,

@@ -6,7 +6,7 @@
 use crate::control::Note;
 use crate::machine::{Input, Seen, SeenHolder};
 use crate::moment::Moment;
-use interlock_client::{AcquireOutcome, Guard, KeyHealth, RenewOutcome, Renewed};
+use interlock_client::{AcquireOutcome, GuardClient, KeyHealth, RenewOutcome, Renewed};
 use interlock_core::{Epoch, KeyId};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +25,7 @@ pub(crate) enum Call {
 /// What every call needs.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
-    pub(crate) guard: Guard,
+    pub(crate) guard: GuardClient,
     pub(crate) key: KeyId,
     /// Longest renewal or acquisition.
     pub(crate) limit: Duration,
@@ -123,7 +123,7 @@ mod tests {
         let cluster = FakeGuard::start(1).await;
         let tls = cluster.tls("alpha", interlock_proto::Role::Signer).load().unwrap();
         let leader = LeaderClient::new(Channels::new(&cluster.endpoints, &tls).unwrap());
-        let guard = Guard::new(leader, CLUSTER, Incarnation([1; 16]), PATIENCE);
+        let guard = GuardClient::new(leader, CLUSTER, Incarnation([1; 16]), PATIENCE);
         let ttl = Duration::from_secs(6);
         let caller = Caller { guard, key: KeyId([1; 32]), limit: PATIENCE, ttl, too_short: Arc::default() };
         for (runs_for, lets_run) in [(None, false), (Some(ttl / 2), false), (Some(ttl), true)] {

@@ -81,7 +81,7 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
         fencing_attestation: args.fenced.clone(),
     };
     let moved = client.failover(request).await?;
-    output::show(args.output, &FailoverView::read(&key, &moved)?, draw)
+    output::show(args.output, &FailoverView::read(&key, &moved)?, render)
 }
 
 /// Checks that `expected` still holds the lease. The request names a lease epoch and no signer, so without this check
@@ -148,7 +148,7 @@ impl FailoverView {
     }
 }
 
-fn draw(view: &FailoverView) -> String {
+fn render(view: &FailoverView) -> String {
     let mut text =
         format!("{} now has the lease of {} (lease epoch {})\n", view.holder, view.key, view.epoch);
     if view.already {

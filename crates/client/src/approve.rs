@@ -5,7 +5,7 @@
 //! by their order. An answer with a different number of outcomes decides nothing.
 
 use crate::channels::status_text;
-use crate::guard::{Guard, UnknownCause};
+use crate::guard::{GuardClient, UnknownCause};
 use crate::leader::CallOutcome;
 use interlock_core::{Approved, Epoch, Intent, KeyId, Refusal};
 use interlock_permit::{ExpectedApproval, Permit};
@@ -85,7 +85,7 @@ impl OpenItem<'_> {
 /// The answer's outcome for each item.
 type ItemOutcomes = Vec<Option<Outcome>>;
 
-impl Guard {
+impl GuardClient {
     /// Requests an approval for one payload. Repeats the same request until it gets a verdict or the deadline passes.
     /// `epoch` is the epoch of this process's lease, or [`Epoch::NONE`] for a shared key. A single request is sent
     /// immediately. Simultaneous requests share a call (see module `together`). Both sides log the request with the

@@ -47,7 +47,7 @@ pub enum GetKeyError {
 
 /// The guard cluster from the view of one signer process. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Guard {
+pub struct GuardClient {
     pub(crate) leader: LeaderClient,
     pub(crate) cluster: ClusterId,
     pub(crate) incarnation: Incarnation,
@@ -55,7 +55,10 @@ pub struct Guard {
     pub(crate) together: Arc<SharedCalls>,
 }
 
-impl Guard {
+/// The name of [`GuardClient`] in earlier releases.
+pub type Guard = GuardClient;
+
+impl GuardClient {
     /// A client of this cluster. `attempt_timeout` limits the wait for one node, so that a paused leader does not use
     /// up the whole deadline of a request.
     #[must_use]

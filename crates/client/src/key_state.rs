@@ -21,9 +21,8 @@ pub enum KeyState {
     Unknown,
 }
 
-impl KeyState {
-    #[must_use]
-    pub fn of(key: &v1::Key) -> Self {
+impl From<&v1::Key> for KeyState {
+    fn from(key: &v1::Key) -> Self {
         match StateName::parse(&key.state) {
             Some(StateName::Active) => Self::Active,
             Some(StateName::Quarantined) => Self::Quarantined { frozen: key.also_frozen.is_some() },
@@ -31,6 +30,14 @@ impl KeyState {
             Some(StateName::Retired) => Self::Retired,
             None => Self::Unknown,
         }
+    }
+}
+
+impl KeyState {
+    /// The same as [`KeyState::from`], for programs of earlier releases.
+    #[must_use]
+    pub fn of(key: &v1::Key) -> Self {
+        Self::from(key)
     }
 
     #[must_use]
@@ -66,7 +73,7 @@ impl std::fmt::Display for KeyState {
 /// Why a key is frozen; `None` if it is not.
 #[must_use]
 pub fn frozen_reason(key: &v1::Key) -> Option<&str> {
-    match KeyState::of(key) {
+    match KeyState::from(key) {
         KeyState::Frozen => Some(&key.state_reason),
         _ => key.also_frozen.as_deref(),
     }
@@ -84,17 +91,17 @@ mod tests {
             also_frozen: also_frozen.map(str::to_owned),
             ..v1::Key::default()
         };
-        let stays = |key: &v1::Key| KeyState::of(key).stays_stopped();
+        let stays = |key: &v1::Key| KeyState::from(key).stays_stopped();
         assert!(
             !stays(&key("active", None)) && !stays(&key("quarantined", None)) && !stays(&key("new", None))
         );
         assert!(stays(&key("frozen", None)) && stays(&key("retired", None)));
         for state in ["active", "quarantined", "frozen", "retired", "new"] {
-            assert_eq!(KeyState::of(&key(state, None)).signs_now(), state == "active", "{state}");
+            assert_eq!(KeyState::from(&key(state, None)).signs_now(), state == "active", "{state}");
         }
         assert_eq!(frozen_reason(&key("retired", None)), None);
         let both = key("quarantined", Some("moving"));
-        assert!(stays(&both) && !KeyState::of(&both).signs_now());
+        assert!(stays(&both) && !KeyState::from(&both).signs_now());
         assert_eq!(frozen_reason(&both), Some("moving"));
         assert_eq!(frozen_reason(&key("frozen", None)), Some("ops: why"));
         assert_eq!(frozen_reason(&key("quarantined", None)), None);

@@ -3,7 +3,7 @@
 //! Invariant: as in `approve`, certainly not committed and unknown are never mixed. A renewal commits nothing, so it is
 //! either confirmed or not. Its answer describes a state after it was sent.
 
-use crate::guard::Guard;
+use crate::guard::GuardClient;
 use crate::key_health::KeyHealth;
 use crate::leader::CallOutcome;
 use interlock_core::{Epoch, Holder, KeyId, Refusal};
@@ -53,7 +53,7 @@ pub enum RenewOutcome {
     Unconfirmed { message: String },
 }
 
-impl Guard {
+impl GuardClient {
     /// Acquires a free lease. It names the epoch that the caller saw (zero before the first grant), so repeating it is
     /// harmless.
     pub async fn acquire(&self, key: KeyId, expected: Epoch, deadline: Instant) -> AcquireOutcome {

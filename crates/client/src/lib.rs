@@ -33,7 +33,7 @@ pub use config::{
     Expiry, GuardEndpoint, LOOK_EVERY, Of, TlsError, TlsFiles, TlsMaterial, Urgency, host_and_port,
     unix_seconds,
 };
-pub use guard::{GetKeyError, Guard, UnknownCause, get_key};
+pub use guard::{GetKeyError, Guard, GuardClient, UnknownCause, get_key};
 pub use guard_sessions::GuardSessions;
 pub use interlock_core::Refusal;
 pub use interlock_permit::{Closed, NoPermit, Reservation, Window};

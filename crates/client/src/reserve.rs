@@ -4,7 +4,7 @@
 //! The guard cluster may have opened it, and then returns it again for the next request.
 
 use crate::channels::status_text;
-use crate::guard::{Guard, UnknownCause};
+use crate::guard::{GuardClient, UnknownCause};
 use crate::leader::CallOutcome;
 use interlock_core::{Epoch, KeyId, Refusal, Watermark};
 use interlock_permit::{Closed, ExpectedWindow, Reservation};
@@ -40,7 +40,7 @@ pub enum ReleaseOutcome {
     Unknown { message: String },
 }
 
-impl Guard {
+impl GuardClient {
     /// Requests a window up to `up_to_height` for a real request at `height`. Repeats the same request until it gets a
     /// verdict or the deadline passes.
     pub async fn reserve(

@@ -9,7 +9,7 @@
 //! even if one of its callers is gone. A caller without an answer before its deadline gets an unknown outcome.
 
 use crate::approve::{ApproveOutcome, BatchItem, unknown};
-use crate::guard::{Guard, UnknownCause};
+use crate::guard::{GuardClient, UnknownCause};
 use interlock_proto::APPROVE_BATCH_MAX;
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -35,7 +35,7 @@ struct Queue {
     gathering: bool,
 }
 
-/// The calls of one [`Guard`] and its clones.
+/// The calls of one [`GuardClient`] and its clones.
 #[derive(Default)]
 pub(crate) struct SharedCalls {
     running: AtomicUsize,
@@ -95,7 +95,7 @@ impl SharedCalls {
 }
 
 /// Sends the waiting requests when it is dropped, even if the collecting caller was canceled.
-struct Gathering(Guard);
+struct Gathering(GuardClient);
 
 impl Drop for Gathering {
     fn drop(&mut self) {
@@ -114,7 +114,7 @@ impl Drop for Gathering {
     }
 }
 
-impl Guard {
+impl GuardClient {
     /// Requests an approval: immediately if no call is running, otherwise together with the other current requests.
     pub(crate) async fn approve_together(&self, item: BatchItem, deadline: Instant) -> ApproveOutcome {
         let running = self.together.begin();
@@ -152,7 +152,7 @@ impl Guard {
 }
 
 /// Sends one call for all requests, until the latest deadline. Callers that are gone need no answer.
-async fn send(guard: Guard, taken: Vec<QueuedRequest>) {
+async fn send(guard: GuardClient, taken: Vec<QueuedRequest>) {
     let Some(deadline) = taken.iter().map(|waiting| waiting.deadline).max() else { return };
     let (items, mut answers): (Vec<_>, Vec<_>) =
         taken.into_iter().map(|waiting| (waiting.item, Some(waiting.answer))).unzip();

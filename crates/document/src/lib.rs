@@ -13,8 +13,25 @@ use serde_json::error::Category;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::io::Read as _;
+use std::path::Path;
 
 const UTF8_MARK: &[u8] = &[0xef, 0xbb, 0xbf];
+
+/// Reads a text of limited size, in the encodings that editors and shells write.
+pub fn read_text(path: &Path, bytes_max: u64) -> std::io::Result<String> {
+    let mut bytes = Vec::new();
+    std::fs::File::open(path)?.take(bytes_max + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > bytes_max {
+        return Err(std::io::Error::other(format!("it is larger than {bytes_max} bytes")));
+    }
+    match decode(&bytes).map_err(std::io::Error::other)? {
+        // Plain UTF-8 is not copied: a signing history can have 200 MiB.
+        Cow::Borrowed(text) if text.len() == bytes.len() => {}
+        text => return Ok(text.into_owned()),
+    }
+    String::from_utf8(bytes).map_err(std::io::Error::other)
+}
 
 /// The bytes are not text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]

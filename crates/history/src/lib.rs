@@ -5,4 +5,22 @@
 
 pub mod cometbft;
 pub mod ethereum;
+pub mod state_files;
 pub mod tezos;
+pub mod tezos_files;
+pub mod trail;
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+
+/// Why a file gives no signing history.
+#[derive(Debug, thiserror::Error)]
+#[error("{}: {problem}", path.display())]
+pub struct FileError {
+    pub path: PathBuf,
+    pub problem: String,
+}
+
+fn wrong(path: &Path, problem: &dyn Display) -> FileError {
+    FileError { path: path.to_owned(), problem: problem.to_string() }
+}

@@ -47,6 +47,4 @@ pub use run::{
     CheckedSet, Signer, SplitKeyError, StartError, StateDirError, check_shares, check_start, make_shares,
 };
 pub use sign::SignatureLogError;
-pub use validator::{
-    PublicKeyError, Validator, ValidatorError, claim_of, comet_address, is_by, parse_public_key,
-};
+pub use validator::{PublicKeyError, Validator, ValidatorError, comet_address, parse_public_key};

@@ -23,7 +23,7 @@ const SECONDS_PER_DAY: u64 = 86_400;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
-    /// Also format, lints, documentation, slow tests, one real chain, and the planted bugs of the approval rules
+    /// Also format, lints, misuse of the gate, slow tests, one real chain, and the planted bugs of the approval rules
     #[arg(long, alias = "require-chains")]
     ci: bool,
     /// Everything, also with new seeds: takes hours

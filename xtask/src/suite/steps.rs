@@ -49,7 +49,6 @@ pub(super) fn all(day: u64) -> Vec<Step> {
         Step::new("quick-tests", Tier::Quick, tests(Tier::Quick)),
         ci("format", Work::Cargo("fmt --all --check")),
         ci("lints", Work::Cargo("clippy --workspace --all-targets -- -D warnings")),
-        ci("documentation", Work::Cargo("doc --workspace --no-deps --document-private-items")),
         ci("no-std", task("no-std")),
         ci("misuse", task("misuse")),
         ci("slow-tests", tests(Tier::Ci)),
@@ -68,6 +67,7 @@ fn full() -> Vec<Step> {
     let cuts =
         |name, options| step(name, task(&format!("power-cut --prove --cuts 3000 --kills 12 {options}")));
     vec![
+        step("documentation", Work::Cargo("doc --workspace --no-deps --document-private-items")),
         step("long-tests", tests(Tier::Full)),
         step("no-std-bare", task("no-std --bare")),
         step("packages", task("packages")),

@@ -66,7 +66,7 @@ const ARROWS: [Arrow; 36] = [
     arrow(CORE, &[], &[]),
     arrow(DOCUMENT, &[], &[]),
     arrow(MESSAGES, &[CORE, PRIVVAL], &[TESTKIT]),
-    arrow(HISTORY, &[CORE, DOCUMENT, MESSAGES, PRIVVAL], &[TESTKIT]),
+    arrow(HISTORY, &[CORE, DOCUMENT, GATE, MESSAGES, PRIVVAL], &[TESTKIT]),
     // A crate that depends on this one can create permits.
     arrow(PERMIT, &[CORE], &[]),
     arrow(PRIVVAL, &[HOST], &[TESTKIT]),

@@ -3,7 +3,7 @@
 use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::fault::{NoStrike, Struck, strike};
+use crate::fault::{InjectError, InjectedFault, strike};
 use crate::outcome::FaultRecord;
 use crate::schedule::Scheduled;
 use crate::world::World;
@@ -62,8 +62,8 @@ fn one(world: &World, scheduled: &Scheduled, say: &(dyn Fn(&str) + Sync)) -> Fau
     let from_ms = world.now_ms();
     match strike(world, scheduled) {
         Ok(struck) => last(world, scheduled, struck, from_ms, &mut record, say),
-        Err(NoStrike::Busy(reason) | NoStrike::Impossible(reason)) => record.remark = Some(reason),
-        Err(NoStrike::Failed(error)) => {
+        Err(InjectError::Busy(reason) | InjectError::Impossible(reason)) => record.remark = Some(reason),
+        Err(InjectError::Failed(error)) => {
             record.failed = true;
             record.remark = Some(error.to_string());
         }
@@ -75,12 +75,12 @@ fn one(world: &World, scheduled: &Scheduled, say: &(dyn Fn(&str) + Sync)) -> Fau
 fn last(
     world: &World,
     scheduled: &Scheduled,
-    struck: Struck,
+    struck: InjectedFault,
     from_ms: u64,
     record: &mut FaultRecord,
     say: &(dyn Fn(&str) + Sync),
 ) {
-    let Struck { what, mend, remark } = struck;
+    let InjectedFault { what, mend, remark } = struck;
     say(&format!("[{:>6.1} s] {what}", std::time::Duration::from_millis(from_ms).as_secs_f64()));
     (record.what, record.remark, record.from_ms) = (what, remark, Some(from_ms));
     if let Some(mend) = mend {

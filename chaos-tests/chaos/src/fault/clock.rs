@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use super::{NoStrike, Struck, find};
+use super::{InjectError, InjectedFault, find};
 use crate::error::ChaosError;
 use crate::random::mix;
 use crate::scenario::Target;
@@ -15,9 +15,9 @@ use crate::world::World;
 /// Most hours ahead. Hours behind are impossible, because no clock can be below zero.
 const HOURS_MAX: u64 = 20_000;
 
-pub(super) fn strike(world: &World, target: Target, draw: u64) -> Result<Struck, NoStrike> {
+pub(super) fn strike(world: &World, target: Target, draw: u64) -> Result<InjectedFault, InjectError> {
     if let Some(reason) = not_possible() {
-        return Err(NoStrike::Impossible(reason));
+        return Err(InjectError::Impossible(reason));
     }
     let struck = find(world, target, draw)?;
     let hours = 1 + mix(draw) % HOURS_MAX;
@@ -26,7 +26,7 @@ pub(super) fn strike(world: &World, target: Target, draw: u64) -> Result<Struck,
         station.start_with_clock(&world.lab, hours * 3_600)?;
     }
     let what = format!("restarted with monotonic clocks {hours} h ahead: {}", struck.names);
-    Ok(Struck::lasting(what, move |world| {
+    Ok(InjectedFault::lasting(what, move |world| {
         for station in struck.stations(world) {
             is_elsewhen(station.process_id())?;
             station.kill()?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use interlock_testkit::process::Process;
 
 use super::target::draw_below;
-use super::{NoStrike, Struck, copy};
+use super::{InjectError, InjectedFault, copy};
 use crate::error::ChaosError;
 use crate::world::start::{enroll, signer_spec};
 use crate::world::{CLONES, GuardedKey, Role, Station, World};
@@ -14,9 +14,9 @@ use crate::world::{CLONES, GuardedKey, Role, Station, World};
 /// A process that cannot run ends within this time.
 const STARTS_WITHIN: Duration = Duration::from_millis(500);
 
-pub(super) fn strike(world: &World, with_state: bool, draw: u64) -> Result<Struck, NoStrike> {
+pub(super) fn strike(world: &World, with_state: bool, draw: u64) -> Result<InjectedFault, InjectError> {
     let host = (0..CLONES.len()).find_map(|host| Some((host, world.claim(&[Role::CloneHost(host)])?)));
-    let (host, claim) = host.ok_or_else(|| NoStrike::Busy("every host for clones has one".to_owned()))?;
+    let (host, claim) = host.ok_or_else(|| InjectError::Busy("every host for clones has one".to_owned()))?;
     let originals: Vec<Original<'_>> = originals(world).collect();
     let original = originals[draw_below(draw, originals.len())];
     let mut process =
@@ -25,14 +25,14 @@ pub(super) fn strike(world: &World, with_state: bool, draw: u64) -> Result<Struc
     if process.exit_status().map_err(ChaosError::from)?.is_some() {
         world.stop_clone_validators(host);
         let log = process.log_tail();
-        return Err(NoStrike::Busy(format!(
+        return Err(InjectError::Busy(format!(
             "the clone did not start: {}",
             log.lines().last().unwrap_or_default()
         )));
     }
     let state = if with_state { "with a copy of its state" } else { "freshly enrolled" };
     let what = format!("a clone of {} on {}, {state}", original.station.name, CLONES[host]);
-    Ok(Struck::lasting(what, move |world| {
+    Ok(InjectedFault::lasting(what, move |world| {
         world.stop_clone_validators(host);
         // If the process ended without an order, it refused to run. Its log shows the reason.
         if process.exit_status()?.is_none() {
@@ -57,14 +57,19 @@ fn originals(world: &World) -> impl Iterator<Item = Original<'_>> {
     signers.chain(world.ethereum.signers.iter().map(|station| Original { station, signer: None }))
 }
 
-fn start(world: &World, original: Original<'_>, clone: usize, with_state: bool) -> Result<Process, NoStrike> {
+fn start(
+    world: &World,
+    original: Original<'_>,
+    clone: usize,
+    with_state: bool,
+) -> Result<Process, InjectError> {
     let (station, host) = (original.station, CLONES[clone]);
     let name = world.next_clone_name(&station.name);
     let home = world.files.home.join(format!("{name}-disk"));
     let state = home.join("state");
     if with_state {
         // A file may be renamed during the copy. Then there is no clone this time.
-        copy(&station.disk_root.join("state"), &state).map_err(NoStrike::busy)?;
+        copy(&station.disk_root.join("state"), &state).map_err(InjectError::busy)?;
     }
     // A signer has the same name as its host.
     let signer = station.host();
@@ -83,7 +88,7 @@ fn start(world: &World, original: Original<'_>, clone: usize, with_state: bool) 
         }
     };
     if !with_state {
-        enroll(world, host, &config, &[]).map_err(NoStrike::busy)?;
+        enroll(world, host, &config, &[]).map_err(InjectError::busy)?;
     }
     world.taps().push((signer.to_owned(), world.files.tap(&name)));
     let started = world.lab.host(host)?.start(&signer_spec(&world.files, &name, &config))?;

@@ -1,7 +1,7 @@
 //! A slow, full or failing disk. Without simulated disks, a limit on the file size replaces a full disk.
 
-use super::target::Struck as Roles;
-use super::{NoStrike, Struck, find};
+use super::target::InjectedFault as Roles;
+use super::{InjectError, InjectedFault, find};
 use crate::error::ChaosError;
 use crate::scenario::{DiskTrouble, Target};
 use crate::world::{Station, World};
@@ -11,17 +11,17 @@ pub(super) fn strike(
     target: Target,
     trouble: DiskTrouble,
     draw: u64,
-) -> Result<Struck, NoStrike> {
+) -> Result<InjectedFault, InjectError> {
     let needs_disk = matches!(trouble, DiskTrouble::Slow(_) | DiskTrouble::FailingSync);
     if let Some(reason) = world.no_disks.as_ref().filter(|_| needs_disk) {
-        return Err(NoStrike::Impossible(reason.clone()));
+        return Err(InjectError::Impossible(reason.clone()));
     }
     let struck = find(world, target, draw)?;
     for station in struck.stations(world) {
         station.begin_excuse();
         set(station, trouble, true)?;
     }
-    Ok(Struck::lasting(format!("{}: {}", words(trouble), struck.names), move |world| {
+    Ok(InjectedFault::lasting(format!("{}: {}", words(trouble), struck.names), move |world| {
         mend(world, &struck, trouble)
     }))
 }

@@ -1,16 +1,16 @@
 //! SIGKILL for one or several processes at once. A killed validator closes its sockets and stops listening.
 
-use super::{NoStrike, Struck, find};
+use super::{InjectError, InjectedFault, find};
 use crate::scenario::Target;
 use crate::world::{Role, World};
 
-pub(super) fn strike(world: &World, target: Target, draw: u64) -> Result<Struck, NoStrike> {
+pub(super) fn strike(world: &World, target: Target, draw: u64) -> Result<InjectedFault, InjectError> {
     let struck = find(world, target, draw)?;
     for station in struck.stations(world) {
         station.kill()?;
     }
     set_validators(world, &struck.claim.roles, false);
-    Ok(Struck::lasting(format!("kill -9: {}", struck.names), move |world| {
+    Ok(InjectedFault::lasting(format!("kill -9: {}", struck.names), move |world| {
         for station in struck.stations(world) {
             station.start(&world.lab)?;
         }

@@ -3,7 +3,7 @@
 use interlock_testkit::lab::LineSettings;
 
 use super::target::draw_below;
-use super::{NoStrike, Struck};
+use super::{InjectError, InjectedFault};
 use crate::scenario::LinkTrouble;
 use crate::world::{Station, World};
 
@@ -12,7 +12,7 @@ pub(super) fn strike(
     trouble: LinkTrouble,
     everywhere: bool,
     draw: u64,
-) -> Result<Struck, NoStrike> {
+) -> Result<InjectedFault, InjectError> {
     let (what, ways) = if everywhere {
         let hosts = world.net.hosts();
         let pairs = hosts.iter().flat_map(|one| hosts.iter().map(move |other| (one.clone(), other.clone())));
@@ -22,7 +22,7 @@ pub(super) fn strike(
             world.stations().filter(|station| station.is_wanted()).map(Station::host).collect();
         let host = *hosts
             .get(draw_below(draw, hosts.len()))
-            .ok_or_else(|| NoStrike::Busy("no process runs".to_owned()))?;
+            .ok_or_else(|| InjectError::Busy("no process runs".to_owned()))?;
         (format!("links of {host}"), world.net.around(host))
     };
     let worse = |from: &str, to: &str| {
@@ -40,7 +40,7 @@ pub(super) fn strike(
         duplicate * 100.0,
         reorder * 100.0
     );
-    Ok(Struck::lasting(what, move |world| {
+    Ok(InjectedFault::lasting(what, move |world| {
         world.net.unshape(&world.lab, &ways, number, |from, to| world.usual_line(from, to))
     }))
 }

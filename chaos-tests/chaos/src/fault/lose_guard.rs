@@ -13,7 +13,7 @@ use interlock_testkit::json;
 use serde_json::Value;
 
 use super::target::{all_signers, draw_below, nodes};
-use super::{NoStrike, Struck, members};
+use super::{InjectError, InjectedFault, members};
 use crate::error::ChaosError;
 use crate::load::GENESIS_VALIDATORS_ROOT;
 use crate::world::{CLONES, Role, SIGNER_NAMES, World};
@@ -37,8 +37,8 @@ struct Lost {
     forgetful: &'static str,
 }
 
-pub(super) fn strike(world: &World, draw: u64) -> Result<Struck, NoStrike> {
-    let busy = |text: &str| NoStrike::Busy(text.to_owned());
+pub(super) fn strike(world: &World, draw: u64) -> Result<InjectedFault, InjectError> {
+    let busy = |text: &str| InjectError::Busy(text.to_owned());
     let old = nodes(world);
     let others = (0..CLONES.len()).map(Role::CloneHost).chain([Role::Members]);
     let roles: Vec<Role> = old.iter().copied().chain(all_signers(world)).chain(others).collect();
@@ -65,7 +65,7 @@ pub(super) fn strike(world: &World, draw: u64) -> Result<Struck, NoStrike> {
     let shown = if by_chain { "the positions of the chains" } else { "the local watermarks" };
     let what = format!("all guard nodes are lost; restored from a backup and {shown}");
     let lost = Lost { backup, saved, stopped, spares: first..first + old.len(), by_chain, forgetful };
-    Ok(Struck::lasting(what, move |world| {
+    Ok(InjectedFault::lasting(what, move |world| {
         restore(world, &lost)?;
         drop(claim);
         Ok(())

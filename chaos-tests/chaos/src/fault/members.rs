@@ -2,7 +2,7 @@
 //! spare is used only once.
 
 use super::target::{draw_below, reason};
-use super::{NoStrike, Struck};
+use super::{InjectError, InjectedFault};
 use crate::error::ChaosError;
 use crate::random::mix;
 use crate::world::{Role, World};
@@ -10,12 +10,12 @@ use crate::world::{Role, World};
 /// How long a new node may take to catch up, in seconds. Other faults may prevent it.
 const CATCH_UP: &str = "25";
 
-pub(super) fn strike(world: &World, draw: u64) -> Result<Struck, NoStrike> {
-    let busy = |text: &str| NoStrike::Busy(text.to_owned());
+pub(super) fn strike(world: &World, draw: u64) -> Result<InjectedFault, InjectError> {
+    let busy = |text: &str| InjectError::Busy(text.to_owned());
     let claim = world.claim(&[Role::Members]).ok_or_else(|| busy("another membership change is running"))?;
     let voters: Vec<u64> = world
         .members()
-        .map_err(NoStrike::busy)?
+        .map_err(InjectError::busy)?
         .into_iter()
         .filter(|seen| seen.is_voter)
         .map(|seen| seen.id)
@@ -41,9 +41,9 @@ pub(super) fn strike(world: &World, draw: u64) -> Result<Struck, NoStrike> {
     drop(claim);
     let what = format!("guard-{old} leaves, guard-{new} joins");
     match changed {
-        Ok(()) => Ok(Struck::act(what, None)),
+        Ok(()) => Ok(InjectedFault::act(what, None)),
         // The change may fail because of other faults. Only a successful one counts.
-        Err(error) => Err(NoStrike::Busy(format!("{what}: {}", reason(&error.to_string())))),
+        Err(error) => Err(InjectError::Busy(format!("{what}: {}", reason(&error.to_string())))),
     }
 }
 

@@ -32,7 +32,7 @@ use target::{find, reason};
 type Mend = Box<dyn FnOnce(&World) -> Result<(), ChaosError> + Send>;
 
 /// A fault that has happened.
-pub(crate) struct Struck {
+pub(crate) struct InjectedFault {
     /// What was done, and to which process or host.
     pub(crate) what: String,
     /// How to end the fault. The schedule decides when. `None` if it ended immediately.
@@ -43,7 +43,7 @@ pub(crate) struct Struck {
 
 /// Why a fault does not happen.
 #[derive(Debug)]
-pub(crate) enum NoStrike {
+pub(crate) enum InjectError {
     /// Another fault already affects the target, or the target does not exist.
     Busy(String),
     /// The fault is impossible on this machine or for this user.
@@ -51,20 +51,20 @@ pub(crate) enum NoStrike {
     Failed(ChaosError),
 }
 
-impl From<ChaosError> for NoStrike {
+impl From<ChaosError> for InjectError {
     fn from(error: ChaosError) -> Self {
         Self::Failed(error)
     }
 }
 
-impl NoStrike {
+impl InjectError {
     /// Requests to a system with faults may fail. Then this fault does not happen, and that is not an error.
     fn busy(error: impl std::fmt::Display) -> Self {
         Self::Busy(reason(&error.to_string()))
     }
 }
 
-impl Struck {
+impl InjectedFault {
     pub(crate) fn lasting(
         what: String,
         mend: impl FnOnce(&World) -> Result<(), ChaosError> + Send + 'static,
@@ -77,7 +77,7 @@ impl Struck {
     }
 }
 
-pub(crate) fn strike(world: &World, scheduled: &Scheduled) -> Result<Struck, NoStrike> {
+pub(crate) fn strike(world: &World, scheduled: &Scheduled) -> Result<InjectedFault, InjectError> {
     let draw = scheduled.draw;
     match &scheduled.fault {
         Fault::Kill(target) => kill::strike(world, *target, draw),

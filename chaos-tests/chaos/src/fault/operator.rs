@@ -1,13 +1,18 @@
 //! Operators: planned and forced failovers, several at once with different targets, and leadership transfers.
 
 use super::target::{draw_below, reason};
-use super::{NoStrike, Struck};
+use super::{InjectError, InjectedFault};
 use crate::random::mix;
 use crate::world::{SIGNER_NAMES, World};
 
 /// Several operators at the same time, each with a different target. Their answers do not matter here: successful or
 /// refused, the failover must be safe.
-pub(super) fn failover(world: &World, operators: u32, force: bool, draw: u64) -> Result<Struck, NoStrike> {
+pub(super) fn failover(
+    world: &World,
+    operators: u32,
+    force: bool,
+    draw: u64,
+) -> Result<InjectedFault, InjectError> {
     let key = &world.keys[draw_below(draw, world.keys.len())];
     let orders: Vec<&str> = (0..u64::from(operators))
         .map(|operator| {
@@ -30,15 +35,15 @@ pub(super) fn failover(world: &World, operators: u32, force: bool, draw: u64) ->
     });
     let how = if force { "forced" } else { "planned" };
     let what = format!("{how} failover of {} to {}", key.name, orders.join(" and to "));
-    Ok(Struck::act(what, Some(answers.join("; "))))
+    Ok(InjectedFault::act(what, Some(answers.join("; "))))
 }
 
 /// Transfers the leadership to a random voter.
-pub(super) fn transfer(world: &World, draw: u64) -> Result<Struck, NoStrike> {
-    let members = world.members().map_err(NoStrike::busy)?;
+pub(super) fn transfer(world: &World, draw: u64) -> Result<InjectedFault, InjectError> {
+    let members = world.members().map_err(InjectError::busy)?;
     let member = members.get(draw_below(draw, members.len()));
-    let member = member.ok_or_else(|| NoStrike::Busy("there are no members".to_owned()))?;
+    let member = member.ok_or_else(|| InjectError::Busy("there are no members".to_owned()))?;
     let moved = world.operate(&["cluster", "transfer-leader", "--to", &member.id.to_string()]);
     let remark = moved.err().map(|error| reason(&error.to_string()));
-    Ok(Struck::act(format!("leadership moves to guard-{}", member.id), remark))
+    Ok(InjectedFault::act(format!("leadership moves to guard-{}", member.id), remark))
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::target::{draw_below, leader, nodes, pick};
-use super::{NoStrike, Struck};
+use super::{InjectError, InjectedFault};
 use crate::error::ChaosError;
 use crate::random::{Random, mix};
 use crate::scenario::Shape;
@@ -14,18 +14,23 @@ const FLAP_MS: (u64, u64) = (100, 900);
 
 type Ways = Vec<(String, String)>;
 
-pub(super) fn strike(world: &World, shape: Shape, draw: u64, lasts: Duration) -> Result<Struck, NoStrike> {
+pub(super) fn strike(
+    world: &World,
+    shape: Shape,
+    draw: u64,
+    lasts: Duration,
+) -> Result<InjectedFault, InjectError> {
     if shape == Shape::Flapping {
         return flap(world, draw, lasts);
     }
     let (what, ways) = ways(world, shape, draw)?;
     world.net.cut(&world.lab, &ways)?;
-    Ok(Struck::lasting(what, move |world| world.net.mend(&world.lab, &ways)))
+    Ok(InjectedFault::lasting(what, move |world| world.net.mend(&world.lab, &ways)))
 }
 
 /// The connections that break, as a text and as directions.
-fn ways(world: &World, shape: Shape, draw: u64) -> Result<(String, Ways), NoStrike> {
-    let node = || Ok::<_, NoStrike>(host(world, pick(&nodes(world), draw)?));
+fn ways(world: &World, shape: Shape, draw: u64) -> Result<(String, Ways), InjectError> {
+    let node = || Ok::<_, InjectError>(host(world, pick(&nodes(world), draw)?));
     let all_but =
         |host: &str| world.net.hosts().iter().filter(|other| *other != host).cloned().collect::<Vec<_>>();
     Ok(match shape {
@@ -56,7 +61,7 @@ fn ways(world: &World, shape: Shape, draw: u64) -> Result<(String, Ways), NoStri
             let one = draw_below(draw, hosts.len());
             let other = (one + 1 + draw_below(mix(draw), hosts.len().saturating_sub(1))) % hosts.len().max(1);
             let [Some(one), Some(other)] = [hosts.get(one), hosts.get(other)] else {
-                return Err(NoStrike::Busy("fewer than two guard nodes run".to_owned()));
+                return Err(InjectError::Busy("fewer than two guard nodes run".to_owned()));
             };
             let ways = vec![(one.clone(), other.clone()), (other.clone(), one.clone())];
             (format!("no connection between {one} and {other}"), ways)
@@ -102,7 +107,7 @@ fn ring(world: &World) -> (String, Ways) {
 }
 
 /// Connects and disconnects a guard node repeatedly, like a bad cable.
-fn flap(world: &World, draw: u64, lasts: Duration) -> Result<Struck, NoStrike> {
+fn flap(world: &World, draw: u64, lasts: Duration) -> Result<InjectedFault, InjectError> {
     let (what, ways) = ways(world, Shape::Flapping, draw)?;
     let mut random = Random::new(draw);
     let (until, mut turns) = (Instant::now() + lasts, 0);
@@ -114,7 +119,7 @@ fn flap(world: &World, draw: u64, lasts: Duration) -> Result<Struck, NoStrike> {
         world.net.mend(&world.lab, &ways)?;
         goes_on = goes_on && world.rest(Duration::from_millis(random.between(FLAP_MS.0, FLAP_MS.1)));
     }
-    Ok(Struck::act(format!("{what}, and healed, {turns} times"), None))
+    Ok(InjectedFault::act(format!("{what}, and healed, {turns} times"), None))
 }
 
 fn node_hosts(world: &World) -> Vec<String> {
@@ -125,7 +130,7 @@ fn host(world: &World, role: Role) -> String {
     world.station(role).map(|station| station.host().to_owned()).unwrap_or_default()
 }
 
-impl From<interlock_testkit::lab::LabError> for NoStrike {
+impl From<interlock_testkit::lab::LabError> for InjectError {
     fn from(error: interlock_testkit::lab::LabError) -> Self {
         Self::Failed(ChaosError::from(error))
     }

@@ -1,13 +1,13 @@
 //! A power cut: a process ends immediately, and its disk keeps only synced data and random parts of the rest.
 
-use super::{NoStrike, Struck, find};
+use super::{InjectError, InjectedFault, find};
 use crate::random::mix;
 use crate::scenario::Target;
 use crate::world::World;
 
-pub(super) fn strike(world: &World, target: Target, draw: u64) -> Result<Struck, NoStrike> {
+pub(super) fn strike(world: &World, target: Target, draw: u64) -> Result<InjectedFault, InjectError> {
     if let Some(reason) = &world.no_disks {
-        return Err(NoStrike::Impossible(reason.clone()));
+        return Err(InjectError::Impossible(reason.clone()));
     }
     let struck = find(world, target, draw)?;
     for station in struck.stations(world) {
@@ -18,7 +18,7 @@ pub(super) fn strike(world: &World, target: Target, draw: u64) -> Result<Struck,
             disk.cut(mix(draw ^ index as u64));
         }
     }
-    Ok(Struck::lasting(format!("power cut: {}", struck.names), move |world| {
+    Ok(InjectedFault::lasting(format!("power cut: {}", struck.names), move |world| {
         struck.stations(world).try_for_each(|station| station.start(&world.lab))
     }))
 }

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::target::nodes;
-use super::{NoStrike, Struck};
+use super::{InjectError, InjectedFault};
 use crate::world::World;
 
 /// How long a node may take to end normally before it is killed.
@@ -11,7 +11,7 @@ const END_GRACE: Duration = Duration::from_secs(10);
 /// How long to wait for the restarted node's answer before the next restart.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 
-pub(super) fn strike(world: &World) -> Result<Struck, NoStrike> {
+pub(super) fn strike(world: &World) -> Result<InjectedFault, InjectError> {
     let (mut done, mut remark) = (Vec::new(), None);
     for role in nodes(world) {
         let Some(_claim) = world.claim(&[role]) else { continue };
@@ -27,9 +27,9 @@ pub(super) fn strike(world: &World) -> Result<Struck, NoStrike> {
         done.push(station.name.clone());
     }
     if done.is_empty() {
-        return Err(NoStrike::Busy("every guard node already has another fault".to_owned()));
+        return Err(InjectError::Busy("every guard node already has another fault".to_owned()));
     }
-    Ok(Struck::act(format!("rolling restart: {}", done.join(", ")), remark))
+    Ok(InjectedFault::act(format!("rolling restart: {}", done.join(", ")), remark))
 }
 
 /// Waits until the node answers, as an operator would during an upgrade. The wait has a limit, because other faults may

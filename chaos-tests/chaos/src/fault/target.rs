@@ -1,17 +1,17 @@
 //! Converts a target in a scenario to the processes that it currently means.
 
-use crate::fault::NoStrike;
+use crate::fault::InjectError;
 use crate::scenario::Target;
 use crate::world::{Claim, Role, Station, World};
 
 /// The affected processes. No other fault can affect them meanwhile.
 #[derive(Debug)]
-pub(crate) struct Struck {
+pub(crate) struct InjectedFault {
     pub(crate) claim: Claim,
     pub(crate) names: String,
 }
 
-impl Struck {
+impl InjectedFault {
     /// The processes among them.
     pub(crate) fn stations<'a>(&'a self, world: &'a World) -> impl Iterator<Item = &'a Station> {
         self.claim.roles.iter().filter_map(|role| world.station(*role))
@@ -19,7 +19,7 @@ impl Struck {
 }
 
 /// Finds and claims them.
-pub(crate) fn find(world: &World, target: Target, draw: u64) -> Result<Struck, NoStrike> {
+pub(crate) fn find(world: &World, target: Target, draw: u64) -> Result<InjectedFault, InjectError> {
     let roles = match target {
         Target::Leader => vec![leader(world)?],
         Target::Node => vec![pick(&nodes(world), draw)?],
@@ -37,13 +37,13 @@ pub(crate) fn find(world: &World, target: Target, draw: u64) -> Result<Struck, N
         Target::Everything => [nodes(world), all_signers(world)].concat(),
     };
     if roles.is_empty() {
-        return Err(NoStrike::Busy("no target".to_owned()));
+        return Err(InjectError::Busy("no target".to_owned()));
     }
     let names: Vec<String> = roles.iter().map(|role| name(world, *role)).collect();
     let names = names.join(", ");
     let claim = world.claim(&roles);
-    let claim = claim.ok_or_else(|| NoStrike::Busy(format!("{names}: already has another fault")))?;
-    Ok(Struck { claim, names })
+    let claim = claim.ok_or_else(|| InjectError::Busy(format!("{names}: already has another fault")))?;
+    Ok(InjectedFault { claim, names })
 }
 
 /// Guard nodes that should run, because they are members of the cluster.
@@ -63,27 +63,27 @@ pub(crate) fn all_signers(world: &World) -> Vec<Role> {
     signers(world).into_iter().chain(ethereum.map(|(index, _)| Role::EthereumSigner(index))).collect()
 }
 
-pub(crate) fn leader(world: &World) -> Result<Role, NoStrike> {
+pub(crate) fn leader(world: &World) -> Result<Role, InjectError> {
     match world.leader() {
         Ok(Some(index)) => Ok(Role::Node(index)),
-        Ok(None) => Err(NoStrike::Busy("no leader".to_owned())),
-        Err(error) => Err(NoStrike::busy(error)),
+        Ok(None) => Err(InjectError::Busy("no leader".to_owned())),
+        Err(error) => Err(InjectError::busy(error)),
     }
 }
 
 /// The holder of a random key.
-fn holder(world: &World, draw: u64) -> Result<Role, NoStrike> {
+fn holder(world: &World, draw: u64) -> Result<Role, InjectError> {
     let key = &world.keys[draw_below(draw, world.keys.len())];
     match world.holder(key) {
         Ok(Some(index)) => Ok(Role::Signer(index)),
-        Ok(None) => Err(NoStrike::Busy(format!("no signer holds the lease of {}", key.name))),
-        Err(error) => Err(NoStrike::busy(error)),
+        Ok(None) => Err(InjectError::Busy(format!("no signer holds the lease of {}", key.name))),
+        Err(error) => Err(InjectError::busy(error)),
     }
 }
 
-pub(crate) fn pick(roles: &[Role], draw: u64) -> Result<Role, NoStrike> {
+pub(crate) fn pick(roles: &[Role], draw: u64) -> Result<Role, InjectError> {
     let found = roles.get(draw_below(draw, roles.len())).copied();
-    found.ok_or_else(|| NoStrike::Busy("no target".to_owned()))
+    found.ok_or_else(|| InjectError::Busy("no target".to_owned()))
 }
 
 /// An index below `end` from a random number; 0 if `end` is 0.

@@ -40,13 +40,13 @@ impl OtherClient {
 
     /// Takes the key away from the guard cluster, signs with it, and gives it back. Tries each step until it is done.
     pub(crate) async fn borrow(&self, client: &OperatorClient) -> Result<String, String> {
-        let frozen = change_until(client, &self.key, |key| KeyState::of(key).stays_stopped(), freeze).await;
+        let frozen = change_until(client, &self.key, |key| KeyState::from(key).stays_stopped(), freeze).await;
         let history = ethereum_record_from_wire(&frozen).map_err(|error| error.to_string())?;
         let signed = self.sign_after(&history);
         let is_known =
             |key: &v1::Key| ethereum_record_from_wire(key).is_ok_and(|record| record.covers(&signed));
         change_until(client, &self.key, is_known, |client, key| import(client, key, signed)).await;
-        change_until(client, &self.key, |key| KeyState::of(key) == KeyState::Active, unfreeze).await;
+        change_until(client, &self.key, |key| KeyState::from(key) == KeyState::Active, unfreeze).await;
         Ok(format!("it signed {signed:?} elsewhere"))
     }
 

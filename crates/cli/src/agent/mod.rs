@@ -90,10 +90,10 @@ fn check(args: &AgentCheckArgs) -> Result<(), CliError> {
         kill_margin_ms: ms(kill_margin),
         ttl_ms: ms(ttl),
     };
-    output::show(args.output, &view, draw)
+    output::show(args.output, &view, render)
 }
 
-fn draw(view: &TimelineView) -> String {
+fn render(view: &TimelineView) -> String {
     let TimelineView { key, renew_every_ms, demote_after_ms, fence_after_ms, kill_margin_ms, ttl_ms, .. } =
         view;
     format!(

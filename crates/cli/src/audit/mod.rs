@@ -135,7 +135,7 @@ fn show(format: OutputFormat, records: Vec<v1::AuditRecord>, with_header: bool) 
     let views: Vec<RecordView> = records.into_iter().map(RecordView::read).collect();
     match format {
         OutputFormat::Json => print_json_lines(&views),
-        OutputFormat::Table => output::data(&draw(&views, with_header)),
+        OutputFormat::Table => output::data(&render(&views, with_header)),
     }
 }
 
@@ -176,7 +176,7 @@ async fn verify(args: &AuditVerifyArgs) -> Result<(), CliError> {
         from = page.next;
     }
     let report = check.finish();
-    output::show(args.output, &VerifyView::read(source.node_id(), &report), draw_verified)?;
+    output::show(args.output, &VerifyView::read(source.node_id(), &report), render_verified)?;
     if let Some(first) = report.breaks.first() {
         let problem = format!(
             "at {} the chain is {}, but the previous record gives {} ({} such places)",
@@ -244,7 +244,7 @@ impl From<LogPosition> for PlaceView {
     }
 }
 
-fn draw(views: &[RecordView], head: bool) -> String {
+fn render(views: &[RecordView], head: bool) -> String {
     let rows = views.iter().map(|view| {
         [
             format!("{}.{}", view.log_index, view.item),
@@ -265,7 +265,7 @@ pub(crate) fn time_of(ms: u64) -> String {
     format!("{date} {:02}:{:02}:{:02}.{ms:03}Z", time.hour(), time.minute(), time.second())
 }
 
-fn draw_verified(view: &VerifyView) -> String {
+fn render_verified(view: &VerifyView) -> String {
     let (Some(first), Some(last), Some(chain)) = (&view.first, &view.last, &view.chain) else {
         return "no records are kept\n".to_owned();
     };
@@ -310,12 +310,12 @@ mod tests {
         let at = |log_index| Some(LogPosition { log_index, item: 0 });
         let chain = Some(interlock_core::AuditChain::start());
         let report = ChainReport { records: 4, first: at(2), last: at(9), chain, ..ChainReport::default() };
-        assert!(draw_verified(&VerifyView::read(None, &report)).ends_with("the chain is complete\n"));
+        assert!(render_verified(&VerifyView::read(None, &report)).ends_with("the chain is complete\n"));
         let mut view = VerifyView::read(Some(3), &ChainReport { break_count: 1, gap_count: 2, ..report });
         let ends = [view.first_record, view.last_record].map(|place| place.unwrap().log_index);
         assert_eq!((ends, view.gap_count), ([2, 9], 2));
         view.gaps = vec![["3.0".to_owned(), "5.0".to_owned()]];
-        let text = draw_verified(&view);
+        let text = render_verified(&view);
         for part in
             ["node 3: 4 records from 2.0 to 9.0\n", "gap between 3.0 and 5.0", "the chain is broken\n"]
         {

@@ -69,7 +69,7 @@ impl BackupView {
     }
 }
 
-fn draw(view: &BackupView) -> String {
+fn render(view: &BackupView) -> String {
     let log_index = view.log_index.map_or_else(|| "nothing applied".to_owned(), |index| index.to_string());
     let lines = [
         ("cluster", view.cluster_id.clone()),
@@ -115,7 +115,7 @@ async fn save(args: &BackupSaveArgs) -> Result<(), CliError> {
         view.removed = Some(prune(new, saved.label.cluster, keep)?);
     }
     view.file = in_series;
-    output::show(args.output, &view, draw)
+    output::show(args.output, &view, render)
 }
 
 fn prune(new: &Path, cluster: ClusterId, keep: NonZeroUsize) -> Result<Vec<PathBuf>, CliError> {
@@ -132,7 +132,7 @@ fn prune(new: &Path, cluster: ClusterId, keep: NonZeroUsize) -> Result<Vec<PathB
 
 fn verify(args: &BackupVerifyArgs) -> Result<(), CliError> {
     let backup = Backup::read(&RealDisk, &args.file).map_err(|error| CliError::backup(&args.file, error))?;
-    output::show(args.output, &BackupView::of(&backup.label), draw)
+    output::show(args.output, &BackupView::of(&backup.label), render)
 }
 
 async fn restore_backup(args: &BackupRestoreArgs) -> Result<(), CliError> {

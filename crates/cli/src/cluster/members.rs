@@ -46,7 +46,7 @@ struct ChangeView {
 
 pub(crate) async fn show(args: &ClusterMembersArgs) -> Result<(), CliError> {
     let view = read(connect(&args.operator)?.members().await?)?;
-    output::show(args.output, &view, draw)
+    output::show(args.output, &view, render)
 }
 
 pub(crate) async fn add(args: &ClusterAddArgs) -> Result<(), CliError> {
@@ -85,7 +85,7 @@ async fn change(goal: Goal, node_id: u64, args: &ChangeArgs) -> Result<(), CliEr
         output::note(&text);
     }
     output::show(args.output, &ChangeView { stage, members }, |view| {
-        format!("{}\n\n{}", view.stage, draw(&view.members))
+        format!("{}\n\n{}", view.stage, render(&view.members))
     })
 }
 
@@ -231,7 +231,7 @@ fn read(response: v1::MembersResponse) -> Result<MembersView, CliError> {
     })
 }
 
-fn draw(view: &MembersView) -> String {
+fn render(view: &MembersView) -> String {
     let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
     let rows = view.members.iter().map(|member| {
         [
@@ -276,7 +276,7 @@ mod tests {
         let view = read(v1::MembersResponse { cluster_id: vec![7; 16], node_id: 1, members, highest_id: 9 });
         let view = view.unwrap();
         assert_eq!(count_voters(&view), 1);
-        let text = draw(&view).split_whitespace().collect::<Vec<_>>().join(" ");
+        let text = render(&view).split_whitespace().collect::<Vec<_>>().join(" ");
         let expected = "1 voter p:1 c:2 - - 2 learner p:1 c:2 30 4 3 joining p:1 c:2 30 4 4 leaving p:1 c:2 30 4 \
                         5 unknown p:1 c:2 30 4 highest used ID 9";
         assert!(text.ends_with(expected), "{text}");

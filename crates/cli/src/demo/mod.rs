@@ -104,9 +104,9 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), CliError> {
     // On the heap, because these futures are large.
     if args.ethereum {
         let summary = within_limits(Box::pin(ethereum::run_all())).await?;
-        return output::show(args.output, &summary, ethereum::draw);
+        return output::show(args.output, &summary, ethereum::render);
     }
-    output::show(args.output, &within_limits(Box::pin(story::run_all(args.split))).await?, draw)
+    output::show(args.output, &within_limits(Box::pin(story::run_all(args.split))).await?, render)
 }
 
 async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> Result<T, DemoError> {
@@ -118,7 +118,7 @@ async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> 
     }
 }
 
-fn draw(summary: &Summary) -> String {
+fn render(summary: &Summary) -> String {
     let rows =
         summary.failovers.iter().map(|failover| [failover.cause.to_owned(), failover.gap_ms.to_string()]);
     format!(

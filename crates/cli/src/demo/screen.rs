@@ -66,7 +66,7 @@ impl<S: Status> Screen<S> {
             lines
         };
         if self.shown().is_terminal {
-            self.draw();
+            self.render();
         } else {
             print(&(lines.join("\n") + "\n"));
         }
@@ -75,11 +75,11 @@ impl<S: Status> Screen<S> {
     /// Shows the present state again. Only a terminal is redrawn.
     pub(super) fn tick(&self) {
         if self.shown().is_terminal {
-            self.draw();
+            self.render();
         }
     }
 
-    fn draw(&self) {
+    fn render(&self) {
         let status = self.board().lines();
         let mut shown = self.shown();
         let lines = frame(shown.started_at.elapsed().as_secs_f64(), status, &shown.story);

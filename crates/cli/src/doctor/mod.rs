@@ -51,11 +51,11 @@ pub(crate) async fn run(args: &DoctorArgs) -> Result<(), CliError> {
         findings.extend(parts::check(part, args).await);
     }
     let wrong = findings.iter().filter(|finding| finding.is_wrong()).count();
-    output::show(args.output, &findings, |findings| draw(findings))?;
+    output::show(args.output, &findings, |findings| render(findings))?;
     if wrong == 0 { Ok(()) } else { Err(CommandError::DoctorFound { wrong }.into()) }
 }
 
-fn draw(findings: &[Finding]) -> String {
+fn render(findings: &[Finding]) -> String {
     let row = |finding: &Finding| {
         let Finding { result, part, check, about, message, .. } = finding;
         [(*result).to_owned(), (*part).to_owned(), (*check).to_owned(), about.clone(), message.clone()]

@@ -94,7 +94,7 @@ pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
     let key_id = interlock_proto::key_id(&key.key_id)?.to_string();
     let (key_name, ok) = (args.name.clone(), problems.is_empty());
     let view = DrillView { key: args.name.clone(), key_name, key_id, there, back, ok };
-    output::show(args.output, &view, draw)?;
+    output::show(args.output, &view, render)?;
     if problems.is_empty() { Ok(()) } else { Err(CliError::Drill { problem: problems.join("; ") }) }
 }
 
@@ -215,7 +215,7 @@ impl OneFailoverView {
     }
 }
 
-fn draw(view: &DrillView) -> String {
+fn render(view: &DrillView) -> String {
     let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
     let rows = [Some(&view.there), view.back.as_ref()].into_iter().flatten().map(|failover| {
         [

@@ -43,7 +43,7 @@ pub(crate) fn shown_by(page: &str) -> String {
 pub(crate) fn run(args: &ExplainArgs) -> Result<(), CliError> {
     if args.name.is_empty() {
         let list: Vec<Page> = all().into_iter().map(|page| Page { text: None, ..page }).collect();
-        return output::show(args.output, &list, |list| draw_list(list));
+        return output::show(args.output, &list, |list| render_list(list));
     }
     let asked = args.name.join(" ");
     let page = find(&asked).ok_or_else(|| {
@@ -121,7 +121,7 @@ fn number(head: &str) -> Option<u32> {
     head.strip_prefix('R')?.split(' ').next()?.parse().ok()
 }
 
-fn draw_list(list: &[Page]) -> String {
+fn render_list(list: &[Page]) -> String {
     let rows = list.iter().map(|page| [page.name.clone(), page.kind.to_owned(), page.title.clone()]);
     table(["NAME", "KIND", "TITLE"], rows)
 }

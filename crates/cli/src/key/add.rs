@@ -7,8 +7,7 @@ use crate::key::read_validator::{describe, height_zero, unusable};
 use crate::key::signer_names::unknown_signers;
 use crate::operator::{argument, connect, wrong_argument};
 use crate::output;
-use crate::signing_history::state_files::{StateFile, newest};
-use crate::signing_history::{claim, protocol, tezos_files};
+use crate::signing_history::{claim, protocol};
 use interlock_client::KeyState;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::EthereumClaim;
@@ -16,9 +15,11 @@ use interlock_core::generic::GenericClaim;
 use interlock_core::tezos::TezosClaim;
 use interlock_core::{ChainId, Claim, KeyName, Policy, Protocol, PublicKey};
 use interlock_history::cometbft::LastSigned;
+use interlock_history::state_files::{StateFile, claim_of, newest};
+use interlock_history::tezos_files;
 use interlock_messages::tezos;
 use interlock_proto::{Identity, Role, claim_to_wire, v1};
-use interlock_signer::{Validator, claim_of, comet_rpc, parse_public_key};
+use interlock_signer::{Validator, comet_rpc, parse_public_key};
 use std::path::Path;
 
 /// Bytes of a compressed BLS12-381 public key, as Ethereum writes it.
@@ -79,7 +80,7 @@ pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
     output::note(&format!("{} {state}, with signers {}; {reach}", args.name, args.signers.join(", ")));
     if read_after(&client, &args.name)
         .await
-        .is_some_and(|key| matches!(KeyState::of(&key), KeyState::Quarantined { .. }))
+        .is_some_and(|key| matches!(KeyState::from(&key), KeyState::Quarantined { .. }))
     {
         output::note(&quarantine_advice(&args.name, args.old_cluster));
     }
@@ -246,7 +247,7 @@ fn of_state_files(args: &KeyAddArgs) -> Result<Subject, CliError> {
     let key = public_key(args.protocol, args.public_key.as_deref().unwrap_or_default())?;
     let chain_id = parse_chain(args)?;
     let files = args.state.iter().map(|path| StateFile::recognize(path)).collect::<Result<Vec<_>, _>>()?;
-    let last = newest(&files, &key, &chain_id)?;
+    let last = newest(&files, &key, &chain_id, output::note)?;
     let claim = combined_claim(args, last.as_ref(), &key, &chain_id, files[0].path())?;
     Ok(Subject { chain_id, public_key: key, claim, read: false })
 }
@@ -267,7 +268,7 @@ fn of_tezos_files(args: &KeyAddArgs) -> Result<Subject, CliError> {
     if args.claim.never_signed {
         return Err(wrong_argument("--never-signed", "", "it contradicts --state: use one of them"));
     }
-    let mut found = tezos_files::read(&args.state, chain, &key.address())?;
+    let mut found = tezos_files::read(&args.state, chain, &key.address(), output::note)?;
     if !args.claim.is_empty()
         && let Claim::Tezos(typed) = claim(Protocol::Tezos, &args.claim)?
     {

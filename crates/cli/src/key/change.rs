@@ -72,7 +72,7 @@ pub(crate) async fn retire(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs)
         let (name, holder) = (key.name.clone(), holder.signer.clone());
         return Err(CliError::StillHeld { name, holder });
     }
-    if KeyState::of(&key) != KeyState::Retired {
+    if KeyState::from(&key) != KeyState::Retired {
         confirm.confirm(&format!(
             "Retire key {}: it never signs again in this cluster. To stop it temporarily, use `interlock key freeze`.",
             args.name
@@ -84,7 +84,7 @@ pub(crate) async fn retire(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs)
 
 /// The holder of the lease, if it may sign now.
 fn signing_holder(key: &v1::Key) -> Option<&v1::Holder> {
-    key.lease.as_ref()?.holder.as_ref().filter(|_| KeyState::of(key).signs_now())
+    key.lease.as_ref()?.holder.as_ref().filter(|_| KeyState::from(key).signs_now())
 }
 
 pub(crate) async fn remove(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs) -> Result<(), CliError> {

@@ -105,7 +105,8 @@ pub(crate) async fn check_stopped(args: &KeyCheckStoppedArgs) -> Result<(), CliE
 fn key_in(path: &Path) -> Result<PublicKey, CliError> {
     let file = if path.is_dir() { path.join("config/priv_validator_key.json") } else { path.to_owned() };
     let wrong = |problem: String| input_file::wrong(&file, &problem);
-    let text = input_file::read_text(&file, FILE_BYTES_MAX).map_err(|error| wrong(error.to_string()))?;
+    let text =
+        interlock_document::read_text(&file, FILE_BYTES_MAX).map_err(|error| wrong(error.to_string()))?;
     // No error repeats the text, because it may contain the private key.
     let json: serde_json::Value =
         serde_json::from_str(&text).map_err(|error| wrong(format!("line {} is not JSON", error.line())))?;

@@ -12,7 +12,7 @@ use std::time::SystemTime;
 pub(crate) fn future_watermark(key: &v1::Key, now: SystemTime) -> Option<String> {
     let mut root = [0; 32];
     hex::decode_to_slice(&key.chain_id, &mut root).ok()?;
-    let network = Network::of_chain(Digest(root)).filter(|_| KeyState::of(key) != KeyState::Retired)?;
+    let network = Network::of_chain(Digest(root)).filter(|_| KeyState::from(key) != KeyState::Retired)?;
     let record = ethereum_record_from_wire(key).ok()?;
     let of_block = record.block.map(|block| network.epoch_of(block.slot));
     let epoch = of_block.max(record.attestation.map(|newest| newest.target_epoch))?;

@@ -18,7 +18,7 @@ use crate::error::CliError;
 use crate::operator::{connect, read_key_and_automation};
 use crate::output;
 use args::{KeyCommand, KeyListArgs, KeyShowArgs};
-use view::{KeyView, draw_key, draw_keys};
+use view::{KeyView, render_key, render_keys};
 
 pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
     match command {
@@ -52,11 +52,11 @@ async fn list(args: &KeyListArgs) -> Result<(), CliError> {
     if let Some(why) = &all {
         output::note(&format!("automatic failover is paused for all keys: {why}"));
     }
-    output::show(args.output, &keys, |keys| draw_keys(keys))
+    output::show(args.output, &keys, |keys| render_keys(keys))
 }
 
 async fn show(args: &KeyShowArgs) -> Result<(), CliError> {
     let (key, automation) = read_key_and_automation(&connect(&args.operator)?, &args.name).await?;
     let all = AutomationView::read(automation.as_ref()).and_then(|automation| automation.paused);
-    output::show(args.output, &KeyView::read(&key)?.with_automation_of_all(all), draw_key)
+    output::show(args.output, &KeyView::read(&key)?.with_automation_of_all(all), render_key)
 }

@@ -7,16 +7,16 @@ use crate::key::args::{ExportForm, KeyExportArgs, KeyImportArgs};
 use crate::key::change::{ChangeView, read_after};
 use crate::operator::{connect, read_key, reason};
 use crate::output;
-use crate::signing_history::state_files::{StateFile, newest};
-use crate::signing_history::{KeyClaim, claim, protocol, reach, read_interchange, tezos_files};
+use crate::signing_history::{KeyClaim, claim, protocol, reach, read_interchange};
 use interlock_client::{KeyState, OperatorClient};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::{Claim, Digest, Protocol, PublicKey};
 use interlock_history::cometbft::{StateForm, end_of_height, write_state_file};
 use interlock_history::ethereum::{HistoryClaims, Interchange};
+use interlock_history::state_files::{StateFile, claim_of, newest};
+use interlock_history::tezos_files;
 use interlock_messages::tezos;
 use interlock_proto::{claim_to_wire, ethereum_record_from_wire, v1};
-use interlock_signer::claim_of;
 use std::path::{Path, PathBuf};
 
 /// Files from the operator.
@@ -81,7 +81,7 @@ impl HistorySource<'_> {
     fn claim(self, key: &v1::Key) -> Result<Claim, CliError> {
         match (self, protocol(&key.protocol)?) {
             (Self::States(files), Protocol::Cometbft) => {
-                let last = newest(&files, &key.public_key, &key.chain_id)?;
+                let last = newest(&files, &key.public_key, &key.chain_id, output::note)?;
                 let claim = last.map(|last| claim_of(&last, &key.public_key, &key.chain_id));
                 Ok(Claim::Cometbft(claim.unwrap_or(CometbftClaim::floor(0))))
             }
@@ -96,7 +96,7 @@ impl HistorySource<'_> {
                     || wrong(&paths[0], &"the key was added without an address of Tezos: use --at-level");
                 let owner = tezos::PublicKey::from_bytes(&key.public_key).ok_or_else(unusable)?;
                 let chain = tezos::parse_chain_id(&key.chain_id).ok_or_else(unusable)?;
-                Ok(Claim::Tezos(tezos_files::read(paths, chain, &owner.address())?))
+                Ok(Claim::Tezos(tezos_files::read(paths, chain, &owner.address(), output::note)?))
             }
             (source, protocol) => {
                 let path = match &source {
@@ -178,7 +178,7 @@ fn state_file(form: StateForm, key: &v1::Key) -> Result<String, CliError> {
 /// Fails unless the key stays stopped. Another signer starts from the exported file, so the key must not sign here
 /// after the export.
 fn check_out_of_use(key: &v1::Key) -> Result<(), CliError> {
-    let state = KeyState::of(key);
+    let state = KeyState::from(key);
     if state.stays_stopped() {
         return Ok(());
     }

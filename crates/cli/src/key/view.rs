@@ -295,7 +295,7 @@ fn health(condition: &v1::KeyCondition) -> String {
     condition.troubles.first().map_or_else(|| "well".to_owned(), |worst| worst.severity.clone())
 }
 
-pub(crate) fn draw_keys(keys: &[KeyView]) -> String {
+pub(crate) fn render_keys(keys: &[KeyView]) -> String {
     let head = ["NAME", "CHAIN", "STATE", "HOLDER", "EPOCH", "APPROVED", "PROBLEMS"];
     let row = |key: &KeyView| {
         [
@@ -311,7 +311,7 @@ pub(crate) fn draw_keys(keys: &[KeyView]) -> String {
     table(head, keys.iter().map(row))
 }
 
-pub(crate) fn draw_key(key: &KeyView) -> String {
+pub(crate) fn render_key(key: &KeyView) -> String {
     let incarnation = key.incarnation.as_deref().map_or(String::new(), |text| format!(" ({text})"));
     let lines = [
         ("name", key.name.clone()),

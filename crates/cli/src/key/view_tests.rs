@@ -59,8 +59,8 @@ fn the_public_key_of_a_baker_is_in_the_form_of_tezos() {
         let public_key = baker.as_bytes().to_vec();
         KeyView::read(&v1::Key { protocol: protocol.into(), public_key, ..wire() }).unwrap()
     };
-    assert!(draw_key(&wire("tezos")).contains(text));
-    assert!(!draw_key(&wire("generic")).contains(text));
+    assert!(render_key(&wire("tezos")).contains(text));
+    assert!(!render_key(&wire("generic")).contains(text));
 }
 
 #[test]
@@ -84,9 +84,9 @@ fn a_key_that_cannot_sign_does_not_look_active() {
     let json = serde_json::to_value(&out).unwrap();
     assert_eq!((&json["state"], &json["health"]), (&"active".into(), &"critical".into()));
     assert_eq!(json["troubles"][0]["kind"], "holder_gone");
-    let row = draw_keys(&[out]);
+    let row = render_keys(&[out]);
     assert!(row.contains("active, CANNOT SIGN") && row.contains("holder_gone in words; no_standby"), "{row}");
-    let well = draw_keys(&[view(Vec::new())]);
+    let well = render_keys(&[view(Vec::new())]);
     assert!(!well.contains("CANNOT SIGN") && well.trim_end().ends_with("none"), "{well}");
 }
 
@@ -153,7 +153,7 @@ fn the_text_shows_each_setting_as_it_is() {
         (wire(), "reach height  7"),
         (wire(), "lock rule     on"),
     ] {
-        let text = draw_key(&KeyView::read(&key).unwrap());
+        let text = render_key(&KeyView::read(&key).unwrap());
         assert!(text.contains(line), "{line}: {text}");
     }
 }

@@ -55,7 +55,7 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     };
     let is_for_people = args.output == OutputFormat::Table;
     if is_for_people {
-        output::data(&draw(before, &survey, &configuration))?;
+        output::data(&render(before, &survey, &configuration))?;
     }
     let Some(reason) = args.reason.as_deref().filter(|_| survey.uncovered() == 0) else {
         if !is_for_people {
@@ -71,7 +71,7 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
         next_steps(restored.cluster, &args.config, &with_old_members(config, &origin.roster), &survey);
     if is_for_people {
         output::note(&format!("created cluster {} with one node", restored.cluster));
-        return output::data(&next_steps::draw(&steps));
+        return output::data(&next_steps::render(&steps));
     }
     output::show(args.output, &view(Some(restored.cluster.to_string()), steps), |_| String::new())
 }
@@ -114,14 +114,14 @@ fn required_changes(config: &NodeConfig) -> Vec<String> {
     changes
 }
 
-fn draw(before: &OriginView, survey: &Survey, configuration: &[String]) -> String {
+fn render(before: &OriginView, survey: &Survey, configuration: &[String]) -> String {
     let log_index =
         before.log_index.map_or_else(|| "nothing".to_owned(), |index| format!("log index {index}"));
     let mut text = format!("{} of cluster {}, up to {log_index}\n", before.kind, before.cluster_id);
     if let Some(doubt) = &before.doubt {
         text += &format!("This data may be wrong. Use another node's data if possible: {doubt}\n");
     }
-    text += &survey.draw();
+    text += &survey.render();
     for change in configuration {
         text += &format!("In the configuration, {change}\n");
     }

@@ -220,7 +220,7 @@ fn others(config: &NodeConfig) -> Vec<JoiningNode> {
     members.into_iter().map(other).collect()
 }
 
-pub(crate) fn draw(steps: &[Step]) -> String {
+pub(crate) fn render(steps: &[Step]) -> String {
     let mut text = "\nNext steps:\n".to_owned();
     for (number, Step { text: what, lines }) in (1..).zip(steps) {
         // Writing to a string cannot fail.

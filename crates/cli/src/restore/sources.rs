@@ -4,13 +4,14 @@
 
 use crate::backup::args::FloorFlags;
 use crate::error::CliError;
-use crate::input_file::{read_text, wrong};
+use crate::input_file::wrong;
 use crate::operator::{argument, wrong_argument};
 use crate::signing_history::{CLAIMS_BYTES_MAX, KeyClaim};
 use interlock_core::key::WINDOW_HEIGHTS_MAX;
 use interlock_core::{ChainIdentity, Digest, KeyName, State};
 use interlock_disk::RealDisk;
 use interlock_document as document;
+use interlock_document::read_text;
 use interlock_messages::ethereum::{AHEAD_MAX_S, Network};
 use interlock_node::{ClaimOrigin, FloorSource, HEAD_MARGIN_HEIGHTS};
 use interlock_signer::{FoundWatermark, comet_rpc, read_watermarks};

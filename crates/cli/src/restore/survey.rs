@@ -114,7 +114,7 @@ impl Survey {
         })
     }
 
-    pub(crate) fn draw(&self) -> String {
+    pub(crate) fn render(&self) -> String {
         let mut alike: BTreeMap<_, usize> = BTreeMap::new();
         let mut rows: Vec<[String; 5]> = Vec::new();
         for key in &self.keys {

@@ -77,7 +77,7 @@ fn thousands_of_keys_fit_on_one_screen() {
     let names: Vec<String> = (0..500).map(|number| format!("eth-{number}")).collect();
     let keys: Vec<_> = names.iter().map(|name| (name.as_str(), ethereum_chain(Some("mainnet")))).collect();
     let survey = Survey::of(&state(&keys), &Evidence::default()).unwrap();
-    let text = survey.draw();
+    let text = survey.render();
     assert!(text.lines().count() < 10 && text.contains("497 more"), "{text}");
 }
 
@@ -205,7 +205,7 @@ fn row<'a>(survey: &'a Survey, name: &str) -> &'a KeyRow {
 
 /// The line of the table that starts with these words, with single spaces.
 fn line(survey: &Survey, start: &str) -> String {
-    let text = survey.draw();
+    let text = survey.render();
     let mut lines = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" "));
     lines.find(|line| line.starts_with(start)).unwrap_or_else(|| panic!("no line for {start}: {text}"))
 }
@@ -300,7 +300,7 @@ fn a_key_without_a_source_is_not_hidden_among_covered_keys() {
         assert!(line(&survey, open).contains("MISSING"));
         assert_eq!(line(&survey, "2 more"), "2 more a local watermark; local watermark");
         assert_eq!(
-            survey.draw().lines().count(),
+            survey.render().lines().count(),
             6,
             "the head, three covered keys, the open one, and the rest"
         );

@@ -24,7 +24,7 @@ fn config(data_dir: &Path, ids: &[u64]) -> NodeConfig {
 
 /// The commands and file lines of all steps.
 fn lines(file: &Path, members: &[u64], survey: &Survey) -> Vec<String> {
-    let text = next_steps::draw(&next_steps(NEW, file, &config(Path::new("/data"), members), survey));
+    let text = next_steps::render(&next_steps(NEW, file, &config(Path::new("/data"), members), survey));
     text.lines().filter_map(|line| line.strip_prefix("     ")).map(str::to_owned).collect()
 }
 
@@ -146,10 +146,10 @@ fn a_doubt_and_each_change_of_the_configuration_are_shown_before_the_question() 
         doubt: Some("its state differs".to_owned()),
     };
     let survey = survey(&state(&[("val", comet("a"))]), Vec::new());
-    let text = draw(&before, &survey, &["do this".to_owned(), "do that".to_owned()]);
+    let text = render(&before, &survey, &["do this".to_owned(), "do that".to_owned()]);
     for part in ["up to log index 7\n", "may be wrong", ": its state differs\n", ", do this\n", ", do that\n"]
     {
         assert!(text.contains(part), "{part}: {text}");
     }
-    assert!(!draw(&OriginView { doubt: None, ..before }, &survey, &[]).contains("may be wrong"));
+    assert!(!render(&OriginView { doubt: None, ..before }, &survey, &[]).contains("may be wrong"));
 }

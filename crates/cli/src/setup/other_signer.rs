@@ -5,10 +5,11 @@
 //! passwords.
 
 use crate::error::CliError;
-use crate::input_file::{read_text, wrong};
+use crate::input_file::wrong;
 use crate::setup::args::KeyArg;
 use crate::setup::key_stores::{Backend, CosmosKey, Store, Yubihsm};
 use interlock_core::ChainId;
+use interlock_document::read_text;
 use interlock_signer::Address;
 use serde::Deserialize;
 use std::fmt::Write as _;

@@ -2,9 +2,6 @@
 //!
 //! A missing value never means zero (S6). Each protocol requires its own values by name, and refuses all others.
 
-pub(crate) mod state_files;
-pub(crate) mod tezos_files;
-
 use crate::error::CliError;
 use crate::input_file::wrong;
 use crate::key::args::ClaimFlags;

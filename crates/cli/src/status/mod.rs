@@ -104,7 +104,7 @@ pub(crate) async fn run(args: &StatusArgs) -> Result<(), CliError> {
         );
     }
     let view = StatusView::of(&cluster, signer);
-    output::show(args.output, &view, draw)?;
+    output::show(args.output, &view, render)?;
     cluster.confirm()?;
     match view.problems.len() {
         0 => Ok(()),
@@ -189,7 +189,7 @@ impl KeyView {
     }
 }
 
-fn draw(view: &StatusView) -> String {
+fn render(view: &StatusView) -> String {
     let mut text = match view.problems.len() {
         0 => match view.idle_keys.unwrap_or(0) {
             0 => "All is well.\n\n".to_owned(),
@@ -216,7 +216,7 @@ fn draw(view: &StatusView) -> String {
             text += "there are more keys: run `interlock key list`\n";
         }
     }
-    text + &problems::draw(&view.problems)
+    text + &problems::render(&view.problems)
 }
 
 #[cfg(test)]

@@ -80,7 +80,7 @@ fn a_healthy_cluster_is_well_and_fits_on_a_screen() {
                     signer alpha on this machine: connected, signs for val\n\n\
                     KEY NAME  STATE   HOLDER  READY STANDBYS  LAST SIGNATURE\n\
                     val       active  alpha   beta, gamma     7/0/precommit\n";
-    assert_eq!(draw(&view), expected);
+    assert_eq!(render(&view), expected);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn a_lost_machine_is_reported_with_pages() {
         "signer gamma: interlock explain InterlockSignerWithoutGuard",
     ];
     assert_eq!(pages(&lost, Some("gamma")), expected);
-    let text = draw(&StatusView::of(&lost, Some("gamma".to_owned())));
+    let text = render(&StatusView::of(&lost, Some("gamma".to_owned())));
     assert!(text.starts_with("There are 3 problems.\n"), "{text}");
     assert!(text.contains("\nsigner gamma on this machine: not connected\n"), "{text}");
 }
@@ -207,7 +207,7 @@ fn the_last_signature_is_that_of_this_key_at_its_holder() {
         leader.signers.reverse();
     });
     let shown = StatusView::of(&view, Some("beta".to_owned()));
-    assert!(draw(&shown).contains("signer beta on this machine: connected, holds no key\n"));
+    assert!(render(&shown).contains("signer beta on this machine: connected, holds no key\n"));
     assert_eq!(shown.keys.unwrap()[0].last_signature, "7/0/precommit");
 }
 
@@ -228,7 +228,7 @@ fn keys_that_are_not_shown_are_mentioned() {
         let mut view = changed(|_| {});
         view.keys = Some((0..count).flat_map(|_| changed(|_| {}).keys.unwrap()).collect());
         view.more_keys = more_keys;
-        assert_eq!(draw(&StatusView::of(&view, None)).contains("there are more keys"), expected, "{count}");
+        assert_eq!(render(&StatusView::of(&view, None)).contains("there are more keys"), expected, "{count}");
     }
 }
 

@@ -14,10 +14,12 @@ use crate::output::{self, OutputFormat};
 use crate::position::PositionView;
 use crate::shutdown::{survive_hangup, wait_for_shutdown};
 use args::{SignerCommand, SignerEnrollArgs, SignerStartArgs};
+use interlock_client::Channels;
 use interlock_proto::Role;
 use interlock_signer::{Enrolled, EthereumSigner, Repinned, Signer, SignerConfig};
 use serde::Serialize;
 use std::path::{Path, PathBuf};
+use std::pin::{Pin, pin};
 use tokio::task::JoinSet;
 
 pub async fn run(command: &SignerCommand) -> Result<(), CommandError> {
@@ -133,8 +135,8 @@ pub(crate) async fn enroll_ethereum(
     refused::report_ethereum_keys(&keys, &config.state_dir)
 }
 
-/// What a signer of Ethereum keys needs to start.
-pub(crate) struct EthereumStart<'a> {
+/// What a signer needs to start.
+pub(crate) struct SignerStart<'a> {
     /// The configuration file. The running signer follows changes of its `[[guard]]` sections.
     pub(crate) path: PathBuf,
     pub(crate) config: SignerConfig,
@@ -144,25 +146,45 @@ pub(crate) struct EthereumStart<'a> {
     pub(crate) end_with_stdin: bool,
 }
 
-/// Runs a signer of Ethereum keys until it is told to stop.
-pub(crate) async fn start_ethereum(start: EthereumStart<'_>) -> Result<(), CommandError> {
-    let EthereumStart { path, config, log_format, export, tap, end_with_stdin } = start;
+/// Runs a signer until it is told to stop.
+pub(crate) async fn run_signer(start: SignerStart<'_>) -> Result<(), CommandError> {
+    let SignerStart { path, config, log_format, export, tap, end_with_stdin } = start;
     let instance = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     let process = logging::Process { service: "interlock-signer", instance: &instance };
     logging::start_exporting(log_format, export, process)?;
+    let run = async |channels: &Channels, lost: Pin<&mut dyn Future<Output = CommandError>>| {
+        let _following = JoinSet::from_iter([guard_list::follow(path, channels.clone())]);
+        // If a write of a watermark failed, this process never signs with that key again. So it ends, and the service
+        // manager starts a new one.
+        let (reason, ended) = tokio::select! {
+            lost = lost => ("a failed write", Err(lost)),
+            reason = wait_for_shutdown(end_with_stdin) => (reason.map_err(CommandError::Signals)?, Ok(())),
+        };
+        logging::note(log_format, &format!("shutting down after {reason}"));
+        ended
+    };
+    if config.ethereum.is_none() {
+        let signer = Signer::start(&config, tap).await.map_err(at_start)?;
+        logging::note(
+            log_format,
+            &format!("signer {} runs with {} key(s)", signer.holder(), config.keys.len()),
+        );
+        let ended =
+            run(signer.channels(), pin!(async { CommandError::SignerStopped(signer.lost().await) })).await;
+        signer.shutdown().await;
+        return ended;
+    }
     let signer = EthereumSigner::start(&config, tap).await.map_err(at_start)?;
-    let (holder, keys, address) = (signer.holder(), signer.key_count(), signer.address());
-    logging::note(log_format, &format!("signer {holder} runs with {keys} key(s) on {address}"));
+    let keys = signer.key_count();
+    logging::note(
+        log_format,
+        &format!("signer {} runs with {keys} key(s) on {}", signer.holder(), signer.address()),
+    );
     if let Some(warning) = interlock_signer::fork_warning(&config) {
         // Filters and searches of operators contain this target.
         tracing::warn!(target: "interlock_cli::signer", "{warning}");
     }
-    let _following = JoinSet::from_iter([guard_list::follow(path, signer.channels().clone())]);
-    let (reason, ended) = tokio::select! {
-        lost = signer.lost() => ("a failed write".to_owned(), Err(lost.into())),
-        reason = wait_for_shutdown(end_with_stdin) => (reason.map_err(CommandError::Signals)?.to_owned(), Ok(())),
-    };
-    logging::note(log_format, &format!("shutting down after {reason}"));
+    let ended = run(signer.channels(), pin!(async { signer.lost().await.into() })).await;
     signer.shutdown().await;
     ended
 }
@@ -171,36 +193,15 @@ async fn start(args: &SignerStartArgs) -> Result<(), CommandError> {
     survive_hangup().map_err(CommandError::Signals)?;
     let path = ConfigKind::Signer.path(args.config.as_deref()).map_err(at_start)?;
     let (_, config) = read(&path).map_err(at_start)?;
-    if config.ethereum.is_some() {
-        let (log_format, end_with_stdin) = (args.log_format, args.end_with_stdin);
-        return start_ethereum(EthereumStart {
-            path,
-            config,
-            log_format,
-            export: &args.export,
-            tap: args.signature_tap.as_deref(),
-            end_with_stdin,
-        })
-        .await;
-    }
-    let instance = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
-    let process = logging::Process { service: "interlock-signer", instance: &instance };
-    logging::start_exporting(args.log_format, &args.export, process)?;
-    let signer = Signer::start(&config, args.signature_tap.as_deref()).await.map_err(at_start)?;
-    logging::note(
-        args.log_format,
-        &format!("signer {} runs with {} key(s)", signer.holder(), config.keys.len()),
-    );
-    let _following = JoinSet::from_iter([guard_list::follow(path, signer.channels().clone())]);
-    // If a write of a watermark failed, this process never signs with that key again. So it ends, and the service
-    // manager starts a new one.
-    let (reason, ended) = tokio::select! {
-        lost = signer.lost() => ("a failed write".to_owned(), Err(CommandError::SignerStopped(lost))),
-        reason = wait_for_shutdown(args.end_with_stdin) => (reason.map_err(CommandError::Signals)?.to_owned(), Ok(())),
+    let start = SignerStart {
+        path,
+        config,
+        log_format: args.log_format,
+        export: &args.export,
+        tap: args.signature_tap.as_deref(),
+        end_with_stdin: args.end_with_stdin,
     };
-    logging::note(args.log_format, &format!("shutting down after {reason}"));
-    signer.shutdown().await;
-    ended
+    run_signer(start).await
 }
 
 fn read(path: &Path) -> Result<(ConfigFile, SignerConfig), CommandError> {

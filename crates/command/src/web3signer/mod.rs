@@ -11,7 +11,7 @@ use crate::error::start::at_start;
 use crate::logging::LogFormat;
 use crate::logging::args::ExportArgs;
 use crate::output::{self, OutputFormat};
-use crate::signer::{EnrollHow, EthereumStart, enroll_ethereum, start_ethereum};
+use crate::signer::{EnrollHow, SignerStart, enroll_ethereum, run_signer};
 use clap::Args;
 use interlock_signer::{EthereumConfig, HttpsConfig, SignerConfig};
 use options::Options;
@@ -54,7 +54,7 @@ pub async fn run(args: &Web3signerArgs) -> Result<(), CommandError> {
     let is_plain = options.get("--logging-format").is_none_or(|format| format.eq_ignore_ascii_case("PLAIN"));
     let log_format = if is_plain { LogFormat::Text } else { LogFormat::Json };
     let (export, tap, end_with_stdin) = (&args.export, None, false);
-    start_ethereum(EthereumStart { path, config, log_format, export, tap, end_with_stdin }).await
+    run_signer(SignerStart { path, config, log_format, export, tap, end_with_stdin }).await
 }
 
 /// The configuration of a signer with these arguments, which begin after `web3signer`.

@@ -283,3 +283,5 @@ mod change_tests;
 mod tests;
 #[cfg(test)]
 mod validators_tests;
+#[cfg(test)]
+mod window_tests;

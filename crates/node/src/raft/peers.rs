@@ -1,7 +1,7 @@
 //! What this node tells its peers about its data, what it remembers of theirs, and which peers it accepts.
 //!
-//! Invariant: no message of a peer reaches openraft before [`Peers::accept_presence`] has accepted the peer's data. This node
-//! sends no message of openraft before its own data is admitted.
+//! Invariant: no message of a peer reaches openraft before [`Peers::accept_presence`] has accepted the peer's
+//! data. This node sends no message of openraft before its own data is admitted.
 
 use crate::config::PeerOverride;
 use crate::membership::{Steady, highest_id};

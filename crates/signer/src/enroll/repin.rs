@@ -63,7 +63,7 @@ pub async fn repin_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Repinned
         let watermarks: Vec<Watermark> = shares.into_iter().chain([watermark]).collect();
         let asked = read(&leader, section).await.and_then(|(cluster, wire)| {
             let asked = new_watermark(cluster, &wire, section, &ours, &signer)?;
-            check(&mut pinned, &watermarks, asked, KeyState::of(&wire) == KeyState::Retired)
+            check(&mut pinned, &watermarks, asked, KeyState::from(&wire) == KeyState::Retired)
         });
         match asked {
             Ok(None) => {}

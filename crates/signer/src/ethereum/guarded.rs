@@ -141,7 +141,7 @@ fn guarded(cluster: ClusterId, wire: v1::Key, signer: &SignerId) -> Result<Guard
     }
     let newest = ethereum_record_from_wire(&wire);
     let newest = newest.map_err(|error| NotGuarded::NoAnswer(GetKeyError::Malformed(error)))?;
-    let (state, was_removed) = (KeyState::of(&wire), wire.removed_version.is_some());
+    let (state, was_removed) = (KeyState::from(&wire), wire.removed_version.is_some());
     Ok(Guarded { cluster, name: wire.name, state, newest, was_removed })
 }
 

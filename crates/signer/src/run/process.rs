@@ -4,7 +4,7 @@ use super::open::{StartError, lock_state_dir, open_certificate, open_token};
 use super::page::{KeysPage, Site, serve};
 use crate::config::SignerConfig;
 use crate::sign::SignatureLog;
-use interlock_client::{Channels, Guard, LOOK_EVERY, LeaderClient, TlsMaterial};
+use interlock_client::{Channels, GuardClient, LOOK_EVERY, LeaderClient, TlsMaterial};
 use interlock_core::{ClusterId, Holder, Incarnation, SignerId};
 use interlock_disk::{DirectoryLock, Disk};
 use interlock_telemetry::http::Token;
@@ -29,7 +29,7 @@ pub(crate) struct Process {
     pub(crate) tls: TlsMaterial,
     pub(crate) channels: Channels,
     pub(crate) leader: LeaderClient,
-    pub(crate) guard: Guard,
+    pub(crate) guard: GuardClient,
     pub(crate) signature_log: Option<Arc<SignatureLog>>,
     /// Tells the chain adapters to finish their requests.
     pub(crate) stop: watch::Sender<bool>,
@@ -60,7 +60,7 @@ impl LocalState {
         let channels = Channels::new(&config.guards, &tls)?;
         let leader = LeaderClient::new(channels.clone());
         Ok(Process {
-            guard: Guard::new(leader.clone(), cluster, incarnation, config.timing.attempt_timeout()),
+            guard: GuardClient::new(leader.clone(), cluster, incarnation, config.timing.attempt_timeout()),
             signature_log: signature_log.map(Arc::new),
             stop: watch::Sender::new(false),
             background: JoinSet::from_iter([tls.clone().keep_fresh(LOOK_EVERY)]),

@@ -10,7 +10,7 @@ use super::window::{Extending, HeldLease};
 use super::{Refused, is_about_the_lease};
 use crate::config::{Timing, Undecided};
 use crate::health::{KeyBoard, WatermarkLost};
-use interlock_client::{Guard, KeyView, Permit};
+use interlock_client::{GuardClient, KeyView, Permit};
 use interlock_core::cometbft::Position;
 use interlock_core::{ChainId, Holder, Intent, KeyName, Rule};
 use interlock_disk::DirectoryLock;
@@ -42,7 +42,7 @@ pub(crate) struct LeasedSigner {
     pub(crate) state: Arc<Mutex<SigningState>>,
     pub(crate) drain_gate: Arc<DrainGate>,
     pub(crate) extending: Extending,
-    pub(crate) guard: Guard,
+    pub(crate) guard: GuardClient,
     pub(crate) me: Holder,
     pub(crate) view: watch::Receiver<Option<KeyView>>,
     pub(crate) health: KeyBoard,

@@ -9,7 +9,8 @@
 //! 3. [`interlock_gate::watermark`] checks the request against the local watermark.
 //! 4. [`approve`] asks the guard cluster, and writes the pending mark to disk. Only both together give a permit. Inside
 //!    a reserved window, [`window`] gives the permit from memory.
-//! 5. [`interlock_gate::Key`] signs. The signature goes to the signature log, if there is one, and then into the answer.
+//! 5. [`interlock_gate::Key`] signs. The signature goes to the signature log, if there is one, and then into the
+//!    answer.
 //!
 //! This enforces S2 (no signature without an approval, and none after an unknown outcome) and S7. Messages of chains
 //! and approval rules belong elsewhere.

@@ -10,7 +10,7 @@
 use super::Refused;
 use super::approve::{Record, approve};
 use super::metrics::SignMetrics;
-use interlock_client::{Guard, Refusal, unix_seconds};
+use interlock_client::{GuardClient, Refusal, unix_seconds};
 use interlock_core::ethereum::{EthereumIntent, EthereumRecord};
 use interlock_core::{Epoch, KeyId};
 use interlock_gate::watermark::{LocalRefusal, LockedWatermark, SharedWatermark, SharedWatermarks};
@@ -53,7 +53,7 @@ pub(crate) struct SharedKey {
 /// What all keys without a lease have in common.
 #[derive(Debug)]
 pub(crate) struct SharedSigner {
-    pub(crate) guard: Guard,
+    pub(crate) guard: GuardClient,
     pub(crate) watermarks: SharedWatermarks,
     pub(crate) network: Network,
     /// This signer waits this long before it asks the guard cluster, so that the messages of other signers win.

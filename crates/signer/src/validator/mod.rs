@@ -12,15 +12,15 @@ pub use public_key::{PublicKeyError, parse_public_key};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Step};
+use interlock_core::cometbft::Step;
 use interlock_core::text::TextError;
 use interlock_core::{ChainId, PublicKey};
 use interlock_document as document;
 use interlock_document::JsonError;
 use interlock_gate::SchemeKey;
 use interlock_history::cometbft::{KeptSignature, LastSigned, StateFileError, StateForm, read_state_file};
+use interlock_history::state_files::is_by;
 use interlock_keystores::{KeyFileError, public_half};
-use interlock_messages::cometbft::claimed_message;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::io;
@@ -176,34 +176,11 @@ fn chain(text: &str) -> Result<ChainId, ValidatorError> {
     ChainId::parse(text).map_err(ValidatorError::ChainId)
 }
 
-/// Whether this key made the signature that a state file keeps.
-#[must_use]
-pub fn is_by(kept: &KeptSignature, public_key: &[u8]) -> bool {
-    SchemeKey::from_bytes(public_key).is_some_and(|key| key.verify(&kept.sign_bytes, &kept.signature))
-}
-
 /// The address of the validator with this key, as the blocks of a CometBFT chain have it. `None`: no such chain has
 /// keys of this type.
 #[must_use]
 pub fn comet_address(public_key: &[u8]) -> Option<[u8; 20]> {
     SchemeKey::from_bytes(public_key)?.address()
-}
-
-/// The signing history that a state file gives for a key. The content of the last message counts only if a signature of
-/// this key proves it. Then the same message may be signed again.
-#[must_use]
-pub fn claim_of(last: &LastSigned, public_key: &[u8], chain_id: &str) -> CometbftClaim {
-    let position = last.position;
-    let proven = || {
-        let kept = last.signature.as_ref()?;
-        let by_key = is_by(kept, public_key);
-        let message = claimed_message(&ChainId::parse(chain_id).ok()?, &kept.sign_bytes)?;
-        (by_key && message.position == position).then_some(message)
-    };
-    let signed = proven().unwrap_or(ClaimedMessage { position, content: None, block: None, pending: None });
-    // All lower heights are excluded. If the file may be out of date, this height and the next one are excluded too.
-    let floor_height = if last.may_be_late { position.height + 1 } else { position.height - 1 };
-    CometbftClaim { floor_height, signed: Some(signed) }
 }
 
 #[cfg(test)]

@@ -316,7 +316,7 @@ fn double_signs_of_two_keys_are_listed_apart_in_the_order_of_the_log() {
 fn a_broken_chain_and_refused_double_signs_reach_the_reader() {
     use crate::audit::report::other_nodes::Comparison;
     use crate::audit::report::problem;
-    use crate::audit::report::view::{ReportView, draw};
+    use crate::audit::report::view::{ReportView, render};
     let mut node = Node::new();
     node.grant(1_000, "alpha", "operator ops: start", None);
     for block in [1, 2, 3] {
@@ -338,7 +338,7 @@ fn a_broken_chain_and_refused_double_signs_reach_the_reader() {
     let chain = &json["chain"];
     assert!(chain["holds"] == false && chain["break_count"] == 1 && chain["gap_count"] == 0, "{json}");
     assert!(json["double_sign_requests"] == 2 && json["unlisted_requests"] == 0, "{json}");
-    let text = draw(&view).split_whitespace().collect::<Vec<_>>().join(" ");
+    let text = render(&view).split_whitespace().collect::<Vec<_>>().join(" ");
     for part in
         ["BROKEN at 1 place(s)", "ANOTHER DIGEST on guard node 3", "val height 11 round 0 prevote alpha 2"]
     {

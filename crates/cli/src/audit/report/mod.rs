@@ -19,7 +19,7 @@ use other_nodes::Comparison;
 use period::Period;
 use std::collections::BTreeMap;
 use std::time::{SystemTime, UNIX_EPOCH};
-use view::{ReportView, draw};
+use view::{ReportView, render};
 
 pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
     let period = Period::parse(&args.from, &args.to)?;
@@ -54,7 +54,7 @@ pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
     };
     let problem = problem(&found, &comparison);
     let missing = found.missing.clone();
-    output::show(args.output, &ReportView::new(period, node_id, found, comparison), draw)?;
+    output::show(args.output, &ReportView::new(period, node_id, found, comparison), render)?;
     if let Some(problem) = problem {
         return Err(CliError::AuditBroken { problem });
     }

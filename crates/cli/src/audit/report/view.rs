@@ -120,7 +120,7 @@ impl ChainView {
     }
 }
 
-pub(super) fn draw(view: &ReportView) -> String {
+pub(super) fn render(view: &ReportView) -> String {
     let from =
         view.node_id.map_or_else(|| "files of one guard node".to_owned(), |id| format!("guard node {id}"));
     let mut text = format!("Audit report from {} to {}\n", view.from, view.to);

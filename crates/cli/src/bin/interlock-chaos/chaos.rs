@@ -58,7 +58,7 @@ fn run_scenario(args: &ChaosRunArgs) -> Result<(), CliError> {
         worker.map_err(|_| CliError::ChaosPanicked)?.map_err(|error| CliError::Chaos(error.into()))?;
     interlock_chaos::report::write(&args.report, &outcome)
         .map_err(|error| CommandError::CannotWrite { path: error.path, source: error.source })?;
-    show(args.output, &outcome, |outcome| draw(outcome, &args.report))?;
+    show(args.output, &outcome, |outcome| render(outcome, &args.report))?;
     verdict(&outcome)
 }
 
@@ -117,7 +117,7 @@ fn new_seed() -> Result<u64, CliError> {
     Ok(u32::from_le_bytes(bytes).into())
 }
 
-fn draw(outcome: &Outcome, directory: &Path) -> String {
+fn render(outcome: &Outcome, directory: &Path) -> String {
     let verdict = match outcome.verdict {
         Verdict::Good => "safe and live",
         Verdict::Unsafe => "UNSAFE",

@@ -72,7 +72,7 @@ impl KeyStatus {
 }
 
 /// The table for people. Keys that do not sign come first.
-pub(super) fn draw(keys: Option<&[KeyStatus]>, more: bool) -> String {
+pub(super) fn render(keys: Option<&[KeyStatus]>, more: bool) -> String {
     let Some(keys) = keys else { return "keys: not known\n".to_owned() };
     let (urgent, others): (Vec<_>, Vec<_>) = keys.iter().partition(|status| status.needs_attention());
     let rows = urgent.into_iter().chain(others).take(ROWS_MAX).map(|KeyStatus { key, standbys }| {

@@ -144,7 +144,7 @@ pub(crate) enum Detail {
 
 pub(crate) async fn status(args: &ClusterStatusArgs) -> Result<(), CliError> {
     let view = ask(&connect(&args.operator)?, Duration::from_secs(args.wait), Detail::KeysOfSigners).await?;
-    output::show(args.output, &view, draw)?;
+    output::show(args.output, &view, render)?;
     view.confirm()
 }
 
@@ -379,7 +379,7 @@ fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
 
-fn draw(view: &ClusterView) -> String {
+fn render(view: &ClusterView) -> String {
     let leader = view.leader.map_or_else(|| "none".to_owned(), |id| format!("node {id}"));
     let mut text = String::new();
     if !view.confirmed {
@@ -433,8 +433,8 @@ fn draw(view: &ClusterView) -> String {
         connected.chain(disconnected),
     );
     text.push('\n');
-    text += &keys::draw(view.keys.as_deref(), view.more_keys);
-    text + &problems::draw(&view.problems)
+    text += &keys::render(view.keys.as_deref(), view.more_keys);
+    text + &problems::render(&view.problems)
 }
 
 /// The start of a key ID, long enough to tell keys apart.

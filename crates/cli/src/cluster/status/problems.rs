@@ -132,7 +132,7 @@ fn process(signer: &SignerView) -> Option<ProcessFacts> {
 }
 
 /// Each problem with its duration and its page.
-pub(crate) fn draw(problems: &[Problem]) -> String {
+pub(crate) fn render(problems: &[Problem]) -> String {
     let mut text = String::new();
     for of_kind in problems.chunk_by(|one, other| one.kind == other.kind) {
         for Problem { about, problem, page, lasted_ms, .. } in of_kind.iter().take(PRINTED_OF_KIND) {

@@ -9,7 +9,7 @@ use std::time::SystemTime;
 fn shown(reports: Vec<NodeReport>) -> String {
     let mut view = read(reports).unwrap();
     view.problems = problems::find(&view, None);
-    draw(&view)
+    render(&view)
 }
 
 fn report(node_id: u64, cluster: u8, term: u64, leader: Option<u64>) -> NodeReport {
@@ -72,7 +72,7 @@ fn an_outage_stands_in_the_first_line_and_dead_signers_in_the_table() {
         key_ids: vec![vec![9; 32]],
     };
     report.status.as_mut().unwrap().disconnected_signers = vec![missing("alpha", 1), missing("beta", 7)];
-    let text = draw(&read(vec![report, silent(2), silent(3)]).unwrap());
+    let text = render(&read(vec![report, silent(2), silent(3)]).unwrap());
     let first = "UNCONFIRMED: no leader: the guard cluster approves nothing (1 of 3 voters answered)";
     assert_eq!(text.lines().next(), Some(first), "{text}");
     assert!(text.contains("\nalpha   090909090909  not connected") && text.contains("7 keys"), "{text}");
@@ -114,7 +114,7 @@ fn two_clusters_are_not_one() {
 fn two_leaders_are_an_outage() {
     let view = read(vec![heard(1, 1, true), heard(2, 2, true), heard(3, 2, true)]).unwrap();
     assert!(!view.confirmed);
-    let text = draw(&view);
+    let text = render(&view);
     assert!(text.starts_with("UNCONFIRMED: nodes 1 and 2 lead at the same time"), "{text}");
 }
 
@@ -151,7 +151,7 @@ fn keys_that_do_not_sign_come_first_and_each_has_its_holder_and_standbys() {
     let keys = [key(1, "val", "active"), key(2, "stopped", "frozen")];
     let keys = keys.iter().map(|key| KeyStatus::of(key, &view.signers)).collect::<Result<_, _>>();
     view.keys = Some(keys.unwrap());
-    let text = draw(&view);
+    let text = render(&view);
     let table: Vec<&str> = text.lines().skip_while(|line| !line.starts_with("KEY NAME")).collect();
     let words = |row: &str| row.split_whitespace().map(str::to_owned).collect::<Vec<_>>();
     assert_eq!(words(table[1]), ["stopped", "020202020202", "frozen", "alpha", "none", "none"], "{text}");
@@ -316,11 +316,11 @@ fn a_long_list_of_keys_hides_none_that_cannot_sign() {
     wire[21].condition = Some(troubled("holder_gone", "critical"));
     wire[22].state = "frozen".into();
     let all: Vec<_> = wire.iter().map(|key| KeyStatus::of(key, &[]).unwrap()).collect();
-    let text = keys::draw(Some(&all), false);
+    let text = keys::render(Some(&all), false);
     let first: Vec<_> = text.lines().skip(1).take(3).map(|line| line.split(' ').next().unwrap()).collect();
     assert_eq!(first, ["k21", "k22", "k0"]);
     assert!(text.ends_with("\n3 more keys: run `interlock key list`\n"), "{text}");
-    assert!(!keys::draw(Some(&all[..20]), false).contains("more keys"));
-    assert!(keys::draw(Some(&all[..1]), true).contains("at least 0 more keys"));
-    assert_eq!(keys::draw(None, false), "keys: not known\n");
+    assert!(!keys::render(Some(&all[..20]), false).contains("more keys"));
+    assert!(keys::render(Some(&all[..1]), true).contains("at least 0 more keys"));
+    assert_eq!(keys::render(None, false), "keys: not known\n");
 }

@@ -89,12 +89,12 @@ pub(super) async fn run_all() -> Result<Summary, DemoError> {
     story.screen.tick();
     let summary = story.screen.board().summary.clone();
     if summary.conflicts > 0 || summary.missed > 0 || summary.refused_double_votes == 0 {
-        return Err(DemoError::MustNotHappen(draw(&summary)));
+        return Err(DemoError::MustNotHappen(render(&summary)));
     }
     Ok(summary)
 }
 
-pub(super) fn draw(summary: &Summary) -> String {
+pub(super) fn render(summary: &Summary) -> String {
     let Summary { duties, missed, signatures, conflicts, refused_double_votes } = summary;
     format!(
         "attestations due {duties}, missed {missed}\nsignatures {signatures}, conflicting {conflicts}, double votes \

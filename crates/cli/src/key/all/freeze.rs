@@ -101,7 +101,7 @@ pub(crate) async fn freeze_all(args: &KeyFreezeAllArgs) -> Result<(), CliError> 
     let keys = args.network.keys(&client).await?;
     // Skip frozen keys: a second freeze would replace the first reason.
     let (stopped, in_use): (Vec<_>, Vec<_>) =
-        keys.into_iter().partition(|key| KeyState::of(key).stays_stopped());
+        keys.into_iter().partition(|key| KeyState::from(key).stays_stopped());
     let freeze = |key: &v1::Key| {
         // Without an answer, each registered signer may have the key.
         let has_key = |signer: &&str| loaded.as_ref().is_none_or(|loaded| loaded.contains(signer, key));

@@ -303,7 +303,7 @@ pub(crate) async fn import_all(args: &KeyImportAllArgs) -> Result<(), CliError> 
     let mut not_in_file = Vec::new();
     for key in args.network.keys(&client).await? {
         let Some(claim) = claims.remove(&public_key(&key)?) else {
-            if KeyState::of(&key) != KeyState::Retired {
+            if KeyState::from(&key) != KeyState::Retired {
                 not_in_file.push(key.name);
             }
             continue;
@@ -337,7 +337,7 @@ pub(crate) async fn import_all(args: &KeyImportAllArgs) -> Result<(), CliError> 
 pub(crate) async fn export_all(args: &KeyExportAllArgs) -> Result<(), CliError> {
     let client = connect(&args.operator)?;
     let keys = args.network.keys(&client).await?;
-    let in_use = keys.iter().filter(|key| !KeyState::of(key).stays_stopped()).count();
+    let in_use = keys.iter().filter(|key| !KeyState::from(*key).stays_stopped()).count();
     if in_use > 0 {
         return Err(CliError::SomeInUse { in_use, keys: keys.len() });
     }

@@ -1,10 +1,11 @@
 //! Reads public keys of Ethereum validators from the files of operators. It neither needs nor reads private keys.
 
 use crate::error::CliError;
-use crate::input_file::{read_text, wrong};
+use crate::input_file::wrong;
 use crate::output;
 use interlock_core::PublicKey;
 use interlock_document as document;
+use interlock_document::read_text;
 use interlock_messages::ethereum::PUBLIC_KEY_BYTES;
 use interlock_signer::KeystoreFolder;
 use serde_json::Value;

@@ -13,7 +13,7 @@ const REASON: &str = "key add-all: more signers";
 
 /// Whether one of these signers may not use the key. A retired key needs none.
 pub(super) fn lacks_signer(key: &v1::Key, signers: &[String]) -> bool {
-    KeyState::of(key) != KeyState::Retired && signers.iter().any(|signer| !key.signers.contains(signer))
+    KeyState::from(key) != KeyState::Retired && signers.iter().any(|signer| !key.signers.contains(signer))
 }
 
 /// Registers these signers too. The others stay registered, with a higher priority.

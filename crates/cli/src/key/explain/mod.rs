@@ -7,7 +7,7 @@ pub(crate) mod args;
 
 use crate::automation::AutomationView;
 use crate::error::CliError;
-use crate::key::view::{AtView, KeyView, draw_key};
+use crate::key::view::{AtView, KeyView, render_key};
 use crate::operator::{connect, read_key};
 use crate::output;
 use crate::signing_history::protocol;
@@ -54,7 +54,7 @@ pub(crate) async fn explain(args: &KeyExplainArgs) -> Result<(), CliError> {
     let key = read_key(&client, &args.name).await?;
     let request = args.request(protocol(&key.protocol)?)?;
     let answer = client.explain_key(&request).await?;
-    output::show(args.output, &ExplainView::read(&answer)?, draw)
+    output::show(args.output, &ExplainView::read(&answer)?, render)
 }
 
 impl ExplainView {
@@ -100,7 +100,7 @@ impl CaseView {
     }
 
     /// `outage` is the reason why the key cannot send requests at all.
-    fn draw(&self, text: &mut String, outage: Option<&str>) {
+    fn render(&self, text: &mut String, outage: Option<&str>) {
         let Self { position, asked, rule, rule_name, .. } = self;
         let mut line = |what: &str, value: &str| {
             // Writing to a string cannot fail.
@@ -132,8 +132,8 @@ impl CaseView {
     }
 }
 
-fn draw(view: &ExplainView) -> String {
-    let mut text = draw_key(&view.key);
+fn render(view: &ExplainView) -> String {
+    let mut text = render_key(&view.key);
     let who = match (&view.signer, &view.key.holder) {
         (Some(signer), Some(holder)) if signer == holder => format!("{signer} (holder)"),
         (Some(signer), _) => format!("{signer} (not the holder)"),
@@ -146,7 +146,7 @@ fn draw(view: &ExplainView) -> String {
         "asked by", "as of", view.log_index, view.rules
     );
     let outage = view.key.cannot_sign().then(|| view.key.troubles_text());
-    view.cases.iter().for_each(|case| case.draw(&mut text, outage.as_deref()));
+    view.cases.iter().for_each(|case| case.render(&mut text, outage.as_deref()));
     text
 }
 
@@ -282,7 +282,7 @@ mod tests {
             };
             let view = ExplainView::read(&answer).unwrap();
             assert!(view.cases[0].approved && view.cases[0].advice.is_none());
-            draw(&view)
+            render(&view)
         };
         let well = text("alpha", "warning", true);
         assert!(well.contains("alpha (holder)") && well.contains("approved, R8 Repeat"), "{well}");

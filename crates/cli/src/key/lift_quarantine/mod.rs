@@ -44,7 +44,7 @@ async fn lift_all(args: &KeyLiftArgs, client: &OperatorClient) -> Result<(), Cli
     let attestation =
         args.attestation.as_ref().ok_or_else(|| wrong_argument("--all", "", "give --attestation"))?;
     let mut keys = client.list_keys().await?.keys;
-    keys.retain(|key| matches!(KeyState::of(key), KeyState::Quarantined { .. }));
+    keys.retain(|key| matches!(KeyState::from(key), KeyState::Quarantined { .. }));
     let requests = keys.iter().map(|key| request(args, key, attestation.clone())).collect();
     let names: Vec<String> = keys.into_iter().map(|key| key.name).collect();
     let mut all = AllView::default();
@@ -113,7 +113,7 @@ async fn absence(
         let problem = format!("{} is a {} key, which has no CometBFT node", key.name, key.protocol);
         return Err(wrong_argument("--comet-rpc", url, problem));
     }
-    if !matches!(KeyState::of(key), KeyState::Quarantined { .. }) {
+    if !matches!(KeyState::from(key), KeyState::Quarantined { .. }) {
         return Err(wrong_argument("NAME", &key.name, format!("it is {}, not quarantined", key.state)));
     }
     let address = CometAddress::of(&key.public_key).ok_or_else(|| CliError::Answer {

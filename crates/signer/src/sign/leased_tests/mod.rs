@@ -11,7 +11,7 @@ use crate::config::{Timing, Undecided};
 use crate::health::boards;
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::{Answer, CLUSTER, FakeGuard, PATIENCE};
-use interlock_client::{Channels, DrainOrder, Guard, KeyHealth, KeyView, LeaderClient, Window};
+use interlock_client::{Channels, DrainOrder, GuardClient, KeyHealth, KeyView, LeaderClient, Window};
 use interlock_core::{ChainId, ChainIdentity, Epoch, Holder, Incarnation, KeyId, Protocol};
 use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
 use interlock_disk::{DirectoryLock, Disk as _, Operation, SimDisk};
@@ -120,7 +120,7 @@ impl World {
             state: Arc::new(Mutex::new(state)),
             drain_gate: Arc::new(DrainGate::new()),
             extending: Extending::default(),
-            guard: Guard::new(leader, CLUSTER, me.incarnation, PATIENCE),
+            guard: GuardClient::new(leader, CLUSTER, me.incarnation, PATIENCE),
             me,
             view: view.subscribe(),
             health: boards.remove(0),

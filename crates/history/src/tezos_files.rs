@@ -3,11 +3,10 @@
 //! Invariant: a file is refused if its writer is not certain, and a kind of message that no file is about is never
 //! taken as unsigned.
 
-use crate::error::CliError;
-use crate::input_file::{read_text, wrong};
-use crate::output;
+use crate::tezos::{Marks, WatermarkFile, WatermarkFileError};
+use crate::{FileError, wrong};
 use interlock_core::tezos::TezosClaim;
-use interlock_history::tezos::{Marks, WatermarkFile, WatermarkFileError};
+use interlock_document::read_text;
 use interlock_messages::tezos::{Address, format_chain_id};
 use std::path::{Path, PathBuf};
 
@@ -17,17 +16,25 @@ const FILE_BYTES_MAX: u64 = 16 * 1024 * 1024;
 const OF_SIGNATORY: &str = "watermark_v2";
 
 /// Whether an operator means files of these signers. State files of CometBFT have other names.
-pub(crate) fn is_tezos_path(path: &Path) -> bool {
+pub fn is_tezos_path(path: &Path) -> bool {
     path.is_dir()
         || path.file_name().and_then(|name| name.to_str()).and_then(WatermarkFile::of_name).is_some()
 }
 
-/// Returns what these files say about a key.
-pub(crate) fn read(paths: &[PathBuf], chain: [u8; 4], key: &Address) -> Result<TezosClaim, CliError> {
+/// Returns what these files say about a key. `note` gets a line for each file.
+pub fn read(
+    paths: &[PathBuf],
+    chain: [u8; 4],
+    key: &Address,
+    note: fn(&str),
+) -> Result<TezosClaim, FileError> {
     let mut marks = Marks::default();
     for path in paths {
-        let found =
-            if path.is_dir() { read_directory(path, chain, key) } else { read_file(path, chain, key) };
+        let found = if path.is_dir() {
+            read_directory(path, chain, key, note)
+        } else {
+            read_file(path, chain, key, note)
+        };
         marks = marks.and(&found?);
     }
     let first = paths.first().map_or(Path::new(""), PathBuf::as_path);
@@ -48,18 +55,18 @@ pub(crate) fn read(paths: &[PathBuf], chain: [u8; 4], key: &Address) -> Result<T
     })
 }
 
-fn read_file(path: &Path, chain: [u8; 4], key: &Address) -> Result<Marks, CliError> {
+fn read_file(path: &Path, chain: [u8; 4], key: &Address, note: fn(&str)) -> Result<Marks, FileError> {
     let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let file = WatermarkFile::of_name(name).ok_or_else(|| wrong(path, &WatermarkFileError::Name))?;
     let text = read_text(path, FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
     let marks = file.read(&text, chain, key).map_err(|error| wrong(path, &error))?;
-    output::note(&format!("{}: {}", path.display(), describe(&marks)));
+    note(&format!("{}: {}", path.display(), describe(&marks)));
     Ok(marks)
 }
 
 /// Reads the directory of `octez-signer` or of Signatory. Both write a file with the first signature of its kind.
 /// If both used this directory, the files of both count.
-fn read_directory(path: &Path, chain: [u8; 4], key: &Address) -> Result<Marks, CliError> {
+fn read_directory(path: &Path, chain: [u8; 4], key: &Address, note: fn(&str)) -> Result<Marks, FileError> {
     let of_signatory = path.join(OF_SIGNATORY).join(format!("{}.json", format_chain_id(chain)));
     let entries = std::fs::read_dir(path).and_then(Iterator::collect::<std::io::Result<Vec<_>>>);
     let entries = entries.map_err(|error| wrong(path, &error))?;
@@ -75,7 +82,7 @@ fn read_directory(path: &Path, chain: [u8; 4], key: &Address) -> Result<Marks, C
         return Err(wrong(path, &"it has no watermark files of octez-signer or Signatory"));
     }
     let read = files.iter().try_fold(Marks::default(), |marks, file| {
-        Ok::<_, CliError>(marks.and(&read_file(file, chain, key)?))
+        Ok::<_, FileError>(marks.and(&read_file(file, chain, key, note)?))
     });
     Ok(read?.and_no_others())
 }
@@ -103,7 +110,7 @@ mod tests {
 
     fn read_all(paths: &[PathBuf]) -> Result<TezosClaim, String> {
         let chain = interlock_messages::tezos::parse_chain_id(CHAIN).unwrap();
-        read(paths, chain, &KEY.parse().unwrap()).map_err(|error| error.to_string())
+        read(paths, chain, &KEY.parse().unwrap(), |_| {}).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -4,18 +4,21 @@
 //! Invariant: a file is refused if its writer is not certain. If a file may have missed a height, that height is never
 //! signed again.
 
-use crate::error::CliError;
-use crate::input_file::{read_text, wrong};
-use crate::output;
-use interlock_history::cometbft::{LastSigned, SignerState, StateForm, StateWriter, read_state_file};
-use interlock_signer::is_by;
+use crate::cometbft::KeptSignature;
+use crate::cometbft::{LastSigned, SignerState, StateForm, StateWriter, read_state_file};
+use crate::{FileError, wrong};
+use interlock_core::ChainId;
+use interlock_core::cometbft::{ClaimedMessage, CometbftClaim};
+use interlock_document::read_text;
+use interlock_gate::SchemeKey;
+use interlock_messages::cometbft::claimed_message;
 use std::path::{Path, PathBuf};
 
 /// Far above any signer's state file.
 const STATE_FILE_BYTES_MAX: u64 = 1024 * 1024;
 
 /// The content of one file.
-pub(crate) struct StateFile {
+pub struct StateFile {
     path: PathBuf,
     /// `None`: the operator named the form of the file.
     writer: Option<StateWriter>,
@@ -24,21 +27,21 @@ pub(crate) struct StateFile {
 
 impl StateFile {
     /// Reads a file in the form that the operator named.
-    pub(crate) fn read(form: StateForm, path: &Path) -> Result<Self, CliError> {
+    pub fn read(form: StateForm, path: &Path) -> Result<Self, FileError> {
         let text = read_text(path, STATE_FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
         let state = read_state_file(form, &text).map_err(|error| wrong(path, &error))?;
         Ok(Self { path: path.to_owned(), writer: None, state })
     }
 
     /// Reads a file, and recognizes which signer wrote it.
-    pub(crate) fn recognize(path: &Path) -> Result<Self, CliError> {
+    pub fn recognize(path: &Path) -> Result<Self, FileError> {
         let text = read_text(path, STATE_FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
         let writer = StateWriter::of(&text).map_err(|error| wrong(path, &error))?;
         let state = read_state_file(writer.form(), &text).map_err(|error| wrong(path, &error))?;
         Ok(Self { path: path.to_owned(), writer: Some(writer), state })
     }
 
-    pub(crate) fn path(&self) -> &Path {
+    pub fn path(&self) -> &Path {
         &self.path
     }
 
@@ -53,13 +56,14 @@ impl StateFile {
     }
 }
 
-/// Returns the newest signature of this key in these files, and tells the operator what was found. `None`: all files
+/// Returns the newest signature of this key in these files, and gives `note` what was found. `None`: all files
 /// say that nothing was signed.
-pub(crate) fn newest(
+pub fn newest(
     files: &[StateFile],
     public_key: &[u8],
     chain_id: &str,
-) -> Result<Option<LastSigned>, CliError> {
+    note: fn(&str),
+) -> Result<Option<LastSigned>, FileError> {
     let mut signed = Vec::new();
     for file in files {
         let last = file.state.of_chain(chain_id).map_err(|error| wrong(&file.path, &error))?;
@@ -75,7 +79,7 @@ pub(crate) fn newest(
         }
         signed.push(last);
     }
-    files.iter().zip(&signed).for_each(|(file, last)| output::note(&file.describe(last.as_ref())));
+    files.iter().zip(&signed).for_each(|(file, last)| note(&file.describe(last.as_ref())));
     let found = || signed.iter().flatten();
     let Some(newest) = found().max_by_key(|last| last.position) else { return Ok(None) };
     let mut newest = newest.clone();
@@ -85,15 +89,38 @@ pub(crate) fn newest(
         newest.signature = None;
     }
     if newest.may_be_late {
-        output::note(&format!(
+        note(&format!(
             "the signer may have signed more than its file shows, so height {} is excluded too",
             newest.position.height + 1
         ));
     }
     if let [StateFile { writer: Some(StateWriter::Horcrux), .. }] = files {
-        output::note("a stopped cosigner has an old state: give the state files of all cosigners");
+        note("a stopped cosigner has an old state: give the state files of all cosigners");
     }
     Ok(Some(newest))
+}
+
+/// Whether this key made the signature that a state file keeps.
+#[must_use]
+pub fn is_by(kept: &KeptSignature, public_key: &[u8]) -> bool {
+    SchemeKey::from_bytes(public_key).is_some_and(|key| key.verify(&kept.sign_bytes, &kept.signature))
+}
+
+/// The signing history that a state file gives for a key. The content of the last message counts only if a signature of
+/// this key proves it. Then the same message may be signed again.
+#[must_use]
+pub fn claim_of(last: &LastSigned, public_key: &[u8], chain_id: &str) -> CometbftClaim {
+    let position = last.position;
+    let proven = || {
+        let kept = last.signature.as_ref()?;
+        let by_key = is_by(kept, public_key);
+        let message = claimed_message(&ChainId::parse(chain_id).ok()?, &kept.sign_bytes)?;
+        (by_key && message.position == position).then_some(message)
+    };
+    let signed = proven().unwrap_or(ClaimedMessage { position, content: None, block: None, pending: None });
+    // All lower heights are excluded. If the file may be out of date, this height and the next one are excluded too.
+    let floor_height = if last.may_be_late { position.height + 1 } else { position.height - 1 };
+    CometbftClaim { floor_height, signed: Some(signed) }
 }
 
 #[cfg(test)]
@@ -116,13 +143,13 @@ mod tests {
     #[test]
     fn the_newest_file_counts_and_the_margin_of_any() {
         let reach = |files: &[StateFile]| {
-            newest(files, &[5; 32], "c").unwrap().map(|last| (last.position.height, last.may_be_late))
+            newest(files, &[5; 32], "c", |_| {}).unwrap().map(|last| (last.position.height, last.may_be_late))
         };
         assert_eq!(reach(&[state(70, HORCRUX), state(90, HORCRUX), state(80, HORCRUX)]), Some((90, true)));
         assert_eq!(reach(&[state(70, TMKMS), state(70, COMETBFT)]), Some((70, true)));
         assert_eq!(reach(&[state(70, COMETBFT)]), Some((70, false)));
         assert_eq!(reach(&[state(0, r#""round":0,"step":0"#)]), None);
-        let last = newest(&[state(9, COMETBFT)], &[5; 32], "c").unwrap().unwrap();
+        let last = newest(&[state(9, COMETBFT)], &[5; 32], "c", |_| {}).unwrap().unwrap();
         assert_eq!(last.position, Position { height: 9, round: 0, step: Step::Precommit });
     }
 
@@ -134,7 +161,7 @@ mod tests {
             StateFile { writer: None, ..state(height, &rest) }
         };
         let repeats =
-            |files: &[StateFile]| newest(files, &[5; 32], "c").unwrap().unwrap().signature.is_some();
+            |files: &[StateFile]| newest(files, &[5; 32], "c", |_| {}).unwrap().unwrap().signature.is_some();
         assert!(repeats(&[signed(9)]));
         assert!(!repeats(&[signed(9), signed(9)]) && !repeats(&[signed(8), signed(9)]));
     }
@@ -142,15 +169,16 @@ mod tests {
     #[test]
     fn the_state_of_another_key_is_refused() {
         let signed = state(9, r#""round":0,"step":3,"signature":"AAAA","signbytes":"00""#);
-        let error = newest(&[signed], &[5; 32], "c").unwrap_err().to_string();
+        let error = newest(&[signed], &[5; 32], "c", |_| {}).unwrap_err().to_string();
         assert!(error.contains("belongs to another key"), "{error}");
     }
 
     #[test]
     fn at_one_height_round_and_step_decide_in_any_order_of_the_files() {
         for [first, second] in [[0, 1], [1, 0]] {
-            let pair =
-                |texts: [&str; 2]| newest(&[state(9, texts[first]), state(9, texts[second])], &[5; 32], "c");
+            let pair = |texts: [&str; 2]| {
+                newest(&[state(9, texts[first]), state(9, texts[second])], &[5; 32], "c", |_| {})
+            };
             let last = pair([HORCRUX, r#""round":1,"step":1"#]).unwrap().unwrap();
             assert_eq!(last.position, Position { height: 9, round: 1, step: Step::Proposal });
             assert!(last.may_be_late, "the older file may have missed the next height");
@@ -160,6 +188,9 @@ mod tests {
             pair([COMETBFT, other_key]).unwrap_err();
         }
         let never = state(0, r#""round":0,"step":0"#);
-        assert_eq!(newest(&[never, state(9, COMETBFT)], &[5; 32], "c").unwrap().unwrap().position.height, 9);
+        assert_eq!(
+            newest(&[never, state(9, COMETBFT)], &[5; 32], "c", |_| {}).unwrap().unwrap().position.height,
+            9
+        );
     }
 }
