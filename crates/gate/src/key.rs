@@ -25,6 +25,8 @@ pub enum SignError {
     Key { permitted: KeyId, ours: KeyId },
     #[error("the local watermark is of key {marked}, but this is key {ours}")]
     Watermark { marked: KeyId, ours: KeyId },
+    #[error("the message is for another chain than this key")]
+    Chain,
     #[error("the message is for {asked}, but this is a key for {ours}")]
     Protocol { asked: Protocol, ours: Protocol },
     #[error("the approval is for {permitted}, but the message is at {asked}")]
@@ -59,6 +61,7 @@ pub struct Key {
     private: Private,
 }
 
+#[allow(clippy::large_enum_variant, reason = "most keys are in memory, and a box would not save any of it")]
 enum Private {
     Memory(SecretKey),
     Outside(Arc<dyn OutsideKey>),
@@ -128,6 +131,9 @@ impl Key {
         }
         if marked != self.id {
             return Err(SignError::Watermark { marked, ours: self.id });
+        }
+        if KeyId::of(&message.chain(), &self.public_key.to_core()) != self.id {
+            return Err(SignError::Chain);
         }
         let intent = message.intent();
         let asked = intent.position();

@@ -1,6 +1,6 @@
 //! The gate: the only code that signs with a validator's key. It has no network, configuration or metrics.
 //!
-//! A message that can cause slashing is signed in three steps:
+//! A message that can cause slashing is signed in three steps. S1 to S8 are the guarantees of `SAFETY.md`.
 //!
 //! ```text
 //! // 1. The guard cluster approves one payload for each position, whichever signer asks (S1).
@@ -11,7 +11,8 @@
 //! let signed = key.sign(pending, permit).await?;
 //! ```
 //!
-//! The first two steps may run at the same time. The compiler refuses every way around them: see `misuse.txt`.
+//! The signer asks the watermark first, without a write, and then runs the first two steps at the same time. The
+//! compiler refuses the ways around them: see `misuse.txt`.
 //!
 //! The other ways to a signature are [`Key::sign_unslashable`], [`Key::prove_possession`], and the parts that a
 //! cosigner gives after the checks of [`cosign`].

@@ -11,7 +11,7 @@ use interlock_disk::sim::{Fault, FaultKind, SplitMix};
 use interlock_disk::{Disk as _, Operation, SimDisk};
 use interlock_messages::cometbft::{parse_sign_bytes, parse_sign_vote};
 use interlock_messages::ethereum::{Network, SignRequest, SlashableMessage};
-use interlock_messages::{BftMessage, Unslashable};
+use interlock_messages::{BftMessage, Slashable, Unslashable};
 use interlock_permit::{ExpectedApproval, Permit};
 use interlock_privval::{
     BlockId, PartSetHeader, SignBytesRequest, SignVoteRequest, SignedMsgType, Timestamp, Vote,
@@ -122,6 +122,35 @@ async fn bytes_are_unslashable_only_for_a_key_of_their_protocol() {
     assert!(key(1).public_key().verify(message.as_bytes(), &signature));
     let baker = Key::in_memory(secret(1), &ChainIdentity::Tezos(chain_id()));
     assert!(matches!(baker.sign_unslashable(&message).await, Err(SignError::Protocol { .. })));
+}
+
+/// One secret may be the key of two chains. Watermark and approval of one chain know nothing of the other.
+#[tokio::test]
+async fn a_key_signs_no_message_of_another_chain() {
+    let network = Network::named("mainnet").unwrap();
+    let other_network = ChainIdentity::Ethereum { genesis_validators_root: interlock_core::Digest([7; 32]) };
+    let other_chain = ChainIdentity::Cometbft(ChainId::parse("chain-2").unwrap());
+    for (chain, message) in [
+        (other_chain, Slashable::Bft(vote(5, 1, 1))),
+        (ChainIdentity::Tezos(chain_id()), Slashable::Bft(vote(5, 1, 1))),
+        (other_network, Slashable::Ethereum(attestation(&network, 5, 1))),
+    ] {
+        let ours = Key::in_memory(secret(1), &chain);
+        let permit = permit(ours.id(), &message.intent());
+        let refused = ours.sign(Pending { key: ours.id(), message, serial: 0 }, permit).await;
+        assert!(refused.unwrap_err().to_string().contains("another chain"), "{chain:?}");
+    }
+}
+
+#[test]
+fn an_earlier_request_cannot_take_back_the_mark_of_a_cosigner() {
+    let ours = key(1);
+    let disk = enrolled(&ours);
+    let mut watermark = open(&disk, &ours);
+    let earlier = watermark.begin(vote(5, 1, 1)).unwrap();
+    watermark.begin_mark(Mark::from(&*vote(6, 1, 1))).unwrap();
+    watermark.withdraw(earlier).unwrap();
+    open(&disk.durable_copy(Path::new("/")), &ours).check(Mark::from(&*vote(6, 2, 1))).unwrap_err();
 }
 
 #[test]

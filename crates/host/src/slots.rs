@@ -12,8 +12,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub struct Slots {
     free: Arc<Semaphore>,
-    /// For the log, such as "HTTP connections".
-    name: &'static str,
+    /// The log line after a failed accept.
+    failure: &'static str,
 }
 
 /// One open connection. Dropping it allows another one.
@@ -24,17 +24,17 @@ pub struct Slot {
 
 impl Slots {
     #[must_use]
-    pub fn new(connections_max: usize, name: &'static str) -> Self {
-        Self { free: Arc::new(Semaphore::new(connections_max)), name }
+    pub fn new(connections_max: usize, failure: &'static str) -> Self {
+        Self { free: Arc::new(Semaphore::new(connections_max)), failure }
     }
 
-    /// Waits for a free slot, and then for a connection. Meanwhile, clients wait in the backlog of the operating system.
+    /// Waits for a free slot, and then for a connection. Meanwhile, clients wait in the backlog of the port.
     pub async fn accept<T, F: Future<Output = io::Result<T>>>(&self, accept: impl Fn() -> F) -> (T, Slot) {
         let taken = Arc::clone(&self.free).acquire_owned().await.expect("the semaphore is never closed");
         loop {
             match accept().await {
                 Ok(connection) => return (connection, Slot { _taken: taken }),
-                Err(error) => tracing::warn!(%error, "cannot accept {}", self.name),
+                Err(error) => tracing::warn!(%error, "{}", self.failure),
             }
             tokio::time::sleep(ACCEPT_PAUSE).await;
         }

@@ -5,10 +5,10 @@
 
 use crate::cometbft::{ExtensionSignBytes, ProposalToSign, RawSignBytes, VoteToSign};
 use crate::ethereum::{SlashableMessage, UnslashableMessage};
-use crate::tezos::MessageToSign;
+use crate::tezos::{MessageToSign, format_chain_id};
 use interlock_core::cometbft::{Position, Step, Timestamp};
 use interlock_core::tezos::Kind;
-use interlock_core::{Intent, Protocol};
+use interlock_core::{ChainId, ChainIdentity, Intent, Protocol};
 use std::sync::Arc;
 
 /// A message that can cause slashing. It needs a permit, and a mark on the signer's disk.
@@ -43,6 +43,24 @@ impl Slashable {
         match self {
             Self::Bft(message) => message.intent(),
             Self::Ethereum(message) => message.intent(),
+        }
+    }
+
+    /// The chain on which a signature of this message is valid.
+    #[must_use]
+    pub fn chain(&self) -> ChainIdentity {
+        match self {
+            Self::Bft(message) => match &**message {
+                BftMessage::Vote(vote) => ChainIdentity::Cometbft(vote.chain_id.clone()),
+                BftMessage::Proposal(proposal) => ChainIdentity::Cometbft(proposal.chain_id.clone()),
+                BftMessage::Tezos(message) => {
+                    let chain_id = ChainId::parse(&format_chain_id(message.chain));
+                    ChainIdentity::Tezos(chain_id.expect("15 characters of base 58 are a chain ID"))
+                }
+            },
+            Self::Ethereum(message) => {
+                ChainIdentity::Ethereum { genesis_validators_root: message.genesis_validators_root }
+            }
         }
     }
 

@@ -26,7 +26,7 @@ pub(crate) struct Record {
     pub(crate) cluster: ClusterId,
     #[n(1)]
     pub(crate) key: KeyId,
-    /// No height up to and including this one is signed.
+    /// Up to and including this height, only `signed` or `pending` can be signed again.
     #[n(2)]
     pub(crate) floor_height: u64,
     #[n(3)]

@@ -3,10 +3,10 @@
 //! `signed` is the newest position whose signature left this signer. `pending` is a position whose approval was
 //! requested, and which may have been approved. Both count the same against a request. Only enrollment creates the
 //! file. A missing or damaged file is an error, and never means "nothing signed yet". Nothing is signed before
-//! `pending` is on disk. After a failed write, nothing is signed at all.
+//! `pending` is on disk. After a failed write, the watermark refuses every request.
 //!
 //! **Inside a reserved window**, marks are kept in memory. So the last height W of the window is on disk before the
-//! first signature in it. A new process that finds W excludes every height up to W, because it does not know what the
+//! first signature in it. A new process that finds W allows no new mark up to W, because it does not know what the
 //! process before it signed. To the guard cluster, the new process is another holder. When the guard cluster replaces
 //! the holder of an open window, it also excludes every height up to W. So the file never says less than was signed,
 //! and never more than the guard cluster.
@@ -154,7 +154,6 @@ impl Watermark {
             }
             if asked.position == mark.position && asked.payload != mark.payload {
                 let recorded = mark.payload;
-                let asked = asked;
                 return Err(LocalRefusal::Conflict { at: asked.position, recorded, asked: asked.payload });
             }
             known |= asked == mark;
@@ -181,6 +180,8 @@ impl Watermark {
 
     pub(crate) fn begin_mark(&mut self, mark: Mark) -> Result<Attempt, LocalRefusal> {
         self.check(mark)?;
+        // An earlier request must not take back a mark that this one depends on.
+        self.newest = NewestPending::NONE;
         // A mark that is `signed` in memory is on disk as `signed`, as `pending` or inside a window. So it is always
         // durable.
         let mut marks = self.record.marks(mark.position.step);

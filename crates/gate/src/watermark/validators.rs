@@ -1,7 +1,7 @@
 //! The local watermarks of keys without a lease: the newest block and attestation of each key, in one journal.
 //!
 //! The rules are the same as for keys with a lease. Only enrollment creates a watermark. Nothing is signed before its
-//! mark is on disk. After a failed write, nothing is signed at all.
+//! mark is on disk. After a failed write, no new mark becomes durable.
 //!
 //! A mark that was certainly not approved is taken back in memory only. Until the next write, the disk excludes more
 //! than necessary, never less. This module does not call the rules of `core`, so that its check is independent of

@@ -53,7 +53,7 @@ pub(super) async fn serve_on(
 }
 
 async fn accept(listener: Listener, tls: TlsMaterial, accepted: mpsc::Sender<io::Result<Connection>>) {
-    let slots = Slots::new(CONNECTIONS_MAX, "connections of cosigners");
+    let slots = Slots::new(CONNECTIONS_MAX, "cannot accept connections of cosigners");
     loop {
         let ((stream, from), slot) = slots.accept(|| listener.accept()).await;
         let tls = tls.clone();

@@ -21,7 +21,7 @@ const NO_POL_ROUND: i32 = -1;
 /// A checked proposal for which a node requested a signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProposalToSign {
-    chain_id: ChainId,
+    pub(crate) chain_id: ChainId,
     proposal: Proposal,
     intent: CometbftIntent,
 }

@@ -17,7 +17,7 @@ use interlock_privval::{
 /// A checked vote for which a node requested a signature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VoteToSign {
-    chain_id: ChainId,
+    pub(crate) chain_id: ChainId,
     vote: Vote,
     /// Whether the node also needs a signature of the extension.
     with_extension: bool,

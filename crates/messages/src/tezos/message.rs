@@ -49,6 +49,7 @@ pub enum MessageError {
 /// A block, a preattestation or an attestation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MessageToSign {
+    pub(crate) chain: [u8; 4],
     position: Position,
     bytes: Vec<u8>,
 }
@@ -76,7 +77,7 @@ impl MessageToSign {
             Kind::Preattestation | Kind::Attestation => parse_vote(kind, bytes),
         };
         let (level, round) = parsed.map_err(malformed)?;
-        Ok(Self { position: Position { kind, level, round }, bytes: bytes.to_vec() })
+        Ok(Self { chain, position: Position { kind, level, round }, bytes: bytes.to_vec() })
     }
 
     #[must_use]

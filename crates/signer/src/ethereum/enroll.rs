@@ -184,7 +184,7 @@ pub async fn enroll_ethereum_again(config: &SignerConfig) -> Result<EnrolledKeys
     let opened = open_journal(disk, &config.state_dir, Arc::downgrade(&lock))?;
     let Opened { journal, owner, noted, .. } = &opened;
     let marks = opened.marks();
-    check_owner(&owner, &signer, genesis_validators_root)?;
+    check_owner(owner, &signer, genesis_validators_root)?;
     let is_unused =
         |key: &&KeyId| marks.contains_key(key) && !noted.used.contains(key) && !noted.left_out.contains(key);
     let unused = keys.keys().filter(is_unused).copied().collect();

@@ -417,9 +417,11 @@ impl Keys {
     /// The marks of a key that was ever enrolled.
     pub(crate) async fn newest(&self, key: &PublicKey) -> Option<EthereumRecord> {
         let id = self.id(key);
-        match self.shared_signer.watermarks.get(id) {
-            Some(watermark) => Some(watermark.lock().await.newest()),
-            None => self.shared_signer.watermarks.left_out(id),
+        // In this order, because a key that is left out can become enrolled meanwhile.
+        if let Some(known) = self.shared_signer.watermarks.left_out(id) {
+            return Some(known);
         }
+        let watermark = self.shared_signer.watermarks.get(id)?;
+        Some(watermark.lock().await.newest())
     }
 }

@@ -150,7 +150,7 @@ impl Server {
         mut stop: watch::Receiver<bool>,
     ) {
         let Self { listener, https, hosts, origins, idle } = self;
-        let slots = Slots::new(connections_max, "connections of validator clients");
+        let slots = Slots::new(connections_max, "cannot accept connections of validator clients");
         let (hosts, origins) = (Arc::new(hosts), Arc::new(origins));
         let mut connections = JoinSet::new();
         loop {

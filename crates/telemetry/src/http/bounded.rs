@@ -40,7 +40,7 @@ impl Bounded {
     /// A listener with the limits of this port.
     #[must_use]
     pub fn new(listener: TcpListener) -> Self {
-        let slots = Slots::new(CONNECTIONS_MAX, "HTTP connections");
+        let slots = Slots::new(CONNECTIONS_MAX, "cannot accept HTTP connections");
         Self { listener, slots, by_address: ByAddress::default(), silence: SILENCE_MAX }
     }
 

@@ -36,6 +36,7 @@ pub enum SignRequest {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SlashableMessage {
+    pub(crate) genesis_validators_root: Digest,
     intent: EthereumIntent,
     signing_root: SigningRoot,
 }
@@ -247,7 +248,8 @@ impl<'a> Message<'a> {
         self.check_network()?;
         let fork = self.fork()?;
         self.network.check_fork(fork.version_at(epoch), fork.epoch.0, epoch)?;
-        Ok(SignRequest::Slashable(SlashableMessage { intent, signing_root }))
+        let genesis_validators_root = self.network.genesis_validators_root();
+        Ok(SignRequest::Slashable(SlashableMessage { genesis_validators_root, intent, signing_root }))
     }
 
     /// Hashes the message as a value of this kind. The message is in the field of its form, or one level deeper, in
