@@ -5510,7 +5510,7 @@ pub mod membership_client {
                 .insert(GrpcMethod::new("interlock.v1.Membership", "ChangeMembers"));
             self.inner.unary(req, path, codec).await
         }
-        /// Makes another voter the leader: one that is heard and has caught up. Unslashable when repeated.
+        /// Makes another voter the leader: one that is heard and has caught up. Harmless when repeated.
         pub async fn transfer_leader(
             &mut self,
             request: impl tonic::IntoRequest<super::TransferLeaderRequest>,
@@ -5565,7 +5565,7 @@ pub mod membership_server {
             tonic::Response<super::ChangeMembersResponse>,
             tonic::Status,
         >;
-        /// Makes another voter the leader: one that is heard and has caught up. Unslashable when repeated.
+        /// Makes another voter the leader: one that is heard and has caught up. Harmless when repeated.
         async fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
