@@ -13,6 +13,7 @@
 //! 4. The first signer calls [`Share::join_parts`], which verifies the signature.
 
 mod deal;
+mod description;
 mod file;
 mod share;
 mod sign;
@@ -20,6 +21,7 @@ mod together;
 mod whole;
 
 pub use deal::{DealError, check_sets, check_threshold, join, sets_of, split};
+pub use description::{Description, Fingerprint, PublicShare};
 pub use file::FileError;
 pub use share::{Share, ShareError};
 pub use sign::{Commitment, Nonces, Part, SignError};
