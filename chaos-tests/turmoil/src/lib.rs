@@ -28,6 +28,7 @@ mod plan;
 mod restored;
 mod second_veto;
 mod seeds;
+mod taken_over;
 mod taps;
 mod trace;
 mod world;

@@ -244,6 +244,9 @@ impl World<'_> {
         if self.plan.loses_all {
             self.lose_all_guards()?;
         }
+        if self.plan.threshold.is_some() && !self.plan.loses_all {
+            self.take_over_a_signer()?;
+        }
         for _ in 0..QUIET_MS {
             self.step()?;
         }

@@ -60,7 +60,7 @@ fn a_node_that_was_left_behind_comes_back_by_a_snapshot() {
     assert!(outcome.snapshots > 0, "nobody fell behind the log: {outcome:?}");
 }
 
-/// In every second seed from 5 on a key is split, and the random bytes of its signers repeat.
+/// In every second seed from 5 on a key is split, the random bytes of its signers repeat, and one is taken over.
 #[test]
 fn a_split_key_is_safe_and_live() {
     let outcome = &summary_of(5..6).outcomes[0];

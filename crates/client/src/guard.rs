@@ -3,7 +3,7 @@
 use crate::leader::{CallLimits, CallOutcome, LeaderClient, Repeat};
 use crate::operator::KeySelector;
 use crate::together::SharedCalls;
-use interlock_core::{ClusterId, Incarnation};
+use interlock_core::{ClusterId, HeldShare, Incarnation, KeyId};
 use interlock_permit::EchoMismatch;
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
 use interlock_proto::{ConversionError, v1};
@@ -81,6 +81,33 @@ impl GuardClient {
     #[must_use]
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation
+    }
+
+    /// Says which share of a CometBFT key this signer has; `None` for the whole key. Returns the key, with the shares
+    /// of all signers. `None`: the guard cluster refuses it, or runs an older release.
+    ///
+    /// # Errors
+    /// If no guard node answers.
+    pub async fn set_share(
+        &self,
+        key: KeyId,
+        share: Option<HeldShare>,
+        deadline: Instant,
+    ) -> Result<Option<v1::Key>, GetKeyError> {
+        let share = share.map(|share| interlock_proto::share_to_wire("", share));
+        let request =
+            v1::SetShareRequest { cluster_id: self.cluster.0.to_vec(), key_id: key.0.to_vec(), share };
+        let call = |channel| {
+            let request = request.clone();
+            async move { Rpc::new(channel).set_share(request).await }
+        };
+        match self.leader.call(self.limits(deadline), call).await {
+            CallOutcome::Answered { answer, .. } => Ok(answer.key),
+            CallOutcome::Rejected { .. } => Ok(None),
+            CallOutcome::NotCommitted { message } | CallOutcome::Unknown { message } => {
+                Err(GetKeyError::Unavailable { message })
+            }
+        }
     }
 
     pub(crate) fn leader(&self) -> &LeaderClient {

@@ -1,5 +1,5 @@
-//! Records which sessions with guard nodes are open, and when the leader last answered. This is only for health. No
-//! decision about a signature depends on it.
+//! Records which sessions with guard nodes are open, and when the leader last answered. This is for health, and for
+//! raw bytes of a split key. No decision about a vote depends on it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

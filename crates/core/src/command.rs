@@ -3,11 +3,12 @@
 
 use crate::book::{
     RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL, RULES_WITH_REPORTS,
-    RULES_WITH_SEEN_REMOVALS,
+    RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS,
 };
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Claim, Intent, Watermark};
 use crate::key::{ChainIdentity, Policy, PublicKey};
+use crate::split::HeldShare;
 use crate::text::{KeyName, Reason, SignerId};
 use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
@@ -209,6 +210,15 @@ pub enum Action {
         #[n(1)]
         claim: Option<Claim>,
     },
+    /// A signer says which share of the key it has (R28).
+    #[n(17)]
+    SetShare {
+        #[n(0)]
+        signer: SignerId,
+        /// `None`: it has the whole key.
+        #[n(1)]
+        share: Option<HeldShare>,
+    },
 }
 
 fn is_empty(signers: &&Vec<SignerId>) -> bool {
@@ -252,7 +262,8 @@ impl Action {
             | Self::RaiseRules { .. }
             | Self::SetAutomation { .. }
             | Self::Remove { .. }
-            | Self::Report { .. } => None,
+            | Self::Report { .. }
+            | Self::SetShare { .. } => None,
         }
     }
 
@@ -265,6 +276,7 @@ impl Action {
             Self::Remove { .. } => RULES_WITH_REMOVAL,
             Self::AddKey(add) => add.rules_needed(),
             Self::Report { .. } => RULES_WITH_REPORTS,
+            Self::SetShare { .. } => RULES_WITH_SPLITS,
             Self::LiftQuarantine { lost_signers, .. } if !lost_signers.is_empty() => RULES_WITH_REPORTS,
             Self::LiftQuarantine { never_in_old_cluster: true, .. } => RULES_WITH_OLD_CLUSTER,
             Self::SetPolicy { policy, .. } => policy.rules_needed(),

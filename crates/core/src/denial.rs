@@ -403,6 +403,30 @@ pub enum Denial {
         #[n(0)]
         name: KeyName,
     },
+    /// Only the leader refuses like this, because it needs a clock. No log entry has it.
+    #[n(53)]
+    TooFast {
+        #[n(0)]
+        asked_height: u64,
+        #[n(1)]
+        height_max: u64,
+    },
+    #[n(50)]
+    SplitHasNoWindows,
+    /// Fewer signers with a share would stay than must sign together.
+    #[n(51)]
+    ShareNeeded {
+        #[n(0)]
+        threshold: u16,
+    },
+    /// The returned watermark has a new position that no window can contain.
+    #[n(52)]
+    GiveBackBelowFloor {
+        #[n(0)]
+        floor_height: u64,
+        #[n(1)]
+        given_height: u64,
+    },
 }
 
 impl Denial {
@@ -418,7 +442,9 @@ impl Denial {
             Self::Regression { .. } => Rule::NoRegression,
             Self::Conflict { .. } => Rule::NoConflict,
             Self::Locked { .. } => Rule::LockRespected,
-            Self::Jump { .. } | Self::RoundJump { .. } | Self::EpochJump { .. } => Rule::JumpBounded,
+            Self::Jump { .. } | Self::TooFast { .. } | Self::RoundJump { .. } | Self::EpochJump { .. } => {
+                Rule::JumpBounded
+            }
             Self::NotRegistered { .. } => Rule::SignerRegistered,
             Self::EpochMoved { .. } => Rule::EpochExpected,
             Self::LeaseHeld { .. } => Rule::LeaseFree,
@@ -431,7 +457,8 @@ impl Denial {
             Self::OtherProtocol { .. } | Self::SourceAfterTarget { .. } => Rule::IntentSound,
             Self::WindowsOff | Self::WindowUnsound { .. } => Rule::WindowAllowed,
             Self::WindowBelow { .. } => Rule::NoRegression,
-            Self::GiveBackUnsound { .. } => Rule::GiveBackSound,
+            Self::GiveBackUnsound { .. } | Self::GiveBackBelowFloor { .. } => Rule::GiveBackSound,
+            Self::SplitHasNoWindows | Self::ShareNeeded { .. } => Rule::SplitKept,
             Self::UnsoundPolicy { .. } | Self::UnsoundLease { .. } | Self::UnsoundShared { .. } => {
                 Rule::PolicySound
             }

@@ -80,6 +80,9 @@ texts! {
     Self::Jump { settled_height, asked_height, max_jump_heights } =>
         "height {asked_height} is more than {max_jump_heights} above height {settled_height}; if it is correct, run `interlock key import \
             --confirm-jump`";
+    Self::TooFast { asked_height, height_max } =>
+        "height {asked_height} is above {height_max}, which is all that time and the other signers of this split key explain; if it is \
+            correct, run `interlock key import`";
     Self::RoundJump { newest_round, asked, max_jump_rounds } =>
         "{asked} is more than {max_jump_rounds} rounds above round {newest_round}; if it is correct, run `interlock key import --confirm-jump`";
     Self::EpochJump { settled_epoch, asked_epoch, max_jump_epochs } =>
@@ -116,6 +119,12 @@ texts! {
         "the returned watermark, height {given_height}, must continue that of the key and be from {recorded_height} to {up_to_height}";
     Self::GiveBackUnsound { up_to_height: None, recorded_height, .. } =>
         "no reserved window is open; the watermark is at height {recorded_height}";
+    Self::GiveBackBelowFloor { floor_height, given_height } =>
+        "the returned watermark, height {given_height}, is not above the floor of the key, height {floor_height}";
+    Self::SplitHasNoWindows => "the key is split, so it can have no reserved windows";
+    Self::ShareNeeded { threshold } =>
+        "the key is split, and fewer than {threshold} signers with a share would stay: first add and start another one, or remove all \
+            signers with a share at once";
 
     // For operators.
     Self::ClaimTooHigh { height, height_max } =>

@@ -50,6 +50,7 @@ pub(crate) fn record() -> KeyRecord {
         unused: None,
         removed_version: None,
         old_history: None,
+        shares: None,
     }
 }
 

@@ -361,6 +361,9 @@ pub struct KeyRecord {
     /// restored state, or if this cluster was not restored.
     #[n(14)]
     pub old_history: Option<OldHistory>,
+    /// `None`: no signer says that it has a share of the key.
+    #[n(15)]
+    pub shares: Option<Box<crate::HeldShares>>,
 }
 
 /// See [`KeyRecord::old_history`].

@@ -2,7 +2,7 @@
 //!
 //! They keep S3: at every log index a key has at most one holder, and epochs strictly increase.
 
-use crate::book::{RULES_WITH_GROUNDS, Settings};
+use crate::book::{RULES_WITH_GROUNDS, RULES_WITH_RETURNS_ABOVE_FLOOR, Settings};
 use crate::command::Grounds;
 use crate::denial::Denial;
 use crate::ids::{Epoch, Holder};
@@ -108,6 +108,7 @@ pub(crate) fn release(
     holder: &Holder,
     epoch: Epoch,
     give_back: Option<&Watermark>,
+    cluster: &Settings,
 ) -> Result<Verdict, Denial> {
     if record.epoch == epoch && record.holder.is_none() {
         return Ok(already_done(record, Rule::LeaseReleased));
@@ -120,8 +121,12 @@ pub(crate) fn release(
             asked_epoch: epoch,
         });
     }
-    if let Some(given) = give_back {
+    // Cosigners take the watermark for an approval, so the holder of a split key must not write it.
+    if let Some(given) = give_back.filter(|_| !record.is_split()) {
         check_give_back(record, given)?;
+        if cluster.rules() >= RULES_WITH_RETURNS_ABOVE_FLOOR {
+            check_above_floor(&record.watermark, given)?;
+        }
         record.watermark = given.clone();
         record.window_height = None;
     }
@@ -145,6 +150,17 @@ fn check_give_back(record: &KeyRecord, given: &Watermark) -> Result<(), Denial> 
         recorded_height: recorded.height(),
         given_height: given.height(),
     })
+}
+
+/// A window starts above the floor, so its holder cannot have approved anything at or below it.
+fn check_above_floor(recorded: &Watermark, given: &Watermark) -> Result<(), Denial> {
+    let new = given.marks().filter(|mark| !recorded.marks().any(|known| known == *mark));
+    match (new.map(|(position, _)| position.height()).min(), recorded.floor_height()) {
+        (Some(height), Some(floor_height)) if height <= floor_height => {
+            Err(Denial::GiveBackBelowFloor { floor_height, given_height: height })
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Who can get approvals: the holder of the lease, or every registered signer of a shared key. A request for a shared

@@ -59,7 +59,7 @@ fn a_give_back_continues_the_record_inside_the_window() {
     for last_height in [106, 109] {
         let mut record = record_with_window();
         let given = given(|mark| mark.advance(&precommit(last_height, 2), Epoch(3)).unwrap());
-        let verdict = release(&mut record, &holder(1), Epoch(3), Some(&given));
+        let verdict = release(&mut record, &holder(1), Epoch(3), Some(&given), &Settings::under(7));
         assert_eq!(verdict, Ok(Verdict::Released { epoch: Epoch(3) }));
         assert_eq!(record.watermark, given);
         assert_eq!((record.holder, record.window_height), (None, None));
@@ -85,7 +85,7 @@ fn a_give_back_that_leaves_the_window_or_the_record_is_refused() {
     ];
     for (name, given) in unsound {
         let mut record = record_with_window();
-        let verdict = release(&mut record, &holder(1), Epoch(3), Some(&given));
+        let verdict = release(&mut record, &holder(1), Epoch(3), Some(&given), &Settings::under(7));
         assert!(matches!(verdict, Err(Denial::GiveBackUnsound { up_to_height: Some(109), .. })), "{name}");
         assert_eq!(record, record_with_window(), "{name}");
     }
@@ -95,9 +95,9 @@ fn a_give_back_that_leaves_the_window_or_the_record_is_refused() {
 fn without_a_window_only_the_record_itself_comes_back() {
     let mut unchanged = record();
     let own = unchanged.watermark.clone();
-    assert!(release(&mut unchanged, &holder(1), Epoch(3), Some(&own)).is_ok());
+    assert!(release(&mut unchanged, &holder(1), Epoch(3), Some(&own), &Settings::under(7)).is_ok());
     let more = given(|mark| mark.advance(&precommit(106, 2), Epoch(3)).unwrap());
-    let refused = release(&mut record(), &holder(1), Epoch(3), Some(&more));
+    let refused = release(&mut record(), &holder(1), Epoch(3), Some(&more), &Settings::under(7));
     assert!(matches!(refused, Err(Denial::GiveBackUnsound { up_to_height: None, .. })));
 }
 

@@ -14,6 +14,7 @@ use crate::intent::Claim;
 use crate::key::{ChainIdentity, KeyRecord, KeyState, OldHistory, Policy};
 use crate::key::{LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, SIGNERS_PER_KEY_MAX, WINDOW_HEIGHTS_MAX};
 use crate::rule::Rule;
+use crate::split;
 use crate::text::{Reason, SignerId};
 use crate::verdict::Verdict;
 use alloc::collections::BTreeSet;
@@ -178,6 +179,9 @@ pub(crate) fn set_policy(
     if record.policy == policy {
         return Ok(already_done(record));
     }
+    if record.is_split() && policy.window_heights > record.policy.window_heights {
+        return Err(Denial::SplitHasNoWindows);
+    }
     // The holder and the leader must use the same time to live until the lease ends.
     if let Some(holder) = record.holder.as_ref().filter(|_| policy.lease_ttl_ms != record.policy.lease_ttl_ms)
     {
@@ -255,6 +259,7 @@ pub(crate) fn set_signers(
     }
     check_identity_holder_stays(record, signers)?;
     check_version(record, expected)?;
+    split::keep_only(record, signers)?;
     record.signers = Arc::from(signers);
     let verdict = finish_change(record);
     record.holder = record.holder.take().filter(|holder| signers.contains(&holder.signer));

@@ -82,6 +82,8 @@ rules! {
     26 LeaseReleased,
     /// R27 While automation is paused, the failure detector moves no lease.
     27 AutomationRuns,
+    /// R28 A split key has no windows, and keeps the signers that it needs.
+    28 SplitKept,
     /// R30 A key is added once, by an explicit command.
     30 KeyNew,
     /// R31 A key's name is unique in its cluster.

@@ -84,6 +84,9 @@ pub(crate) fn reserve(
     if window_heights == 0 {
         return Err(Denial::WindowsOff);
     }
+    if record.is_split() {
+        return Err(Denial::SplitHasNoWindows);
+    }
     let beyond_numbers = up_to_height > record.watermark.height_max();
     if up_to_height < height || up_to_height - height > window_heights || beyond_numbers {
         return Err(Denial::WindowUnsound { height, up_to_height, window_heights });

@@ -7,7 +7,7 @@
 
 mod scenario_language;
 
-use interlock_core::Rule;
+use interlock_core::{Denial, Rule};
 use scenario_language::{World, one_refusal_of_each_kind};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -205,6 +205,8 @@ fn every_kind_of_refusal_is_met_in_some_scenario() {
     let unreachable = |rule: Rule| UNREACHABLE.iter().any(|(unreachable, _)| *unreachable == rule);
     let missing: Vec<_> = one_refusal_of_each_kind()
         .into_iter()
+        // The leader refuses this before the log.
+        .filter(|refusal| !matches!(refusal, Denial::TooFast { .. }))
         .filter(|refusal| !unreachable(refusal.rule()) && !met.contains(&discriminant(refusal)))
         .map(|refusal| refusal.to_string())
         .collect();

@@ -5,7 +5,8 @@
 //!
 //! 1. The bytes are canonical: a vote or a proposal of this chain, or a message that needs no approval.
 //! 2. A guard node told this signer that exactly this vote or proposal is the newest approval of an active key.
-//! 3. Its position and payload are on this signer's disk, in a watermark of their own. It has its own lock. So two
+//! 3. No approval covers the content of an extension or of raw bytes. So only the holder may begin a set for them.
+//! 4. Its position and payload are on this signer's disk, in a watermark of their own. It has its own lock. So two
 //!    signers that ask each other during a failover do not wait for each other.
 
 use crate::outside::TRIAL;
@@ -14,7 +15,7 @@ use crate::watermark::{LocalRefusal, Mark, Watermark};
 use interlock_core::cometbft::{Content, Position};
 use interlock_core::{ChainId, ChainIdentity, Digest, KeyId, SignerId};
 use interlock_messages::cometbft::{Cosigned, parse_cosigned};
-use interlock_shares::{Commitment, Nonces, Part, Share, SignError};
+use interlock_shares::{Commitment, Description, Nonces, Part, PublicShare, Share, SignError};
 use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -45,12 +46,17 @@ pub struct ShareRequest {
     chain_id: ChainId,
     messages: Vec<Vec<u8>>,
     needs: Needs,
+    /// The other signer that began the set. `None`: this signer did, or an earlier cosigner of the set has checked it.
+    begun_by: Option<SignerId>,
 }
 
 /// What the guard nodes last reported about the key.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct KeyReport {
     pub active: bool,
+    pub holder: Option<SignerId>,
+    /// The leader has answered lately. Otherwise this report may be of any age.
+    pub is_current: bool,
     /// The newest approved position.
     pub approved: Option<Position>,
     /// What was approved there. `None`: the guard nodes do not say it.
@@ -68,6 +74,10 @@ pub enum NoShare {
     Unknown(ChainId),
     #[error("the key is not active")]
     NotActive,
+    #[error(
+        "only the holder gets extensions and raw bytes, and no guard node says now that signer {0} is the holder"
+    )]
+    NotHolder(SignerId),
     #[error("the guard nodes approved {newest} meanwhile, so nothing is signed at {asked}")]
     Passed { newest: Position, asked: Position },
     #[error("at {at}, the guard nodes approved payload {approved}, not {asked}, or another timestamp")]
@@ -112,14 +122,33 @@ pub enum Judgment {
 impl ShareRequest {
     /// # Errors
     /// If the messages are not canonical messages of this chain that belong together.
-    pub fn parse(chain_id: &ChainId, messages: Vec<Vec<u8>>) -> Result<Self, NoShare> {
-        Ok(Self { needs: needs_of(chain_id, &messages)?, chain_id: chain_id.clone(), messages })
+    pub fn parse(
+        chain_id: &ChainId,
+        messages: Vec<Vec<u8>>,
+        begun_by: Option<SignerId>,
+    ) -> Result<Self, NoShare> {
+        Ok(Self { needs: needs_of(chain_id, &messages)?, chain_id: chain_id.clone(), messages, begun_by })
     }
 
     /// Whether [`KeyShare::allow`] would accept this report. `None`: there is no report yet.
     #[must_use]
-    pub fn judge(&self, report: Option<KeyReport>) -> Judgment {
-        judge(self.needs, report)
+    pub fn judge(&self, report: Option<&KeyReport>) -> Judgment {
+        match (judge(self.needs, report), &self.begun_by, report) {
+            (Judgment::Yes, Some(caller), Some(report)) if !self.may_begin(caller, report) => {
+                Judgment::NotYet(NoShare::NotHolder(caller.clone()))
+            }
+            (judgment, ..) => judgment,
+        }
+    }
+
+    fn may_begin(&self, caller: &SignerId, report: &KeyReport) -> bool {
+        let is_holder = report.holder.as_ref() == Some(caller);
+        match self.needs {
+            Needs::Nothing => true,
+            Needs::ActiveKey => is_holder && report.is_current,
+            // An old report allows only an old vote, so it need not be current.
+            Needs::Approval { .. } => is_holder || self.messages.len() == 1,
+        }
     }
 }
 
@@ -133,6 +162,10 @@ impl KeyShare {
     /// The public key of the whole key.
     pub fn public_key(&self) -> [u8; 32] {
         *self.share.public_key()
+    }
+
+    pub fn public_share(&self) -> PublicShare {
+        self.share.public()
     }
 
     /// Makes nonces for a set in which other signers come after this one. This reveals nothing about the share.
@@ -156,13 +189,13 @@ impl KeyShare {
     pub fn allow(
         self: Arc<Self>,
         request: ShareRequest,
-        report: Option<KeyReport>,
+        report: Option<&KeyReport>,
         watermark: Option<&mut Watermark>,
     ) -> Result<Allowed, NoShare> {
         if let Judgment::No(reason) | Judgment::NotYet(reason) = request.judge(report) {
             return Err(reason);
         }
-        let ShareRequest { chain_id, messages, needs } = request;
+        let ShareRequest { chain_id, messages, needs, .. } = request;
         let public_key = SchemeKey::Ed25519(self.public_key()).to_core();
         let key = KeyId::of(&ChainIdentity::Cometbft(chain_id), &public_key);
         let written = match (watermark.filter(|watermark| watermark.key() == key), needs) {
@@ -190,6 +223,10 @@ impl Allowed {
     /// Checks that the set has the size of the threshold. `before` has the commitments of the signers before this one,
     /// for each message. A trial may have any size, so that a wrong threshold can be found.
     pub fn check_set(&self, before: &[Vec<Commitment>], after: usize) -> Result<(), NoShare> {
+        // Otherwise a caller without a share would get all parts of a signature.
+        if before.iter().any(Vec::is_empty) {
+            return Err(NoShare::Broken("the set lacks the share of the caller".to_owned()));
+        }
         let threshold = self.key.threshold;
         let fits =
             |before: &Vec<Commitment>| self.is_trial || before.len() + 1 + after == usize::from(threshold);
@@ -209,13 +246,20 @@ impl Allowed {
         parts.map_err(NoShare::Set)
     }
 
-    /// Completes the signatures as the first signer of a set, and verifies them.
-    pub fn join(&self, begun: Vec<(Nonces, Commitment)>, after: &Parts) -> Result<Vec<Vec<u8>>, SignError> {
+    /// Completes the signatures as the first signer of a set, and verifies them. With the description of the split, an
+    /// error can name the wrong part.
+    pub fn join(
+        &self,
+        begun: Vec<(Nonces, Commitment)>,
+        after: &Parts,
+        split: Option<&Description>,
+    ) -> Result<Vec<Vec<u8>>, SignError> {
         let mut signatures = Vec::new();
         for (message, parts) in
             self.messages.iter().zip(self.add(begun, &vec![Vec::new(); after.len()], after)?)
         {
-            signatures.push(self.key.share.join_parts(message, &parts)?.to_vec());
+            let explain = |error| split.and_then(|split| split.wrong_part(message, &parts)).unwrap_or(error);
+            signatures.push(self.key.share.join_parts(message, &parts).map_err(explain)?.to_vec());
         }
         Ok(signatures)
     }
@@ -264,7 +308,7 @@ fn needs_of(chain_id: &ChainId, messages: &[Vec<u8>]) -> Result<Needs, NoShare> 
 }
 
 /// Compares what a message needs with the newest report of the guard nodes about the key.
-fn judge(needs: Needs, view: Option<KeyReport>) -> Judgment {
+fn judge(needs: Needs, view: Option<&KeyReport>) -> Judgment {
     if needs == Needs::Nothing {
         return Judgment::Yes;
     }

@@ -52,7 +52,8 @@ pub use octez::OctezKey;
 pub use open::StoredKey;
 pub use place::{KeyPlace, Token};
 pub use share::{
-    Cosigner, Dealing, Given, Link, Service, ShareFile, SplitKey, deal, serve as serve_cosigners, try_with,
+    Cosigner, Dealing, Given, KnownSplit, Link, Service, ShareFile, SplitKey, deal, keep_describing,
+    serve as serve_cosigners, try_with,
 };
 pub use token::{WARN_BEFORE, expiry_text, keep_token};
 pub use worker::Known;

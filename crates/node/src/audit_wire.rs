@@ -84,6 +84,8 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
             format!("report of {signer}: signed up to height {}", claim.reach_height())
         }
         Action::Report { signer, claim: None } => format!("report of {signer}: no further local watermark"),
+        Action::SetShare { signer, share: Some(share) } => format!("signer {signer} has share {}", share.id),
+        Action::SetShare { signer, share: None } => format!("signer {signer} has the whole key"),
         Action::SetAutomation { paused: Some(_), reason, .. } => {
             format!("pause automatic failover ({reason})")
         }

@@ -250,6 +250,25 @@ pub struct Key {
     /// the node is of a release that does not say.
     #[prost(string, optional, tag = "35")]
     pub also_frozen: ::core::option::Option<::prost::alloc::string::String>,
+    /// What the signers say about their shares. The key is split if there are at least two.
+    #[prost(message, repeated, tag = "36")]
+    pub shares: ::prost::alloc::vec::Vec<HeldShare>,
+}
+/// The public part of one share of a split key.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HeldShare {
+    /// Ignored in a request: a signer speaks only for itself.
+    #[prost(string, tag = "1")]
+    pub signer: ::prost::alloc::string::String,
+    /// How many signers sign together.
+    #[prost(uint32, tag = "2")]
+    pub threshold: u32,
+    /// The id in the share file.
+    #[prost(uint32, tag = "3")]
+    pub id: u32,
+    /// The share, multiplied with the base point of Ed25519: 32 bytes.
+    #[prost(bytes = "vec", tag = "4")]
+    pub public_half: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyCondition {
@@ -1234,6 +1253,21 @@ pub struct ReportResponse {
     #[prost(string, repeated, tag = "3")]
     pub refusals: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SetShareRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub cluster_id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub key_id: ::prost::alloc::vec::Vec<u8>,
+    /// Absent: the caller has the whole key.
+    #[prost(message, optional, tag = "3")]
+    pub share: ::core::option::Option<HeldShare>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SetShareResponse {
+    #[prost(message, optional, tag = "1")]
+    pub key: ::core::option::Option<Key>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum KeyFault {
@@ -1624,6 +1658,32 @@ pub mod guard_client {
             req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Report"));
             self.inner.unary(req, path, codec).await
         }
+        /// Says which share of a CometBFT key the caller has, and reads the key. Before rule version 7, it only reads. Asking
+        /// again is harmless.
+        pub async fn set_share(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SetShareRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetShareResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Guard/SetShare",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Guard", "SetShare"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1708,6 +1768,15 @@ pub mod guard_server {
             &self,
             request: tonic::Request<super::ReportRequest>,
         ) -> std::result::Result<tonic::Response<super::ReportResponse>, tonic::Status>;
+        /// Says which share of a CometBFT key the caller has, and reads the key. Before rule version 7, it only reads. Asking
+        /// again is harmless.
+        async fn set_share(
+            &self,
+            request: tonic::Request<super::SetShareRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SetShareResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct GuardServer<T> {
@@ -2162,6 +2231,49 @@ pub mod guard_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ReportSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Guard/SetShare" => {
+                    #[allow(non_camel_case_types)]
+                    struct SetShareSvc<T: Guard>(pub Arc<T>);
+                    impl<T: Guard> tonic::server::UnaryService<super::SetShareRequest>
+                    for SetShareSvc<T> {
+                        type Response = super::SetShareResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::SetShareRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Guard>::set_share(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SetShareSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -8,8 +8,8 @@ use interlock_core::cometbft::{LastApproved, Position as CometbftPosition, Step,
 use interlock_core::ethereum::{AttestationMark, BlockMark, EthereumRecord};
 use interlock_core::text::TextError;
 use interlock_core::{
-    Approval, Approved, ClusterId, Denial, Digest, Epoch, Holder, Incarnation, KeyId, KeyRecord, KeyState,
-    LogPosition, Position, Refusal, SignerId,
+    Approval, Approved, ClusterId, Denial, Digest, Epoch, HeldShare, Holder, Incarnation, KeyId, KeyRecord,
+    KeyState, LogPosition, Position, Refusal, SignerId,
 };
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -197,7 +197,29 @@ pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
             KeyState::Quarantined { frozen, .. } => frozen.as_ref().map(ToString::to_string),
             KeyState::Active | KeyState::Frozen { .. } | KeyState::Retired { .. } => None,
         },
+        shares: record.held_shares().map(|(signer, share)| share_to_wire(signer.as_str(), share)).collect(),
     }
+}
+
+#[must_use]
+pub fn share_to_wire(signer: &str, share: HeldShare) -> v1::HeldShare {
+    let (threshold, id, public_half) =
+        (share.threshold.into(), share.id.into(), share.public_half.0.to_vec());
+    v1::HeldShare { signer: signer.to_owned(), threshold, id, public_half }
+}
+
+/// # Errors
+/// If a field is out of range. No share signs alone, and ids start at 1.
+pub fn share_from_wire(wire: &v1::HeldShare) -> Result<HeldShare, ConversionError> {
+    let at_least = |field, value: u32, least| {
+        let number = u16::try_from(value).ok().filter(|number| *number >= least);
+        number.ok_or(ConversionError::Unknown { field, value: value.into() })
+    };
+    Ok(HeldShare {
+        threshold: at_least("share.threshold", wire.threshold, 2)?,
+        id: at_least("share.id", wire.id, 1)?,
+        public_half: Digest(bytes("share.public_half", &wire.public_half)?),
+    })
 }
 
 /// Parses the newest block and attestation of an Ethereum key. Such a key has no floor and no window.

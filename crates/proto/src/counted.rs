@@ -42,7 +42,11 @@ fn bounds(message: TypeId) -> &'static [Bound] {
     } else if message == TypeId::of::<v1::RenewRequest>() {
         &[(&[4, 20], HOLDER_SIGNATURES_MAX)]
     } else if message == TypeId::of::<cosigner::SignRequest>() {
-        &[(&[2], COSIGNED_MESSAGES_MAX), (&[2, 2], COSIGNED_MESSAGES_MAX * COMMITMENTS_MAX)]
+        &[
+            (&[2], COSIGNED_MESSAGES_MAX),
+            (&[2, 2], COSIGNED_MESSAGES_MAX * COMMITMENTS_MAX),
+            (&[3], COSIGNERS_MAX),
+        ]
     } else {
         &[]
     }

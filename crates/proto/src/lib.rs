@@ -46,8 +46,8 @@ pub use claims::{claim_from_wire, claim_to_wire, policy_from_wire, policy_to_wir
 pub use convert::{
     ConversionError, approved_alike_from_wire, approved_from_wire, approved_to_wire, automation_to_wire,
     cluster_id, denied_to_wire, encoded_bytes, ethereum_record_from_wire, holder_from_wire, holder_to_wire,
-    incarnation, key_id, key_to_wire, lease_to_wire, position_from_wire, position_to_wire,
-    timestamp_from_wire, timestamp_to_wire,
+    incarnation, key_id, key_to_wire, lease_to_wire, position_from_wire, position_to_wire, share_from_wire,
+    share_to_wire, timestamp_from_wire, timestamp_to_wire,
 };
 pub use counted::{CountingCodec, CountingDecoder};
 pub use health::{millis, problem_to_wire, signer_report_from_wire, signer_report_to_wire};

@@ -4,12 +4,13 @@
 //! repeats its random bytes, the last signer gives the same answer to the same request, and uses other nonces for any
 //! other one. So its share stays secret. The other signers of a set need bytes that their clones do not repeat.
 
+use crate::description::Description;
 use crate::share::Share;
-use frost_ed25519::keys::PublicKeyPackage;
+use frost_ed25519::keys::{PublicKeyPackage, VerifyingShare};
 use frost_ed25519::rand_core::{CryptoRng, Error as RandomError, RngCore, impls};
 use frost_ed25519::round1::{self, NonceCommitment, SigningCommitments, SigningNonces};
 use frost_ed25519::round2::{self, SignatureShare};
-use frost_ed25519::{CheaterDetection, Identifier, SigningPackage, aggregate_custom};
+use frost_ed25519::{CheaterDetection, Identifier, SigningPackage, VerifyingKey, aggregate_custom};
 use sha2::{Digest as _, Sha512};
 use std::collections::BTreeMap;
 use zeroize::Zeroizing;
@@ -27,6 +28,9 @@ pub enum SignError {
     /// A part is wrong, the shares were not made together, or there are fewer than the threshold.
     #[error("the parts do not give a valid signature")]
     Invalid,
+    /// The first part of the set that does not fit to the description of the split. Places start at 0.
+    #[error("the part at place {place} of the set does not belong to the split of this key")]
+    Wrong { place: usize },
 }
 
 /// The public half of one signer's nonces for one message. Reading it takes as long as making it, because each point is
@@ -101,20 +105,45 @@ impl Share {
     /// # Errors
     /// See [`SignError`].
     pub fn join_parts(&self, message: &[u8], parts: &[(Commitment, Part)]) -> Result<[u8; 64], SignError> {
-        let set: Vec<Commitment> = parts.iter().map(|(commitment, _)| *commitment).collect();
-        let package = package(message, &set)?;
-        let part = |(commitment, part): &(Commitment, Part)| {
-            let signer = commitment.signer;
-            let part = SignatureShare::deserialize(&part.0).map_err(|_| SignError::Malformed { signer })?;
-            Ok((identifier(signer)?, part))
-        };
-        let parts = parts.iter().map(part).collect::<Result<BTreeMap<_, _>, SignError>>()?;
-        // The public halves of the shares are not known, because share files do not have them.
+        let (package, parts) = read_parts(message, parts)?;
         let public = PublicKeyPackage::new(BTreeMap::new(), *self.package.verifying_key(), None);
         let signature = aggregate_custom(&package, &parts, &public, CheaterDetection::Disabled);
         let bytes = signature.and_then(|signature| signature.serialize()).map_err(|_| SignError::Invalid)?;
         bytes.try_into().map_err(|_| SignError::Invalid)
     }
+}
+
+impl Description {
+    /// Verifies each part of a set that gave no valid signature.
+    #[must_use]
+    pub fn wrong_part(&self, message: &[u8], set: &[(Commitment, Part)]) -> Option<SignError> {
+        let (package, parts) = read_parts(message, set).ok()?;
+        let half = |id: u16| {
+            Some((identifier(id).ok()?, VerifyingShare::deserialize(&self.public_share(id).to_bytes()).ok()?))
+        };
+        let halves = set.iter().map(|(commitment, _)| half(commitment.signer)).collect::<Option<_>>()?;
+        let whole = VerifyingKey::deserialize(&self.public_share(0).to_bytes()).ok()?;
+        let public = PublicKeyPackage::new(halves, whole, None);
+        let wrong =
+            aggregate_custom(&package, &parts, &public, CheaterDetection::AllCheaters).err()?.culprits();
+        let is_wrong = |(commitment, _): &(Commitment, Part)| {
+            identifier(commitment.signer).is_ok_and(|id| wrong.contains(&id))
+        };
+        set.iter().position(is_wrong).map(|place| SignError::Wrong { place })
+    }
+}
+
+fn read_parts(
+    message: &[u8],
+    parts: &[(Commitment, Part)],
+) -> Result<(SigningPackage, BTreeMap<Identifier, SignatureShare>), SignError> {
+    let set: Vec<Commitment> = parts.iter().map(|(commitment, _)| *commitment).collect();
+    let part = |(commitment, part): &(Commitment, Part)| {
+        let signer = commitment.signer;
+        let part = SignatureShare::deserialize(&part.0).map_err(|_| SignError::Malformed { signer })?;
+        Ok((identifier(signer)?, part))
+    };
+    Ok((package(message, &set)?, parts.iter().map(part).collect::<Result<_, _>>()?))
 }
 
 fn identifier(signer: u16) -> Result<Identifier, SignError> {

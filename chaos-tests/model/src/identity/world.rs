@@ -99,6 +99,7 @@ impl IdentitySetting {
             unused: None,
             removed_version: None,
             old_history: None,
+            shares: None,
         }
     }
 }

@@ -58,6 +58,10 @@ impl ChainHost {
         let _ = self.tempt.send(signer);
     }
 
+    pub(crate) fn height(&self) -> u64 {
+        self.chain().map_or(0, |chain| chain.report().heights)
+    }
+
     /// Heights that ended with our precommit.
     pub(crate) fn signed(&self) -> u64 {
         self.chain().map_or(0, |chain| chain.report().signed)

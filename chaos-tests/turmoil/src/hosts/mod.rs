@@ -7,6 +7,7 @@ pub(crate) mod guard;
 pub(crate) mod operator;
 pub(crate) mod other_client;
 pub(crate) mod signer;
+pub(crate) mod thief;
 
 use std::cell::RefCell;
 use std::rc::Rc;

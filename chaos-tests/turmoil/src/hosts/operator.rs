@@ -53,6 +53,10 @@ pub(crate) enum Order {
     RemoveNode {
         id: u64,
     },
+    SetSigners {
+        key: String,
+        signers: Vec<String>,
+    },
     SaveBackup,
     LiftQuarantine {
         key: String,
@@ -65,6 +69,7 @@ pub(crate) enum Order {
 pub(crate) struct Operator {
     files: TlsFiles,
     guards: Vec<u64>,
+    is_split: bool,
     keys: Rc<Vec<v1::AddKeyRequest>>,
     validators: Rc<Vec<v1::AddKeyRequest>>,
     orders: UnboundedSender<Order>,
@@ -100,6 +105,7 @@ impl Operator {
         Operator {
             files,
             guards: (1..=plan.guards + u64::from(plan.joiner)).collect(),
+            is_split: plan.threshold.is_some(),
             keys: Rc::new(keys.iter().zip(&plan.windows).map(add).collect()),
             validators: Rc::new(validators.iter().map(add_validator).collect()),
             orders,
@@ -119,7 +125,7 @@ impl Operator {
         let (files, guards) = (self.files.clone(), self.guards.clone());
         let (keys, validators) = (Rc::clone(&self.keys), Rc::clone(&self.validators));
         let (inbox, backup) = (Rc::clone(&self.inbox), Rc::clone(&self.backup));
-        let other_client = self.other_client.clone();
+        let (other_client, is_split) = (self.other_client.clone(), self.is_split);
         move || {
             let (files, guards, backup) = (files.clone(), guards.clone(), Rc::clone(&backup));
             let other_client = other_client.clone();
@@ -128,7 +134,7 @@ impl Operator {
             Box::pin(async move {
                 let client = connect(&files, &guards)?;
                 let reserves = keys.iter().any(|key| key.window_heights.is_some_and(|heights| heights > 0));
-                if reserves || !validators.is_empty() {
+                if reserves || is_split || !validators.is_empty() {
                     raise_rules(&client).await;
                 }
                 for key in keys.iter() {
@@ -198,6 +204,7 @@ async fn obey(
             change(&client, Goal::Add(v1::NewMember { node_id: id, peer_address, client_address })).await
         }
         Order::RemoveNode { id } => change(&client, Goal::Remove(id)).await,
+        Order::SetSigners { key, signers } => set_signers(&client, key, signers).await,
         Order::SaveBackup => client.save_backup().await.map_err(text).map(|bytes| {
             *backup.borrow_mut() = Some(bytes);
             "saved".to_owned()
@@ -239,6 +246,18 @@ async fn set_frozen(client: &OperatorClient, name: String, frozen: bool) -> Resu
         client.unfreeze(id, key.version, "the exercise is over").await
     };
     changed.map(|change| format!("version {}", change.version)).map_err(text)
+}
+
+async fn set_signers(client: &OperatorClient, name: String, signers: Vec<String>) -> Result<String, String> {
+    let shown = client.show_key(&KeySelector::Name(name)).await.map_err(text)?;
+    let v1::Key { key_id, version, .. } = shown.key.ok_or("the answer has no key")?;
+    let request = v1::SetSignersRequest {
+        key_id,
+        expected_version: version,
+        signers,
+        reason: "an exercise".to_owned(),
+    };
+    client.set_signers(request).await.map(|change| format!("version {}", change.version)).map_err(text)
 }
 
 /// Tries until it is done: nobody else does it.

@@ -11,6 +11,7 @@ use interlock_core::{StateName, tezos};
 use interlock_health::Kind;
 use interlock_messages::tezos as tezos_chain;
 use interlock_proto::{ConversionError, v1};
+use interlock_signer::KnownSplit;
 use serde::Serialize;
 use std::time::SystemTime;
 
@@ -58,6 +59,37 @@ pub(crate) struct KeyView {
     pub(crate) troubles: Option<Vec<TroubleView>>,
     /// What the key has done lately; null: the node does not report it.
     pub(crate) activity: Option<ActivityView>,
+    /// Null: no signer says that it has a share of the key.
+    split: Option<SplitView>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+struct SplitView {
+    threshold: u16,
+    /// Null: too few shares fit together.
+    fingerprint: Option<String>,
+    /// The signers with a share of this split.
+    signers: Vec<String>,
+    /// The signers with any other share.
+    other_signers: Vec<String>,
+}
+
+impl SplitView {
+    fn read(key: &v1::Key) -> Option<Self> {
+        let KnownSplit { threshold, description, fitting, others } = KnownSplit::of(key)?;
+        let fingerprint = description.map(|description| description.fingerprint().to_string());
+        Some(Self { threshold, fingerprint, signers: fitting, other_signers: others })
+    }
+
+    fn text(&self) -> String {
+        let Self { threshold, signers, other_signers, .. } = self;
+        let (signers, others) = (signers.join(", "), other_signers.join(", "));
+        match &self.fingerprint {
+            Some(split) if others.is_empty() => format!("{threshold} of {signers}; fingerprint {split}"),
+            Some(split) => format!("{threshold} of {signers}; fingerprint {split}; WRONG SHARE: {others}"),
+            None => format!("fewer than {threshold} known shares fit together: {others}"),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -200,6 +232,7 @@ impl KeyView {
                 .or(key.condition.as_ref().map(health)),
             troubles: (future.is_some() || of_node.is_some()).then_some(troubles),
             activity: activity.map(ActivityView::read).transpose()?,
+            split: SplitView::read(key),
         })
     }
 
@@ -337,7 +370,8 @@ pub(crate) fn render_key(key: &KeyView) -> String {
         ("lock rule", if key.lock_rule { "on" } else { "off" }.to_owned()),
         ("version", key.version.to_string()),
     ];
-    lines.iter().map(|(name, value)| format!("{name:<12}  {value}\n")).collect()
+    let split = key.split.as_ref().map(|split| ("split", split.text()));
+    lines.iter().chain(&split).map(|(name, value)| format!("{name:<12}  {value}\n")).collect()
 }
 
 /// Tezos has a text form of its own.

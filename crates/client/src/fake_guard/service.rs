@@ -348,6 +348,13 @@ impl Guard for Service {
         Ok(Response::new(v1::ReportResponse { cluster_id, takes_reports, refusals }))
     }
 
+    async fn set_share(
+        &self,
+        _: Request<v1::SetShareRequest>,
+    ) -> Result<Response<v1::SetShareResponse>, Status> {
+        Err(Status::unimplemented("like a guard node of an older release"))
+    }
+
     async fn get_key(
         &self,
         request: Request<v1::GetKeyRequest>,

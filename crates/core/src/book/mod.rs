@@ -22,7 +22,7 @@ use crate::shared::Pool;
 use crate::signing::{self, LeaseContext};
 use crate::text::KeyName;
 use crate::verdict::{Approved, Verdict};
-use crate::{lease, operator};
+use crate::{lease, operator, split};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::ops::Bound;
@@ -41,7 +41,8 @@ pub const RULES_OLDEST: u32 = 1;
 /// - 5: shared keys; one log entry for a request about many keys; adding a removed key again must name its removal; a
 ///   key that leaves its identity lease is frozen.
 /// - 6: a key added after a restore needs a statement about the old cluster; Ethereum epochs are compared with epochs.
-/// - 7: a restored cluster stores its evidence, and waits for the reports of signers.
+/// - 7: a restored cluster stores its evidence, and waits for the reports of signers; the cluster knows split keys; a
+///   returned watermark must be above the floor.
 pub const RULES_NEWEST: u32 = 7;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
@@ -63,6 +64,10 @@ pub const RULES_WITH_OLD_CLUSTER: u32 = 6;
 pub(crate) const RULES_WITH_EPOCH_JUMPS: u32 = 6;
 /// Signers report to a restored cluster. A restore puts this rule version in force.
 pub const RULES_WITH_REPORTS: u32 = 7;
+/// Signers say which share of a key they have.
+pub const RULES_WITH_SPLITS: u32 = 7;
+/// A returned watermark has nothing new at or below the floor.
+pub(crate) const RULES_WITH_RETURNS_ABOVE_FLOOR: u32 = 7;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -323,7 +328,7 @@ fn change(
             lease::acquire(record, holder, *expected_epoch)
         }
         Action::Release { holder, epoch, give_back } => {
-            lease::release(record, holder, *epoch, give_back.as_ref())
+            lease::release(record, holder, *epoch, give_back.as_ref(), settings)
         }
         Action::Handover { expected_epoch, to, reason: _, grounds } => {
             check_active(record)?;
@@ -349,6 +354,7 @@ fn change(
         Action::SetSigners { expected_version, signers, reason: _ } => {
             operator::set_signers(record, *expected_version, signers)
         }
+        Action::SetShare { signer, share } => split::set_share(record, signer, *share, settings),
         Action::Retire { expected_version, reason } => operator::retire(record, *expected_version, reason),
         Action::LiftQuarantine { expected_version, attestation: _, never_in_old_cluster, lost_signers } => {
             if !lost_signers.is_empty() {
@@ -383,6 +389,7 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
         unused: None,
         removed_version: None,
         old_history: None,
+        shares: None,
     }
 }
 

@@ -7,7 +7,8 @@ use super::names;
 use super::world::World;
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::{
-    Action, ClusterId, Command, Epoch, Grounds, KeyId, KeyName, Policy, Reason, SignerId, Watermark,
+    Action, ClusterId, Command, Digest, Epoch, Grounds, HeldShare, KeyId, KeyName, Policy, Reason, SignerId,
+    Watermark,
 };
 
 impl World {
@@ -38,6 +39,12 @@ impl World {
                         let signer = signers(&line.word("a signer")).remove(0);
                         let claim = claim(self.names.protocol_of(&name), line, &mut self.names);
                         Action::Report { signer, claim: Some(claim) }
+                    }
+                    "share" => {
+                        let signer = signers(&line.word("a signer")).remove(0);
+                        let threshold = line.option("threshold").map(|text| text.parse().unwrap());
+                        let share = |threshold| HeldShare { threshold, id: 1, public_half: Digest([1; 32]) };
+                        Action::SetShare { signer, share: threshold.map(share) }
                     }
                     _ => self.operators_action(verb, &name, line),
                 };

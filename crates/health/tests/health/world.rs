@@ -139,6 +139,7 @@ impl World {
             unused: None,
             removed_version: None,
             old_history: None,
+            shares: None,
         };
         Self {
             key_type,

@@ -6,10 +6,10 @@
 use super::cosigner::{Cosigner, NoParts, Outcome};
 use super::give::{Caller, Link, SplitKey};
 use crate::worker::{CHECK_EVERY, publish};
-use interlock_gate::cosign::{NoShare, Parts};
+use interlock_gate::cosign::{Allowed, NoShare, Parts};
 use interlock_gate::watermark::LocalRefusal;
 use interlock_gate::{Authorized, OutsideKey, StoreError, TRIAL};
-use interlock_shares::{Commitment, Nonces, sets_of};
+use interlock_shares::{Commitment, Nonces, SignError, sets_of};
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,6 +21,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 /// Shortest pause between two trial signatures.
 const TRIAL_PAUSE: Duration = Duration::from_millis(500);
+
+pub(super) const FIRST_COSIGNER_WRONG: SignError = SignError::Wrong { place: 1 };
 
 type Signatures = Vec<Vec<u8>>;
 
@@ -94,20 +96,15 @@ impl SplitKey {
         // A cosigner that fails is in several sets, but is named once.
         let mut problems = BTreeMap::new();
         let mut is_declined = false;
-        let mut invalid = Vec::new();
         while let Some(Answer { set, begun, parts }) = answers.recv().await {
-            match parts.map(|parts| allowed.join(begun, &parts)) {
-                Ok(Ok(signatures)) => {
-                    self.blame(link, &invalid, &set);
-                    return Ok(signatures);
-                }
+            match parts.map(|parts| self.join(&allowed, &set, begun, &parts)) {
+                Ok(Ok(signatures)) => return Ok(signatures),
                 Ok(Err(error)) => {
                     let names: Vec<&str> = set.iter().map(|cosigner| cosigner.name.as_str()).collect();
                     tracing::error!(key = %link.name, cosigner = names.join(" + "), "invalid share: {error}");
                     let problem =
                         format!("{error}: check that the share files and `threshold` belong together");
                     problems.insert(names.join(" + "), problem);
-                    invalid.extend(set);
                 }
                 Err(NoParts { signer, is_unreachable, reason, .. }) => {
                     is_declined |= !is_unreachable;
@@ -115,23 +112,25 @@ impl SplitKey {
                 }
             }
         }
-        self.blame(link, &invalid, &[]);
         let problems: Vec<String> =
             problems.iter().map(|(name, what)| format!("signer {name}: {what}")).collect();
         let problem = format!("too few cosigners answer: {}", problems.join("; "));
         Err(if is_declined { StoreError::Declined(problem) } else { StoreError::Interrupted(problem) })
     }
 
-    /// Counts the signers of invalid sets that are in no valid one. Share files do not have what is needed to find the
-    /// wrong part in a set. So if no set is valid although there are several, the own share may be wrong, and no signer
-    /// is blamed.
-    pub(super) fn blame(&self, link: &Link, invalid: &[Arc<Cosigner>], valid: &[Arc<Cosigner>]) {
-        let has_one_set = link.cosigners.len() + 1 == usize::from(self.threshold);
-        let is_in = |set: &[Arc<Cosigner>], cosigner| set.iter().any(|it| Arc::ptr_eq(it, cosigner));
-        if has_one_set || !valid.is_empty() {
-            let wrong = link.cosigners.iter().filter(|it| is_in(invalid, it) && !is_in(valid, it));
-            wrong.for_each(|cosigner| cosigner.count(Outcome::Invalid));
+    /// Verifies the answer of a set. Only the first cosigner can be proved wrong, because it passes on the later parts.
+    pub(super) fn join(
+        &self,
+        allowed: &Allowed,
+        set: &[Arc<Cosigner>],
+        begun: Vec<(Nonces, Commitment)>,
+        parts: &Parts,
+    ) -> Result<Signatures, SignError> {
+        let joined = allowed.join(begun, parts, self.description.borrow().as_ref());
+        if joined == Err(FIRST_COSIGNER_WRONG) {
+            set[0].count(Outcome::Invalid);
         }
+        joined
     }
 
     /// Asks every set in its own task. A slower one finishes its answer, so that its health stays known.
@@ -204,7 +203,7 @@ pub async fn try_with(key: &SplitKey, set: &[&Arc<Cosigner>]) -> Result<(), Tria
         false => TrialError::Refused(problem.to_string()),
     })?;
     let allowed = key.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(refused)?;
-    let joined = allowed.join(begun, &parts);
+    let joined = allowed.join(begun, &parts, None);
     joined.map(drop).map_err(|error| TrialError::Invalid(error.to_string()))
 }
 

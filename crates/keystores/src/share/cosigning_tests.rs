@@ -15,6 +15,7 @@ use interlock_host::Listener;
 use interlock_proto::cosigner::cosigner_server::{Cosigner as Answers, CosignerServer};
 use interlock_proto::cosigner::{self as wire, sign_response::Outcome};
 use interlock_proto::{Identity, Role};
+use interlock_shares::Description;
 use rand_core::OsRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -113,6 +114,10 @@ fn counted(cosigner: &Cosigner) -> Vec<&'static str> {
     cosigner.outcomes().filter(|(_, count)| *count > 0).map(|(label, _)| label).collect()
 }
 
+fn names() -> Vec<SignerId> {
+    NAMES.map(|name| SignerId::parse(name).unwrap()).into()
+}
+
 fn whole() -> SigningKey {
     SigningKey::from_bytes(&[42; 32])
 }
@@ -138,6 +143,8 @@ impl Three {
         let addresses: Vec<_> = listeners.iter().map(|it| it.local_addr().unwrap().to_string()).collect();
         let shares =
             interlock_shares::split(&whole().to_scalar().to_bytes(), threshold, 3, &mut OsRng).unwrap();
+        let halves: Vec<_> = shares.iter().map(interlock_shares::Share::public).collect();
+        let description = Description::derive(shares[0].public_key(), threshold, &halves);
         let (mut signers, mut servers, mut running) = (Vec::new(), Vec::new(), JoinSet::new());
         for (me, (share, listener)) in shares.into_iter().zip(listeners).enumerate() {
             let tls = pki.files(NAMES[me], Role::Signer).load().unwrap();
@@ -145,6 +152,7 @@ impl Three {
             let others = (0..3).filter(|at| *at != me).map(|at| Arc::new(other(at).unwrap()));
             let signer = World::of(share, threshold, others.collect(), limit);
             signer.approve(&precommit()[0]);
+            signer.split.description.send_replace(description.clone());
             let keys = Arc::new(BTreeMap::from([(signer.key, Arc::clone(&signer.split))]));
             let script =
                 Script { mood: [Mood::Signs, moods[0], moods[1]][me], after: None, seen: Vec::new() };
@@ -152,7 +160,7 @@ impl Three {
                 service: Service { keys, given: Arc::default() },
                 script: Arc::new(Mutex::new(script)),
             };
-            running.spawn(serve_on(listener, tls, Routes::new(CosignerServer::new(server.clone()))));
+            running.spawn(serve_on(listener, tls, names(), Routes::new(CosignerServer::new(server.clone()))));
             signers.push(signer);
             servers.push(server);
         }
@@ -343,7 +351,8 @@ async fn only_a_known_signer_with_a_whole_set_gets_parts() {
     assert_eq!(ask("delta", Role::Signer, &|_| {}).await, "signer delta has no [[cosigner]] section here");
     let invalid_name: Edit<'_> = &|it| it.next.push(String::new());
     assert_ne!(ask("alpha", Role::Signer, invalid_name).await, "parts");
-    let cases: [(Edit<'_>, &str); 7] = [
+    let cases: [(Edit<'_>, &str); 8] = [
+        (&|it| (it.messages[0].commitments, it.next) = (vec![], vec!["gamma".to_owned()]), "lacks the share"),
         (&|it| it.key_id[0] ^= 1, "has no share of key"),
         (&|it| it.messages[0].commitments.push(gamma.clone()), "set the same threshold"),
         (&|it| it.next.push("gamma".to_owned()), "set the same threshold"),
@@ -371,7 +380,7 @@ async fn a_signer_serves_as_soon_as_its_port_is_free() {
     let address = SocketAddr::from(([127, 0, 0, 1], interlock_testkit::ports::free_port().unwrap()));
     let taken = std::net::TcpListener::bind(address).unwrap();
     tokio::time::pause();
-    let _serving = tokio::spawn(serve(address, tls("beta"), three.servers[1].service.clone()));
+    let _serving = tokio::spawn(serve(address, tls("beta"), names(), three.servers[1].service.clone()));
     sleep(Duration::from_millis(3_990)).await;
     tokio::time::resume();
     drop(taken);
@@ -418,34 +427,24 @@ async fn pauses_between_requests_grow_and_all_requests_share_one_time_limit() {
 }
 
 #[tokio::test]
-async fn an_invalid_signature_counts_for_each_signer_of_its_set() {
-    let three = Three::new(3, [Mood::Signs, Mood::Lies], LONG).await;
-    let noticed = async {
-        while !three.cosigners().iter().any(|cosigner| counted(cosigner).contains(&"invalid")) {
-            sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::select! {
-        found = three.sign(true) => panic!("{found:?}"),
-        () = noticed => {}
-    }
-    assert!(three.cosigners().iter().all(|cosigner| counted(cosigner).contains(&"invalid")));
-}
-
-#[tokio::test]
 async fn a_survey_judges_the_slowest_cosigner_too_and_blames_only_with_proof() {
     use interlock_health::ShareAnswer::{Invalid, Mismatch, Missing, Refused, Valid};
-    for (moods, expected) in [
-        ([Mood::Signs, Mood::Signs], [Valid, Valid]),
-        ([Mood::Signs, Mood::Lies], [Valid, Invalid]),
-        ([Mood::Away, Mood::Refuses], [Missing, Refused]),
+    for (threshold, is_described, moods, expected) in [
+        (2, true, [Mood::Signs, Mood::Signs], [Valid, Valid]),
+        (2, true, [Mood::Away, Mood::Refuses], [Missing, Refused]),
+        (2, true, [Mood::Lies, Mood::Lies], [Invalid, Invalid]),
+        (2, true, [Mood::Away, Mood::Lies], [Missing, Invalid]),
+        (2, false, [Mood::Signs, Mood::Lies], [Valid, Invalid]),
         // The own share may be the wrong one.
-        ([Mood::Lies, Mood::Lies], [Mismatch, Mismatch]),
-        ([Mood::Away, Mood::Lies], [Missing, Mismatch]),
+        (2, false, [Mood::Lies, Mood::Lies], [Mismatch, Mismatch]),
+        (2, false, [Mood::Away, Mood::Lies], [Missing, Mismatch]),
+        // Beta passes on the part of gamma, and both can change it.
+        (3, true, [Mood::Lies, Mood::Signs], [Mismatch, Mismatch]),
+        (3, true, [Mood::Signs, Mood::Lies], [Mismatch, Mismatch]),
     ] {
-        let three = Three::new(2, moods, LONG).await;
-        three.let_gamma_answer_last();
+        let three = Three::new(threshold, moods, LONG).await;
         let alpha = &three.signers[0].split;
+        alpha.description.send_modify(|known| *known = known.take().filter(|_| is_described));
         assert_eq!(alpha.survey().await, Ok(expected == [Valid; 2]));
         assert!(alpha.shares().borrow().cosigners.values().copied().eq(expected.map(Some)), "{moods:?}");
         let blamed = [0, 1].map(|at| counted(&three.cosigners()[at]).contains(&"invalid"));

@@ -97,7 +97,12 @@ impl Machines {
             let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
             cosigners[from].push(Arc::new(at(listener.local_addr().unwrap()).unwrap()));
             let (sender, messages) = mpsc::unbounded_channel();
-            let serving = serve_on(listener, tls[to].clone(), Routes::new(DealerServer::new(Relay(sender))));
+            let serving = serve_on(
+                listener,
+                tls[to].clone(),
+                Vec::new(),
+                Routes::new(DealerServer::new(Relay(sender))),
+            );
             relays.spawn(async { serving.await.unwrap() });
             let change = ((from, to) == (2, 0)).then(|| Arc::clone(&change));
             relays.spawn(forward(messages, at(addresses[to]).unwrap(), change));

@@ -11,7 +11,7 @@ use interlock_gate::cosign::{
     APPROVAL_TIMEOUT, Allowed, Judgment, KeyReport, KeyShare, NoShare, ShareRequest,
 };
 use interlock_gate::watermark::{LocalRefusal, Watermark};
-use interlock_shares::{Commitment, Nonces, Share};
+use interlock_shares::{Commitment, Description, Nonces, Share};
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 /// The share of this signer, and what decides about its use.
 pub struct SplitKey {
-    share: Arc<KeyShare>,
+    pub(super) share: Arc<KeyShare>,
     /// How many signers sign together, with this one. The configuration ensures at least 2.
     pub threshold: u16,
     /// Whether enough cosigners answer, as far as this process knows.
@@ -28,6 +28,8 @@ pub struct SplitKey {
     /// Starts a trial after a request was refused.
     pub(super) declined: Notify,
     pub(super) answers: Arc<Answers>,
+    /// The split of this share, if the guard cluster has enough public halves of it.
+    pub(super) description: watch::Sender<Option<Description>>,
     /// Set when the signer runs. Without it, the share is not used.
     link: OnceLock<Link>,
 }
@@ -45,6 +47,8 @@ pub struct Link {
     pub chain_id: ChainId,
     /// The key, as the guard nodes describe it to this signer.
     pub view: watch::Receiver<Option<KeyView>>,
+    /// Whether the leader has answered lately, so that the view is current.
+    pub hears_leader: Box<dyn Fn() -> bool + Send + Sync>,
     /// What this signer gave its share for. Without it, the share signs only trials.
     pub watermark: Option<Arc<Mutex<Watermark>>>,
     pub cosigners: Vec<Arc<Cosigner>>,
@@ -60,7 +64,10 @@ pub struct Link {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Caller<'a> {
     ThisSigner,
+    /// It begins the set.
     Cosigner(&'a SignerId),
+    /// It passes on the request of an earlier signer of the set.
+    Relay(&'a SignerId),
 }
 
 impl SplitKey {
@@ -71,6 +78,7 @@ impl SplitKey {
             works: watch::Sender::new(false),
             declined: Notify::new(),
             answers: Arc::new(Answers::new(threshold)),
+            description: watch::Sender::new(None),
             link: OnceLock::new(),
         }
     }
@@ -100,12 +108,13 @@ impl SplitKey {
     /// Checks messages that are signed together: one message, or a precommit and its extension.
     pub(super) async fn allow(&self, caller: Caller<'_>, messages: Vec<Vec<u8>>) -> Result<Allowed, NoShare> {
         let link = self.link()?;
-        if let Caller::Cosigner(name) = caller
+        if let Caller::Cosigner(name) | Caller::Relay(name) = caller
             && !link.cosigners.iter().any(|cosigner| cosigner.name == *name)
         {
             return Err(NoShare::Stranger(name.clone()));
         }
-        let request = ShareRequest::parse(&link.chain_id, messages)?;
+        let begun_by = if let Caller::Cosigner(name) = caller { Some(name.clone()) } else { None };
+        let request = ShareRequest::parse(&link.chain_id, messages, begun_by)?;
         let report = link.wait_for_report(&request).await?;
         link.write(Arc::clone(&self.share), request, report).await
     }
@@ -125,8 +134,8 @@ impl Link {
         let mut missing = NoShare::NotDescribed;
         let confirmed = async {
             loop {
-                let report = view.borrow_and_update().as_ref().map(report_of);
-                match request.judge(report) {
+                let report = view.borrow_and_update().as_ref().map(|view| self.report_of(view));
+                match request.judge(report.as_ref()) {
                     Judgment::Yes => return Ok(report),
                     Judgment::No(reason) => return Err(reason),
                     Judgment::NotYet(reason) => missing = reason,
@@ -147,13 +156,15 @@ impl Link {
         request: ShareRequest,
         report: Option<KeyReport>,
     ) -> Result<Allowed, NoShare> {
-        let Some(watermark) = self.watermark.clone() else { return share.allow(request, report, None) };
+        let Some(watermark) = self.watermark.clone() else {
+            return share.allow(request, report.as_ref(), None);
+        };
         let state_lock = self.state_lock.upgrade().ok_or(NoShare::NotRunning)?;
         let written = interlock_host::blocking(move || {
             let _state_lock = state_lock;
             // The watermark is consistent after each call, so a poisoned lock can still be used.
             let mut watermark = watermark.lock().unwrap_or_else(PoisonError::into_inner);
-            share.allow(request, report, Some(&mut watermark))
+            share.allow(request, report.as_ref(), Some(&mut watermark))
         });
         let written = written.await.map_err(|error| NoShare::Broken(error.to_string()))?;
         if let Err(NoShare::Watermark(LocalRefusal::Failed { reason })) = &written {
@@ -161,10 +172,16 @@ impl Link {
         }
         written
     }
-}
 
-fn report_of(view: &KeyView) -> KeyReport {
-    KeyReport { active: view.active, approved: view.approved, content: view.content }
+    fn report_of(&self, view: &KeyView) -> KeyReport {
+        KeyReport {
+            active: view.active,
+            holder: view.holder.as_ref().map(|holder| holder.signer.clone()),
+            is_current: (self.hears_leader)(),
+            approved: view.approved,
+            content: view.content,
+        }
+    }
 }
 
 #[cfg(test)]

@@ -1,11 +1,11 @@
-//! No share leaves this machine without all four checks, whatever the guard nodes and the other signers say.
+//! No share leaves this machine without all checks, whatever the guard nodes and the other signers say.
 
 use super::*;
 use crate::share::cosigner::Cosigner;
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::Pki;
 use interlock_core::cometbft::Timestamp;
-use interlock_core::{ChainIdentity, ClusterId, Epoch, PublicKey};
+use interlock_core::{ChainIdentity, ClusterId, Epoch, Holder, Incarnation, PublicKey};
 use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
 use interlock_disk::{Disk as _, Operation, SimDisk};
 use interlock_gate::TRIAL;
@@ -31,6 +31,9 @@ pub(in crate::share) struct World {
     pub(in crate::share) key: KeyId,
     gate: Arc<Gate>,
     view: watch::Sender<Option<KeyView>>,
+    /// Whom the guard nodes name as the holder.
+    holder: &'static str,
+    hears_leader: Arc<AtomicBool>,
     lost: Arc<AtomicBool>,
     lock: Option<Arc<DirectoryLock>>,
 }
@@ -47,7 +50,7 @@ impl World {
         let tls = Pki::new().files("alpha", Role::Signer).load().unwrap();
         let cosigner = |name| Cosigner::new(&SignerId::parse(name).unwrap(), "127.0.0.1:1", &tls);
         let cosigners = ["beta", "gamma"].into_iter().filter_map(cosigner).map(Arc::new).collect();
-        Self::of(shares.remove(0), 2, cosigners, Duration::from_secs(1))
+        Self { holder: "beta", ..Self::of(shares.remove(0), 2, cosigners, Duration::from_secs(1)) }
     }
 
     pub(in crate::share) fn of(
@@ -78,6 +81,8 @@ impl World {
             Watermark::open_at(&GatedDisk::new(disk.clone(), &gate), &path, &name(), key).unwrap();
         let (view, views) = watch::channel(None);
         let lost = Arc::new(AtomicBool::new(false));
+        let hears_leader = Arc::new(AtomicBool::new(true));
+        let hears = Arc::clone(&hears_leader);
         let told = Arc::clone(&lost);
         let lock = Arc::new(disk.lock(&state.join("lock")).unwrap());
         let connected = split.connect(Link {
@@ -85,6 +90,7 @@ impl World {
             key,
             chain_id: chain,
             view: views,
+            hears_leader: Box::new(move || hears.load(Ordering::Relaxed)),
             watermark: Some(Arc::new(Mutex::new(watermark))),
             cosigners,
             timeout,
@@ -92,7 +98,7 @@ impl World {
             lost: Box::new(move |_| told.store(true, Ordering::Relaxed)),
         });
         assert!(connected);
-        Self { disk, split, key, gate, view, lost, lock: Some(lock) }
+        Self { disk, split, key, gate, view, holder: "alpha", hears_leader, lost, lock: Some(lock) }
     }
 
     /// A guard node says that this is the newest approval.
@@ -103,7 +109,10 @@ impl World {
     fn tell(&self, message: &[u8], change: impl FnOnce(&mut KeyView)) {
         let Some(Cosigned::Guarded { position, content }) = parse(message) else { panic!("a vote") };
         let mut view = KeyView {
-            holder: None,
+            holder: Some(Holder {
+                signer: SignerId::parse(self.holder).unwrap(),
+                incarnation: Incarnation([1; 16]),
+            }),
             epoch: Epoch(1),
             active: true,
             shared: false,
@@ -283,6 +292,7 @@ async fn a_set_of_another_size_gets_no_answer() {
         assert!(matches!(allowed.check_set(&before, 0), Err(NoShare::Broken(_))), "{before:?}");
     }
     assert!(matches!(allowed.check_set(&[vec![theirs[0]]], 1), Err(NoShare::Broken(_))), "one more follows");
+    assert!(matches!(allowed.check_set(&[vec![]], 1), Err(NoShare::Broken(_))), "the caller needs no share");
 }
 
 #[tokio::test]
@@ -320,6 +330,27 @@ async fn a_key_that_is_not_active_signs_only_trials() {
     world.tell(&asked, |view| (view.approved, view.content) = (None, None));
     world.ask(&[&raw]).await.unwrap();
     assert!(matches!(world.ask(&[&asked]).await, Err(NoShare::NotApproved { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_present_holder_gets_what_no_approval_covers() {
+    let (world, vote, extension, raw) = (World::new(), bytes(5, 1, 1), extension(5), raw_bytes(CHAIN));
+    let [beta, gamma] = ["beta", "gamma"].map(|name| SignerId::parse(name).unwrap());
+    for (has_holder, hears_leader) in [(true, true), (true, false), (false, true), (false, false)] {
+        world.tell(&vote, |view| view.holder = view.holder.take().filter(|_| has_holder));
+        world.hears_leader.store(hears_leader, Ordering::Relaxed);
+        for caller in [&beta, &gamma] {
+            let is_holder = has_holder && *caller == beta;
+            for (messages, is_given) in [
+                (&[&vote[..]][..], true),
+                (&[&vote, &extension], is_holder),
+                (&[&raw], is_holder && hears_leader),
+            ] {
+                let expected = if is_given { Ok(()) } else { Err(NoShare::NotHolder(caller.clone())) };
+                assert_eq!(world.ask_as(Caller::Cosigner(caller), messages).await, expected);
+            }
+        }
+    }
 }
 
 /// Otherwise, one request of another signer could stop this share for all heights below it.

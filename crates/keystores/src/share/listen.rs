@@ -1,17 +1,22 @@
 //! Connections from the other signers of split keys. Every caller needs the certificate of a signer.
+//!
+//! Invariant: no caller waits for a place. Each cosigner has places of its own, where its newest connection replaces its
+//! oldest. A new handshake replaces the oldest one from the address that has the most.
 
 use interlock_core::SignerId;
-use interlock_host::{Listener, Slot, Slots, Stream};
+use interlock_host::{Listener, Stream};
 use interlock_proto::{Identity, Role};
 use interlock_tls::{Guarded, Speaks, TlsMaterial, owner_of};
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::sync::mpsc;
-use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::{sleep, timeout};
 use tokio_rustls::server::TlsStream;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
@@ -21,28 +26,34 @@ use tonic::{Request, Status};
 
 /// Simultaneous requests of one connection. With 4 of 7, one vote makes up to 10.
 const REQUESTS_PER_CONNECTION_MAX: usize = 256;
-/// Open connections and unfinished handshakes. A split key has at most six other signers, each with one connection.
-const CONNECTIONS_MAX: usize = 32;
+/// Connections of one cosigner, and of all other callers together. A cosigner needs one.
+const CONNECTIONS_MAX: usize = 4;
+const HANDSHAKES_MAX: usize = 128;
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// After this idle time, the server checks that the client is alive. It waits as long again for the answer.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
 /// The signer that sent a request.
 pub(super) fn caller_of<T>(request: &Request<T>) -> Result<SignerId, Status> {
-    let owner = request.extensions().get::<Identity>().filter(|owner| owner.role == Role::Signer);
-    let caller = owner.and_then(|owner| SignerId::parse(&owner.name).ok());
+    let caller = request.extensions().get().and_then(signer_of);
     caller.ok_or_else(|| Status::permission_denied("only signers get an answer"))
+}
+
+fn signer_of(owner: &Identity) -> Option<SignerId> {
+    SignerId::parse(&owner.name).ok().filter(|_| owner.role == Role::Signer)
 }
 
 /// Serves until the future is dropped.
 pub(super) async fn serve_on(
     listener: Listener,
     tls: TlsMaterial,
+    cosigners: Vec<SignerId>,
     routes: Routes,
 ) -> Result<(), tonic::transport::Error> {
     let (accepted, incoming) = mpsc::channel(1);
     let mut accepting = JoinSet::new();
-    accepting.spawn(accept(listener, tls, accepted));
+    accepting.spawn(accept(listener, tls, cosigners, accepted));
     Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
         .http2_keepalive_timeout(Some(KEEPALIVE))
@@ -52,25 +63,57 @@ pub(super) async fn serve_on(
         .await
 }
 
-async fn accept(listener: Listener, tls: TlsMaterial, accepted: mpsc::Sender<io::Result<Connection>>) {
-    let slots = Slots::new(CONNECTIONS_MAX, "cannot accept connections of cosigners");
+async fn accept(
+    listener: Listener,
+    tls: TlsMaterial,
+    cosigners: Vec<SignerId>,
+    accepted: mpsc::Sender<io::Result<Connection>>,
+) {
+    let (mut handshakes, mut pending) = (JoinSet::new(), Vec::new());
+    let mut places = BTreeMap::<Option<SignerId>, VecDeque<oneshot::Sender<()>>>::new();
     loop {
-        let ((stream, from), slot) = slots.accept(|| listener.accept()).await;
-        let tls = tls.clone();
-        let accepted = accepted.clone();
-        tokio::spawn(async move {
-            match timeout(HANDSHAKE_TIMEOUT, handshake(&tls, stream)).await {
-                Ok(Ok((stream, owner))) => {
-                    let server = accepted.clone();
-                    let ended = Box::pin(async move { server.closed().await });
-                    let connection = Connection { stream, owner, ended, _slot: slot };
-                    // The server may have ended.
-                    let _ended = accepted.send(Ok(connection)).await;
+        tokio::select! {
+            biased;
+            Some(ended) = handshakes.join_next() => {
+                let Ok(Some((stream, owner))) = ended else { continue };
+                let taken = places.entry(signer_of(&owner).filter(|name| cosigners.contains(name))).or_default();
+                let (place, lost) = oneshot::channel();
+                taken.retain(|place| !place.is_closed());
+                taken.truncate(CONNECTIONS_MAX - 1);
+                taken.push_front(place);
+                if accepted.send(Ok(Connection { stream, owner, lost })).await.is_err() {
+                    return;
                 }
-                Ok(Err(error)) => tracing::debug!(%from, %error, "handshake of a cosigner failed"),
-                Err(_) => tracing::debug!(%from, "handshake timeout of a cosigner"),
             }
-        });
+            next = listener.accept() => match next {
+                Ok((stream, from)) => {
+                    make_room(&mut pending);
+                    let tls = tls.clone();
+                    pending.push((from.ip(), handshakes.spawn(async move {
+                        let done = timeout(HANDSHAKE_TIMEOUT, handshake(&tls, stream)).await;
+                        let done = done.unwrap_or_else(|late| Err(late.into()));
+                        done.inspect_err(|error| tracing::debug!(%from, %error, "handshake of a cosigner failed")).ok()
+                    })));
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept connections of cosigners");
+                    sleep(ACCEPT_PAUSE).await;
+                }
+            },
+        }
+    }
+}
+
+/// `pending` has the oldest handshake first.
+fn make_room(pending: &mut Vec<(IpAddr, AbortHandle)>) {
+    pending.retain(|(_, handshake)| !handshake.is_finished());
+    if pending.len() < HANDSHAKES_MAX {
+        return;
+    }
+    let mut counts = BTreeMap::<IpAddr, usize>::new();
+    pending.iter().for_each(|(from, _)| *counts.entry(*from).or_default() += 1);
+    if let Some(oldest) = (0..pending.len()).rev().max_by_key(|at| counts[&pending[*at].0]) {
+        pending.remove(oldest).1.abort();
     }
 }
 
@@ -87,9 +130,8 @@ async fn handshake(tls: &TlsMaterial, stream: Stream) -> io::Result<(Guarded<Tls
 struct Connection {
     stream: Guarded<TlsStream<Stream>>,
     owner: Identity,
-    /// Ready when the server is dropped. Without this, its connections would outlive it.
-    ended: Pin<Box<dyn Future<Output = ()> + Send>>,
-    _slot: Slot,
+    /// Ready when another connection has its place, or the server is dropped.
+    lost: oneshot::Receiver<()>,
 }
 
 impl Connected for Connection {
@@ -107,7 +149,7 @@ impl AsyncRead for Connection {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        if this.ended.as_mut().poll(cx).is_ready() {
+        if this.lost.is_terminated() || Pin::new(&mut this.lost).poll(cx).is_ready() {
             return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
         }
         Pin::new(&mut this.stream).poll_read(cx, buffer)

@@ -9,6 +9,7 @@ mod cosigner;
 #[cfg(test)]
 mod cosigning_tests;
 mod deal;
+mod describe;
 mod give;
 mod listen;
 mod offline;
@@ -20,6 +21,7 @@ mod survey;
 pub use ask::try_with;
 pub use cosigner::Cosigner;
 pub use deal::{Dealing, deal};
+pub use describe::{KnownSplit, keep_describing};
 pub use give::{Link, SplitKey};
 pub use place::ShareFile;
 pub use serve::{Given, Service, serve};

@@ -64,7 +64,12 @@ impl<'a> Rounds<'a> {
         let inbox = Inbox(Arc::new(watch::channel(others.collect()).0));
         let service = DealerServer::new(inbox.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let mut server = JoinSet::new();
-        server.spawn(serve_on(listener, tls, Routes::new(service)));
+        server.spawn(serve_on(
+            listener,
+            tls,
+            cosigners.iter().map(|it| it.name.clone()).collect(),
+            Routes::new(service),
+        ));
         Self { cosigners, inbox, round: 0, timeout, sending: JoinSet::new(), _server: server }
     }
 

@@ -41,14 +41,14 @@ pub struct Service {
 }
 
 /// Serves until its task is aborted.
-pub async fn serve(address: SocketAddr, tls: TlsMaterial, service: Service) {
+pub async fn serve(address: SocketAddr, tls: TlsMaterial, cosigners: Vec<SignerId>, service: Service) {
     let mut has_logged = false;
     loop {
         match Listener::bind(address).await {
             Ok(listener) => {
                 tracing::info!(%address, "serving cosigners");
-                let ended =
-                    serve_on(listener, tls.clone(), Routes::new(CosignerServer::new(service.clone()))).await;
+                let routes = Routes::new(CosignerServer::new(service.clone()));
+                let ended = serve_on(listener, tls.clone(), cosigners.clone(), routes).await;
                 tracing::error!(%address, ?ended, "stopped serving cosigners");
             }
             Err(error) if has_logged => tracing::debug!(%address, "listen.cosigners: {error}"),
@@ -125,7 +125,9 @@ impl Service {
             before.push(commitments.ok_or_else(|| broken("malformed commitment"))?);
             messages.push(sign_bytes);
         }
-        let allowed = key.allow(Caller::Cosigner(caller), messages.clone()).await?;
+        let is_relayed = before.iter().all(|earlier| earlier.len() > 1);
+        let caller = if is_relayed { Caller::Relay(caller) } else { Caller::Cosigner(caller) };
+        let allowed = key.allow(caller, messages.clone()).await?;
         allowed.check_set(&before, next.len())?;
         let Some((name, rest)) = next.split_first() else { return allowed.answer(&before).map(Ok) };
         let link = key.link()?;

@@ -3,8 +3,8 @@
 //! A survey asks all sets for a trial signature, and verifies every answer. A trial needs no approval, so refused votes
 //! count in addition. The result is only for operators.
 
-use super::ask::Answer;
-use super::cosigner::{Cosigner, NoParts};
+use super::ask::{Answer, FIRST_COSIGNER_WRONG};
+use super::cosigner::{Cosigner, NoParts, Outcome};
 use super::give::{Caller, SplitKey};
 use interlock_core::SignerId;
 use interlock_gate::TRIAL;
@@ -101,15 +101,16 @@ impl SplitKey {
         let allowed = self.allow(Caller::ThisSigner, messages).await?;
         let mut valid = Vec::new();
         let mut invalid = Vec::new();
+        let mut proved_wrong = Vec::new();
         let mut failed = BTreeMap::new();
         while let Some(Answer { set, begun, parts }) = answers.recv().await {
-            match parts.map(|parts| allowed.join(begun, &parts)) {
+            match parts.map(|parts| self.join(&allowed, &set, begun, &parts)) {
                 Ok(Ok(_)) => valid.extend(set),
+                Ok(Err(FIRST_COSIGNER_WRONG)) => proved_wrong.push(Arc::clone(&set[0])),
                 Ok(Err(_)) => invalid.extend(set),
                 Err(failure) => drop(failed.insert(failure.signer.clone(), answer_of(&failure))),
             }
         }
-        self.blame(link, &invalid, &valid);
         if valid.is_empty() && *self.works.borrow() {
             self.declined.notify_one();
         }
@@ -117,9 +118,15 @@ impl SplitKey {
         for cosigner in &link.cosigners {
             let is_in = |set: &[Arc<Cosigner>]| set.iter().any(|it| it.name == cosigner.name);
             let answer = match (is_in(&valid), is_in(&invalid)) {
+                _ if is_in(&proved_wrong) => ShareAnswer::Invalid,
                 (true, _) => ShareAnswer::Valid,
+                // The own share may be the wrong one.
                 (_, true) if valid.is_empty() => ShareAnswer::Mismatch,
-                (_, true) => ShareAnswer::Invalid,
+                // It also failed together with signers that are right.
+                (_, true) => {
+                    cosigner.count(Outcome::Invalid);
+                    ShareAnswer::Invalid
+                }
                 // Without a failure of its own, each of its sets failed at another signer.
                 _ => failed.get(&cosigner.name).copied().unwrap_or(ShareAnswer::Valid),
             };

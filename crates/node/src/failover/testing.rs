@@ -62,6 +62,7 @@ pub(crate) fn record(holder: Option<Holder>, approved_height: Option<u64>) -> Ke
         unused: None,
         removed_version: None,
         old_history: None,
+        shares: None,
     }
 }
 

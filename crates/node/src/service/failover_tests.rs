@@ -27,6 +27,7 @@ fn record(state: KeyState) -> KeyRecord {
         unused: None,
         removed_version: None,
         old_history: None,
+        shares: None,
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::admission::caller::{caller, calling_signer};
 use crate::service::answer::{Changed, changed, malformed, no_verdict, unexpected_verdict};
 use crate::service::session::{self, SessionStream};
-use crate::service::{Shared, approve_batch, operator, report, unary};
+use crate::service::{Shared, approve_batch, operator, report, split_keys, unary};
 use interlock_core::{Action, Command, Epoch, Holder, Verdict};
 use interlock_proto::v1::guard_server::Guard;
 use interlock_proto::{
@@ -52,7 +52,10 @@ impl Guard for GuardService {
         };
         let command = parse().map_err(|error| malformed(&error))?;
         check_registered(&self.shared, &command)?;
-        let verdict = self.shared.proposer.propose_as(id, command).await.map_err(no_verdict)?;
+        let verdict = match split_keys::check_pace(&self.shared, &command) {
+            Ok(()) => self.shared.proposer.propose_as(id, command).await.map_err(no_verdict)?,
+            Err(denial) => Verdict::Denied(denial),
+        };
         let outcome = match &verdict {
             Verdict::Approved(approved) => {
                 v1::approve_response::Outcome::Approved(approved_to_wire(approved))
@@ -146,6 +149,14 @@ impl Guard for GuardService {
     ) -> Result<Response<v1::ReportResponse>, Status> {
         let signer = calling_signer(&request)?;
         report::serve(&self.shared, &signer, request.get_ref()).await.map(Response::new)
+    }
+
+    async fn set_share(
+        &self,
+        request: Request<v1::SetShareRequest>,
+    ) -> Result<Response<v1::SetShareResponse>, Status> {
+        let signer = calling_signer(&request)?;
+        split_keys::set_share(&self.shared, signer, request.get_ref()).await.map(Response::new)
     }
 
     async fn get_key(

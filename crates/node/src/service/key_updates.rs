@@ -57,10 +57,11 @@ impl KeyUpdates {
         let (records, log_index) = self.state.read(|applied| {
             let record = |key: &KeyId| {
                 let record = applied.state.key(*key)?;
-                // A signer that is no longer registered must still learn that it has lost the lease.
-                let concerned = record.is_registered(&own.signer) || sent.says_holder(*key, own);
-                (concerned && sent.may_have_changed(*key, record, own))
-                    .then(|| (*key, KeySummary::of(record)))
+                if record.is_registered(&own.signer) {
+                    return sent.may_have_changed(*key, record, own).then(|| (*key, KeySummary::of(record)));
+                }
+                // The last update for a removed signer names no holder. So it signs for none, also not with a share.
+                sent.names_holder(*key).then(|| (*key, KeySummary::without_holder(record)))
             };
             let records: Vec<(KeyId, KeySummary)> = keys.iter().filter_map(record).collect();
             (records, applied.state.applied().map_or(0, |at| at.log_index))

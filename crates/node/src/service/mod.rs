@@ -22,11 +22,13 @@ mod many;
 mod membership;
 mod operator;
 mod outlet;
+mod pace;
 mod peer;
 mod report;
 mod rules;
 mod sent_updates;
 mod session;
+mod split_keys;
 mod status;
 mod unary;
 
@@ -54,10 +56,12 @@ use crate::health::Monitor;
 use crate::proposer::Proposer;
 use crate::raft::{Peers, RulesAsker};
 use crate::sessions::Sessions;
+use interlock_core::KeyId;
 use interlock_store::{AuditReader, RevocationFile};
 use interlock_tls::{TlsMaterial, unix_seconds};
+use std::collections::HashMap;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::{Instant, SystemTime};
 use tokio::sync::watch;
 
@@ -75,6 +79,8 @@ pub(crate) struct Shared {
     pub(crate) revocations: Arc<RevocationFile>,
     pub(crate) settings: Failover,
     pub(crate) drains: Arc<Drains>,
+    /// Of the split keys that this node was asked for as the leader.
+    pub(crate) paces: Mutex<HashMap<KeyId, pace::Pace>>,
     /// Region of this node. Empty: not configured.
     pub(crate) region: String,
     pub(crate) started_at: Instant,
@@ -113,6 +119,7 @@ impl Shared {
             revocations,
             settings: health.settings.clone(),
             drains: Arc::default(),
+            paces: Mutex::default(),
             region,
             started_at: Instant::now(),
             stopping,

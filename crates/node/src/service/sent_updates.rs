@@ -48,6 +48,10 @@ impl KeySummary {
         }
     }
 
+    pub(super) fn without_holder(record: &KeyRecord) -> Self {
+        Self { holder: None, ..Self::of(record) }
+    }
+
     /// Whether this summary still matches the record.
     fn still_matches(&self, record: &KeyRecord) -> bool {
         self.holder == record.holder
@@ -93,9 +97,9 @@ impl SentUpdates {
         self.0.keys().copied()
     }
 
-    /// Whether the last update told this process that it has the lease.
-    pub(super) fn says_holder(&self, key: KeyId, own: &Holder) -> bool {
-        self.0.get(&key).and_then(Option::as_ref).is_some_and(|sent| sent.holder.as_ref() == Some(own))
+    /// Whether the last update said that any process has the lease.
+    pub(super) fn names_holder(&self, key: KeyId) -> bool {
+        self.0.get(&key).and_then(Option::as_ref).is_some_and(|sent| sent.holder.is_some())
     }
 
     /// Whether there may be an update for a key of this session. Signatures of another process are not in the record.

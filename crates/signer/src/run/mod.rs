@@ -91,7 +91,7 @@ impl Signer {
         let shares = keys.iter_mut().map(|key| key.shares.take()).collect();
         let SignerParts { sessions, signers, lost } = assemble(config, &process, keys);
         start_background(&*disk, config, &sessions, &signers, &mut process.background)?;
-        let cosigning = split_keys::connect(config, &mut process, &signers, shares)?;
+        let cosigning = split_keys::connect(config, &mut process, &signers, &sessions.open(), shares)?;
         process.serve_page(
             config,
             LeasedKeys { signers: signers.clone(), sessions: sessions.open(), cosigning },

@@ -81,7 +81,12 @@ pub async fn check_shares(
     split.connect(link_for_trials(config, key, &opened, &cosigners));
     let (keys, given) = (BTreeMap::from([(opened.id(), Arc::clone(split))]), Arc::new(Given::default()));
     let mut server = JoinSet::new();
-    server.spawn(serve_cosigners(address, tls, Service { keys: Arc::new(keys), given: Arc::clone(&given) }));
+    server.spawn(serve_cosigners(
+        address,
+        tls,
+        cosigners.iter().map(|it| it.name.clone()).collect(),
+        Service { keys: Arc::new(keys), given: Arc::clone(&given) },
+    ));
     let until = Instant::now() + patience;
     let check = async |set: Vec<&Arc<Cosigner>>| loop {
         match try_with(split, &set).await {

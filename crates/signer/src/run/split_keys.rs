@@ -4,14 +4,21 @@ use super::Process;
 use super::open::StartError;
 use crate::config::{ConfigError, CosignerConfig, SignerConfig};
 use crate::sign::LeasedSigner;
-use interlock_client::TlsMaterial;
+use interlock_client::{GuardSessions, TlsMaterial};
 use interlock_core::{KeyId, KeyName, SignerId};
+use interlock_gate::SchemeKey;
 use interlock_gate::watermark::Watermark;
-use interlock_keystores::{Cosigner, Given, Link, Service, SplitKey, StoredKey, serve_cosigners};
+use interlock_keystores::{
+    Cosigner, Given, Link, Service, SplitKey, StoredKey, keep_describing, serve_cosigners,
+};
 use interlock_telemetry::metrics::{Kind, Page};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
+use std::time::Duration;
 use tokio::sync::watch;
+
+/// If the leader has not answered for this long, the lease may have moved unnoticed.
+const VIEW_AGE_MAX: Duration = Duration::from_secs(3);
 
 /// The other signers, and what this one did for them.
 #[derive(Default)]
@@ -26,19 +33,31 @@ pub(super) fn connect(
     config: &SignerConfig,
     process: &mut Process,
     signers: &[Arc<LeasedSigner>],
+    sessions: &GuardSessions,
     watermarks: Vec<Option<Watermark>>,
 ) -> Result<Cosigning, StartError> {
     let Process { me, tls, state_lock, background, .. } = process;
     let cosigners = cosigners_of(config, tls, &me.signer)?;
     let mut keys: BTreeMap<KeyId, Arc<SplitKey>> = BTreeMap::new();
     for (signer, watermark) in signers.iter().zip(watermarks) {
-        let (Some(split), Some(watermark)) = (signer.key.split(), watermark) else { continue };
+        let describe = keep_describing(signer.guard.clone(), signer.key.id(), signer.key.split().cloned());
+        let (Some(split), Some(watermark)) = (signer.key.split(), watermark) else {
+            // Only a key that can be split may have had a share.
+            if matches!(signer.key.public_key(), SchemeKey::Ed25519(_)) {
+                background.spawn(describe);
+            }
+            continue;
+        };
+        let sessions = sessions.clone();
         let of_key = Arc::downgrade(signer);
         split.connect(Link {
             name: signer.name.clone(),
             key: signer.key.id(),
             chain_id: signer.chain_id.clone(),
             view: signer.view.clone(),
+            hears_leader: Box::new(move || {
+                sessions.leader_silent_for().is_some_and(|time| time < VIEW_AGE_MAX)
+            }),
             watermark: Some(Arc::new(Mutex::new(watermark))),
             cosigners: cosigners.clone(),
             timeout: config.timing.key_store_timeout(),
@@ -50,6 +69,7 @@ pub(super) fn connect(
                 }
             }),
         });
+        background.spawn(describe);
         background.spawn(Arc::clone(split).keep_trying());
         background.spawn(Arc::clone(split).keep_surveying());
         keys.insert(signer.key.id(), Arc::clone(split));
@@ -57,7 +77,12 @@ pub(super) fn connect(
     let given = Arc::new(Given::default());
     if let Some(address) = config.listen.cosigners {
         let service = Service { keys: Arc::new(keys), given: Arc::clone(&given) };
-        background.spawn(serve_cosigners(address, tls.clone(), service));
+        background.spawn(serve_cosigners(
+            address,
+            tls.clone(),
+            cosigners.iter().map(|it| it.name.clone()).collect(),
+            service,
+        ));
     }
     Ok(Cosigning { cosigners, given })
 }
@@ -91,6 +116,7 @@ pub(super) fn link_for_trials(
         // No message of a chain is signed, so it does not matter which chain it is.
         chain_id: config.keys[0].chain_id.clone(),
         view: watch::channel(None).1,
+        hears_leader: Box::new(|| false),
         watermark: None,
         cosigners: cosigners.to_vec(),
         timeout: config.timing.key_store_timeout(),

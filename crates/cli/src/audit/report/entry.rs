@@ -123,6 +123,10 @@ fn change(action: &Action) -> Option<Change> {
             "history-reported",
             Some(format!("signer {signer}: up to height {}", claim.reach_height())),
         ),
+        Action::SetShare { signer, share } => {
+            let what = share.map_or("the whole key".to_owned(), |share| format!("share {}", share.id));
+            unsigned("share-reported", Some(format!("signer {signer}: {what}")))
+        }
         Action::SetPolicy { reason, .. } => signed("policy-set", reason, None),
         Action::SetSigners { reason, signers, .. } => signed("signers-set", reason, names(signers)),
         Action::SetAutomation { paused: Some(_), reason, .. } => signed("automation-paused", reason, None),

@@ -1,0 +1,62 @@
+//! The first signer of a split key is taken over. It acts as a standby, then as the holder, and then after its removal.
+
+use crate::hosts::operator::Order;
+use crate::hosts::thief::{self, Machine};
+use crate::plan::{key_name, signer_name};
+use crate::trace;
+use crate::world::World;
+use std::rc::Rc;
+
+const HOST: &str = "thief";
+/// How long the thief acts in each role, ms.
+const ROLE_MS: u64 = 2_000;
+/// The limit that `docs/spec/rules.md` promises: this many heights, and one more for each `HEIGHT_MS`.
+const HEIGHTS_SAVED: u64 = 100;
+const HEIGHT_MS: u64 = 60;
+/// Enough for the chain to pass these heights, ms.
+const BACK_MS: u64 = 90_000;
+
+impl World<'_> {
+    pub(crate) fn take_over_a_signer(&mut self) -> Result<(), Box<dyn std::error::Error>> {
+        let (key, name) = (key_name(0), signer_name(0));
+        let machine = Machine::new(&self.plan, &self.signers[0], &self.keys[0])?;
+        trace::note(format_args!("{name} is taken over"));
+        self.stop_signer(0, None);
+        self.step_until(BACK_MS, |world, from| world.all_signed(from, 2))?;
+        let (began_ms, height) = (self.now_ms(), self.chains[0].height());
+        let of_host = Rc::clone(&machine);
+        self.sim.host(HOST, move || thief::run(Rc::clone(&of_host)));
+        let signers = |from| (from..self.plan.signers).map(signer_name).collect();
+        let (others, all) = (signers(1), signers(0));
+        let lease = Order::Failover { key: key.clone(), to: Some(name), force: true };
+        for order in [lease, Order::SetSigners { key: key.clone(), signers: others }] {
+            self.step_until(ROLE_MS, |_, _| false)?;
+            self.operator.order(order);
+        }
+        self.step_until(ROLE_MS, |_, _| false)?;
+        self.sim.crash(HOST);
+        let loot = machine.loot.take();
+        trace::note(format_args!("{loot:?}"));
+        if loot.signed_votes == 0 || loot.refusals == 0 {
+            self.violation(format!("the thief did not try enough: {loot:?}"));
+        }
+        let height_max = height + HEIGHTS_SAVED + (self.now_ms() - began_ms) / HEIGHT_MS;
+        if loot.highest_approved > height_max {
+            self.violation(format!(
+                "the thief moved the key from height {height} to {}",
+                loot.highest_approved
+            ));
+        }
+        loot.violations.into_iter().take(3).for_each(|violation| self.violation(violation));
+        let is_back = self.step_until(BACK_MS, |world, from| world.all_signed(from, 1))?.is_some();
+        // The request of the thief that was approved last may have got no answer.
+        if !is_back || self.chains[0].height() > height_max.max(loot.highest_approved) + 2 {
+            self.violation(
+                "the key did not sign as soon as the chain had passed the heights of the thief".to_owned(),
+            );
+        }
+        self.operator.order(Order::SetSigners { key, signers: all });
+        self.start_signer(0);
+        Ok(())
+    }
+}
