@@ -2,7 +2,7 @@
 
 use crate::applied::add_trail;
 use crate::dials::PER_SECOND_MAX;
-use crate::hosts::guard;
+use crate::hosts::{guard, thief};
 use crate::outcome::Outcome;
 use crate::restored;
 use crate::taps::add_tap;
@@ -108,8 +108,9 @@ fn record(
         };
         history.push(0, "the world", Event::Key(key));
     }
-    for signer in &world.signers {
-        match add_tap(&mut history, &tap(&signer.tap), &signer.name, &keys) {
+    let taps = world.signers.iter().map(|signer| (signer, tap(&signer.tap)));
+    for (signer, path) in taps.chain([(&world.signers[0], thief::tap_of(&world.signers[0]))]) {
+        match add_tap(&mut history, &path, &signer.name, &keys) {
             Ok(count) => outcome.signatures += count,
             Err(error) => outcome.violations.push(format!("the tap of {}: {error}", signer.name)),
         }

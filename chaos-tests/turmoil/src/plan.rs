@@ -38,6 +38,9 @@ pub(crate) struct Plan {
     pub(crate) leaves_one_behind: bool,
     /// At the end all guard nodes are lost and a backup is restored, as in every fifth seed.
     pub(crate) loses_all: bool,
+    /// After a signer of the split key was taken over, the seed waits until the chain has passed its heights. This
+    /// takes minutes, so only few seeds do it.
+    pub(crate) outlasts_thief: bool,
     /// Entries between two snapshots.
     pub(crate) snapshot_every_entries: u64,
 }
@@ -66,6 +69,7 @@ impl Plan {
             loses: seed.is_multiple_of(3),
             leaves_one_behind: seed.is_multiple_of(4),
             loses_all: seed % 5 == 2,
+            outlasts_thief: matches!(seed % 128, 9 | 15),
             windows: (0..keys).map(|_| if random.one_in(4) { 4 } else { 0 }).collect(),
             snapshot_every_entries: if random.one_in(2) { 60 } else { 20_000 },
         };

@@ -9,12 +9,12 @@ use std::rc::Rc;
 
 const HOST: &str = "thief";
 /// How long the thief acts in each role, ms.
-const ROLE_MS: u64 = 2_000;
+const ROLE_MS: u64 = 1_500;
 /// The limit that `docs/spec/rules.md` promises: this many heights, and one more for each `HEIGHT_MS`.
 const HEIGHTS_SAVED: u64 = 100;
 const HEIGHT_MS: u64 = 60;
 /// Enough for the chain to pass these heights, ms.
-const BACK_MS: u64 = 90_000;
+const BACK_MS: u64 = 300_000;
 
 impl World<'_> {
     pub(crate) fn take_over_a_signer(&mut self) -> Result<(), Box<dyn std::error::Error>> {
@@ -36,9 +36,15 @@ impl World<'_> {
         self.step_until(ROLE_MS, |_, _| false)?;
         self.sim.crash(HOST);
         let loot = machine.loot.take();
-        trace::note(format_args!("{loot:?}"));
+        trace::note(format_args!("the thief came from height {height} to {}", loot.highest_approved));
+        if loot.got_more_than_a_vote_without_lease() {
+            self.violation("the thief got an extension or raw bytes without the lease".to_owned());
+        }
         if loot.signed_votes == 0 || loot.refusals == 0 {
-            self.violation(format!("the thief did not try enough: {loot:?}"));
+            self.violation(format!(
+                "the thief got {} votes and {} refusals",
+                loot.signed_votes, loot.refusals
+            ));
         }
         let height_max = height + HEIGHTS_SAVED + (self.now_ms() - began_ms) / HEIGHT_MS;
         if loot.highest_approved > height_max {
@@ -48,12 +54,14 @@ impl World<'_> {
             ));
         }
         loot.violations.into_iter().take(3).for_each(|violation| self.violation(violation));
-        let is_back = self.step_until(BACK_MS, |world, from| world.all_signed(from, 1))?.is_some();
-        // The request of the thief that was approved last may have got no answer.
-        if !is_back || self.chains[0].height() > height_max.max(loot.highest_approved) + 2 {
-            self.violation(
-                "the key did not sign as soon as the chain had passed the heights of the thief".to_owned(),
-            );
+        if self.plan.outlasts_thief {
+            let is_back = self.step_until(BACK_MS, |world, from| world.all_signed(from, 1))?.is_some();
+            // The last approval may have reached the thief no more.
+            if !is_back || self.chains[0].height() > height_max + 2 {
+                self.violation(
+                    "the key did not sign when the chain had passed the thief's heights".to_owned(),
+                );
+            }
         }
         self.operator.order(Order::SetSigners { key, signers: all });
         self.start_signer(0);

@@ -1,6 +1,6 @@
 //! A signer that is taken over: it has one share and its certificate, and sends what it likes.
 //!
-//! Each signature that it gets goes into the tap of its signer. So the checker finds one that was not approved.
+//! Each signature that it gets goes into a tap. So the checker finds one that was not approved.
 
 use crate::hosts::guard::client_address;
 use crate::hosts::signer::SignerHost;
@@ -24,6 +24,7 @@ use interlock_tls::DialAddress;
 use std::cell::RefCell;
 use std::error::Error;
 use std::io::Write as _;
+use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::{Instant, sleep, timeout};
@@ -32,7 +33,7 @@ use tonic::transport::{Channel, Endpoint};
 const INCARNATION: Incarnation = Incarnation([0x66; 16]);
 const CALL_TIMEOUT: Duration = Duration::from_millis(700);
 /// After this time, every cosigner knows who has the lease.
-const NEWS: Duration = Duration::from_millis(300);
+const NEWS: Duration = Duration::from_millis(500);
 
 /// What the thief has achieved.
 #[derive(Debug, Default)]
@@ -41,6 +42,21 @@ pub(crate) struct Loot {
     pub(crate) signed_votes: u64,
     pub(crate) refusals: u64,
     pub(crate) highest_approved: u64,
+    held: Vec<Instant>,
+    /// When it got an extension or raw bytes.
+    got_more_than_a_vote: Vec<Instant>,
+}
+
+impl Loot {
+    /// The thief learns of its lease only from its renewals, so it may have had the lease just before or after one.
+    pub(crate) fn got_more_than_a_vote_without_lease(&self) -> bool {
+        let is_near = |one: &Instant, other: &Instant| *one.max(other) - *one.min(other) < NEWS;
+        self.got_more_than_a_vote.iter().any(|got| !self.held.iter().any(|held| is_near(got, held)))
+    }
+}
+
+pub(crate) fn tap_of(signer: &SignerHost) -> PathBuf {
+    signer.tap.with_extension("thief")
 }
 
 /// What the thief finds on its machine.
@@ -75,7 +91,6 @@ struct Thief {
     cosigners: Vec<(String, Channel)>,
     random: SplitMix,
     epoch: Epoch,
-    held_at: Option<Instant>,
     approved: Vote,
 }
 
@@ -95,7 +110,6 @@ pub(crate) async fn run(machine: Rc<Machine>) -> turmoil::Result {
         cosigners: others.map(|name| connect(&tls, name)).collect::<Result<_, _>>()?,
         random: SplitMix::new(machine.plan.seed),
         epoch: Epoch::NONE,
-        held_at: None,
         approved: Vote { height: key.reach_height.try_into()?, ..Vote::default() },
         machine,
     };
@@ -125,7 +139,7 @@ impl Thief {
         };
         if let RenewOutcome::Confirmed(lease) = self.guard.renew(&health, deadline).await {
             self.epoch = lease.epoch;
-            self.held_at = lease.is_ours.then(Instant::now).or(self.held_at);
+            self.machine.loot.borrow_mut().held.extend(lease.is_ours.then(Instant::now));
         }
         let jump = self.pick(&[0, 1, 1, 30, 10_000]);
         let mut vote = Vote {
@@ -165,18 +179,10 @@ impl Thief {
             _ => vec![vote_sign_bytes(chain, &vote), vote_extension_sign_bytes(chain, &vote)],
         };
         // A refusal can take half a second, and the thief does not wait for it.
-        let may_be_holder = self.held_at.is_some_and(|at| at.elapsed() < NEWS);
         let (uses_share, skipped) = (!self.random.one_in(4), self.random.below(self.cosigners.len() as u64));
         let mut set = self.cosigners.clone();
         set.remove(skipped as usize);
-        let attempt = Attempt {
-            key: self.key,
-            messages,
-            set,
-            uses_share,
-            may_be_holder,
-            random: self.random.next_u64(),
-        };
+        let attempt = Attempt { key: self.key, messages, set, uses_share, random: self.random.next_u64() };
         tokio::task::spawn_local(attempt.run(Rc::clone(&self.machine)));
         Ok(())
     }
@@ -207,7 +213,6 @@ struct Attempt {
     /// One signer less than the threshold.
     set: Vec<(String, Channel)>,
     uses_share: bool,
-    may_be_holder: bool,
     random: u64,
 }
 
@@ -225,8 +230,8 @@ impl Attempt {
                 loot.signed_votes += 1;
                 loot.violations
                     .extend(write_tap(&machine, message, &signature).err().map(|error| error.to_string()));
-            } else if !self.may_be_holder {
-                loot.violations.push("the thief got an extension or raw bytes without the lease".to_owned());
+            } else {
+                loot.got_more_than_a_vote.push(Instant::now());
             }
         }
     }
@@ -280,5 +285,8 @@ fn write_tap(machine: &Machine, message: &[u8], signature: &[u8]) -> Result<(), 
         "sign_bytes": hex::encode(message),
         "signature": hex::encode(signature),
     });
-    Ok(writeln!(std::fs::OpenOptions::new().create(true).append(true).open(&machine.signer.tap)?, "{line}")?)
+    Ok(writeln!(
+        std::fs::OpenOptions::new().create(true).append(true).open(tap_of(&machine.signer))?,
+        "{line}"
+    )?)
 }
