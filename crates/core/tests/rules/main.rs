@@ -15,6 +15,7 @@ mod oracle;
 mod properties;
 mod regressions;
 mod reports;
+mod split;
 mod steps;
 mod tezos;
 mod world;

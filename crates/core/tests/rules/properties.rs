@@ -76,7 +76,9 @@ fn random_commands_get_the_verdicts_of_the_oracle() {
         Ok(())
     };
     runner.run(&(keys, prepared, steps), run).unwrap();
-    let all: BTreeSet<_> = Rule::ALL.iter().copied().filter(|rule| *rule != Rule::InvariantKept).collect();
+    // `split.rs` has the random commands of split keys.
+    let elsewhere = [Rule::InvariantKept, Rule::SplitKept];
+    let all: BTreeSet<_> = Rule::ALL.iter().copied().filter(|rule| !elsewhere.contains(rule)).collect();
     assert_eq!(reached.into_inner(), all, "a rule that no sequence reaches is not tested");
 }
 

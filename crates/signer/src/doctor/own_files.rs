@@ -6,7 +6,7 @@ use crate::run::noise_key;
 use crate::run::{StartError, open_key};
 use interlock_core::KeyId;
 use interlock_disk::RealDisk;
-use interlock_gate::watermark::{WatermarkError, find_renamed, path_of, read_record};
+use interlock_gate::watermark::{WatermarkError, find_renamed, path_of, read_record, share_path_of};
 use interlock_keystores::{KeyError, Token, WARN_BEFORE, expiry_text};
 use interlock_privval::{Address, NoiseId};
 use std::collections::BTreeMap;
@@ -81,6 +81,13 @@ pub(super) fn check_key(config: &SignerConfig, key: &KeyConfig, findings: &mut V
         );
         let fix = "the signer cannot start: install the right key file or the right state directory";
         findings.push(Finding::wrong(WATERMARK, &key.name, message, fix));
+    }
+    if watermark.is_some()
+        && ours.as_ref().is_some_and(|ours| ours.split().is_some())
+        && let Err(error) = read_record(&RealDisk, &share_path_of(&config.state_dir, &key.name))
+    {
+        let fix = "the signer cannot start: if the key is newly split, run `interlock signer enroll`";
+        findings.push(Finding::wrong(WATERMARK, &key.name, error, fix));
     }
     OwnKey {
         name: key.name.to_string(),
