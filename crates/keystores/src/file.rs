@@ -27,6 +27,8 @@ use zeroize::{Zeroize as _, Zeroizing};
 const ED25519: &str = "tendermint/PrivKeyEd25519";
 const SECP256K1: &str = "tendermint/PrivKeySecp256k1";
 const SECP256K1_POLYGON: &str = "comet/PrivKeySecp256k1Uncompressed";
+/// Interlock's own type, for a joined key whose scalar other programs would change.
+pub(super) const ED25519_SCALAR: &str = "interlock/PrivKeyEd25519Scalar";
 /// Far above any key file of this kind.
 const KEY_FILE_MAX_BYTES: u64 = 16 * 1024;
 /// The 32 bytes that a key pair is made from, and the public key.
@@ -178,7 +180,7 @@ fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {
     let json: KeyJson = document::json(text).map_err(|error| malformed(error.to_string()))?;
     let kind = json.priv_key.kind.as_str();
     let public_kind = kind.replace("PrivKey", "PubKey");
-    let is_known = [ED25519, SECP256K1, SECP256K1_POLYGON].contains(&kind);
+    let is_known = [ED25519, ED25519_SCALAR, SECP256K1, SECP256K1_POLYGON].contains(&kind);
     if !is_known || json.pub_key.as_ref().is_some_and(|key| key.kind != public_kind) {
         return Err(KeyFileError::Kind { path: path.to_owned(), found: kind.to_owned() });
     }
@@ -199,6 +201,11 @@ fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {
         let public = key.verifying_key().to_bytes();
         check("public half of priv_key", STANDARD.encode(&private[32..]), STANDARD.encode(public))?;
         SecretKey::Ed25519(key)
+    } else if kind == ED25519_SCALAR {
+        let key = private.as_slice().try_into().ok().and_then(WholeKey::from_any_scalar);
+        SecretKey::Ed25519Joined(Box::new(
+            key.ok_or_else(|| malformed("priv_key is no joined key".to_owned()))?,
+        ))
     } else {
         let key = ecdsa::SigningKey::from_slice(&private);
         let key = key.map_err(|_| malformed("priv_key is no secp256k1 key of 32 bytes".to_owned()))?;

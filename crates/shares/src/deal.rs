@@ -31,10 +31,6 @@ pub enum DealError {
         "the shares do not give the private key of their public key: there are too few, or they were not made together"
     )]
     DoNotFit,
-    #[error(
-        "this key has no form that a key file can store, because it never existed as one key: keep its shares"
-    )]
-    NoForm,
     #[error("the signer with new share {id} dealt a wrong piece")]
     Dealer { id: u16 },
     #[error("the key cannot be split")]
@@ -125,6 +121,8 @@ pub(crate) fn has_fixed_bits(scalar: &[u8]) -> bool {
 /// Joins shares to the whole key. Returns the expanded form of RFC 8032: the secret scalar, and 32 bytes that make the
 /// nonces of its signatures. The original of these bytes is not in the shares, so give random ones.
 ///
+/// Half of the keys that never had a seed have no scalar with the bits of RFC 8032. Their scalar is returned reduced.
+///
 /// # Errors
 /// See [`DealError`].
 pub fn join(shares: &[Share], random: &[u8; 32]) -> Result<Zeroizing<[u8; 64]>, DealError> {
@@ -132,11 +130,11 @@ pub fn join(shares: &[Share], random: &[u8; 32]) -> Result<Zeroizing<[u8; 64]>, 
     let scalar = Zeroizing::new(key.serialize());
     let mut expanded = Zeroizing::new([0; 64]);
     expanded[..32].copy_from_slice(&scalar);
+    expanded[32..].copy_from_slice(random);
     // Programs set and clear some bits of the scalar before they use it. So add the group order, which keeps the key,
     // until the number has these bits already. At most one of these numbers has them.
     for _ in 0..8 {
         if has_fixed_bits(&expanded[..32]) {
-            expanded[32..].copy_from_slice(random);
             return Ok(expanded);
         }
         let mut carry = 0;
@@ -145,5 +143,6 @@ pub fn join(shares: &[Share], random: &[u8; 32]) -> Result<Zeroizing<[u8; 64]>, 
             (*byte, carry) = (sum.to_le_bytes()[0], sum >> 8);
         }
     }
-    Err(DealError::NoForm)
+    expanded[..32].copy_from_slice(&scalar);
+    Ok(expanded)
 }

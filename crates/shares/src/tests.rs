@@ -269,7 +269,7 @@ fn a_wrong_share_is_found_at_each_place() {
 
 /// Only the scalar plus 4 to 7 times the order has the high bits of RFC 8032. The order is 5 modulo 8.
 #[test]
-fn shares_are_joined_only_to_a_form_that_other_programs_leave_unchanged() {
+fn shares_are_joined_to_the_form_of_other_programs_if_the_key_has_it() {
     for number in 1..=8 {
         let mut scalar = [0; 32];
         scalar[0] = number;
@@ -279,7 +279,9 @@ fn shares_are_joined_only_to_a_form_that_other_programs_leave_unchanged() {
             assert_eq!((joined[0] % 8, joined[31] >> 6), (0, 1), "{number}");
             assert_eq!(WholeKey::from_expanded(&joined).unwrap().to_scalar(), scalar);
         } else {
-            assert_eq!(joined, Err(DealError::NoForm), "{number}");
+            let joined = joined.unwrap();
+            assert!(WholeKey::from_expanded(&joined).is_none(), "{number}");
+            assert_eq!(WholeKey::from_any_scalar(&joined).unwrap().to_scalar(), scalar);
         }
     }
 }

@@ -34,18 +34,25 @@ fn run(begun: Vec<(Dealer, Public)>, lie: Lie) -> Result<Vec<Share>, DealError> 
 }
 
 fn create(threshold: u16, signers: u16, lie: Lie) -> Result<Vec<Share>, DealError> {
-    let begin = |me| NewSplit::new(threshold, signers.into(), me)?.of_new_key(&mut OsRng);
-    run((1..=signers).map(begin).collect::<Result<_, _>>()?, lie)
+    let random: Vec<_> = (1..=signers).map(|id| Share::random(id, &mut OsRng).unwrap()).collect();
+    reshare(&random.iter().map(Some).collect::<Vec<_>>(), threshold, lie)
 }
 
 /// `old` has the old share of each new signer.
+fn split_of(old: &[Option<&Share>], threshold: u16, me: u16) -> NewSplit {
+    let dealers = (1..).zip(old).filter_map(|(id, share)| Some((id, (*share)?.public()))).collect();
+    NewSplit { threshold, signers: old.len(), me, dealers, run: [1; 32] }
+}
+
+fn begin(old: &[Option<&Share>], threshold: u16) -> Vec<(Dealer, Public)> {
+    (1..)
+        .zip(old)
+        .map(|(me, share)| split_of(old, threshold, me).begin(*share, &mut OsRng).unwrap())
+        .collect()
+}
+
 fn reshare(old: &[Option<&Share>], threshold: u16, lie: Lie) -> Result<Vec<Share>, DealError> {
-    let old_ids: Vec<u16> = old.iter().flatten().map(|share| share.signer()).collect();
-    let public_key = *old.iter().flatten().next().unwrap().public_key();
-    let begin = |(me, share): (u16, &Option<&Share>)| {
-        NewSplit::new(threshold, old.len(), me)?.of_same_key(public_key, *share, &old_ids, &mut OsRng)
-    };
-    run((1..).zip(old).map(begin).collect::<Result<_, _>>()?, lie)
+    run(begin(old, threshold), lie)
 }
 
 #[track_caller]
@@ -85,69 +92,87 @@ fn new_shares_are_the_same_key_and_a_stolen_share_does_not_fit_to_them() {
 }
 
 #[test]
-fn too_few_or_foreign_old_shares_give_no_new_ones() {
+fn too_few_or_foreign_old_shares_have_no_description() {
     let key = key();
     let (old, again) = (shares_of(&key, 2, 3), shares_of(&key, 2, 3));
-    let error = |old: &[Option<&Share>]| reshare(old, 2, Lie::None).unwrap_err();
-    assert_eq!(error(&[Some(&old[0]), None, None]), DealError::DoNotFit);
-    assert_eq!(error(&[Some(&old[0]), Some(&again[1]), None]), DealError::DoNotFit);
-    assert_eq!(error(&[Some(&old[0]), Some(&old[1]), Some(&again[2])]), DealError::DoNotFit);
-    assert_eq!(error(&[Some(&old[0]), Some(&old[1]), Some(&old[1])]), DealError::Twice { id: 2 });
+    let fit = |old: &[&Share]| {
+        describe(&key.verifying_key().to_bytes(), &old.iter().map(|it| it.public()).collect::<Vec<_>>())
+            .is_some()
+    };
+    assert!(fit(&[&old[0], &old[2]]) && fit(&[&old[0], &old[1], &old[2]]));
+    assert!(!fit(&[]) && !fit(&[&old[0]]) && !fit(&[&old[0], &again[1]]));
+    assert!(!fit(&[&old[0], &old[1], &again[2]]) && !fit(&[&old[0], &old[1], &old[1]]));
+
+    // Two invented halves that cancel each other give the key too.
+    let mut halves = vec![old[0].public(), old[1].public(), again[2].public()];
+    let mut with = |point: EdwardsPoint| {
+        halves.truncate(3);
+        halves.push(PublicShare::parse(4, &point.compress().0).unwrap());
+        halves.clone()
+    };
+    let (public_key, first) = (key.verifying_key().to_bytes(), with(point(&old[0].public())));
+    let as_point = |bytes| CompressedEdwardsY(bytes).decompress().unwrap();
+    let missing = (as_point(public_key) - as_point(key_of(&first))) * weight(4, first.iter()).invert();
+    let invented = with(point(&first[3]) + missing);
+    assert!(key_of(&invented) == public_key && describe(&public_key, &invented).is_none());
 }
 
 #[test]
 fn a_dealer_that_lies_is_named() {
     let old = shares_of(&key(), 2, 3);
     let old: Vec<Option<&Share>> = old.iter().map(Some).collect();
-    let other_coefficient = Lie::Public(|public| public.copy_within(..POINT_BYTES, POINT_BYTES));
     let lies = [
         Lie::Piece(|piece| piece[0] ^= 1),
         Lie::Piece(|piece| piece.truncate(5)),
         Lie::Public(|public| public.truncate(POINT_BYTES)),
-        other_coefficient,
+        Lie::Public(Public::clear),
+        Lie::Public(|public| public.copy_within(..POINT_BYTES, POINT_BYTES)),
+        Lie::Public(|public| public.copy_within(POINT_BYTES..2 * POINT_BYTES, 0)),
     ];
     for lie in lies {
         assert_eq!(create(2, 3, lie).unwrap_err(), DealError::Dealer { id: 2 });
         assert_eq!(reshare(&old, 2, lie).unwrap_err(), DealError::Dealer { id: 2 });
     }
-    // Without its proof, a dealer could choose its secret so that it knows the whole key.
-    let other_secret = Lie::Public(|public| public.copy_within(POINT_BYTES..2 * POINT_BYTES, 0));
-    assert_eq!(create(2, 3, other_secret).unwrap_err(), DealError::Dealer { id: 2 });
-    assert_eq!(reshare(&old, 2, other_secret).unwrap_err(), DealError::DoNotFit);
 }
 
+/// Without its proof, a dealer of a new key could choose its half so that it knows the whole key.
 #[test]
-fn a_dealer_cannot_raise_the_threshold() {
-    let old = shares_of(&key(), 2, 3);
-    let begin = |(share, threshold): (&Share, u16)| {
-        let split = NewSplit::new(threshold, 3, share.signer()).unwrap();
-        split.of_same_key(*share.public_key(), Some(share), &[1, 2, 3], &mut OsRng).unwrap()
-    };
-    let mut begun: Vec<_> = old.iter().zip([2, 3, 2]).map(begin).collect();
-    let shown = (1..).zip(begun.iter().map(|(_, public)| public.clone())).collect();
-    assert_eq!(begun.remove(0).0.deal(&shown).err(), Some(DealError::Dealer { id: 2 }));
+fn a_dealer_must_prove_its_own_share_for_this_run_and_threshold() {
+    let (old, other) = (shares_of(&key(), 2, 3), Share::random(2, &mut OsRng).unwrap());
+    let all: Vec<Option<&Share>> = old.iter().map(Some).collect();
+    let show = |split: NewSplit, share| split.begin(Some(share), &mut OsRng).unwrap().1;
+    let split = || split_of(&all, 2, 2);
+    let mut signed_with_own = show(split(), &other)[..2 * POINT_BYTES].to_vec();
+    let own = scalar(&old[1].secret()).unwrap() * weight(2, split().dealers.values());
+    let proof = SigningKey::from_scalar(own).unwrap().sign(OsRng, &split().statement(2, &signed_with_own));
+    signed_with_own.extend(proof.serialize().unwrap());
+    for public in [
+        show(NewSplit { threshold: 3, ..split() }, &old[1]),
+        show(NewSplit { run: [2; 32], ..split() }, &old[1]),
+        show(NewSplit { me: 3, ..split() }, &old[1]),
+        show(split(), &other),
+        signed_with_own,
+    ] {
+        let mut begun = begin(&all, 2);
+        begun[1].1 = public;
+        let shown = (1..).zip(begun.iter().map(|(_, public)| public.clone())).collect();
+        assert_eq!(begun.remove(0).0.deal(&shown).err(), Some(DealError::Dealer { id: 2 }));
+    }
 }
 
 #[test]
 fn a_split_has_a_majority_and_this_signer() {
-    assert_eq!(NewSplit::new(2, 4, 1).err(), Some(DealError::Threshold { threshold: 2, signers: 4 }));
-    let fits = |me| NewSplit::new(2, 3, me).is_ok();
-    assert_eq!([0, 1, 3, 4].map(fits), [false, true, true, false]);
+    let error = |signers, me| split_of(&vec![None; signers], 2, me).begin(None, &mut OsRng).err();
+    assert_eq!(error(4, 1), Some(DealError::Threshold { threshold: 2, signers: 4 }));
+    assert_eq!([0, 1, 3, 4].map(|me| error(3, me).is_none()), [false, true, true, false]);
 }
 
 #[test]
 fn the_piece_of_each_dealer_is_needed_and_checked() {
     let old = shares_of(&key(), 2, 3);
-    let finish = |is_new: bool, change: &dyn Fn(&mut BTreeMap<u16, Piece>)| {
-        let begin = |share: &Share| {
-            let split = NewSplit::new(2, 3, share.signer()).unwrap();
-            if is_new {
-                split.of_new_key(&mut OsRng).unwrap()
-            } else {
-                split.of_same_key(*share.public_key(), Some(share), &[1, 2, 3], &mut OsRng).unwrap()
-            }
-        };
-        let (dealers, shown): (Vec<_>, Vec<_>) = old.iter().map(begin).unzip();
+    let finish = |change: &dyn Fn(&mut BTreeMap<u16, Piece>)| {
+        let (dealers, shown): (Vec<_>, Vec<_>) =
+            begin(&old.iter().map(Some).collect::<Vec<_>>(), 2).into_iter().unzip();
         let shown = (1..).zip(shown).collect();
         let mut dealt: Vec<_> = dealers.into_iter().map(|dealer| dealer.deal(&shown).unwrap()).collect();
         let mut pieces = BTreeMap::from([(1, dealt[0].1[&2].clone()), (3, dealt[2].1[&2].clone())]);
@@ -157,13 +182,7 @@ fn the_piece_of_each_dealer_is_needed_and_checked() {
         collector.finish(pieces).unwrap_err()
     };
     for id in [1, 3] {
-        for is_new in [false, true] {
-            assert_eq!(
-                finish(is_new, &|pieces| pieces.get_mut(&id).unwrap()[0] ^= 1),
-                DealError::Dealer { id }
-            );
-        }
-        assert_eq!(finish(false, &|pieces| drop(pieces.remove(&id))), DealError::Dealer { id });
-        assert_eq!(finish(true, &|pieces| drop(pieces.remove(&id))), DealError::Refused);
+        assert_eq!(finish(&|pieces| pieces.get_mut(&id).unwrap()[0] ^= 1), DealError::Dealer { id });
+        assert_eq!(finish(&|pieces| drop(pieces.remove(&id))), DealError::Dealer { id });
     }
 }

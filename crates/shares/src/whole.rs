@@ -21,14 +21,17 @@ impl fmt::Debug for WholeKey {
 }
 
 impl WholeKey {
-    /// Reads the result of [`crate::join`]. `None`: these bytes are something else.
+    /// Reads a key as other programs store it. `None`: these bytes are something else.
     #[must_use]
     pub fn from_expanded(bytes: &[u8; 64]) -> Option<Self> {
+        Self::from_any_scalar(bytes).filter(|_| crate::deal::has_fixed_bits(bytes))
+    }
+
+    /// Reads each result of [`crate::join`]. `None`: the scalar is zero.
+    #[must_use]
+    pub fn from_any_scalar(bytes: &[u8; 64]) -> Option<Self> {
         let (scalar, prefix) = bytes.split_at(32);
         let scalar: Zeroizing<[u8; 32]> = Zeroizing::new(scalar.try_into().ok()?);
-        if !crate::deal::has_fixed_bits(&*scalar) {
-            return None;
-        }
         let key = SigningKey::from_scalar(Scalar::from_bytes_mod_order(*scalar)).ok()?;
         let public_key = VerifyingKey::from(&key).serialize().ok()?.try_into().ok()?;
         Some(Self { key, public_key, prefix: Zeroizing::new(prefix.try_into().ok()?) })

@@ -14,10 +14,11 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::{Args, Subcommand};
 use interlock_command::error::CommandError;
 use interlock_signer::{EncryptedKey, Wanted, encrypt_key_file, open_encrypted_key_file};
+use rustix::process::{self, Resource, Rlimit};
 use serde::Serialize;
 use shares::{JoinArgs, SplitArgs};
 use std::path::PathBuf;
-use with_cosigners::SplitKeyArgs;
+use with_cosigners::{NewSharesArgs, SplitKeyArgs};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum KeyFileCommand {
@@ -30,9 +31,9 @@ pub(crate) enum KeyFileCommand {
     /// Make a trial signature with each set of signers of a split key
     CheckShares(SplitKeyArgs),
     /// Replace all shares of a split key, for the signers and the threshold in signer.toml
-    Reshare(SplitKeyArgs),
+    Reshare(NewSharesArgs),
     /// Make a new split key that is never in one place
-    CreateShares(SplitKeyArgs),
+    CreateShares(NewSharesArgs),
 }
 
 #[derive(Debug, Args)]
@@ -60,6 +61,13 @@ struct EncryptedView {
 }
 
 pub(crate) async fn run(command: &KeyFileCommand) -> Result<(), CliError> {
+    // All these commands have a key or a share in memory. The limit alone does not stop a core handler behind a pipe.
+    let no_core = process::setrlimit(Resource::Core, Rlimit { current: Some(0), maximum: Some(0) });
+    #[cfg(target_os = "linux")]
+    let no_core = no_core.and(process::set_dumpable_behavior(process::DumpableBehavior::NotDumpable));
+    if let Err(error) = no_core {
+        output::note(&format!("warning: a crash can leave a core file with secrets: {error}"));
+    }
     match command {
         KeyFileCommand::Encrypt(args) => encrypt(args),
         KeyFileCommand::Split(args) => shares::split(args),
@@ -68,6 +76,11 @@ pub(crate) async fn run(command: &KeyFileCommand) -> Result<(), CliError> {
         KeyFileCommand::Reshare(args) => with_cosigners::make(args, Wanted::SameKey).await,
         KeyFileCommand::CreateShares(args) => with_cosigners::make(args, Wanted::NewKey).await,
     }
+}
+
+/// The lines that name a key and its split.
+fn identity(public_key: &str, fingerprint: &str) -> String {
+    format!("public key  {public_key}\nfingerprint {fingerprint}\n")
 }
 
 fn encrypt(args: &EncryptArgs) -> Result<(), CliError> {

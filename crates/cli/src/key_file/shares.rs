@@ -56,6 +56,7 @@ pub(crate) struct JoinArgs {
 struct SplitView {
     /// Base64, as CometBFT writes it.
     public_key: String,
+    fingerprint: String,
     threshold: u16,
     shares: Vec<ShareView>,
 }
@@ -70,6 +71,7 @@ struct ShareView {
 struct JoinView {
     file: String,
     public_key: String,
+    fingerprint: String,
 }
 
 pub(super) fn split(args: &SplitArgs) -> Result<(), CliError> {
@@ -79,7 +81,12 @@ pub(super) fn split(args: &SplitArgs) -> Result<(), CliError> {
         let problem = "this signer is given twice: each one gets one share".to_owned();
         return Err(wrong_argument("--signer", &twice.to_string(), problem));
     }
-    let NewKeyFiles { public_key, texts } =
+    output::note(&format!(
+        "warning: destroying {} cannot be undone. The shares lack the seed of the key, so CometBFT can then never sign \
+            with a key file again. To keep that way back, seal one copy offline",
+        key_file.display()
+    ));
+    let NewKeyFiles { public_key, fingerprint, texts } =
         split_key_file(key_file, *threshold, signers.len()).map_err(CliError::Shares)?;
     let files: Vec<PathBuf> =
         signers.iter().map(|signer| out.join(signer.as_str()).join(SHARE_FILE)).collect();
@@ -98,7 +105,7 @@ pub(super) fn split(args: &SplitArgs) -> Result<(), CliError> {
     }
     output::note(&format!(
         "next: move each directory to its signer, and an encrypted copy of each share to another place. When the key signs \
-            with its shares, destroy {} and every copy of it: with it, one machine can sign alone",
+            with its shares, destroy each copy of {} that is not sealed offline, also on the signers: with it, one machine can sign alone",
         key_file.display()
     ));
     let share = |(signer, file): (&SignerId, &PathBuf)| ShareView {
@@ -106,26 +113,41 @@ pub(super) fn split(args: &SplitArgs) -> Result<(), CliError> {
         file: file.display().to_string(),
     };
     let shares = signers.iter().zip(&files).map(share).collect();
-    let view = SplitView { public_key: BASE64.encode(public_key), threshold: *threshold, shares };
+    let view = SplitView {
+        public_key: BASE64.encode(public_key),
+        fingerprint: fingerprint.to_string(),
+        threshold: *threshold,
+        shares,
+    };
     output::show(*output, &view, |view| {
         let files = view.shares.iter().map(|share| format!("{}  {}\n", share.signer, share.file));
-        files.collect::<String>() + &format!("public key  {}\n", view.public_key)
+        files.collect::<String>() + &super::identity(&view.public_key, &view.fingerprint)
     })
 }
 
 pub(super) fn join(args: &JoinArgs) -> Result<(), CliError> {
     let JoinArgs { shares, out, output } = args;
-    let NewKeyFiles { public_key, texts } = join_share_files(shares).map_err(CliError::Shares)?;
+    let NewKeyFiles { public_key, fingerprint, texts } =
+        join_share_files(shares).map_err(CliError::Shares)?;
     let text = texts.first().map(|text| text.as_str()).unwrap_or_default();
     create_all(directory_of(out), &[NewFile { path: out.clone(), mode: 0o600, text }])
         .map_err(PkiError::from)?;
+    let form = if text.starts_with('{') {
+        "a form that tmkms cannot read"
+    } else {
+        "the form of an expanded tmkms key"
+    };
     output::note(&format!(
-        "created {}: the whole key, in the form of an expanded tmkms key. With this file, one machine can sign alone. \
+        "created {}: the whole key, in {form}. With this file, one machine can sign alone. \
             Interlock reads it as `key_file`. CometBFT cannot read it, because it needs the seed of the key, which is not in the shares",
         out.display()
     ));
-    let view = JoinView { file: out.display().to_string(), public_key: BASE64.encode(public_key) };
-    output::show(*output, &view, |view| format!("public key  {}\n", view.public_key))
+    let view = JoinView {
+        file: out.display().to_string(),
+        public_key: BASE64.encode(public_key),
+        fingerprint: fingerprint.to_string(),
+    };
+    output::show(*output, &view, |view| super::identity(&view.public_key, &view.fingerprint))
 }
 
 /// Creates the directory of each file. If one exists already, nothing is created.

@@ -9,7 +9,7 @@ use clap::Args;
 use interlock_command::config::ConfigFile;
 use interlock_command::config::location::ConfigKind;
 use interlock_core::KeyName;
-use interlock_signer::{CheckedSet, NewShare, SignerConfig, TrialError, Wanted, check_shares, make_shares};
+use interlock_signer::{CheckedSet, SignerConfig, TrialError, Wanted, check_shares, make_shares};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -30,6 +30,15 @@ pub(crate) struct SplitKeyArgs {
     output: OutputFormat,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct NewSharesArgs {
+    #[command(flatten)]
+    split_key: SplitKeyArgs,
+    /// File with a random secret, the same on all signers; only machines that have it get a share
+    #[arg(long, value_name = "FILE")]
+    code_file: Option<PathBuf>,
+}
+
 /// Signers, and whether their shares sign together. Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
 struct SetView {
@@ -47,6 +56,10 @@ struct NewShareView {
     signers: Vec<String>,
     file: String,
     old_file: Option<String>,
+    fingerprint: String,
+    keys: Vec<String>,
+    old_files: Vec<String>,
+    new_signers: Vec<String>,
 }
 
 impl SplitKeyArgs {
@@ -87,31 +100,42 @@ fn require_valid(sets: &[CheckedSet]) -> Result<(), CliError> {
     }
 }
 
-pub(super) async fn make(args: &SplitKeyArgs, wanted: Wanted) -> Result<(), CliError> {
+pub(super) async fn make(args: &NewSharesArgs, wanted: Wanted) -> Result<(), CliError> {
+    let NewSharesArgs { split_key: args, code_file } = args;
     let config = args.config()?;
     output::note("run this command on all signers of the key at the same time");
-    let made = make_shares(&config, &args.key, wanted, Duration::from_secs(args.wait)).await;
-    let NewShare { public_key, file, old_file, threshold, signers } = made.map_err(CliError::SplitKey)?;
+    let made =
+        make_shares(&config, &args.key, (wanted, code_file.as_deref()), Duration::from_secs(args.wait));
+    let made = made.await.map_err(CliError::SplitKey)?;
+    let text = |file: &PathBuf| file.display().to_string();
     let view = NewShareView {
-        public_key: BASE64.encode(public_key),
-        threshold,
-        signers: signers.iter().map(ToString::to_string).collect(),
-        file: file.display().to_string(),
-        old_file: old_file.map(|file| file.display().to_string()),
+        public_key: BASE64.encode(made.public_key),
+        threshold: made.threshold,
+        signers: made.signers.iter().map(ToString::to_string).collect(),
+        file: text(&made.file),
+        old_file: made.old_file.as_ref().map(text),
+        fingerprint: made.fingerprint.to_string(),
+        keys: made.keys,
+        old_files: made.old_files.iter().map(text).collect(),
+        new_signers: made.new_signers.iter().map(ToString::to_string).collect(),
     };
-    output::note(&format!(
-        "created {}; any {threshold} of {} sign together",
-        view.file,
-        view.signers.join(", ")
-    ));
-    output::note("next: store an encrypted copy of this share at another place");
-    if wanted == Wanted::SameKey {
-        let here = view.old_file.as_ref().map(|file| format!(", here {file}")).unwrap_or_default();
+    let NewShareView { file, threshold, signers, keys, old_files, new_signers, .. } = &view;
+    output::note(&format!("created {file}; any {threshold} of {} sign together", signers.join(", ")));
+    output::note(&format!("the new share is in use for key {}", keys.join(", ")));
+    if !new_signers.is_empty() {
+        output::note(&format!("these signers had no old share that fits: {}", new_signers.join(", ")));
+    }
+    output::note(
+        "next: check that all signers print the same fingerprint, and store an encrypted copy of this share at another place",
+    );
+    if wanted == Wanted::SameKey || !old_files.is_empty() {
+        let here =
+            if old_files.is_empty() { String::new() } else { format!(", here {}", old_files.join(", ")) };
         output::note(&format!(
             "when the key signs again, destroy all old shares{here}: they still fit each other"
         ));
     }
-    output::show(args.output, &view, |view| format!("public key  {}\n", view.public_key))
+    output::show(args.output, &view, |view| super::identity(&view.public_key, &view.fingerprint))
 }
 
 #[cfg(test)]

@@ -143,7 +143,7 @@ codes! {
     213 COSIGNERS_MISSING Unavailable "run the command on all signers of the key at the same time; check their [[cosigner]] addresses and port 7405";
     214 SHARES_DO_NOT_FIT Usage "nothing was changed; give shares that were made together, each once, and at least as many as the threshold";
     215 NO_NEW_SHARES Failed "the shares did not change; fix the cause above, then run the command again on all signers";
-    216 NEW_SHARES_UNCONFIRMED Failed "compare the results of all signers, and then keep or delete the new share as described above";
+    216 NEW_SHARES_UNCONFIRMED Failed "fix the cause above, then run the same command again on all signers; do not rename or delete share files";
     230 VALIDATOR_KEYS_UNUSABLE Usage "nothing was changed; fix the first key named above, then retry";
     250 SOME_KEYS_REFUSED Refused "fix the cause of each refusal, then run the same command again; the other keys are done";
 }

@@ -2,34 +2,41 @@
 //!
 //! | Round | Each signer sends |
 //! |---|---|
-//! | 1 | the split that it expects, and the id of its old share |
-//! | 2 | its public coefficients |
-//! | 3 | a digest of all that it got, and a secret piece |
-//! | 4, 5 | commitments and parts of a trial signature for each set, with its new share as it is on disk |
-//! | 6 | that all trial signatures are valid |
+//! | 1 | the split that it expects, the public halves of its share files, and a key that encrypts the later rounds |
+//! | 2 | its public coefficients, signed with its old share |
+//! | 3 | a secret piece, when its old share is the one in use |
+//! | 4 | the public half of its new share, when that is on its disk |
+//! | 5 | that all new shares fit |
 //!
-//! Invariant: the share file changes only after round 6. Then each signer has a working new share on its disk. No old
-//! share is deleted.
+//! Invariant: at all times, each dealer of one split has its share in use or pending. The old split is in use from round
+//! 3 until the new one is pending on all signers. So after any interruption, the next run finds a split to deal from.
 
 use super::cosigner::Cosigner;
-use super::offline::read_share;
-use super::rounds::{Items, Rounds};
+use super::deal_files::{ShareFiles, ShareSection};
+use super::deal_plan::{
+    Dealers, Half, Introduced, Introduction, new_key_dealers, order_of, same_key_dealers,
+};
+use super::rounds::{Exchange, Rounds};
+use super::sealed::Sealed;
 use crate::KeyFileError;
+use crate::file::read_private;
 use interlock_core::SignerId;
-use interlock_disk::{Disk, DiskError, RealDisk, replace_file};
-use interlock_gate::TRIAL;
+use interlock_disk::{Disk, DiskError, RealDisk};
 use interlock_host::Listener;
-use interlock_shares::{Commitment, DealError, NewSplit, Part, Piece, Share, sets_of};
+use interlock_shares::{DealError, Fingerprint, NewSplit, PublicShare, Share, describe};
 use interlock_tls::TlsMaterial;
 use rand_core::{OsRng, RngCore as _};
-use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use x25519_dalek::{X25519_BASEPOINT_BYTES, x25519};
+use zeroize::Zeroizing;
+
+/// An attacker can test guesses of the code offline.
+const CODE_BYTES_MIN: usize = 32;
 
 /// What the new shares are for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -38,15 +45,32 @@ pub enum Wanted {
     SameKey,
 }
 
-/// Why this signer has no new share. Its share file is unchanged.
+/// Why this signer has no new share in use.
 #[derive(Debug, thiserror::Error)]
 pub enum DealingError {
     #[error("cannot listen on {address}: {source}; stop the signer of this machine first")]
     Port { address: SocketAddr, source: io::Error },
-    #[error("{} exists already: a new key needs a `file` that does not exist", .0.display())]
-    HasShare(PathBuf),
-    #[error("{} is left from an earlier run: see docs/operating/split-keys.md, \"New shares\"", .0.display())]
-    LeftOver(PathBuf),
+    #[error(
+        "{0} uses the state directory, and would keep the old share; stop the signer of this machine first"
+    )]
+    SignerRuns(String),
+    #[error("the share file of signer {0} exists already: a new key needs a `file` that does not exist")]
+    HasShare(SignerId),
+    #[error(
+        "key {0} gets the same new share, but has another `threshold` or public key: correct signer.toml"
+    )]
+    OtherSection(String),
+    #[error(
+        "the code file needs at least {CODE_BYTES_MIN} random characters: make it with `openssl rand -hex 16`"
+    )]
+    ShortCode,
+    #[error(
+        "signers {0} have no old share that fits, and would together get the key: give all signers the same \
+         --code-file, or add fewer signers at a time"
+    )]
+    NeedsCode(String),
+    #[error("{0}; this user must be allowed to create files beside the share")]
+    NotWritable(DiskError),
     #[error(transparent)]
     File(#[from] KeyFileError),
     #[error(transparent)]
@@ -61,137 +85,175 @@ pub enum DealingError {
     NoOldShare,
     #[error("the old shares: {0}")]
     Shares(#[from] DealError),
-    #[error("signer {0} sent wrong values: its machine may be taken over")]
+    /// Only for values that this signer received itself, and that no honest signer sends.
+    #[error("signer {0} sent wrong values: its machine may be taken over, or its certificate forged")]
     Wrong(SignerId),
     #[error(
-        "signer {0} got other values than this one: a signer started again, or its machine is taken over"
+        "the signers got different values: their code files differ, or messages were forged. This does not show by whom"
     )]
-    NotTheSame(SignerId),
-    #[error("the new shares of {0} give no valid signature")]
-    Trial(String),
-    /// Other signers may have finished.
-    #[error(
-        "{source}. The new share is in {}. If the command succeeded on any signer, this file must replace the old \
-         share. If it failed on all, delete this file",
-        file.display()
-    )]
-    Unconfirmed { file: PathBuf, source: Box<DealingError> },
+    NotTheSame,
+    #[error("the new shares on the disks do not fit")]
+    NewDoNotFit,
+    /// Some signers may use other shares than this one.
+    #[error("{0}. No share is lost, but the signers may now use shares that do not fit")]
+    Unconfirmed(Box<DealingError>),
 }
 
 /// The share that this signer has now.
 #[derive(Debug)]
 pub struct NewShare {
     pub public_key: [u8; 32],
+    pub fingerprint: Fingerprint,
     pub file: PathBuf,
-    /// Where the old share is now. The operator must destroy it.
+    /// Where the share from `file` is now.
     pub old_file: Option<PathBuf>,
+    /// All earlier shares beside the new ones. The operator must destroy them.
+    pub old_files: Vec<PathBuf>,
+    /// The `[[key]]` sections that have the new share.
+    pub keys: Vec<String>,
     pub threshold: u16,
     /// In the order of the ids of their shares.
     pub signers: Vec<SignerId>,
+    /// The signers that proved no old share.
+    pub new_signers: Vec<SignerId>,
 }
 
 /// The settings of this signer.
 pub struct Dealing<'a> {
     pub wanted: Wanted,
     pub me: SignerId,
-    pub cosigners: &'a [Arc<Cosigner>],
+    /// With this one.
+    pub signers: BTreeSet<SignerId>,
     pub chain_id: &'a str,
-    pub file: &'a Path,
-    pub threshold: u16,
-}
-
-/// The message of round 1.
-#[derive(Clone, Serialize, Deserialize)]
-struct Introduction {
-    /// All signers must have the same text.
-    split: String,
-    /// The id of its old share, and the public key.
-    old: Option<(u16, [u8; 32])>,
-    /// Differs if the command starts again.
-    run: u64,
+    /// The section that the command names.
+    pub section: ShareSection,
+    /// These get the new share too, if they have the same public key.
+    pub other_sections: Vec<ShareSection>,
+    /// A secret that the operator gave to all signers.
+    pub code_file: Option<&'a Path>,
 }
 
 /// Runs all rounds. Each one waits for the other signers until `timeout` is over.
 pub async fn deal(
-    dealing: &Dealing<'_>,
-    (address, tls): (SocketAddr, TlsMaterial),
+    mut dealing: Dealing<'_>,
+    (address, tls, cosigners): (SocketAddr, TlsMaterial, &[Arc<Cosigner>]),
     timeout: Duration,
 ) -> Result<NewShare, DealingError> {
-    let [new_file, old_file] = ["new", "old"].map(|end| dealing.file.with_added_extension(end));
-    let exists = |path: &Path| path.symlink_metadata().is_ok();
-    if let Some(left) = [&new_file, &old_file].into_iter().find(|path| exists(path)) {
-        return Err(DealingError::LeftOver(left.clone()));
+    if dealing.wanted == Wanted::NewKey {
+        dealing.other_sections.clear();
+        dealing.section.follow_links().map_err(|_| DealingError::HasShare(dealing.me.clone()))?;
     }
-    let old = match (exists(dealing.file), dealing.wanted) {
-        (true, Wanted::NewKey) => return Err(DealingError::HasShare(dealing.file.to_owned())),
-        (true, Wanted::SameKey) => Some(read_share(dealing.file)?),
-        (false, _) => None,
-    };
+    dealing
+        .other_sections
+        .iter_mut()
+        .chain([&mut dealing.section])
+        .try_for_each(ShareSection::follow_links)?;
+    let code = dealing.code_file.map(read_private).transpose()?;
+    if code.as_ref().is_some_and(|code| code.trim().len() < CODE_BYTES_MIN) {
+        return Err(DealingError::ShortCode);
+    }
+    let files = dealing.open(&RealDisk)?;
     let listener = Listener::bind(address).await.map_err(|source| DealingError::Port { address, source })?;
-    let mut rounds = Rounds::open(listener, tls, dealing.cosigners, timeout);
-    let made = dealing.run(&mut rounds, old.as_ref(), &new_file).await;
-    let replaced = made.and_then(|(public_key, signers)| {
-        let old_file = old.is_some().then_some(old_file);
-        replace(&RealDisk, dealing.file, &new_file, old_file.as_deref())
-            .map_err(|error| unconfirmed(&new_file, error.into()))?;
-        Ok(NewShare {
-            public_key,
-            file: dealing.file.to_owned(),
-            old_file,
-            threshold: dealing.threshold,
-            signers,
-        })
-    });
-    rounds.close(replaced.as_ref().err()).await;
-    replaced
+    let mut rounds = Rounds::open(listener, tls, cosigners, timeout);
+    let made = dealing.run(&mut rounds, &files, code.as_ref().map_or("", |code| code.trim())).await;
+    rounds.close(made.as_ref().err()).await;
+    made
 }
 
-fn replace(disk: &dyn Disk, file: &Path, new_file: &Path, old_file: Option<&Path>) -> Result<(), DiskError> {
-    if let Some(old_file) = old_file {
-        disk.rename(file, old_file)?;
-    }
-    disk.rename(new_file, file)?;
-    disk.sync_dir(interlock_disk::directory_of(file))
-}
-
-fn unconfirmed(file: &Path, source: DealingError) -> DealingError {
-    DealingError::Unconfirmed { file: file.to_owned(), source: Box::new(source) }
+/// What all signers conclude from round 1, and the files of this one. The first are those of the named section.
+struct Plan<'a> {
+    dealers: Dealers,
+    /// In the order of the ids of their new shares.
+    signers: Vec<SignerId>,
+    new_signers: Vec<SignerId>,
+    keys: Vec<String>,
+    files: Vec<&'a ShareFiles<'a>>,
 }
 
 impl Dealing<'_> {
-    /// Returns the public key, and the signers in the order of their new ids.
+    /// The first files are those of the named section.
+    fn open<'a>(&'a self, disk: &'a dyn Disk) -> Result<Vec<ShareFiles<'a>>, DealingError> {
+        let sections = [&self.section].into_iter().chain(&self.other_sections);
+        let files: Vec<_> = sections.map(|section| ShareFiles::read(disk, section)).collect();
+        let covered = self.covered(&files, files[0].public_key(), &[])?;
+        covered.iter().try_for_each(|it| it.test_write()).map_err(DealingError::NotWritable)?;
+        Ok(files)
+    }
+
+    /// The named section, those with this public key, and those that other signers name: a new signer has no files yet.
+    fn covered<'a>(
+        &self,
+        files: &'a [ShareFiles<'a>],
+        public_key: Option<&[u8; 32]>,
+        names: &[&String],
+    ) -> Result<Vec<&'a ShareFiles<'a>>, DealingError> {
+        let has_key = |it: &ShareFiles<'_>| it.public_key().is_some() && it.public_key() == public_key;
+        let others = files[1..].iter().filter(|it| has_key(it) || names.contains(&&it.section.name));
+        let differs = |it: &&ShareFiles<'_>| {
+            it.section.threshold != self.section.threshold || (it.in_use.is_some() && !has_key(it))
+        };
+        match others.clone().find(differs) {
+            Some(other) => Err(DealingError::OtherSection(other.section.name.clone())),
+            None => Ok([&files[0]].into_iter().chain(others).collect()),
+        }
+    }
+
     async fn run(
         &self,
-        rounds: &mut Rounds<'_>,
-        old: Option<&Share>,
-        new_file: &Path,
-    ) -> Result<([u8; 32], Vec<SignerId>), DealingError> {
-        let introduced = self.introduce(rounds, old).await?;
-        let signers = order_of(&introduced);
-        let share = self.make_share(rounds, &introduced, &signers, old).await?;
-        replace_file(&RealDisk, new_file, share.to_text().as_bytes())?;
-        if let Err(error) = self.try_all_sets(rounds, &signers, new_file).await {
-            // No signer can finish without the last message of this one.
-            RealDisk.remove(new_file)?;
-            return Err(error);
+        rounds: &mut impl Exchange,
+        files: &[ShareFiles<'_>],
+        code: &str,
+    ) -> Result<NewShare, DealingError> {
+        let mut secret = Zeroizing::new([0; 32]);
+        OsRng.fill_bytes(&mut *secret);
+        let random = Share::random(id_of(&self.signers, &self.me), &mut OsRng)?;
+        let introduced = self.introduce(rounds, files, &secret, &random).await?;
+        let owner = introduced.iter().find(|(_, it)| it.in_use.is_some()).map(|(signer, _)| signer);
+        let (public_key, dealers) = match (self.wanted, owner) {
+            (Wanted::NewKey, Some(owner)) => return self.finish_new_key(&introduced, files, owner),
+            (Wanted::NewKey, None) => (None, new_key_dealers(&introduced)?),
+            (Wanted::SameKey, _) => {
+                same_key_dealers(&introduced).map(|(key, dealers)| (Some(key), dealers))?
+            }
+        };
+        let plan = self.plan(&introduced, files, public_key.as_ref(), dealers)?;
+        // With `ca.key`, an attacker can pose as each signer that proves no old share.
+        if code.is_empty() && plan.new_signers.len() >= self.section.threshold.into() {
+            return Err(DealingError::NeedsCode(list(&plan.new_signers)));
         }
-        rounds.exchange(|_| Items::new()).await.map_err(|error| unconfirmed(new_file, error))?;
-        Ok((*share.public_key(), signers))
+        let seen = serde_json::to_vec(&introduced.values().collect::<Vec<_>>()).expect("it came as JSON");
+        let keys = introduced.iter().map(|(signer, it)| (signer.clone(), it.exchange_key));
+        let mut sealed = Sealed::new(rounds, (&self.me, &secret), keys, (&seen, code));
+        let unconfirmed = |error| DealingError::Unconfirmed(Box::new(error));
+        let was_interrupted = introduced.values().any(|it| it.pending.is_some());
+        let staged = self.stage(&mut sealed, &plan, &random).await;
+        let made = staged.map_err(|error| if was_interrupted { unconfirmed(error) } else { error })?;
+        sealed.exchange(|_| &[]).await.map_err(unconfirmed)?;
+        let installed: Result<Vec<_>, _> = plan.files.iter().map(|files| files.install()).collect();
+        let old_file = installed.map_err(|error| unconfirmed(error.into()))?.swap_remove(0);
+        self.result(plan, made, old_file)
     }
 
     async fn introduce(
         &self,
-        rounds: &mut Rounds<'_>,
-        old: Option<&Share>,
-    ) -> Result<BTreeMap<SignerId, Introduction>, DealingError> {
-        let mut names: Vec<&str> = self.cosigners.iter().map(|cosigner| cosigner.name.as_str()).collect();
-        names.push(self.me.as_str());
-        names.sort_unstable();
+        rounds: &mut impl Exchange,
+        files: &[ShareFiles<'_>],
+        secret: &[u8; 32],
+        random: &Share,
+    ) -> Result<Introduced, DealingError> {
         let what = if self.wanted == Wanted::NewKey { "a new key" } else { "new shares" };
-        let split = format!("{what} for chain {}, {} of {}", self.chain_id, self.threshold, names.join(", "));
-        let old = old.map(|share| (share.signer(), *share.public_key()));
-        let ours = Introduction { split, old, run: OsRng.next_u64() };
-        let message = serde_json::to_vec(&ours).expect("numbers and a text are JSON");
+        let (chain, threshold, names) = (self.chain_id, self.section.threshold, list(&self.signers));
+        let covered = self.covered(files, files[0].public_key(), &[])?;
+        let ours = Introduction {
+            split: format!("{what} for chain {chain}, {threshold} of {names} (protocol 2)"),
+            run: 0,
+            exchange_key: x25519(*secret, X25519_BASEPOINT_BYTES),
+            keys: covered.iter().map(|it| it.section.name.clone()).collect(),
+            in_use: files[0].in_use.as_ref().map(Half::from),
+            pending: files[0].pending.as_ref().map(Half::from),
+            random: (self.wanted == Wanted::NewKey).then(|| random.into()),
+        };
+        let message = serde_json::to_vec(&ours).expect("numbers and texts are JSON");
         let mut all = BTreeMap::from([(self.me.clone(), ours.clone())]);
         for (signer, items) in rounds.exchange(|_| vec![message.clone()]).await? {
             let theirs = items.first().and_then(|item| serde_json::from_slice::<Introduction>(item).ok());
@@ -204,135 +266,139 @@ impl Dealing<'_> {
         Ok(all)
     }
 
-    async fn make_share(
+    fn plan<'a>(
         &self,
-        rounds: &mut Rounds<'_>,
-        introduced: &BTreeMap<SignerId, Introduction>,
-        signers: &[SignerId],
-        old: Option<&Share>,
-    ) -> Result<Share, DealingError> {
-        let split = NewSplit::new(self.threshold, signers.len(), id_of(signers, &self.me))?;
-        let (dealer, public) = match self.wanted {
-            Wanted::NewKey => split.of_new_key(&mut OsRng)?,
-            Wanted::SameKey => {
-                let (ids, keys): (Vec<u16>, Vec<_>) =
-                    introduced.values().filter_map(|signer| signer.old).unzip();
-                let public_key = *keys.first().ok_or(DealingError::NoOldShare)?;
-                if keys.iter().any(|key| *key != public_key) {
-                    return Err(DealError::OtherKey.into());
-                }
-                split.of_same_key(public_key, old, &ids, &mut OsRng)?
-            }
-        };
+        introduced: &Introduced,
+        files: &'a [ShareFiles<'a>],
+        public_key: Option<&[u8; 32]>,
+        dealers: Dealers,
+    ) -> Result<Plan<'a>, DealingError> {
+        let names: Vec<_> = introduced.values().flat_map(|it| &it.keys).collect();
+        let mut files = self.covered(files, public_key, &names)?;
+        let keys = files.iter().map(|it| it.section.name.clone()).collect();
+        let mut paths = BTreeSet::new();
+        files.retain(|it| paths.insert(it.real_path()));
+        let new_signers = self.signers.iter().filter(|it| !dealers.contains_key(it)).cloned().collect();
+        Ok(Plan { signers: order_of(introduced, &dealers), dealers, new_signers, keys, files })
+    }
+
+    /// `owner` has a share in use. If an interrupted run left the others pending, its key may be published already.
+    fn finish_new_key(
+        &self,
+        introduced: &Introduced,
+        files: &[ShareFiles<'_>],
+        owner: &SignerId,
+    ) -> Result<NewShare, DealingError> {
+        let has_share = || DealingError::HasShare(owner.clone());
+        let (public_key, dealers) = same_key_dealers(introduced).map_err(|_| has_share())?;
+        if dealers.len() < introduced.len() || introduced.values().all(|it| it.in_use.is_some()) {
+            return Err(has_share());
+        }
+        let fingerprint = fingerprint_of(&public_key, dealers.values().copied())?;
+        let plan = self.plan(introduced, files, Some(&public_key), dealers)?;
+        let old_file = self.use_dealt_share(&plan)?;
+        self.result(plan, (public_key, fingerprint), old_file)
+    }
+
+    /// Finishes an interrupted run, if the plan chose its split.
+    fn use_dealt_share(&self, plan: &Plan<'_>) -> Result<Option<PathBuf>, DiskError> {
+        let (files, half) = (plan.files[0], plan.dealers.get(&self.me).copied());
+        let is_pending = half.is_some() && half != files.in_use.as_ref().map(Share::public);
+        if is_pending { files.install() } else { Ok(None) }
+    }
+
+    /// Rounds 2 to 4. After them, the new share is pending. Returns its public key and the fingerprint.
+    async fn stage(
+        &self,
+        sealed: &mut Sealed<'_, impl Exchange>,
+        plan: &Plan<'_>,
+        random: &Share,
+    ) -> Result<([u8; 32], Fingerprint), DealingError> {
+        let id = |signer: &SignerId| id_of(&plan.signers, signer);
         let blame = |error| match error {
-            DealError::Dealer { id } => DealingError::Wrong(signers[usize::from(id) - 1].clone()),
+            DealError::Dealer { id } => DealingError::Wrong(plan.signers[usize::from(id) - 1].clone()),
             error => error.into(),
         };
-        let messages = rounds.exchange(|_| vec![public.clone()]).await?;
-        let theirs = messages.into_iter().map(|(signer, items)| (id_of(signers, &signer), items.concat()));
-        let shown: BTreeMap<u16, _> = theirs.chain([(id_of(signers, &self.me), public)]).collect();
+        let held = [plan.files[0].in_use.as_ref(), plan.files[0].pending.as_ref(), Some(random)];
+        let old = held.into_iter().flatten().find(|it| plan.dealers.get(&self.me) == Some(&it.public()));
+        let dealers = plan.dealers.iter().map(|(signer, half)| (id(signer), *half)).collect();
+        let (threshold, signers, me) = (self.section.threshold, plan.signers.len(), id(&self.me));
+        let split = NewSplit { threshold, signers, me, dealers, run: sealed.agreed };
+        let (dealer, public) = split.begin(old, &mut OsRng)?;
+        let theirs = sealed.exchange(|_| &public).await?;
+        let shown = theirs.iter().map(|(signer, public)| (id(signer), public.to_vec()));
+        let shown: BTreeMap<u16, _> = shown.chain([(me, public)]).collect();
         let (collector, pieces) = dealer.deal(&shown).map_err(blame)?;
         // A signer must not show different coefficients to different signers.
-        let all = serde_json::to_vec(&(introduced.values().collect::<Vec<_>>(), &shown));
-        let digest = Sha256::digest(all.expect("numbers and texts are JSON")).to_vec();
-        let piece_for = |signer: &SignerId| pieces.get(&id_of(signers, signer)).map(|piece| piece.to_vec());
-        let messages =
-            rounds.exchange(|signer| [digest.clone()].into_iter().chain(piece_for(signer)).collect());
-        let mut received = BTreeMap::new();
-        for (signer, items) in messages.await? {
-            let mut items = items.into_iter();
-            if items.next().as_ref() != Some(&digest) {
-                return Err(DealingError::NotTheSame(signer));
-            }
-            received.extend(items.next().map(|piece| (id_of(signers, &signer), Piece::new(piece))));
+        sealed.agree_on(&serde_json::to_vec(&shown).expect("numbers are JSON"));
+        if self.wanted == Wanted::SameKey {
+            self.use_dealt_share(plan)?;
         }
-        collector.finish(received).map_err(blame)
+        let received = sealed.exchange(|to| pieces.get(&id(to)).map_or(&[], |piece| piece)).await?;
+        let share = collector.finish(received.into_iter().map(|(from, piece)| (id(&from), piece)).collect());
+        let share = share.map_err(blame)?;
+        let compared = compare(sealed, plan, &share).await;
+        if compared.is_err() {
+            plan.files.iter().try_for_each(|files| files.withdraw(&share))?;
+        }
+        Ok((*share.public_key(), compared?))
     }
 
-    /// Each set makes a trial signature, and each signer verifies all of them. A message has one item for each set. It
-    /// is empty if the sender is not in the set.
-    async fn try_all_sets(
+    fn result(
         &self,
-        rounds: &mut Rounds<'_>,
-        signers: &[SignerId],
-        new_file: &Path,
-    ) -> Result<(), DealingError> {
-        let share = read_share(new_file)?;
-        let sets: Vec<Vec<&SignerId>> = sets_of(signers, self.threshold.into()).collect();
-        let failed = |set: &[&SignerId]| {
-            DealingError::Trial(set.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" + "))
-        };
-        let mut all_nonces = Vec::new();
-        let mut ours = Items::new();
-        for set in &sets {
-            let mut random = [0; 32];
-            OsRng.fill_bytes(&mut random);
-            let begun = set.contains(&&self.me).then(|| share.begin(TRIAL, &[], &random));
-            ours.push(begun.as_ref().map_or_else(Vec::new, |(_, commitment)| commitment.points().to_vec()));
-            all_nonces.push(begun.map(|(nonces, _)| nonces));
-        }
-        let points = self.broadcast(rounds, ours).await?;
-        let mut all_commitments = Vec::new();
-        let mut ours = Items::new();
-        for (at, (set, nonces)) in sets.iter().zip(all_nonces).enumerate() {
-            let commitment = |name: &&SignerId| {
-                Commitment::parse(id_of(signers, name), &item::<64>(&points, name, at)?)
-                    .ok_or_else(|| failed(set))
-            };
-            let commitments = set.iter().map(commitment).collect::<Result<Vec<_>, DealingError>>()?;
-            let part = nonces.map(|nonces| share.add(nonces, TRIAL, &commitments)).transpose();
-            ours.push(part.map_err(|_| failed(set))?.map_or_else(Vec::new, |part| part.0.to_vec()));
-            all_commitments.push(commitments);
-        }
-        let parts = self.broadcast(rounds, ours).await?;
-        for (at, (set, commitments)) in sets.iter().zip(all_commitments).enumerate() {
-            let of_set = set
-                .iter()
-                .zip(commitments)
-                .map(|(name, commitment)| Ok((commitment, Part(item(&parts, name, at)?))));
-            let of_set = of_set.collect::<Result<Vec<_>, DealingError>>()?;
-            share.join_parts(TRIAL, &of_set).map_err(|_| failed(set))?;
-        }
-        Ok(())
-    }
-
-    /// A round with the same message for all. The result has the message of this signer too.
-    async fn broadcast(
-        &self,
-        rounds: &mut Rounds<'_>,
-        ours: Items,
-    ) -> Result<BTreeMap<SignerId, Items>, DealingError> {
-        let mut all = rounds.exchange(|_| ours.clone()).await?;
-        all.insert(self.me.clone(), ours);
-        Ok(all)
+        Plan { signers, new_signers, keys, files, .. }: Plan<'_>,
+        (public_key, fingerprint): ([u8; 32], Fingerprint),
+        old_file: Option<PathBuf>,
+    ) -> Result<NewShare, DealingError> {
+        let old_files = files.iter().map(|it| it.old_files()).collect::<Result<Vec<_>, _>>();
+        let old_files =
+            old_files.map_err(|error| DealingError::Unconfirmed(Box::new(error.into())))?.concat();
+        let ShareSection { file, threshold, .. } = self.section.clone();
+        Ok(NewShare {
+            public_key,
+            fingerprint,
+            file,
+            old_file,
+            old_files,
+            keys,
+            threshold,
+            signers,
+            new_signers,
+        })
     }
 }
 
-fn item<const N: usize>(
-    messages: &BTreeMap<SignerId, Items>,
-    signer: &SignerId,
-    at: usize,
-) -> Result<[u8; N], DealingError> {
-    let item = messages.get(signer).and_then(|items| items.get(at)?.as_slice().try_into().ok());
-    item.ok_or_else(|| DealingError::Wrong(signer.clone()))
-}
-
-/// The signers in the order of the ids of their new shares. A signer keeps its id if it can, because the configuration
-/// of Horcrux names it.
-fn order_of(introduced: &BTreeMap<SignerId, Introduction>) -> Vec<SignerId> {
-    let (mut places, mut others) = (vec![None; introduced.len()], Vec::new());
-    for (name, Introduction { old, .. }) in introduced {
-        match old.and_then(|(id, _)| places.get_mut(usize::from(id).checked_sub(1)?)) {
-            Some(place @ None) => *place = Some(name),
-            _ => others.push(name),
-        }
+/// Round 4: stores the new share, and checks that it fits to those of the others.
+async fn compare(
+    sealed: &mut Sealed<'_, impl Exchange>,
+    plan: &Plan<'_>,
+    share: &Share,
+) -> Result<Fingerprint, DealingError> {
+    for files in &plan.files {
+        files.stage(share)?.then_some(()).ok_or(DealingError::NewDoNotFit)?;
     }
-    let mut others = others.into_iter();
-    places.into_iter().filter_map(|place| place.or_else(|| others.next()).cloned()).collect()
+    let (ours, mut halves) = (share.public().to_bytes(), vec![share.public()]);
+    for (signer, half) in sealed.exchange(|_| &ours).await? {
+        halves.push(
+            PublicShare::parse(id_of(&plan.signers, &signer), &half).ok_or(DealingError::Wrong(signer))?,
+        );
+    }
+    fingerprint_of(share.public_key(), halves.into_iter())
 }
 
-/// The id of the new share of a signer. If it is not in `signers`, the result is 0, which no share has.
-fn id_of(signers: &[SignerId], signer: &SignerId) -> u16 {
+fn fingerprint_of(
+    public_key: &[u8; 32],
+    halves: impl Iterator<Item = PublicShare>,
+) -> Result<Fingerprint, DealingError> {
+    Ok(describe(public_key, &halves.collect::<Vec<_>>()).ok_or(DealingError::NewDoNotFit)?.fingerprint())
+}
+
+fn list<'a>(signers: impl IntoIterator<Item = &'a SignerId>) -> String {
+    signers.into_iter().map(SignerId::as_str).collect::<Vec<_>>().join(", ")
+}
+
+/// The place of a signer, from 1. If it is not in `signers`, the result is 0, which no share has.
+fn id_of<'a>(signers: impl IntoIterator<Item = &'a SignerId>, signer: &SignerId) -> u16 {
     (1..).zip(signers).find(|(_, name)| *name == signer).map_or(0, |(id, _)| id)
 }
 

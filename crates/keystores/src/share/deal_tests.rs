@@ -1,310 +1,383 @@
-//! Three signers make new shares. Their messages pass through relays, which can change those from gamma to alpha.
+//! Signers make new shares on simulated disks. Their messages pass through a network that can change or drop them.
 
 use super::*;
-use crate::credential::tests::secret_file;
-use crate::share::listen::serve_on;
-use ed25519_dalek::SigningKey;
-use interlock_client::fake_guard::Pki;
-use interlock_disk::SimDisk;
-use interlock_proto::Role;
-use interlock_proto::cosigner::dealer_client::DealerClient;
-use interlock_proto::cosigner::dealer_server::{Dealer, DealerServer};
-use interlock_proto::cosigner::{Delivered, Letter as RoundMessage};
-use interlock_shares::check_sets;
-use interlock_testkit::ports::free_port;
-use tokio::sync::mpsc;
-use tokio::task::JoinSet;
-use tonic::service::Routes;
-use tonic::{Request, Response, Status};
+use crate::share::rounds::Items;
+use interlock_disk::sim::{Fault, FaultKind, SplitMix};
+use interlock_disk::{Operation, SimDisk, replace_file};
+use interlock_shares::{check_sets, split};
+use std::cell::RefCell;
+use tokio::sync::watch;
 
 const NAMES: [&str; 3] = ["alpha", "beta", "gamma"];
-const PATIENCE: Duration = Duration::from_secs(60);
+const FILES: [&str; 2] = ["/hub", "/consumer"];
+const CODE: &str = "0123456789abcdef0123456789abcdef";
 
-type Change = Arc<dyn Fn(&mut RoundMessage) + Send + Sync>;
-type Edit = fn(&mut Items);
 type Results = [Result<NewShare, DealingError>; 3];
+/// The sender, the receiver and the round.
+type Route = (usize, usize, u32);
+/// Returns false to drop the message.
+type Change<'a> = &'a dyn Fn(Route, &mut Items) -> bool;
 
-struct Relay(mpsc::UnboundedSender<RoundMessage>);
+/// `None`: the message will never arrive.
+struct Network<'a>(watch::Sender<BTreeMap<Route, Option<Items>>>, Change<'a>);
 
-#[tonic::async_trait]
-impl Dealer for Relay {
-    async fn deliver(&self, request: Request<RoundMessage>) -> Result<Response<Delivered>, Status> {
-        self.0.send(request.into_inner()).unwrap();
-        Ok(Response::new(Delivered {}))
+struct Port<'a> {
+    network: &'a Network<'a>,
+    me: usize,
+    round: u32,
+}
+
+impl<'a> Network<'a> {
+    fn new(change: Change<'a>) -> Self {
+        Self(watch::channel(BTreeMap::new()).0, change)
+    }
+
+    fn port(&'a self, me: usize) -> Port<'a> {
+        Port { network: self, me, round: 0 }
     }
 }
 
-/// Delivers the messages in their order.
-async fn forward(mut messages: mpsc::UnboundedReceiver<RoundMessage>, to: Cosigner, change: Option<Change>) {
-    while let Some(mut message) = messages.recv().await {
-        if let Some(change) = &change {
-            change(&mut message);
+impl Exchange for Port<'_> {
+    async fn exchange(
+        &mut self,
+        mut message_for: impl FnMut(&SignerId) -> Items,
+    ) -> Result<BTreeMap<SignerId, Items>, DealingError> {
+        self.round += 1;
+        let (Network(sent, change), me, round) = (self.network, self.me, self.round);
+        let others = (0..3).filter(|other| *other != me);
+        for to in others.clone() {
+            let mut items = message_for(&signer(to));
+            let items = change((me, to, round), &mut items).then_some(items);
+            sent.send_modify(|sent| drop(sent.insert((me, to, round), items)));
         }
-        while DealerClient::new(to.channel.clone()).deliver(message.clone()).await.is_err() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
+        let (mut got, mut sent) = (BTreeMap::new(), sent.subscribe());
+        for from in others {
+            let items = sent.wait_for(|sent| sent.contains_key(&(from, me, round))).await.unwrap()
+                [&(from, me, round)]
+                .clone();
+            let gave_up = DealingError::GaveUp { signer: signer(from), reason: String::new() };
+            got.insert(signer(from), items.ok_or(gave_up)?);
         }
+        Ok(got)
     }
 }
 
-fn signer(name: &str) -> SignerId {
-    SignerId::parse(name).unwrap()
+impl Drop for Port<'_> {
+    fn drop(&mut self) {
+        let routes = (self.round + 1..=5).flat_map(|round| [0, 1, 2].map(|to| ((self.me, to, round), None)));
+        self.network.0.send_modify(|sent| sent.extend(routes));
+    }
+}
+
+fn signer(at: usize) -> SignerId {
+    SignerId::parse(NAMES[at]).unwrap()
 }
 
 fn shares_of(seed: u8) -> Vec<Share> {
-    interlock_shares::split(&SigningKey::from_bytes(&[seed; 32]).to_scalar().to_bytes(), 2, 3, &mut OsRng)
-        .unwrap()
+    split(&[seed; 32], 2, 3, &mut OsRng).unwrap()
 }
 
-struct Machines {
-    directory: tempfile::TempDir,
-    /// What each signer wants, and for which chain.
-    wanted: [(Wanted, &'static str); 3],
+struct Machine {
+    disk: SimDisk,
+    dealing: Dealing<'static>,
+    code: &'static str,
 }
+
+impl Machine {
+    fn put(&self, file: &str, share: &Share) {
+        replace_file(&self.disk, Path::new(file), share.to_text().as_bytes()).unwrap();
+    }
+
+    fn files(&self) -> BTreeMap<String, Vec<u8>> {
+        let names = self.disk.list(Path::new("/")).unwrap().into_iter().map(|name| format!("/{name}"));
+        names.map(|name| (name.clone(), self.disk.contents(Path::new(&name)).unwrap())).collect()
+    }
+
+    fn share(&self, file: &str) -> Option<Share> {
+        Share::parse(std::str::from_utf8(&self.disk.contents(Path::new(file))?).ok()?).ok()
+    }
+
+    async fn run(&self, mut port: Port<'_>) -> Result<NewShare, DealingError> {
+        Box::pin(self.dealing.run(&mut port, &self.dealing.open(&self.disk)?, self.code)).await
+    }
+}
+
+struct Machines([Machine; 3]);
 
 impl Machines {
-    /// The ids of the old shares are not in the order of the names.
-    fn new() -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        for (name, share) in ["beta", "gamma", "alpha"].into_iter().zip(shares_of(1)) {
-            secret_file(directory.path(), name, &share.to_text());
+    /// The first `holders` have a share for two chains. The ids are not in the order of the names.
+    fn new(wanted: Wanted, holders: usize) -> Self {
+        let section =
+            |file: &str| ShareSection { name: file[1..].to_owned(), file: file.into(), threshold: 2 };
+        let machines = [0, 1, 2].map(|at| {
+            let dealing = Dealing {
+                wanted,
+                me: signer(at),
+                signers: (0..3).map(signer).collect(),
+                chain_id: "chain-1",
+                section: section(FILES[0]),
+                other_sections: (wanted == Wanted::SameKey).then(|| section(FILES[1])).into_iter().collect(),
+                code_file: None,
+            };
+            Machine { disk: SimDisk::new(), dealing, code: "" }
+        });
+        let shares = shares_of(1);
+        for (machine, id) in machines.iter().zip([3, 1, 2]).take(holders) {
+            FILES.iter().for_each(|file| machine.put(file, &shares[id - 1]));
         }
-        Self { directory, wanted: [(Wanted::SameKey, "chain-1"); 3] }
+        Self(machines)
     }
 
-    fn path(&self, name: &str) -> PathBuf {
-        self.directory.path().join(name)
-    }
-
-    fn files(&self) -> BTreeMap<String, String> {
-        let file = |entry: io::Result<std::fs::DirEntry>| {
-            let entry = entry.unwrap();
-            (
-                entry.file_name().into_string().unwrap(),
-                std::fs::read_to_string(entry.path()).unwrap_or_default(),
-            )
-        };
-        std::fs::read_dir(self.directory.path()).unwrap().map(file).collect()
-    }
-
-    async fn run(&self, change: impl Fn(&mut RoundMessage) + Send + Sync + 'static) -> Results {
-        let (pki, change): (_, Change) = (Pki::new(), Arc::new(change));
-        let tls = NAMES.map(|name| pki.files(name, Role::Signer).load().unwrap());
-        let addresses = NAMES.map(|_| SocketAddr::from(([127, 0, 0, 1], free_port().unwrap())));
-        let (mut relays, mut cosigners) = (JoinSet::new(), [Vec::new(), Vec::new(), Vec::new()]);
-        for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
-            let at =
-                |address: SocketAddr| Cosigner::new(&signer(NAMES[to]), &address.to_string(), &tls[from]);
-            let listener = Listener::bind(SocketAddr::from(([127, 0, 0, 1], 0))).await.unwrap();
-            cosigners[from].push(Arc::new(at(listener.local_addr().unwrap()).unwrap()));
-            let (sender, messages) = mpsc::unbounded_channel();
-            let serving = serve_on(listener, tls[to].clone(), Routes::new(DealerServer::new(Relay(sender))));
-            relays.spawn(async { serving.await.unwrap() });
-            let change = ((from, to) == (2, 0)).then(|| Arc::clone(&change));
-            relays.spawn(forward(messages, at(addresses[to]).unwrap(), change));
-        }
-        let one = async |at: usize| {
-            let ((wanted, chain_id), me, file) = (self.wanted[at], signer(NAMES[at]), &self.path(NAMES[at]));
-            let dealing = Dealing { wanted, me, cosigners: &cosigners[at], chain_id, file, threshold: 2 };
-            Box::pin(deal(&dealing, (addresses[at], tls[at].clone()), PATIENCE)).await
-        };
+    async fn run(&self, change: Change<'_>) -> Results {
+        let network = Network::new(change);
+        let one = |at: usize| self.0[at].run(network.port(at));
         tokio::join!(one(0), one(1), one(2)).into()
     }
 
+    fn files(&self) -> [BTreeMap<String, Vec<u8>>; 3] {
+        self.0.each_ref().map(Machine::files)
+    }
+
     /// All must fail, and no file may change. Returns the error of alpha.
-    async fn refusal(&self, change: impl Fn(&mut RoundMessage) + Send + Sync + 'static) -> String {
+    async fn refusal(&self, change: Change<'_>) -> String {
         let before = self.files();
         let errors = self.run(change).await.map(Result::unwrap_err);
-        assert!(!errors.iter().any(|error| matches!(error, DealingError::Missing { .. })), "{errors:?}");
         assert_eq!(self.files(), before, "{errors:?}");
         errors[0].to_string()
     }
 
+    /// Returns the public key and the fingerprint.
     #[track_caller]
-    fn assert_fit(&self, files: [&str; 3]) {
-        check_sets(&files.map(|file| read_share(&self.path(file)).unwrap()), 2).unwrap();
+    fn assert_fit(&self, file: &str) -> ([u8; 32], Fingerprint) {
+        let shares = self.0.each_ref().map(|machine| machine.share(file).unwrap());
+        check_sets(&shares, 2).unwrap();
+        let public_key = *shares[0].public_key();
+        (public_key, fingerprint_of(&public_key, shares.iter().map(Share::public)).unwrap())
     }
 }
 
-fn in_round(round: u32, change: Edit) -> impl Fn(&mut RoundMessage) + Send + Sync {
-    move |message| {
-        if message.round == round {
-            change(&mut message.items);
+fn unchanged(_: Route, _: &mut Items) -> bool {
+    true
+}
+
+/// Cuts the power of one machine at a step of its disk, or drops one message. Returns false if there is no such step.
+async fn interrupt(machines: &Machines, (at, step): (usize, u64), seen: &mut Seen, seed: u64) -> bool {
+    let (disk, messages) = (&machines.0[at].disk, 10);
+    if let Some(operations) = step.checked_sub(messages) {
+        disk.cut_after(operations);
+    }
+    let dropped = (at, (at + 1 + usize::from(step % 2 == 1)) % 3, u32::try_from(step / 2 + 1).unwrap());
+    let results = machines.run(&|route, _| route != dropped).await;
+    seen.printed.extend(results.iter().flatten().map(|made| made.public_key));
+    // The others may lose their power too, before they sync anything more.
+    machines.0.iter().for_each(|machine| machine.disk.power_cut(seed));
+    seen.check(machines);
+    results.iter().any(Result::is_err)
+}
+
+#[derive(Default)]
+struct Seen {
+    /// Each share that a machine had in use or pending between two runs.
+    shares: [BTreeSet<Vec<u8>>; 3],
+    /// The public keys that the operator may have used.
+    printed: BTreeSet<[u8; 32]>,
+}
+
+impl Seen {
+    fn check(&mut self, machines: &Machines) {
+        for (files, seen) in machines.files().into_iter().zip(&mut self.shares) {
+            assert!(seen.iter().all(|share| files.values().any(|it| it == share)), "a share is deleted");
+            seen.extend(files.into_iter().filter(|(name, _)| !name.contains(".tmp")).map(|(_, share)| share));
+        }
+    }
+}
+
+/// The first interruption is at each step in turn. The seed chooses those of the next runs.
+#[tokio::test]
+async fn after_any_interruptions_the_same_command_gives_shares_that_fit_and_deletes_none() {
+    for (wanted, holders) in [(Wanted::SameKey, 2), (Wanted::NewKey, 0)] {
+        for (at, step) in [0, 2].into_iter().flat_map(|at| (0..60).map(move |step| (at, step))) {
+            let (machines, mut seen) = (Machines::new(wanted, holders), Seen::default());
+            seen.printed.extend(machines.0[0].share(FILES[0]).map(|share| *share.public_key()));
+            seen.check(&machines);
+            let mut random = SplitMix::new(step * 3 + at as u64);
+            if !interrupt(&machines, (at, step), &mut seen, random.next_u64()).await {
+                continue;
+            }
+            assert!(step < 59, "the test must reach the last step");
+            for _ in 0..random.below(3) {
+                let next = (usize::try_from(random.below(3)).unwrap(), random.below(45));
+                interrupt(&machines, next, &mut seen, random.next_u64()).await;
+            }
+            let results = machines.run(&unchanged).await;
+            machines.0.iter().for_each(|machine| machine.disk.power_cut(random.next_u64()));
+            seen.check(&machines);
+            let (public_key, fingerprint) = machines.assert_fit(FILES[0]);
+            assert!(seen.printed.iter().all(|key| *key == public_key), "{wanted:?} {at} {step}: another key");
+            for result in results {
+                match result {
+                    Ok(made) => assert_eq!((made.public_key, made.fingerprint), (public_key, fingerprint)),
+                    Err(error) => assert!(matches!(error, DealingError::HasShare(_)), "{at} {step}: {error}"),
+                }
+            }
+            if wanted == Wanted::SameKey {
+                assert_eq!(machines.assert_fit(FILES[1]), (public_key, fingerprint), "{at} {step}");
+            }
         }
     }
 }
 
 #[tokio::test]
-async fn each_signer_keeps_its_id_and_its_old_share_and_sees_only_its_own_piece() {
-    let machines = Machines::new();
+async fn each_signer_keeps_its_id_and_its_old_shares_and_a_listener_reads_nothing() {
+    let (machines, heard) = (Machines::new(Wanted::SameKey, 3), RefCell::new(Vec::new()));
     let before = machines.files();
-    let results =
-        machines.run(in_round(3, |items| assert_eq!(items.concat().len(), 64, "a digest and a piece"))).await;
-    let after = machines.files();
-    for ((name, id), made) in NAMES.into_iter().zip([3, 1, 2]).zip(results) {
-        let made = made.unwrap();
-        assert_eq!(made.signers, ["beta", "gamma", "alpha"].map(signer));
-        assert_eq!(made.old_file, Some(machines.path(&format!("{name}.old"))));
-        assert_eq!(read_share(&made.file).unwrap().signer(), id);
-        assert!(after[name] != before[name] && after[&format!("{name}.old")] == before[name], "{name}");
+    let listen = |_: Route, items: &mut Items| {
+        heard.borrow_mut().extend(items.concat());
+        true
+    };
+    let results = machines.run(&listen).await;
+    for (((machine, id), made), before) in machines.0.iter().zip([3, 1, 2]).zip(results).zip(before) {
+        let (made, share) = (made.unwrap(), machine.share("/hub").unwrap());
+        assert_eq!((made.signers, share.signer()), ([1, 2, 0].map(signer).to_vec(), id));
+        assert_eq!(made.old_files, ["/hub.old", "/consumer.old"].map(PathBuf::from));
+        assert_eq!(machine.files()["/hub.old"], before["/hub"]);
+        assert_eq!(machine.files().len(), 4);
+        // All rounds after the first are encrypted alike, and the test knows the content of this one.
+        assert!(!heard.borrow().windows(32).any(|bytes| bytes == share.public().to_bytes()));
     }
-    assert_eq!(after.len(), 6);
-    machines.assert_fit(NAMES);
-    // Another run would overwrite the old shares.
-    assert!(machines.refusal(|_| {}).await.contains("alpha.old is left from an earlier run"));
+    let [again, ..] = machines.run(&unchanged).await;
+    assert_eq!(again.unwrap().old_file, Some("/hub.old2".into()));
 }
 
 #[tokio::test]
-async fn a_wrong_message_is_noticed_and_changes_no_file() {
-    let (wrong, other) = ("signer gamma sent wrong values", "got other values than this one");
-    let started_again: Edit = |items| {
+async fn a_changed_message_changes_no_file_and_no_honest_signer_is_named() {
+    let other_run: fn(&mut Items) = |items| {
         let mut introduction: Introduction = serde_json::from_slice(&items[0]).unwrap();
-        introduction.run ^= 1;
+        introduction.exchange_key[0] ^= 1;
         items[0] = serde_json::to_vec(&introduction).unwrap();
     };
-    let cases: [(u32, Edit, &str); 7] = [
-        (1, |items| items[0].truncate(5), wrong),
-        (1, started_again, other),
-        (2, |items| items[0].truncate(32), wrong),
-        (2, |items| items[0].copy_within(..32, 32), other),
-        (3, |items| items[0][0] ^= 1, "signer gamma got other values"),
-        (3, |items| items[1][0] ^= 1, wrong),
-        (4, Items::clear, wrong),
-    ];
-    for (round, change, expected) in cases {
-        let error = Machines::new().refusal(in_round(round, change)).await;
+    let flip: fn(&mut Items) = |items| items[1][0] ^= 1;
+    let (wrong, other) = ("signer gamma sent wrong values", "This does not show by whom");
+    let cases = [(1, Items::clear as _, wrong), (1, other_run, other), (2, flip, wrong), (3, flip, wrong)];
+    for (round, edit, expected) in cases {
+        let change = |route: Route, items: &mut Items| {
+            if route == (2, 0, round) {
+                edit(items);
+            }
+            true
+        };
+        let error = Machines::new(Wanted::SameKey, 3).refusal(&change).await;
         assert!(error.contains(expected), "round {round}: {error}");
     }
 }
 
-#[tokio::test]
-async fn signers_with_different_chains_commands_or_keys_change_no_file() {
-    let mut machines = Machines::new();
-    machines.wanted[2].1 = "chain-2";
-    let theirs = "signer gamma wants new shares for chain chain-2, 2 of alpha, beta, gamma, but";
-    assert!(machines.refusal(|_| {}).await.contains(theirs));
-    machines.wanted[2] = (Wanted::NewKey, "chain-1");
-    std::fs::remove_file(machines.path("gamma")).unwrap();
-    assert!(machines.refusal(|_| {}).await.contains("signer gamma wants a new key"));
-    machines.wanted[2].0 = Wanted::SameKey;
-    secret_file(machines.directory.path(), "gamma", &shares_of(2)[1].to_text());
-    assert!(machines.refusal(|_| {}).await.contains("they are of different keys"));
+/// Gamma claims `share`. In round 2 it shows each of the others what `show` returns for the split of this run.
+async fn play_gamma(
+    mut port: Port<'_>,
+    [alpha, beta]: [PublicShare; 2],
+    share: &Share,
+    show: impl Fn(NewSplit) -> Vec<u8>,
+) {
+    let (me, secret) = (signer(2), [7; 32]);
+    let ours = Introduction {
+        split: "new shares for chain chain-1, 2 of alpha, beta, gamma (protocol 2)".to_owned(),
+        exchange_key: x25519(secret, X25519_BASEPOINT_BYTES),
+        in_use: Some(share.into()),
+        ..Introduction::default()
+    };
+    let theirs = port.exchange(|_| vec![serde_json::to_vec(&ours).unwrap()]).await.unwrap();
+    let theirs = theirs.values().map(|items| serde_json::from_slice(&items[0]).unwrap());
+    let all: Vec<Introduction> = theirs.chain([ours]).collect();
+    let keys = (0..3).map(|at| (signer(at), all[at].exchange_key));
+    let mut sealed = Sealed::new(&mut port, (&me, &secret), keys, (&serde_json::to_vec(&all).unwrap(), ""));
+    let dealers = [alpha, beta, share.public()].map(|half| (half.id(), half)).into();
+    let split = NewSplit { threshold: 2, signers: 3, me: share.signer(), dealers, run: sealed.agreed };
+    let shown = [show(split.clone()), show(split)];
+    sealed.exchange(|to| &shown[usize::from(*to == signer(1))]).await.unwrap();
 }
 
-/// Such a file may be the only copy of a share.
+/// With `ca.key`, an attacker can take the place of gamma, and pass on what gamma signed for another key of the cipher.
 #[tokio::test]
-async fn a_share_file_that_cannot_be_read_does_not_count_as_absent() {
-    let mut machines = Machines::new();
-    secret_file(machines.directory.path(), "alpha", "{");
-    secret_file(machines.directory.path(), "beta", "");
-    std::fs::remove_file(machines.path("gamma")).unwrap();
-    std::os::unix::fs::symlink(machines.path("not-mounted"), machines.path("gamma")).unwrap();
-    let results = machines.run(|_| {}).await;
-    assert!(results.iter().all(|it| matches!(it, Err(DealingError::File(_)))), "{results:?}");
-    machines.wanted = [(Wanted::NewKey, "chain-1"); 3];
-    let results = machines.run(|_| {}).await;
-    assert!(results.iter().all(|it| matches!(it, Err(DealingError::HasShare(_)))), "{results:?}");
-}
-
-#[tokio::test]
-async fn no_share_is_replaced_if_one_signer_finds_an_invalid_trial_signature() {
-    let cases: [(Edit, &str); 2] =
-        [(|items| items[0][0] ^= 1, "beta + gamma"), (|items| items[2][0] ^= 1, "gamma + alpha")];
-    for (change, set) in cases {
-        let machines = Machines::new();
-        let before = machines.files();
-        let [alpha, others @ ..] = machines.run(in_round(5, change)).await;
-        assert!(matches!(&alpha, Err(DealingError::Trial(found)) if found == set), "{alpha:?}");
-        // They cannot know whether another signer has finished.
-        assert!(others.iter().all(|it| matches!(it, Err(DealingError::Unconfirmed { .. }))), "{others:?}");
-        let mut after = machines.files();
-        assert!(after.remove("beta.new").is_some() && after.remove("gamma.new").is_some());
-        assert_eq!(after, before);
-    }
-}
-
-#[tokio::test]
-async fn a_signer_that_cannot_finish_keeps_both_shares_because_the_others_may_have() {
-    for is_disk_broken in [false, true] {
-        let machines = Machines::new();
-        let (before, old_file) = (machines.files(), machines.path("alpha.old"));
-        let hinder = move |message: &mut RoundMessage| match message.round {
-            6 if is_disk_broken => std::fs::create_dir_all(&old_file).unwrap(),
-            6 => message.failure = "it was stopped".to_owned(),
-            _ => {}
+async fn only_the_owner_of_a_share_gets_its_pieces_and_it_must_show_all_the_same_coefficients() {
+    for is_replay in [true, false] {
+        let (machines, digests) = (Machines::new(Wanted::SameKey, 3), RefCell::new(BTreeSet::new()));
+        let [alpha, beta, gamma] = machines.0.each_ref().map(|machine| machine.share("/hub").unwrap());
+        let record = |(.., round): Route, items: &mut Items| {
+            digests.borrow_mut().extend((round == 3).then(|| items[0].clone()));
+            true
         };
-        let [alpha, beta, gamma] = machines.run(hinder).await;
-        let new_file = machines.path("alpha.new");
-        assert!(
-            matches!(&alpha, Err(DealingError::Unconfirmed { file, .. }) if *file == new_file),
-            "{alpha:?}"
-        );
-        assert_eq!(beta.unwrap().public_key, gamma.unwrap().public_key);
-        assert_eq!(machines.files()["alpha"], before["alpha"]);
-        machines.assert_fit(["alpha.new", "beta", "gamma"]);
+        let show = |split: NewSplit| {
+            let run = if is_replay { [0; 32] } else { split.run };
+            NewSplit { run, ..split }.begin(Some(&gamma), &mut OsRng).unwrap().1
+        };
+        let network = Network::new(&record);
+        let one = |at: usize| machines.0[at].run(network.port(at));
+        let playing = play_gamma(network.port(2), [alpha.public(), beta.public()], &gamma, show);
+        let (first, second, ()) = tokio::join!(one(0), one(1), playing);
+        for error in [first, second].map(Result::unwrap_err) {
+            assert_eq!(matches!(&error, DealingError::Wrong(who) if *who == signer(2)), is_replay, "{error}");
+        }
+        assert_eq!(digests.borrow().len(), if is_replay { 0 } else { 2 });
     }
+}
+
+#[tokio::test]
+async fn signers_with_different_settings_or_keys_change_no_file() {
+    type Edit = fn(&mut [Machine; 3]);
+    let cases: [(Edit, &str); 7] = [
+        (|all| all[2].dealing.chain_id = "chain-2", "signer gamma wants new shares for chain chain-2, 2 of"),
+        (|all| all[2].dealing.wanted = Wanted::NewKey, "signer gamma wants a new key"),
+        (|all| all[2].code = CODE, "their code files differ"),
+        (|all| all[2].put("/hub", &shares_of(2)[1]), "they are of different keys"),
+        (|all| all[0].dealing.other_sections[0].threshold = 3, "key consumer gets the same new share, but"),
+        (|all| all[0].put("/consumer", &shares_of(2)[0]), "key consumer gets the same new share, but"),
+        (|all| all[1..].iter().for_each(|it| it.put("/hub", &shares_of(1)[1])), "were not made together"),
+    ];
+    for (edit, expected) in cases {
+        let mut machines = Machines::new(Wanted::SameKey, 3);
+        edit(&mut machines.0);
+        let error = machines.refusal(&unchanged).await;
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[tokio::test]
+async fn a_share_of_another_split_is_replaced_and_another_key_is_left_alone() {
+    let mut machines = Machines::new(Wanted::SameKey, 3);
+    let other_key = shares_of(2);
+    for (machine, share) in machines.0.iter_mut().zip(&other_key) {
+        machine.put("/consumer", share);
+        machine.code = CODE;
+    }
+    machines.0[1].put("/hub", &shares_of(1)[0]);
+    let untouched = machines.assert_fit("/consumer");
+    for made in machines.run(&unchanged).await.map(Result::unwrap) {
+        assert_eq!((made.new_signers, made.keys), (vec![signer(1)], vec!["hub".to_owned()]));
+    }
+    machines.assert_fit("/hub");
+    assert_eq!(machines.assert_fit("/consumer"), untouched);
+}
+
+#[tokio::test]
+async fn no_share_is_replaced_if_a_disk_does_not_return_the_new_one() {
+    let machines = Machines::new(Wanted::SameKey, 3);
+    let before = machines.files();
+    let fault = Fault::from_now(Operation::Read, "consumer.new", FaultKind::Io);
+    machines.0[0].disk.inject(fault);
+    let errors = machines.run(&unchanged).await.map(Result::unwrap_err);
+    assert!(matches!(errors[0], DealingError::NewDoNotFit), "{errors:?}");
+    assert_eq!(machines.files()[1..], before[1..]);
 }
 
 #[test]
 fn signers_without_a_usable_id_get_the_free_ones() {
-    for (ids, expected) in [
-        ([None, None, None], ["alpha", "beta", "gamma"]),
-        ([None, Some(3), Some(1)], ["gamma", "alpha", "beta"]),
-        ([Some(5), Some(1), Some(4)], ["beta", "alpha", "gamma"]),
-        ([Some(2), Some(2), Some(0)], ["beta", "alpha", "gamma"]),
-    ] {
-        let introduction =
-            |id: Option<u16>| Introduction { split: String::new(), old: id.map(|id| (id, [1; 32])), run: 0 };
-        let introduced = NAMES.map(signer).into_iter().zip(ids.map(introduction)).collect();
-        assert_eq!(order_of(&introduced), expected.map(signer), "{ids:?}");
+    let introduced = (0..3).map(|at| (signer(at), Introduction::default())).collect();
+    for (ids, expected) in [([0, 0, 0], [0, 1, 2]), ([0, 3, 1], [2, 0, 1]), ([5, 1, 4], [1, 0, 2])] {
+        let dealer = |at: usize| Some((signer(at), Share::random(ids[at], &mut OsRng).ok()?.public()));
+        assert_eq!(
+            order_of(&introduced, &(0..3).filter_map(dealer).collect()),
+            expected.map(signer),
+            "{ids:?}"
+        );
     }
-}
-
-#[test]
-fn a_power_cut_loses_no_share_and_takes_no_replacement_back() {
-    let directory = Path::new("/keys");
-    let [file, new_file, old_file] = ["share", "share.new", "share.old"].map(|name| directory.join(name));
-    let (old, new) = (Some(b"old".to_vec()), Some(b"new".to_vec()));
-    for (has_old, steps) in [true, false].into_iter().flat_map(|has_old| (0..8).map(move |at| (has_old, at)))
-    {
-        let disk = SimDisk::new();
-        disk.create_dir(directory).unwrap();
-        disk.sync_dir(Path::new("/")).unwrap();
-        if has_old {
-            replace_file(&disk, &file, b"old").unwrap();
-        }
-        replace_file(&disk, &new_file, b"new").unwrap();
-        disk.cut_after(steps);
-        let replaced = replace(&disk, &file, &new_file, has_old.then_some(old_file.as_path()));
-        let durable = disk.durable_copy(directory);
-        let found = [&file, &new_file, &old_file].map(|path| durable.contents(path));
-        assert!(found.contains(&new) && found.contains(&old) == has_old, "{steps}: {found:?}");
-        match replaced {
-            Ok(()) => assert_eq!(found, [new.clone(), None, old.clone().filter(|_| has_old)], "{steps}"),
-            Err(error) => assert!(steps < 7, "{error}"),
-        }
-    }
-}
-
-/// The other signers may use the shares of that run already.
-#[tokio::test]
-async fn a_new_share_of_an_earlier_run_is_not_overwritten() {
-    let machines = Machines::new();
-    for name in NAMES {
-        secret_file(machines.directory.path(), &format!("{name}.new"), "earlier");
-    }
-    assert!(machines.refusal(|_| {}).await.contains("alpha.new is left from an earlier run"));
-}
-
-#[tokio::test]
-async fn a_lost_share_is_replaced_but_without_old_shares_no_key_is_made() {
-    let machines = Machines::new();
-    std::fs::remove_file(machines.path("alpha")).unwrap();
-    let made = machines.run(|_| {}).await.map(Result::unwrap);
-    assert_eq!(made.each_ref().map(|it| it.old_file.is_some()), [false, true, true]);
-    assert_eq!(&made[0].public_key, shares_of(1)[0].public_key());
-    machines.assert_fit(NAMES);
-    for name in machines.files().keys() {
-        std::fs::remove_file(machines.path(name)).unwrap();
-    }
-    assert!(machines.refusal(|_| {}).await.contains("no signer has an old share"));
 }

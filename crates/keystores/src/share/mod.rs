@@ -9,17 +9,21 @@ mod cosigner;
 #[cfg(test)]
 mod cosigning_tests;
 mod deal;
+mod deal_files;
+mod deal_plan;
 mod give;
 mod listen;
 mod offline;
 mod place;
 mod rounds;
+mod sealed;
 mod serve;
 mod survey;
 
 pub use ask::try_with;
 pub use cosigner::Cosigner;
 pub use deal::{Dealing, deal};
+pub use deal_files::ShareSection;
 pub use give::{Link, SplitKey};
 pub use place::ShareFile;
 pub use serve::{Given, Service, serve};

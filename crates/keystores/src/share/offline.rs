@@ -1,12 +1,12 @@
 //! Splits a key file into share files, and joins share files again. For the commands of an offline machine.
 
-use crate::file::{KeyFile, KeyFileError, read_private};
+use crate::file::{ED25519_SCALAR, KeyFile, KeyFileError, read_private};
 use crate::place::StoreFields as _;
 use crate::{KeyError, Opened};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_gate::SecretKey;
-use interlock_shares::{DealError, Share, check_sets, join, split};
+use interlock_shares::{DealError, Fingerprint, Share, WholeKey, check_sets, describe, join, split};
 use rand_core::{OsRng, RngCore as _};
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
@@ -26,6 +26,8 @@ pub enum SharesError {
 pub struct NewKeyFiles {
     /// Its public key, which does not change.
     pub public_key: [u8; 32],
+    /// Of the shares.
+    pub fingerprint: Fingerprint,
     /// Share files in the order of the signers, or one key file.
     pub texts: Vec<Zeroizing<String>>,
 }
@@ -43,10 +45,15 @@ pub fn split_key_file(key_file: &Path, threshold: u16, signers: usize) -> Result
         _ => return Err(SharesError::Kind),
     };
     let shares = split(&Zeroizing::new(scalar), threshold, signers, &mut OsRng)?;
-    Ok(NewKeyFiles { public_key, texts: shares.iter().map(Share::to_text).collect() })
+    Ok(NewKeyFiles {
+        public_key,
+        fingerprint: fingerprint_of(&shares)?,
+        texts: shares.iter().map(Share::to_text).collect(),
+    })
 }
 
-/// Joins share files to the text of a key file, in the form of an expanded tmkms key.
+/// Joins share files to the text of a key file, in the form of an expanded tmkms key. If the key does not have this
+/// form, the text is JSON that only Interlock reads.
 ///
 /// # Errors
 /// See [`SharesError`].
@@ -55,11 +62,21 @@ pub fn join_share_files(files: &[PathBuf]) -> Result<NewKeyFiles, SharesError> {
     let mut random = Zeroizing::new([0; 32]);
     OsRng.fill_bytes(&mut *random);
     let expanded = join(&shares, &random)?;
-    let Some(first) = shares.first() else { return Err(DealError::Signers { signers: 0 }.into()) };
-    Ok(NewKeyFiles {
-        public_key: *first.public_key(),
-        texts: vec![Zeroizing::new(BASE64.encode(expanded.as_slice()) + "\n")],
-    })
+    let (fingerprint, public_key) = (fingerprint_of(&shares)?, *shares[0].public_key());
+    let secret = Zeroizing::new(BASE64.encode(expanded.as_slice()));
+    let (kind, public) = (ED25519_SCALAR.replace("PrivKey", "PubKey"), BASE64.encode(public_key));
+    let start = format!(
+        r#"{{"pub_key":{{"type":"{kind}","value":"{public}"}},"priv_key":{{"type":"{ED25519_SCALAR}","value":""#
+    );
+    let (start, end) =
+        if WholeKey::from_expanded(&expanded).is_some() { ("", "\n") } else { (&*start, "\"}}\n") };
+    Ok(NewKeyFiles { public_key, fingerprint, texts: vec![Zeroizing::new([start, &secret, end].concat())] })
+}
+
+fn fingerprint_of(shares: &[Share]) -> Result<Fingerprint, DealError> {
+    let halves: Vec<_> = shares.iter().map(Share::public).collect();
+    let split = shares.first().and_then(|first| describe(first.public_key(), &halves));
+    Ok(split.ok_or(DealError::DoNotFit)?.fingerprint())
 }
 
 /// Checks that each set with as many files as the threshold gives the same key.
@@ -114,6 +131,26 @@ mod tests {
         // It can be split again.
         let again = split_key_file(&joined, 2, 2).unwrap();
         assert_eq!(again.public_key, split.public_key);
+    }
+
+    /// Of these scalars, 2, 4, 5 and 7 have the form of tmkms.
+    #[test]
+    fn each_key_can_be_joined_and_signs() {
+        let scratch = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| secret_file(scratch.path(), name, text);
+        for number in 1..=8 {
+            let mut scalar = [0; 32];
+            scalar[0] = number;
+            let shares = split(&scalar, 2, 3, &mut OsRng).unwrap();
+            let files = [0, 2].map(|at| write(&format!("{number}-{at}"), &shares[at].to_text()));
+            let joined = join_share_files(&files).unwrap();
+            assert_eq!(joined.fingerprint, fingerprint_of(&shares).unwrap());
+            assert_eq!(joined.texts[0].starts_with('{'), ![2, 4, 5, 7].contains(&number), "{number}");
+            let file = write(&format!("{number}.key"), &joined.texts[0]);
+            let Opened::Memory(key) = KeyFile(file).open().unwrap() else { panic!("it is read into memory") };
+            assert_eq!(key.public_key().as_bytes(), shares[0].public_key());
+            assert!(key.public_key().verify(b"message", &key.sign(b"message")));
+        }
     }
 
     #[test]

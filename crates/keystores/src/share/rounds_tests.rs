@@ -9,12 +9,19 @@ use tokio::time::Instant;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The sender, the round and the only item. Round 0: the sender gives up.
+/// The sender, the round and the only item. Round 0: the sender gives up. Item 3 comes from another run of the sender, item
+/// 4 is for another run of alpha, and item 5 names no run.
 type Sent = (&'static str, u32, u8);
 
 async fn deliver(inbox: &Inbox, (from, round, item): Sent) -> Result<(), Code> {
     let failure = if round == 0 { "no disk".to_owned() } else { String::new() };
-    let mut request = Request::new(RoundMessage { round, items: vec![vec![item]], failure });
+    let runs = match item {
+        3 => vec![2; 8],
+        4 => [[1; 8], inbox.1.map(|byte| !byte)].concat(),
+        5 => Vec::new(),
+        _ => [[1; 8], inbox.1].concat(),
+    };
+    let mut request = Request::new(RoundMessage { round, items: vec![vec![item], runs], failure });
     request.extensions_mut().insert(Identity::new(from, Role::Signer).unwrap());
     inbox.deliver(request).await.map(drop).map_err(|status| status.code())
 }
@@ -34,7 +41,8 @@ async fn first_round(messages: &[Sent]) -> (Result<Vec<u8>, String>, u64) {
     let arriving = async {
         for message in messages {
             sleep(Duration::from_secs(1)).await;
-            deliver(&inbox, *message).await.unwrap();
+            let expected = if message.2 == 3 { Err(Code::Unavailable) } else { Ok(()) };
+            assert_eq!(deliver(&inbox, *message).await, expected);
         }
     };
     let round = async { (rounds.exchange(|_| Items::new()).await, since.elapsed().as_secs()) };
@@ -49,6 +57,8 @@ async fn first_round(messages: &[Sent]) -> (Result<Vec<u8>, String>, u64) {
 async fn a_round_ends_with_the_messages_of_all_signers() {
     for (messages, what) in [
         ([("beta", 1, 1), ("beta", 1, 1), ("gamma", 1, 2)], "a message that is sent again"),
+        ([("beta", 0, 4), ("beta", 1, 1), ("gamma", 1, 2)], "a failure of an earlier run"),
+        ([("beta", 1, 4), ("beta", 1, 1), ("gamma", 1, 2)], "a message of an earlier run"),
         ([("gamma", 1, 2), ("gamma", 2, 7), ("beta", 1, 1)], "a signer that is ahead"),
         ([("beta", 1, 1), ("beta", 0, 0), ("gamma", 1, 2)], "a signer that gives up after its message"),
     ] {
@@ -60,7 +70,8 @@ async fn a_round_ends_with_the_messages_of_all_signers() {
 async fn a_round_names_the_signer_that_gave_up_started_again_or_is_silent() {
     for (messages, expected, seconds) in [
         (&[("gamma", 0, 0)][..], "signer gamma gave up: no disk", 1),
-        (&[("gamma", 1, 1), ("gamma", 1, 2), ("beta", 1, 1)], "signer gamma gave up: it started again", 2),
+        (&[("gamma", 2, 1), ("gamma", 1, 3), ("beta", 1, 1)], "signer gamma gave up: it started again", 2),
+        (&[("gamma", 1, 5)], "signer gamma gave up: it runs an older release", 1),
         (&[("beta", 1, 1), ("gamma", 2, 2)], "signer gamma did not take part within 10 s", 10),
     ] {
         let (found, took) = first_round(messages).await;

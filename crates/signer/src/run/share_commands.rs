@@ -1,17 +1,19 @@
 //! The commands that an operator runs on all signers of a split key at the same time. They need no guard cluster and no
 //! enrollment.
 
-use super::open::{StartError, open_certificate, open_key};
+use super::open::{StartError, StateDirError, lock_state_dir, open_certificate, open_key};
 use super::split_keys::{cosigners_of, link_for_trials};
 use crate::config::{KeyConfig, SignerConfig};
 use interlock_client::TlsMaterial;
 use interlock_core::{KeyName, SignerId};
+use interlock_disk::{LockError, RealDisk};
 use interlock_keystores::{
-    Cosigner, Dealing, DealingError, Given, KeyPlace, NewShare, Service, ShareFile, TrialError, Wanted, deal,
-    serve_cosigners, sets_of, try_with,
+    Cosigner, Dealing, DealingError, Given, KeyPlace, NewShare, Service, ShareFile, ShareSection, TrialError,
+    Wanted, deal, serve_cosigners, sets_of, try_with,
 };
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -109,19 +111,41 @@ pub async fn check_shares(
     Ok(checked)
 }
 
-/// Makes a new share of this key together with all `[[cosigner]]`s, with the `threshold` of the configuration. The
-/// signer must not run.
+/// Makes a new share of this key together with all `[[cosigner]]`s, with the `threshold` of the configuration. Each
+/// section with the same public key gets it. The signer must not run, and cannot start meanwhile.
 ///
 /// # Errors
 /// See [`DealingError`].
 pub async fn make_shares(
     config: &SignerConfig,
     key: &KeyName,
-    wanted: Wanted,
+    (wanted, code_file): (Wanted, Option<&Path>),
     patience: Duration,
 ) -> Result<NewShare, SplitKeyError> {
     let Settings { me, tls, address, cosigners, section, share } = Settings::of(config, key)?;
-    let (chain_id, file, threshold) = (section.chain_id.as_str(), &*share.file, share.threshold);
-    let dealing = Dealing { wanted, me, cosigners: &cosigners, chain_id, file, threshold };
-    Ok(Box::pin(deal(&dealing, (address, tls), patience)).await?)
+    let _lock = match lock_state_dir(&RealDisk, &config.state_dir) {
+        // A signer that is not enrolled does not start.
+        Err(StateDirError::Missing { .. }) => None,
+        Err(StateDirError::Lock(LockError::Held { holder, .. })) => Err(DealingError::SignerRuns(holder))?,
+        locked => Some(locked.map_err(StartError::from)?),
+    };
+    let section_of = |name: &KeyName, share: &ShareFile| ShareSection {
+        name: name.to_string(),
+        file: share.file.clone(),
+        threshold: share.threshold,
+    };
+    let other_sections = config.keys.iter().filter_map(|other| match &other.place {
+        KeyPlace::Share(share) if other.name != *key => Some(section_of(&other.name, share)),
+        _ => None,
+    });
+    let dealing = Dealing {
+        wanted,
+        signers: cosigners.iter().map(|cosigner| &cosigner.name).chain([&me]).cloned().collect(),
+        me,
+        chain_id: section.chain_id.as_str(),
+        section: section_of(key, share),
+        other_sections: other_sections.collect(),
+        code_file,
+    };
+    Ok(Box::pin(deal(dealing, (address, tls, &cosigners), patience)).await?)
 }

@@ -21,13 +21,21 @@ fn the_shares_are_private_and_give_the_same_key_again() {
     let scratch = Scratch::new();
     let key = write_key(&scratch, "key.json", 1);
     std::fs::create_dir_all(scratch.path("used/gamma")).unwrap();
-    assert_ne!(scratch.run(&format!("{SPLIT} --key-file key.json --out used")).code, 0);
+    let refused = scratch.run(&format!("{SPLIT} --key-file key.json --out used"));
+    assert!(
+        refused.code != 0 && refused.stderr.contains("destroying key.json cannot be undone"),
+        "{refused:?}"
+    );
     assert_eq!(scratch.names("used"), ["gamma"], "shares of two splits are never mixed");
 
     let split = json(&scratch, &format!("{SPLIT} --key-file key.json --out shares"));
     let shares = ["alpha", "beta", "gamma"]
         .map(|signer| json!({"signer": signer, "file": format!("shares/{signer}/share.json")}));
-    assert_eq!(split, json!({"public_key": key, "threshold": 2, "shares": shares}));
+    let fingerprint = split["fingerprint"].as_str().unwrap();
+    assert_eq!(
+        split,
+        json!({"public_key": key, "fingerprint": fingerprint, "threshold": 2, "shares": shares})
+    );
     for path in
         ["shares", "shares/alpha", "shares/gamma", "shares/alpha/share.json", "shares/gamma/share.json"]
     {
@@ -37,7 +45,8 @@ fn the_shares_are_private_and_give_the_same_key_again() {
     let whole = std::fs::read(scratch.path("key.json")).unwrap();
     assert_ne!(scratch.run(&format!("{join} key.json")).code, 0);
     assert_eq!(std::fs::read(scratch.path("key.json")).unwrap(), whole);
-    assert_eq!(json(&scratch, &format!("{join} joined"))["public_key"], key);
+    let joined = json(&scratch, &format!("{join} joined"));
+    assert_eq!(joined, json!({"file": "joined", "public_key": key, "fingerprint": fingerprint}));
     assert_eq!(json(&scratch, &format!("{SPLIT} --key-file joined --out again"))["public_key"], key);
 }
 
@@ -77,11 +86,14 @@ fn a_check_of_shares_fails_if_one_set_is_missing_or_does_not_fit() {
     };
     // Gamma never starts. So beta waits for it, and answers alpha meanwhile.
     let mut waits = scratch.command(&check(beta, &[gamma, alpha], "first", 300));
-    let _beta = Waiting(waits.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let waiting = Waiting(waits.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
 
     let wrong = scratch.run(&check(alpha, &[beta], "second", 50));
     assert!(wrong.code == 2 && wrong.stderr.contains("IL-0214"), "{wrong:?}");
     assert!(wrong.stdout.contains(r#""signers":["alpha","beta"],"valid":false"#), "{wrong:?}");
+    let limits = std::fs::read_to_string(format!("/proc/{}/limits", waiting.0.id())).unwrap();
+    let core = limits.lines().find_map(|line| line.strip_prefix("Max core file size")).unwrap();
+    assert_eq!(core.split_whitespace().collect::<Vec<_>>(), ["0", "0", "bytes"]);
     let missing = scratch.run(&check(alpha, &[beta, gamma], "first", 1));
     assert!(missing.code == 3 && missing.stderr.contains("IL-0213"), "{missing:?}");
     assert!(missing.stdout.contains(r#""signers":["alpha","gamma"],"valid":false"#), "{missing:?}");

@@ -2,6 +2,7 @@
 
 use super::{SIGNERS, World};
 use interlock_core::KeyName;
+use interlock_disk::{Disk as _, RealDisk, replace_file};
 use interlock_shares::{Share, check_sets};
 use interlock_signer::{
     NewShare, SignerConfig, SplitKeyError, TrialError, Wanted, check_shares, make_shares,
@@ -34,7 +35,8 @@ async fn make(
     wanted: Wanted,
     patience: Duration,
 ) -> Vec<Result<NewShare, SplitKeyError>> {
-    on_all(configs, |config| async move { make_shares(&config, &hub(), wanted, patience).await }).await
+    on_all(configs, |config| async move { make_shares(&config, &hub(), (wanted, None), patience).await })
+        .await
 }
 
 impl World {
@@ -119,11 +121,72 @@ async fn no_share_changes_unless_all_signers_agree() {
     world.threshold = 2;
     world.refuses(configs, Wanted::SameKey, PATIENCE, "3 of alpha, beta, gamma").await;
     world.split_for(&["beta"]);
+    world.split_for(&["gamma"]);
     world.refuses(world.configs(), Wanted::SameKey, PATIENCE, "they were not made together").await;
-    std::fs::write(world.share("alpha").with_added_extension("new"), "").unwrap();
+}
+
+/// With `ca.key`, an attacker could pose as the three new signers.
+#[tokio::test]
+async fn as_many_new_signers_as_the_threshold_need_a_code() {
+    let mut world = World::of(3, 5).await;
+    SIGNERS.iter().for_each(|signer| std::fs::remove_file(world.share(signer)).unwrap());
+    (world.threshold, world.signers) = (2, &SIGNERS[..3]);
+    world.split_for(&SIGNERS[..2]);
+    (world.threshold, world.signers) = (3, &SIGNERS);
     world
-        .refuses(vec![world.config("alpha", None)], Wanted::SameKey, PATIENCE, "left from an earlier run")
+        .refuses(world.configs(), Wanted::SameKey, PATIENCE, "signers delta, epsilon, gamma have no old")
         .await;
+    let file = world.rig.directory.path().join("code");
+    for (code, is_long) in [("secret", false), ("0123456789abcdef0123456789abcdef\n", true)] {
+        replace_file(&RealDisk, &file, code.as_bytes()).unwrap();
+        let command = |config| {
+            let file = file.clone();
+            async move { make_shares(&config, &hub(), (Wanted::SameKey, Some(&file)), PATIENCE).await }
+        };
+        assert!(on_all(world.configs(), command).await.iter().all(|made| made.is_ok() == is_long));
+    }
+    check_sets(&world.shares(), 3).unwrap();
+}
+
+#[tokio::test]
+async fn the_new_share_replaces_the_target_of_a_link_once_for_all_its_chains() {
+    let world = World::new().await;
+    let (link, vault) = (world.share("alpha"), world.rig.directory.path().join("vault"));
+    std::fs::create_dir(&vault).unwrap();
+    // As after an interruption between two renames.
+    std::fs::rename(&link, vault.join("share.new")).unwrap();
+    std::os::unix::fs::symlink("vault/share", &link).unwrap();
+    let mut configs = world.configs();
+    let mut consumer = configs[0].keys[0].clone();
+    (consumer.name, consumer.chain_id) = ("consumer".parse().unwrap(), "consumer-1".parse().unwrap());
+    configs[0].keys.push(consumer);
+    let made = make(configs, Wanted::SameKey, PATIENCE).await.remove(0).unwrap();
+    assert_eq!(made.keys, ["hub", "consumer"]);
+    assert_eq!(made.old_files, [vault.join("share.old")]);
+    assert!(link.is_symlink() && made.new_signers.is_empty());
+    check_sets(&world.shares(), 2).unwrap();
+}
+
+/// None of these waits for the other signers.
+#[tokio::test]
+async fn a_running_signer_or_an_unusable_file_is_found_before_the_first_round() {
+    let world = World::new().await;
+    let error = async |signer: &str| {
+        let made = make(vec![world.config(signer, None)], Wanted::SameKey, PATIENCE).await;
+        made[0].as_ref().unwrap_err().to_string()
+    };
+    let state_dir = world.config("alpha", None).state_dir;
+    std::fs::create_dir(&state_dir).unwrap();
+    let _signer = RealDisk.lock(&state_dir.join("lock")).unwrap();
+    assert!(error("alpha").await.contains("would keep the old share"));
+    std::fs::create_dir(world.share("beta").with_added_extension("new.tmp")).unwrap();
+    assert!(error("beta").await.contains("must be allowed to create files"));
+    // Such a file may be the only copy of a share, so it does not count as absent.
+    std::fs::write(world.share("gamma"), "{").unwrap();
+    assert!(error("gamma").await.contains("incomplete"));
+    std::fs::remove_file(world.share("gamma")).unwrap();
+    std::os::unix::fs::symlink("not-mounted", world.share("gamma")).unwrap();
+    assert!(error("gamma").await.contains("cannot read"));
 }
 
 /// A share file does not say its threshold.
