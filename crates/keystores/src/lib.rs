@@ -51,7 +51,6 @@ pub use named::NamedKeys;
 pub use octez::OctezKey;
 pub use open::StoredKey;
 pub use place::{KeyPlace, Token};
-pub use share::ShareSection;
 pub use share::{
     Cosigner, Dealing, Given, Link, Service, ShareFile, SplitKey, deal, serve as serve_cosigners, try_with,
 };

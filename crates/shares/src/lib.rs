@@ -25,7 +25,7 @@ pub use description::{Description, Fingerprint, PublicShare};
 pub use file::FileError;
 pub use share::{Share, ShareError};
 pub use sign::{Commitment, Nonces, Part, SignError};
-pub use together::{Collector, Dealer, NewSplit, Piece, Public, describe};
+pub use together::{Collector, Dealer, NewSplit, Piece, Public, fingerprint_of};
 pub use whole::WholeKey;
 
 /// Most signers of one split key.

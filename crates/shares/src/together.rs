@@ -8,10 +8,8 @@
 //! generation of FROST. The caller must keep each piece secret from all other signers, and must check that all signers
 //! got the same coefficients.
 
-use crate::deal::{DealError, check_threshold};
-use crate::description::{Description, PublicShare};
-use crate::share::Share;
 use crate::sign::NonceSource;
+use crate::{DealError, Description, Fingerprint, PublicShare, SIGNERS_MAX, Share, check_threshold};
 use curve25519_dalek::edwards::CompressedEdwardsY;
 use curve25519_dalek::{EdwardsPoint, Scalar};
 use frost_ed25519::keys::{
@@ -158,17 +156,23 @@ impl Collector {
     }
 }
 
-/// The description of these halves, if all belong to one split of this key and reach its threshold.
-#[must_use]
-pub fn describe(public_key: &[u8; 32], halves: &[PublicShare]) -> Option<Description> {
+/// The fingerprint of the split of this key that has all these halves.
+///
+/// # Errors
+/// If there is none, or they are fewer than its threshold.
+pub fn fingerprint_of(
+    public_key: &[u8; 32],
+    halves: impl IntoIterator<Item = PublicShare>,
+) -> Result<Fingerprint, DealError> {
+    let halves = &halves.into_iter().collect::<Vec<_>>();
     let has_id_twice = |half: &PublicShare| halves.iter().filter(|it| it.id() == half.id()).count() > 1;
     if halves.iter().any(has_id_twice) || key_of(halves) != *public_key {
-        return None;
+        return Err(DealError::DoNotFit);
     }
     // The lowest threshold counts: with a higher one, invented halves could fit.
-    let lowest =
-        (2..=crate::SIGNERS_MAX).find_map(|threshold| Description::derive(public_key, threshold, halves));
-    lowest.filter(|split| halves.iter().all(|half| split.contains(half)))
+    let lowest = (2..=SIGNERS_MAX).find_map(|threshold| Description::derive(public_key, threshold, halves));
+    let split = lowest.filter(|split| halves.iter().all(|half| split.contains(half)));
+    Ok(split.ok_or(DealError::DoNotFit)?.fingerprint())
 }
 
 /// The public key that all these halves give together. Their ids must differ.

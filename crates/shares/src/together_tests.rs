@@ -92,12 +92,11 @@ fn new_shares_are_the_same_key_and_a_stolen_share_does_not_fit_to_them() {
 }
 
 #[test]
-fn too_few_or_foreign_old_shares_have_no_description() {
+fn too_few_or_foreign_old_shares_have_no_fingerprint() {
     let key = key();
     let (old, again) = (shares_of(&key, 2, 3), shares_of(&key, 2, 3));
     let fit = |old: &[&Share]| {
-        describe(&key.verifying_key().to_bytes(), &old.iter().map(|it| it.public()).collect::<Vec<_>>())
-            .is_some()
+        fingerprint_of(&key.verifying_key().to_bytes(), old.iter().map(|it| it.public())).is_ok()
     };
     assert!(fit(&[&old[0], &old[2]]) && fit(&[&old[0], &old[1], &old[2]]));
     assert!(!fit(&[]) && !fit(&[&old[0]]) && !fit(&[&old[0], &again[1]]));
@@ -114,7 +113,7 @@ fn too_few_or_foreign_old_shares_have_no_description() {
     let as_point = |bytes| CompressedEdwardsY(bytes).decompress().unwrap();
     let missing = (as_point(public_key) - as_point(key_of(&first))) * weight(4, first.iter()).invert();
     let invented = with(point(&first[3]) + missing);
-    assert!(key_of(&invented) == public_key && describe(&public_key, &invented).is_none());
+    assert!(key_of(&invented) == public_key && fingerprint_of(&public_key, invented).is_err());
 }
 
 #[test]

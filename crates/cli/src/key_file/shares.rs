@@ -113,12 +113,8 @@ pub(super) fn split(args: &SplitArgs) -> Result<(), CliError> {
         file: file.display().to_string(),
     };
     let shares = signers.iter().zip(&files).map(share).collect();
-    let view = SplitView {
-        public_key: BASE64.encode(public_key),
-        fingerprint: fingerprint.to_string(),
-        threshold: *threshold,
-        shares,
-    };
+    let public_key = BASE64.encode(public_key);
+    let view = SplitView { public_key, fingerprint, threshold: *threshold, shares };
     output::show(*output, &view, |view| {
         let files = view.shares.iter().map(|share| format!("{}  {}\n", share.signer, share.file));
         files.collect::<String>() + &super::identity(&view.public_key, &view.fingerprint)
@@ -132,21 +128,14 @@ pub(super) fn join(args: &JoinArgs) -> Result<(), CliError> {
     let text = texts.first().map(|text| text.as_str()).unwrap_or_default();
     create_all(directory_of(out), &[NewFile { path: out.clone(), mode: 0o600, text }])
         .map_err(PkiError::from)?;
-    let form = if text.starts_with('{') {
-        "a form that tmkms cannot read"
-    } else {
-        "the form of an expanded tmkms key"
-    };
+    let form = if text.starts_with('{') { "Interlock, not of tmkms" } else { "an expanded tmkms key" };
     output::note(&format!(
-        "created {}: the whole key, in {form}. With this file, one machine can sign alone. \
+        "created {}: the whole key, in the form of {form}. With this file, one machine can sign alone. \
             Interlock reads it as `key_file`. CometBFT cannot read it, because it needs the seed of the key, which is not in the shares",
         out.display()
     ));
-    let view = JoinView {
-        file: out.display().to_string(),
-        public_key: BASE64.encode(public_key),
-        fingerprint: fingerprint.to_string(),
-    };
+    let view =
+        JoinView { file: out.display().to_string(), public_key: BASE64.encode(public_key), fingerprint };
     output::show(*output, &view, |view| super::identity(&view.public_key, &view.fingerprint))
 }
 

@@ -3,13 +3,11 @@
 
 use crate::error::CliError;
 use crate::output::{self, OutputFormat};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::Args;
 use interlock_command::config::ConfigFile;
 use interlock_command::config::location::ConfigKind;
 use interlock_core::KeyName;
-use interlock_signer::{CheckedSet, SignerConfig, TrialError, Wanted, check_shares, make_shares};
+use interlock_signer::{CheckedSet, NewShare, SignerConfig, TrialError, Wanted, check_shares, make_shares};
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -46,20 +44,6 @@ struct SetView {
     valid: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct NewShareView {
-    /// Base64, as CometBFT writes it.
-    public_key: String,
-    threshold: u16,
-    signers: Vec<String>,
-    file: String,
-    old_file: Option<String>,
-    fingerprint: String,
-    keys: Vec<String>,
-    old_files: Vec<String>,
-    new_signers: Vec<String>,
 }
 
 impl SplitKeyArgs {
@@ -104,38 +88,23 @@ pub(super) async fn make(args: &NewSharesArgs, wanted: Wanted) -> Result<(), Cli
     let NewSharesArgs { split_key: args, code_file } = args;
     let config = args.config()?;
     output::note("run this command on all signers of the key at the same time");
-    let made =
-        make_shares(&config, &args.key, (wanted, code_file.as_deref()), Duration::from_secs(args.wait));
-    let made = made.await.map_err(CliError::SplitKey)?;
-    let text = |file: &PathBuf| file.display().to_string();
-    let view = NewShareView {
-        public_key: BASE64.encode(made.public_key),
-        threshold: made.threshold,
-        signers: made.signers.iter().map(ToString::to_string).collect(),
-        file: text(&made.file),
-        old_file: made.old_file.as_ref().map(text),
-        fingerprint: made.fingerprint.to_string(),
-        keys: made.keys,
-        old_files: made.old_files.iter().map(text).collect(),
-        new_signers: made.new_signers.iter().map(ToString::to_string).collect(),
-    };
-    let NewShareView { file, threshold, signers, keys, old_files, new_signers, .. } = &view;
+    let timeout = Duration::from_secs(args.wait);
+    let made = make_shares(&config, &args.key, (wanted, code_file.as_deref()), timeout).await;
+    let made = made.map_err(CliError::SplitKey)?;
+    let NewShare { file, threshold, signers, keys, old_files, new_signers, .. } = &made;
     output::note(&format!("created {file}; any {threshold} of {} sign together", signers.join(", ")));
     output::note(&format!("the new share is in use for key {}", keys.join(", ")));
     if !new_signers.is_empty() {
         output::note(&format!("these signers had no old share that fits: {}", new_signers.join(", ")));
     }
-    output::note(
-        "next: check that all signers print the same fingerprint, and store an encrypted copy of this share at another place",
-    );
+    output::note("next: compare the fingerprints of all signers, and keep an encrypted copy of this share");
     if wanted == Wanted::SameKey || !old_files.is_empty() {
-        let here =
-            if old_files.is_empty() { String::new() } else { format!(", here {}", old_files.join(", ")) };
+        let here: String = old_files.iter().flat_map(|file| [", here ", file]).collect();
         output::note(&format!(
             "when the key signs again, destroy all old shares{here}: they still fit each other"
         ));
     }
-    output::show(args.output, &view, |view| super::identity(&view.public_key, &view.fingerprint))
+    output::show(args.output, &made, |made| super::identity(&made.public_key, &made.fingerprint))
 }
 
 #[cfg(test)]

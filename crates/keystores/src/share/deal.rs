@@ -12,18 +12,18 @@
 //! 3 until the new one is pending on all signers. So after any interruption, the next run finds a split to deal from.
 
 use super::cosigner::Cosigner;
-use super::deal_files::{ShareFiles, ShareSection};
-use super::deal_plan::{
-    Dealers, Half, Introduced, Introduction, new_key_dealers, order_of, same_key_dealers,
-};
+use super::deal_files::ShareFiles;
+use super::deal_plan::{self, Dealers, Half, Introduced, Introduction};
+use super::place::ShareFile;
 use super::rounds::{Exchange, Rounds};
 use super::sealed::Sealed;
 use crate::KeyFileError;
 use crate::file::read_private;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use interlock_core::SignerId;
 use interlock_disk::{Disk, DiskError, RealDisk};
 use interlock_host::Listener;
-use interlock_shares::{DealError, Fingerprint, NewSplit, PublicShare, Share, describe};
+use interlock_shares::{DealError, Fingerprint, NewSplit, PublicShare, Share, fingerprint_of};
 use interlock_tls::TlsMaterial;
 use rand_core::{OsRng, RngCore as _};
 use std::collections::{BTreeMap, BTreeSet};
@@ -50,19 +50,13 @@ pub enum Wanted {
 pub enum DealingError {
     #[error("cannot listen on {address}: {source}; stop the signer of this machine first")]
     Port { address: SocketAddr, source: io::Error },
-    #[error(
-        "{0} uses the state directory, and would keep the old share; stop the signer of this machine first"
-    )]
+    #[error("{0} uses the state directory, and would keep the old share; stop this signer first")]
     SignerRuns(String),
     #[error("the share file of signer {0} exists already: a new key needs a `file` that does not exist")]
     HasShare(SignerId),
-    #[error(
-        "key {0} gets the same new share, but has another `threshold` or public key: correct signer.toml"
-    )]
+    #[error("key {0} gets the same new share, but has another `threshold` or public key in signer.toml")]
     OtherSection(String),
-    #[error(
-        "the code file needs at least {CODE_BYTES_MIN} random characters: make it with `openssl rand -hex 16`"
-    )]
+    #[error("the code file needs {CODE_BYTES_MIN} random characters: make it with `openssl rand -hex 16`")]
     ShortCode,
     #[error(
         "signers {0} have no old share that fits, and would together get the key: give all signers the same \
@@ -88,9 +82,7 @@ pub enum DealingError {
     /// Only for values that this signer received itself, and that no honest signer sends.
     #[error("signer {0} sent wrong values: its machine may be taken over, or its certificate forged")]
     Wrong(SignerId),
-    #[error(
-        "the signers got different values: their code files differ, or messages were forged. This does not show by whom"
-    )]
+    #[error("the signers got different values: their code files differ, or an unknown party forged messages")]
     NotTheSame,
     #[error("the new shares on the disks do not fit")]
     NewDoNotFit,
@@ -99,23 +91,24 @@ pub enum DealingError {
     Unconfirmed(Box<DealingError>),
 }
 
-/// The share that this signer has now.
-#[derive(Debug)]
+/// The share that this signer has now. Programs rely on the JSON names.
+#[derive(Debug, serde::Serialize)]
 pub struct NewShare {
-    pub public_key: [u8; 32],
-    pub fingerprint: Fingerprint,
-    pub file: PathBuf,
-    /// Where the share from `file` is now.
-    pub old_file: Option<PathBuf>,
-    /// All earlier shares beside the new ones. The operator must destroy them.
-    pub old_files: Vec<PathBuf>,
-    /// The `[[key]]` sections that have the new share.
-    pub keys: Vec<String>,
+    /// Base64, as CometBFT writes it.
+    pub public_key: String,
     pub threshold: u16,
     /// In the order of the ids of their shares.
-    pub signers: Vec<SignerId>,
+    pub signers: Vec<String>,
+    pub file: String,
+    /// Where the share from `file` is now.
+    pub old_file: Option<String>,
+    pub fingerprint: String,
+    /// The `[[key]]` sections that have the new share.
+    pub keys: Vec<String>,
+    /// All earlier shares beside the new ones. The operator must destroy them.
+    pub old_files: Vec<String>,
     /// The signers that proved no old share.
-    pub new_signers: Vec<SignerId>,
+    pub new_signers: Vec<String>,
 }
 
 /// The settings of this signer.
@@ -125,10 +118,8 @@ pub struct Dealing<'a> {
     /// With this one.
     pub signers: BTreeSet<SignerId>,
     pub chain_id: &'a str,
-    /// The section that the command names.
-    pub section: ShareSection,
-    /// These get the new share too, if they have the same public key.
-    pub other_sections: Vec<ShareSection>,
+    /// The `[[key]]` sections with shares, by name. The first is the one that the command names.
+    pub sections: Vec<(&'a str, ShareFile)>,
     /// A secret that the operator gave to all signers.
     pub code_file: Option<&'a Path>,
 }
@@ -140,14 +131,9 @@ pub async fn deal(
     timeout: Duration,
 ) -> Result<NewShare, DealingError> {
     if dealing.wanted == Wanted::NewKey {
-        dealing.other_sections.clear();
-        dealing.section.follow_links().map_err(|_| DealingError::HasShare(dealing.me.clone()))?;
+        dealing.sections.truncate(1);
     }
-    dealing
-        .other_sections
-        .iter_mut()
-        .chain([&mut dealing.section])
-        .try_for_each(ShareSection::follow_links)?;
+    dealing.sections.iter_mut().try_for_each(|(_, section)| section.follow_links())?;
     let code = dealing.code_file.map(read_private).transpose()?;
     if code.as_ref().is_some_and(|code| code.trim().len() < CODE_BYTES_MIN) {
         return Err(DealingError::ShortCode);
@@ -160,42 +146,25 @@ pub async fn deal(
     made
 }
 
+/// The public key and the fingerprint.
+type SplitName = ([u8; 32], Fingerprint);
+
 /// What all signers conclude from round 1, and the files of this one. The first are those of the named section.
 struct Plan<'a> {
     dealers: Dealers,
     /// In the order of the ids of their new shares.
     signers: Vec<SignerId>,
-    new_signers: Vec<SignerId>,
+    new_signers: Vec<String>,
     keys: Vec<String>,
     files: Vec<&'a ShareFiles<'a>>,
 }
 
 impl Dealing<'_> {
-    /// The first files are those of the named section.
     fn open<'a>(&'a self, disk: &'a dyn Disk) -> Result<Vec<ShareFiles<'a>>, DealingError> {
-        let sections = [&self.section].into_iter().chain(&self.other_sections);
-        let files: Vec<_> = sections.map(|section| ShareFiles::read(disk, section)).collect();
-        let covered = self.covered(&files, files[0].public_key(), &[])?;
+        let files: Vec<_> = self.sections.iter().map(|section| ShareFiles::read(disk, section)).collect();
+        let covered = covered(&files, files[0].public_key(), &[])?;
         covered.iter().try_for_each(|it| it.test_write()).map_err(DealingError::NotWritable)?;
         Ok(files)
-    }
-
-    /// The named section, those with this public key, and those that other signers name: a new signer has no files yet.
-    fn covered<'a>(
-        &self,
-        files: &'a [ShareFiles<'a>],
-        public_key: Option<&[u8; 32]>,
-        names: &[&String],
-    ) -> Result<Vec<&'a ShareFiles<'a>>, DealingError> {
-        let has_key = |it: &ShareFiles<'_>| it.public_key().is_some() && it.public_key() == public_key;
-        let others = files[1..].iter().filter(|it| has_key(it) || names.contains(&&it.section.name));
-        let differs = |it: &&ShareFiles<'_>| {
-            it.section.threshold != self.section.threshold || (it.in_use.is_some() && !has_key(it))
-        };
-        match others.clone().find(differs) {
-            Some(other) => Err(DealingError::OtherSection(other.section.name.clone())),
-            None => Ok([&files[0]].into_iter().chain(others).collect()),
-        }
     }
 
     async fn run(
@@ -209,17 +178,17 @@ impl Dealing<'_> {
         let random = Share::random(id_of(&self.signers, &self.me), &mut OsRng)?;
         let introduced = self.introduce(rounds, files, &secret, &random).await?;
         let owner = introduced.iter().find(|(_, it)| it.in_use.is_some()).map(|(signer, _)| signer);
-        let (public_key, dealers) = match (self.wanted, owner) {
+        let plan = match (self.wanted, owner) {
             (Wanted::NewKey, Some(owner)) => return self.finish_new_key(&introduced, files, owner),
-            (Wanted::NewKey, None) => (None, new_key_dealers(&introduced)?),
+            (Wanted::NewKey, None) => plan(&introduced, files, None, deal_plan::new_key(&introduced)?)?,
             (Wanted::SameKey, _) => {
-                same_key_dealers(&introduced).map(|(key, dealers)| (Some(key), dealers))?
+                let (public_key, dealers) = deal_plan::same_key(&introduced)?;
+                plan(&introduced, files, Some(&public_key), dealers)?
             }
         };
-        let plan = self.plan(&introduced, files, public_key.as_ref(), dealers)?;
         // With `ca.key`, an attacker can pose as each signer that proves no old share.
-        if code.is_empty() && plan.new_signers.len() >= self.section.threshold.into() {
-            return Err(DealingError::NeedsCode(list(&plan.new_signers)));
+        if code.is_empty() && plan.new_signers.len() >= files[0].section.threshold.into() {
+            return Err(DealingError::NeedsCode(plan.new_signers.join(", ")));
         }
         let seen = serde_json::to_vec(&introduced.values().collect::<Vec<_>>()).expect("it came as JSON");
         let keys = introduced.iter().map(|(signer, it)| (signer.clone(), it.exchange_key));
@@ -230,8 +199,8 @@ impl Dealing<'_> {
         let made = staged.map_err(|error| if was_interrupted { unconfirmed(error) } else { error })?;
         sealed.exchange(|_| &[]).await.map_err(unconfirmed)?;
         let installed: Result<Vec<_>, _> = plan.files.iter().map(|files| files.install()).collect();
-        let old_file = installed.map_err(|error| unconfirmed(error.into()))?.swap_remove(0);
-        self.result(plan, made, old_file)
+        let result = installed.and_then(|mut old_files| plan.result(made, old_files.swap_remove(0)));
+        result.map_err(|error| unconfirmed(error.into()))
     }
 
     async fn introduce(
@@ -242,13 +211,14 @@ impl Dealing<'_> {
         random: &Share,
     ) -> Result<Introduced, DealingError> {
         let what = if self.wanted == Wanted::NewKey { "a new key" } else { "new shares" };
-        let (chain, threshold, names) = (self.chain_id, self.section.threshold, list(&self.signers));
-        let covered = self.covered(files, files[0].public_key(), &[])?;
+        let names = self.signers.iter().map(SignerId::as_str).collect::<Vec<_>>().join(", ");
+        let (chain, threshold) = (self.chain_id, files[0].section.threshold);
+        let covered = covered(files, files[0].public_key(), &[])?;
         let ours = Introduction {
             split: format!("{what} for chain {chain}, {threshold} of {names} (protocol 2)"),
             run: 0,
             exchange_key: x25519(*secret, X25519_BASEPOINT_BYTES),
-            keys: covered.iter().map(|it| it.section.name.clone()).collect(),
+            keys: covered.iter().map(|it| it.name.to_owned()).collect(),
             in_use: files[0].in_use.as_ref().map(Half::from),
             pending: files[0].pending.as_ref().map(Half::from),
             random: (self.wanted == Wanted::NewKey).then(|| random.into()),
@@ -266,22 +236,6 @@ impl Dealing<'_> {
         Ok(all)
     }
 
-    fn plan<'a>(
-        &self,
-        introduced: &Introduced,
-        files: &'a [ShareFiles<'a>],
-        public_key: Option<&[u8; 32]>,
-        dealers: Dealers,
-    ) -> Result<Plan<'a>, DealingError> {
-        let names: Vec<_> = introduced.values().flat_map(|it| &it.keys).collect();
-        let mut files = self.covered(files, public_key, &names)?;
-        let keys = files.iter().map(|it| it.section.name.clone()).collect();
-        let mut paths = BTreeSet::new();
-        files.retain(|it| paths.insert(it.real_path()));
-        let new_signers = self.signers.iter().filter(|it| !dealers.contains_key(it)).cloned().collect();
-        Ok(Plan { signers: order_of(introduced, &dealers), dealers, new_signers, keys, files })
-    }
-
     /// `owner` has a share in use. If an interrupted run left the others pending, its key may be published already.
     fn finish_new_key(
         &self,
@@ -290,14 +244,14 @@ impl Dealing<'_> {
         owner: &SignerId,
     ) -> Result<NewShare, DealingError> {
         let has_share = || DealingError::HasShare(owner.clone());
-        let (public_key, dealers) = same_key_dealers(introduced).map_err(|_| has_share())?;
+        let (public_key, dealers) = deal_plan::same_key(introduced).map_err(|_| has_share())?;
         if dealers.len() < introduced.len() || introduced.values().all(|it| it.in_use.is_some()) {
             return Err(has_share());
         }
         let fingerprint = fingerprint_of(&public_key, dealers.values().copied())?;
-        let plan = self.plan(introduced, files, Some(&public_key), dealers)?;
+        let plan = plan(introduced, files, Some(&public_key), dealers)?;
         let old_file = self.use_dealt_share(&plan)?;
-        self.result(plan, (public_key, fingerprint), old_file)
+        Ok(plan.result((public_key, fingerprint), old_file)?)
     }
 
     /// Finishes an interrupted run, if the plan chose its split.
@@ -307,13 +261,13 @@ impl Dealing<'_> {
         if is_pending { files.install() } else { Ok(None) }
     }
 
-    /// Rounds 2 to 4. After them, the new share is pending. Returns its public key and the fingerprint.
+    /// Rounds 2 to 4. After them, the new share is pending.
     async fn stage(
         &self,
         sealed: &mut Sealed<'_, impl Exchange>,
         plan: &Plan<'_>,
         random: &Share,
-    ) -> Result<([u8; 32], Fingerprint), DealingError> {
+    ) -> Result<SplitName, DealingError> {
         let id = |signer: &SignerId| id_of(&plan.signers, signer);
         let blame = |error| match error {
             DealError::Dealer { id } => DealingError::Wrong(plan.signers[usize::from(id) - 1].clone()),
@@ -322,12 +276,11 @@ impl Dealing<'_> {
         let held = [plan.files[0].in_use.as_ref(), plan.files[0].pending.as_ref(), Some(random)];
         let old = held.into_iter().flatten().find(|it| plan.dealers.get(&self.me) == Some(&it.public()));
         let dealers = plan.dealers.iter().map(|(signer, half)| (id(signer), *half)).collect();
-        let (threshold, signers, me) = (self.section.threshold, plan.signers.len(), id(&self.me));
+        let (threshold, signers, me) = (plan.files[0].section.threshold, plan.signers.len(), id(&self.me));
         let split = NewSplit { threshold, signers, me, dealers, run: sealed.agreed };
         let (dealer, public) = split.begin(old, &mut OsRng)?;
         let theirs = sealed.exchange(|_| &public).await?;
-        let shown = theirs.iter().map(|(signer, public)| (id(signer), public.to_vec()));
-        let shown: BTreeMap<u16, _> = shown.chain([(me, public)]).collect();
+        let shown = theirs.iter().map(|(from, it)| (id(from), it.to_vec())).chain([(me, public)]).collect();
         let (collector, pieces) = dealer.deal(&shown).map_err(blame)?;
         // A signer must not show different coefficients to different signers.
         sealed.agree_on(&serde_json::to_vec(&shown).expect("numbers are JSON"));
@@ -335,37 +288,62 @@ impl Dealing<'_> {
             self.use_dealt_share(plan)?;
         }
         let received = sealed.exchange(|to| pieces.get(&id(to)).map_or(&[], |piece| piece)).await?;
-        let share = collector.finish(received.into_iter().map(|(from, piece)| (id(&from), piece)).collect());
-        let share = share.map_err(blame)?;
+        let received = received.into_iter().map(|(from, piece)| (id(&from), piece));
+        let share = collector.finish(received.collect()).map_err(blame)?;
         let compared = compare(sealed, plan, &share).await;
         if compared.is_err() {
             plan.files.iter().try_for_each(|files| files.withdraw(&share))?;
         }
         Ok((*share.public_key(), compared?))
     }
+}
 
-    fn result(
-        &self,
-        Plan { signers, new_signers, keys, files, .. }: Plan<'_>,
-        (public_key, fingerprint): ([u8; 32], Fingerprint),
-        old_file: Option<PathBuf>,
-    ) -> Result<NewShare, DealingError> {
-        let old_files = files.iter().map(|it| it.old_files()).collect::<Result<Vec<_>, _>>();
-        let old_files =
-            old_files.map_err(|error| DealingError::Unconfirmed(Box::new(error.into())))?.concat();
-        let ShareSection { file, threshold, .. } = self.section.clone();
+impl Plan<'_> {
+    fn result(self, split: SplitName, old_file: Option<PathBuf>) -> Result<NewShare, DiskError> {
+        let old_files = self.files.iter().map(|it| it.old_files()).collect::<Result<Vec<_>, _>>()?;
         Ok(NewShare {
-            public_key,
-            fingerprint,
-            file,
-            old_file,
-            old_files,
-            keys,
-            threshold,
-            signers,
-            new_signers,
+            public_key: BASE64_STANDARD.encode(split.0),
+            threshold: self.files[0].section.threshold,
+            signers: self.signers.iter().map(ToString::to_string).collect(),
+            file: self.files[0].section.file.display().to_string(),
+            old_file: old_file.map(|file| file.display().to_string()),
+            fingerprint: split.1.to_string(),
+            keys: self.keys,
+            old_files: old_files.concat(),
+            new_signers: self.new_signers,
         })
     }
+}
+
+fn plan<'a>(
+    introduced: &Introduced,
+    files: &'a [ShareFiles<'a>],
+    public_key: Option<&[u8; 32]>,
+    dealers: Dealers,
+) -> Result<Plan<'a>, DealingError> {
+    let names: Vec<_> = introduced.values().flat_map(|it| &it.keys).map(String::as_str).collect();
+    let (mut files, mut paths) = (covered(files, public_key, &names)?, BTreeSet::new());
+    let keys = files.iter().map(|it| it.name.to_owned()).collect();
+    files.retain(|it| paths.insert(it.real_path()));
+    let new_signers =
+        introduced.keys().filter(|it| !dealers.contains_key(it)).map(ToString::to_string).collect();
+    Ok(Plan { signers: deal_plan::order_of(introduced, &dealers), dealers, new_signers, keys, files })
+}
+
+/// The named section, those with this public key, and those that other signers name: a new signer has no files yet.
+fn covered<'a>(
+    files: &'a [ShareFiles<'a>],
+    public_key: Option<&[u8; 32]>,
+    names: &[&str],
+) -> Result<Vec<&'a ShareFiles<'a>>, DealingError> {
+    let has_key = |it: &ShareFiles<'_>| it.public_key().is_some() && it.public_key() == public_key;
+    let others = files[1..].iter().filter(|it| has_key(it) || names.contains(&it.name));
+    for it in others.clone() {
+        if it.section.threshold != files[0].section.threshold || (it.in_use.is_some() && !has_key(it)) {
+            return Err(DealingError::OtherSection(it.name.to_owned()));
+        }
+    }
+    Ok([&files[0]].into_iter().chain(others).collect())
 }
 
 /// Round 4: stores the new share, and checks that it fits to those of the others.
@@ -379,22 +357,10 @@ async fn compare(
     }
     let (ours, mut halves) = (share.public().to_bytes(), vec![share.public()]);
     for (signer, half) in sealed.exchange(|_| &ours).await? {
-        halves.push(
-            PublicShare::parse(id_of(&plan.signers, &signer), &half).ok_or(DealingError::Wrong(signer))?,
-        );
+        let half = PublicShare::parse(id_of(&plan.signers, &signer), &half);
+        halves.push(half.ok_or(DealingError::Wrong(signer))?);
     }
-    fingerprint_of(share.public_key(), halves.into_iter())
-}
-
-fn fingerprint_of(
-    public_key: &[u8; 32],
-    halves: impl Iterator<Item = PublicShare>,
-) -> Result<Fingerprint, DealingError> {
-    Ok(describe(public_key, &halves.collect::<Vec<_>>()).ok_or(DealingError::NewDoNotFit)?.fingerprint())
-}
-
-fn list<'a>(signers: impl IntoIterator<Item = &'a SignerId>) -> String {
-    signers.into_iter().map(SignerId::as_str).collect::<Vec<_>>().join(", ")
+    fingerprint_of(share.public_key(), halves).map_err(|_| DealingError::NewDoNotFit)
 }
 
 /// The place of a signer, from 1. If it is not in `signers`, the result is 0, which no share has.

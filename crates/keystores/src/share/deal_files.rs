@@ -4,6 +4,7 @@
 //! Invariant: no share file is overwritten. Only [`ShareFiles::withdraw`] deletes one.
 
 use super::offline::read_share;
+use super::place::ShareFile;
 use crate::KeyFileError;
 use interlock_disk::{Disk, DiskError, directory_of, read_all, replace_file};
 use interlock_shares::Share;
@@ -14,15 +15,7 @@ use zeroize::Zeroizing;
 const LINKS_MAX: usize = 40;
 const FILE_BYTES_MAX: u64 = 16 * 1024;
 
-/// A `[[key]]` section with a share.
-#[derive(Debug, Clone)]
-pub struct ShareSection {
-    pub name: String,
-    pub file: PathBuf,
-    pub threshold: u16,
-}
-
-impl ShareSection {
+impl ShareFile {
     /// Replaces a link with its target, so that the new share takes the place of the old one. Checks the file there.
     pub(super) fn follow_links(&mut self) -> Result<(), KeyFileError> {
         let link = self.file.clone();
@@ -43,16 +36,18 @@ impl ShareSection {
 /// A section with its shares, as they were at the start of the command.
 pub(super) struct ShareFiles<'a> {
     disk: &'a dyn Disk,
-    pub(super) section: &'a ShareSection,
-    pub(super) new_file: PathBuf,
+    pub(super) name: &'a str,
+    pub(super) section: &'a ShareFile,
+    new_file: PathBuf,
     pub(super) in_use: Option<Share>,
     pub(super) pending: Option<Share>,
 }
 
 impl<'a> ShareFiles<'a> {
-    pub(super) fn read(disk: &'a dyn Disk, section: &'a ShareSection) -> Self {
+    pub(super) fn read(disk: &'a dyn Disk, (name, section): &'a (&str, ShareFile)) -> Self {
         let new_file = section.file.with_added_extension("new");
-        Self { disk, section, in_use: read(disk, &section.file), pending: read(disk, &new_file), new_file }
+        let [in_use, pending] = [&section.file, &new_file].map(|path| read(disk, path));
+        Self { disk, name, section, new_file, in_use, pending }
     }
 
     pub(super) fn public_key(&self) -> Option<&[u8; 32]> {
@@ -61,10 +56,9 @@ impl<'a> ShareFiles<'a> {
 
     /// The same for all sections that name this file.
     pub(super) fn real_path(&self) -> PathBuf {
-        let (file, directory) = (&self.section.file, directory_of(&self.section.file));
-        directory
-            .canonicalize()
-            .map_or_else(|_| file.clone(), |it| it.join(file.file_name().unwrap_or_default()))
+        let file = &self.section.file;
+        let real = directory_of(file).canonicalize().ok().zip(file.file_name());
+        real.map_or_else(|| file.clone(), |(directory, name)| directory.join(name))
     }
 
     /// It uses the name of the temporary file of [`Self::stage`], and so removes the rest of an interrupted write.
@@ -78,15 +72,16 @@ impl<'a> ShareFiles<'a> {
     pub(super) fn stage(&self, share: &Share) -> Result<bool, DiskError> {
         self.set_aside(&self.new_file)?;
         replace_file(self.disk, &self.new_file, share.to_text().as_bytes())?;
-        Ok(read(self.disk, &self.new_file).is_some_and(|stored| stored.public() == share.public()))
+        Ok(self.is_pending(share))
+    }
+
+    fn is_pending(&self, share: &Share) -> bool {
+        read(self.disk, &self.new_file).is_some_and(|stored| stored.public() == share.public())
     }
 
     /// Deletes this pending share. Call it only if this signer never confirmed it: then no signer uses its split.
     pub(super) fn withdraw(&self, share: &Share) -> Result<(), DiskError> {
-        match read(self.disk, &self.new_file) {
-            Some(stored) if stored.public() == share.public() => self.disk.remove(&self.new_file),
-            _ => Ok(()),
-        }
+        if self.is_pending(share) { self.disk.remove(&self.new_file) } else { Ok(()) }
     }
 
     /// Puts the pending share into use. Returns where the previous one is now.
@@ -96,10 +91,10 @@ impl<'a> ShareFiles<'a> {
         Ok(old_file)
     }
 
-    pub(super) fn old_files(&self) -> Result<Vec<PathBuf>, DiskError> {
-        let start = self.section.file.with_added_extension("old");
-        let is_old = |path: &PathBuf| path.to_string_lossy().starts_with(&*start.to_string_lossy());
-        Ok(self.neighbors()?.into_iter().filter(is_old).collect())
+    pub(super) fn old_files(&self) -> Result<Vec<String>, DiskError> {
+        let start = format!("{}.old", self.section.file.display());
+        let all = self.neighbors()?.into_iter().map(|path| path.display().to_string());
+        Ok(all.filter(|path| path.starts_with(&start)).collect())
     }
 
     fn set_aside(&self, path: &Path) -> Result<Option<PathBuf>, DiskError> {

@@ -2,7 +2,7 @@
 
 use super::deal::DealingError;
 use interlock_core::SignerId;
-use interlock_shares::{DealError, PublicShare, Share, describe};
+use interlock_shares::{DealError, PublicShare, Share, fingerprint_of};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -42,23 +42,17 @@ impl From<&Share> for Half {
     }
 }
 
-impl Half {
-    fn parse(self) -> Option<PublicShare> {
-        PublicShare::parse(self.id, &self.point)
-    }
-}
-
 /// The dealers of a new key: all signers.
-pub(super) fn new_key_dealers(introduced: &Introduced) -> Result<Dealers, DealingError> {
+pub(super) fn new_key(introduced: &Introduced) -> Result<Dealers, DealingError> {
     let dealer = |(id, (signer, introduction)): (u16, (&SignerId, &Introduction))| {
-        let half = introduction.random.and_then(Half::parse).filter(|half| half.id() == id);
+        let half = introduction.random.and_then(|it| PublicShare::parse(id, &it.point));
         Ok((signer.clone(), half.ok_or_else(|| DealingError::Wrong(signer.clone()))?))
     };
     (1..).zip(introduced).map(dealer).collect()
 }
 
 /// The public key, and the split of it that the most signers have. Of two such splits, the one in use wins.
-pub(super) fn same_key_dealers(introduced: &Introduced) -> Result<([u8; 32], Dealers), DealingError> {
+pub(super) fn same_key(introduced: &Introduced) -> Result<([u8; 32], Dealers), DealingError> {
     let mut in_use = introduced.values().filter_map(|it| it.in_use);
     let first = in_use.next().or_else(|| introduced.values().find_map(|it| it.pending));
     let public_key = first.ok_or(DealingError::NoOldShare)?.public_key;
@@ -70,7 +64,7 @@ pub(super) fn same_key_dealers(introduced: &Introduced) -> Result<([u8; 32], Dea
     for (signer, Introduction { in_use, pending, .. }) in introduced {
         for (dealers, count) in choices.clone() {
             for (half, added) in [(in_use, 0), (pending, 1)] {
-                let Some(half) = half.and_then(Half::parse) else { continue };
+                let Some(half) = half.and_then(|it| PublicShare::parse(it.id, &it.point)) else { continue };
                 let mut dealers = dealers.clone();
                 dealers.insert(signer.clone(), half);
                 choices.push((dealers, count + added));
@@ -78,7 +72,7 @@ pub(super) fn same_key_dealers(introduced: &Introduced) -> Result<([u8; 32], Dea
         }
     }
     choices.sort_by_key(|(dealers, pending)| (Reverse(dealers.len()), *pending));
-    let fits = |it: &Dealers| describe(&public_key, &it.values().copied().collect::<Vec<_>>()).is_some();
+    let fits = |it: &Dealers| fingerprint_of(&public_key, it.values().copied()).is_ok();
     let dealers = choices.into_iter().map(|(dealers, _)| dealers).find(fits);
     Ok((public_key, dealers.ok_or(DealError::DoNotFit)?))
 }

@@ -107,16 +107,14 @@ struct Machines([Machine; 3]);
 impl Machines {
     /// The first `holders` have a share for two chains. The ids are not in the order of the names.
     fn new(wanted: Wanted, holders: usize) -> Self {
-        let section =
-            |file: &str| ShareSection { name: file[1..].to_owned(), file: file.into(), threshold: 2 };
+        let section = |file: &'static str| (&file[1..], ShareFile { file: file.into(), threshold: 2 });
         let machines = [0, 1, 2].map(|at| {
             let dealing = Dealing {
                 wanted,
                 me: signer(at),
                 signers: (0..3).map(signer).collect(),
                 chain_id: "chain-1",
-                section: section(FILES[0]),
-                other_sections: (wanted == Wanted::SameKey).then(|| section(FILES[1])).into_iter().collect(),
+                sections: FILES.map(section)[..if wanted == Wanted::SameKey { 2 } else { 1 }].to_vec(),
                 code_file: None,
             };
             Machine { disk: SimDisk::new(), dealing, code: "" }
@@ -148,11 +146,14 @@ impl Machines {
 
     /// Returns the public key and the fingerprint.
     #[track_caller]
-    fn assert_fit(&self, file: &str) -> ([u8; 32], Fingerprint) {
+    fn assert_fit(&self, file: &str) -> (String, String) {
         let shares = self.0.each_ref().map(|machine| machine.share(file).unwrap());
         check_sets(&shares, 2).unwrap();
         let public_key = *shares[0].public_key();
-        (public_key, fingerprint_of(&public_key, shares.iter().map(Share::public)).unwrap())
+        (
+            BASE64_STANDARD.encode(public_key),
+            fingerprint_of(&public_key, shares.iter().map(Share::public)).unwrap().to_string(),
+        )
     }
 }
 
@@ -168,7 +169,7 @@ async fn interrupt(machines: &Machines, (at, step): (usize, u64), seen: &mut See
     }
     let dropped = (at, (at + 1 + usize::from(step % 2 == 1)) % 3, u32::try_from(step / 2 + 1).unwrap());
     let results = machines.run(&|route, _| route != dropped).await;
-    seen.printed.extend(results.iter().flatten().map(|made| made.public_key));
+    seen.printed.extend(results.iter().flatten().map(|made| made.public_key.clone()));
     // The others may lose their power too, before they sync anything more.
     machines.0.iter().for_each(|machine| machine.disk.power_cut(seed));
     seen.check(machines);
@@ -180,7 +181,7 @@ struct Seen {
     /// Each share that a machine had in use or pending between two runs.
     shares: [BTreeSet<Vec<u8>>; 3],
     /// The public keys that the operator may have used.
-    printed: BTreeSet<[u8; 32]>,
+    printed: BTreeSet<String>,
 }
 
 impl Seen {
@@ -198,7 +199,9 @@ async fn after_any_interruptions_the_same_command_gives_shares_that_fit_and_dele
     for (wanted, holders) in [(Wanted::SameKey, 2), (Wanted::NewKey, 0)] {
         for (at, step) in [0, 2].into_iter().flat_map(|at| (0..60).map(move |step| (at, step))) {
             let (machines, mut seen) = (Machines::new(wanted, holders), Seen::default());
-            seen.printed.extend(machines.0[0].share(FILES[0]).map(|share| *share.public_key()));
+            seen.printed.extend(
+                machines.0[0].share(FILES[0]).map(|share| BASE64_STANDARD.encode(share.public_key())),
+            );
             seen.check(&machines);
             let mut random = SplitMix::new(step * 3 + at as u64);
             if !interrupt(&machines, (at, step), &mut seen, random.next_u64()).await {
@@ -216,7 +219,9 @@ async fn after_any_interruptions_the_same_command_gives_shares_that_fit_and_dele
             assert!(seen.printed.iter().all(|key| *key == public_key), "{wanted:?} {at} {step}: another key");
             for result in results {
                 match result {
-                    Ok(made) => assert_eq!((made.public_key, made.fingerprint), (public_key, fingerprint)),
+                    Ok(made) => {
+                        assert_eq!((&made.public_key, &made.fingerprint), (&public_key, &fingerprint))
+                    }
                     Err(error) => assert!(matches!(error, DealingError::HasShare(_)), "{at} {step}: {error}"),
                 }
             }
@@ -238,8 +243,8 @@ async fn each_signer_keeps_its_id_and_its_old_shares_and_a_listener_reads_nothin
     let results = machines.run(&listen).await;
     for (((machine, id), made), before) in machines.0.iter().zip([3, 1, 2]).zip(results).zip(before) {
         let (made, share) = (made.unwrap(), machine.share("/hub").unwrap());
-        assert_eq!((made.signers, share.signer()), ([1, 2, 0].map(signer).to_vec(), id));
-        assert_eq!(made.old_files, ["/hub.old", "/consumer.old"].map(PathBuf::from));
+        assert_eq!((made.signers, share.signer()), ([1, 2, 0].map(|at| NAMES[at].to_owned()).to_vec(), id));
+        assert_eq!(made.old_files, ["/hub.old", "/consumer.old"]);
         assert_eq!(machine.files()["/hub.old"], before["/hub"]);
         assert_eq!(machine.files().len(), 4);
         // All rounds after the first are encrypted alike, and the test knows the content of this one.
@@ -257,7 +262,7 @@ async fn a_changed_message_changes_no_file_and_no_honest_signer_is_named() {
         items[0] = serde_json::to_vec(&introduction).unwrap();
     };
     let flip: fn(&mut Items) = |items| items[1][0] ^= 1;
-    let (wrong, other) = ("signer gamma sent wrong values", "This does not show by whom");
+    let (wrong, other) = ("signer gamma sent wrong values", "an unknown party forged");
     let cases = [(1, Items::clear as _, wrong), (1, other_run, other), (2, flip, wrong), (3, flip, wrong)];
     for (round, edit, expected) in cases {
         let change = |route: Route, items: &mut Items| {
@@ -329,7 +334,7 @@ async fn signers_with_different_settings_or_keys_change_no_file() {
         (|all| all[2].dealing.wanted = Wanted::NewKey, "signer gamma wants a new key"),
         (|all| all[2].code = CODE, "their code files differ"),
         (|all| all[2].put("/hub", &shares_of(2)[1]), "they are of different keys"),
-        (|all| all[0].dealing.other_sections[0].threshold = 3, "key consumer gets the same new share, but"),
+        (|all| all[0].dealing.sections[1].1.threshold = 3, "key consumer gets the same new share, but"),
         (|all| all[0].put("/consumer", &shares_of(2)[0]), "key consumer gets the same new share, but"),
         (|all| all[1..].iter().for_each(|it| it.put("/hub", &shares_of(1)[1])), "were not made together"),
     ];
@@ -352,7 +357,7 @@ async fn a_share_of_another_split_is_replaced_and_another_key_is_left_alone() {
     machines.0[1].put("/hub", &shares_of(1)[0]);
     let untouched = machines.assert_fit("/consumer");
     for made in machines.run(&unchanged).await.map(Result::unwrap) {
-        assert_eq!((made.new_signers, made.keys), (vec![signer(1)], vec!["hub".to_owned()]));
+        assert_eq!((made.new_signers, made.keys), (vec!["beta".to_owned()], vec!["hub".to_owned()]));
     }
     machines.assert_fit("/hub");
     assert_eq!(machines.assert_fit("/consumer"), untouched);
@@ -375,7 +380,7 @@ fn signers_without_a_usable_id_get_the_free_ones() {
     for (ids, expected) in [([0, 0, 0], [0, 1, 2]), ([0, 3, 1], [2, 0, 1]), ([5, 1, 4], [1, 0, 2])] {
         let dealer = |at: usize| Some((signer(at), Share::random(ids[at], &mut OsRng).ok()?.public()));
         assert_eq!(
-            order_of(&introduced, &(0..3).filter_map(dealer).collect()),
+            deal_plan::order_of(&introduced, &(0..3).filter_map(dealer).collect()),
             expected.map(signer),
             "{ids:?}"
         );

@@ -23,7 +23,6 @@ mod survey;
 pub use ask::try_with;
 pub use cosigner::Cosigner;
 pub use deal::{Dealing, deal};
-pub use deal_files::ShareSection;
 pub use give::{Link, SplitKey};
 pub use place::ShareFile;
 pub use serve::{Given, Service, serve};

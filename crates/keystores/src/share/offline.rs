@@ -6,7 +6,7 @@ use crate::{KeyError, Opened};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_gate::SecretKey;
-use interlock_shares::{DealError, Fingerprint, Share, WholeKey, check_sets, describe, join, split};
+use interlock_shares::{DealError, Share, WholeKey, check_sets, fingerprint_of, join, split};
 use rand_core::{OsRng, RngCore as _};
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
@@ -27,7 +27,7 @@ pub struct NewKeyFiles {
     /// Its public key, which does not change.
     pub public_key: [u8; 32],
     /// Of the shares.
-    pub fingerprint: Fingerprint,
+    pub fingerprint: String,
     /// Share files in the order of the signers, or one key file.
     pub texts: Vec<Zeroizing<String>>,
 }
@@ -45,11 +45,8 @@ pub fn split_key_file(key_file: &Path, threshold: u16, signers: usize) -> Result
         _ => return Err(SharesError::Kind),
     };
     let shares = split(&Zeroizing::new(scalar), threshold, signers, &mut OsRng)?;
-    Ok(NewKeyFiles {
-        public_key,
-        fingerprint: fingerprint_of(&shares)?,
-        texts: shares.iter().map(Share::to_text).collect(),
-    })
+    let fingerprint = fingerprint_of(&public_key, shares.iter().map(Share::public))?.to_string();
+    Ok(NewKeyFiles { public_key, fingerprint, texts: shares.iter().map(Share::to_text).collect() })
 }
 
 /// Joins share files to the text of a key file, in the form of an expanded tmkms key. If the key does not have this
@@ -62,21 +59,14 @@ pub fn join_share_files(files: &[PathBuf]) -> Result<NewKeyFiles, SharesError> {
     let mut random = Zeroizing::new([0; 32]);
     OsRng.fill_bytes(&mut *random);
     let expanded = join(&shares, &random)?;
-    let (fingerprint, public_key) = (fingerprint_of(&shares)?, *shares[0].public_key());
+    let public_key = *shares[0].public_key();
+    let fingerprint = fingerprint_of(&public_key, shares.iter().map(Share::public))?.to_string();
     let secret = Zeroizing::new(BASE64.encode(expanded.as_slice()));
-    let (kind, public) = (ED25519_SCALAR.replace("PrivKey", "PubKey"), BASE64.encode(public_key));
-    let start = format!(
-        r#"{{"pub_key":{{"type":"{kind}","value":"{public}"}},"priv_key":{{"type":"{ED25519_SCALAR}","value":""#
-    );
-    let (start, end) =
-        if WholeKey::from_expanded(&expanded).is_some() { ("", "\n") } else { (&*start, "\"}}\n") };
-    Ok(NewKeyFiles { public_key, fingerprint, texts: vec![Zeroizing::new([start, &secret, end].concat())] })
-}
-
-fn fingerprint_of(shares: &[Share]) -> Result<Fingerprint, DealError> {
-    let halves: Vec<_> = shares.iter().map(Share::public).collect();
-    let split = shares.first().and_then(|first| describe(first.public_key(), &halves));
-    Ok(split.ok_or(DealError::DoNotFit)?.fingerprint())
+    let text = match WholeKey::from_expanded(&expanded) {
+        Some(_) => [&secret, "\n"].concat(),
+        None => [r#"{"priv_key":{"type":""#, ED25519_SCALAR, r#"","value":""#, &secret, "\"}}\n"].concat(),
+    };
+    Ok(NewKeyFiles { public_key, fingerprint, texts: vec![Zeroizing::new(text)] })
 }
 
 /// Checks that each set with as many files as the threshold gives the same key.
@@ -144,7 +134,10 @@ mod tests {
             let shares = split(&scalar, 2, 3, &mut OsRng).unwrap();
             let files = [0, 2].map(|at| write(&format!("{number}-{at}"), &shares[at].to_text()));
             let joined = join_share_files(&files).unwrap();
-            assert_eq!(joined.fingerprint, fingerprint_of(&shares).unwrap());
+            assert_eq!(
+                joined.fingerprint,
+                fingerprint_of(&joined.public_key, shares.iter().map(Share::public)).unwrap().to_string()
+            );
             assert_eq!(joined.texts[0].starts_with('{'), ![2, 4, 5, 7].contains(&number), "{number}");
             let file = write(&format!("{number}.key"), &joined.texts[0]);
             let Opened::Memory(key) = KeyFile(file).open().unwrap() else { panic!("it is read into memory") };

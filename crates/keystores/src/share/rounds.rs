@@ -134,10 +134,8 @@ impl Exchange for Rounds<'_> {
         self.send(|name| RoundMessage { round, items: message_for(name), failure: String::new() });
         let mut inbox = self.inbox.0.subscribe();
         let is_over = |others: &BTreeMap<SignerId, OtherSigner>| {
-            others.values().all(|other| other.messages.contains_key(&round))
-                || others
-                    .values()
-                    .any(|other| other.failure.is_some() && !other.messages.contains_key(&round))
+            let mut missing = others.values().filter(|other| !other.messages.contains_key(&round));
+            missing.clone().next().is_none() || missing.any(|other| other.failure.is_some())
         };
         // The inbox shows below what is missing.
         let _in_time =
@@ -147,10 +145,7 @@ impl Exchange for Rounds<'_> {
             others.iter().filter(|(_, other)| !other.messages.contains_key(&round)).collect();
         missing.sort_by_key(|(_, other)| other.failure.is_none());
         match missing.first().map(|(name, other)| ((*name).clone(), other)) {
-            None => Ok(others
-                .iter()
-                .map(|(name, other)| (name.clone(), other.messages[&round].clone()))
-                .collect()),
+            None => Ok(others.iter().map(|(name, it)| (name.clone(), it.messages[&round].clone())).collect()),
             Some((signer, OtherSigner { failure: Some(reason), .. })) => {
                 Err(DealingError::GaveUp { signer, reason: reason.clone() })
             }

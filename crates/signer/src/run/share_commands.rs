@@ -8,8 +8,8 @@ use interlock_client::TlsMaterial;
 use interlock_core::{KeyName, SignerId};
 use interlock_disk::{LockError, RealDisk};
 use interlock_keystores::{
-    Cosigner, Dealing, DealingError, Given, KeyPlace, NewShare, Service, ShareFile, ShareSection, TrialError,
-    Wanted, deal, serve_cosigners, sets_of, try_with,
+    Cosigner, Dealing, DealingError, Given, KeyPlace, NewShare, Service, ShareFile, TrialError, Wanted, deal,
+    serve_cosigners, sets_of, try_with,
 };
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -129,23 +129,12 @@ pub async fn make_shares(
         Err(StateDirError::Lock(LockError::Held { holder, .. })) => Err(DealingError::SignerRuns(holder))?,
         locked => Some(locked.map_err(StartError::from)?),
     };
-    let section_of = |name: &KeyName, share: &ShareFile| ShareSection {
-        name: name.to_string(),
-        file: share.file.clone(),
-        threshold: share.threshold,
-    };
-    let other_sections = config.keys.iter().filter_map(|other| match &other.place {
-        KeyPlace::Share(share) if other.name != *key => Some(section_of(&other.name, share)),
+    let others = config.keys.iter().filter_map(|other| match &other.place {
+        KeyPlace::Share(share) if other.name != *key => Some((other.name.as_str(), share.clone())),
         _ => None,
     });
-    let dealing = Dealing {
-        wanted,
-        signers: cosigners.iter().map(|cosigner| &cosigner.name).chain([&me]).cloned().collect(),
-        me,
-        chain_id: section.chain_id.as_str(),
-        section: section_of(key, share),
-        other_sections: other_sections.collect(),
-        code_file,
-    };
+    let sections = [(key.as_str(), share.clone())].into_iter().chain(others).collect();
+    let signers = cosigners.iter().map(|cosigner| &cosigner.name).chain([&me]).cloned().collect();
+    let dealing = Dealing { wanted, me, signers, chain_id: section.chain_id.as_str(), sections, code_file };
     Ok(Box::pin(deal(dealing, (address, tls, &cosigners), patience)).await?)
 }

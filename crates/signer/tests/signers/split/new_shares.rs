@@ -1,6 +1,7 @@
 //! Signers check their shares, and make new ones, without a guard cluster.
 
 use super::{SIGNERS, World};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use interlock_core::KeyName;
 use interlock_disk::{Disk as _, RealDisk, replace_file};
 use interlock_shares::{Share, check_sets};
@@ -80,7 +81,7 @@ async fn two_of_three_become_three_of_five_with_the_same_key() {
     (world.threshold, world.signers) = (3, &SIGNERS);
     for (at, made) in make(world.configs(), Wanted::SameKey, PATIENCE).await.into_iter().enumerate() {
         let NewShare { public_key, old_file, .. } = made.unwrap();
-        assert_eq!(public_key, world.whole.verifying_key().to_bytes());
+        assert_eq!(public_key, BASE64_STANDARD.encode(world.whole.verifying_key()));
         assert_eq!(
             old_file.map(|file| std::fs::read(file).unwrap()),
             old.get(at).map(|(_, text)| text.clone())
@@ -107,7 +108,10 @@ async fn a_new_key_is_made_once() {
     let made = make(world.configs(), Wanted::NewKey, PATIENCE).await;
     let shares = world.shares();
     check_sets(&shares, 2).unwrap();
-    assert!(made.into_iter().all(|made| made.unwrap().public_key == *shares[0].public_key()));
+    assert!(
+        made.into_iter()
+            .all(|made| made.unwrap().public_key == BASE64_STANDARD.encode(shares[0].public_key()))
+    );
     world.refuses(world.configs(), Wanted::NewKey, PATIENCE, "exists already").await;
 }
 
@@ -162,7 +166,7 @@ async fn the_new_share_replaces_the_target_of_a_link_once_for_all_its_chains() {
     configs[0].keys.push(consumer);
     let made = make(configs, Wanted::SameKey, PATIENCE).await.remove(0).unwrap();
     assert_eq!(made.keys, ["hub", "consumer"]);
-    assert_eq!(made.old_files, [vault.join("share.old")]);
+    assert_eq!(made.old_files, [vault.join("share.old").display().to_string()]);
     assert!(link.is_symlink() && made.new_signers.is_empty());
     check_sets(&world.shares(), 2).unwrap();
 }
