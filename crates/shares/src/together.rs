@@ -1,8 +1,8 @@
 //! Signers make new shares together. The whole key is never in one place.
 //!
-//! Each signer with an old share is a dealer. It weights its share so that the secrets of all dealers add up to the key,
-//! and splits this secret. It shows all signers its [`Public`] coefficients, with a proof that it knows the secret. Then
-//! it gives each of them one [`Piece`]. A new share is the sum of the pieces of all dealers.
+//! Each signer with an old share is a dealer. It weights its share so that the secrets of all dealers add up to the
+//! key, and splits this secret. It shows all signers its [`Public`] coefficients, with a proof that it knows the
+//! secret. Then it gives each of them one [`Piece`]. A new share is the sum of the pieces of all dealers.
 //!
 //! For a new key, each signer takes a [random share](Share::random) as its old one. These are the equations of the key
 //! generation of FROST. The caller must keep each piece secret from all other signers, and must check that all signers
@@ -117,8 +117,7 @@ impl NewSplit {
 }
 
 impl Dealer {
-    /// Checks what all signers showed, this one too. Only then it returns the pieces for the others. Both are by the ids
-    /// of the new shares.
+    /// Checks what all signers showed, and only then returns the pieces for the others. Both are by the new ids.
     ///
     /// # Errors
     /// See [`DealError`].

@@ -78,7 +78,6 @@ pub(crate) async fn run(command: &KeyFileCommand) -> Result<(), CliError> {
     }
 }
 
-/// The lines that name a key and its split.
 fn identity(public_key: &str, fingerprint: &str) -> String {
     format!("public key  {public_key}\nfingerprint {fingerprint}\n")
 }

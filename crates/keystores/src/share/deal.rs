@@ -8,8 +8,8 @@
 //! | 4 | the public half of its new share, when that is on its disk |
 //! | 5 | that all new shares fit |
 //!
-//! Invariant: at all times, each dealer of one split has its share in use or pending. The old split is in use from round
-//! 3 until the new one is pending on all signers. So after any interruption, the next run finds a split to deal from.
+//! Invariant: at all times, each dealer of one split has its share in use or pending. The old split is in use from
+//! round 3 until the new one is pending on all signers. So after any interruption, the next run finds a split.
 
 use super::cosigner::Cosigner;
 use super::deal_files::ShareFiles;
@@ -111,11 +111,10 @@ pub struct NewShare {
     pub new_signers: Vec<String>,
 }
 
-/// The settings of this signer.
+/// The settings of this signer. `signers` includes it.
 pub struct Dealing<'a> {
     pub wanted: Wanted,
     pub me: SignerId,
-    /// With this one.
     pub signers: BTreeSet<SignerId>,
     pub chain_id: &'a str,
     /// The `[[key]]` sections with shares, by name. The first is the one that the command names.
@@ -146,13 +145,11 @@ pub async fn deal(
     made
 }
 
-/// The public key and the fingerprint.
 type SplitName = ([u8; 32], Fingerprint);
 
 /// What all signers conclude from round 1, and the files of this one. The first are those of the named section.
 struct Plan<'a> {
     dealers: Dealers,
-    /// In the order of the ids of their new shares.
     signers: Vec<SignerId>,
     new_signers: Vec<String>,
     keys: Vec<String>,

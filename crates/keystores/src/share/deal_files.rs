@@ -11,7 +11,6 @@ use interlock_shares::Share;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
-/// As many as Linux follows.
 const LINKS_MAX: usize = 40;
 const FILE_BYTES_MAX: u64 = 16 * 1024;
 

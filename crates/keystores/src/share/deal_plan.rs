@@ -14,7 +14,6 @@ pub(super) struct Introduction {
     pub(super) split: String,
     /// Unused. Without this field, release 3159e506 reports an attack instead of another `split`.
     pub(super) run: u64,
-    /// The public X25519 key of this run.
     pub(super) exchange_key: [u8; 32],
     /// The names of its `[[key]]` sections with this public key.
     pub(super) keys: Vec<String>,
@@ -33,7 +32,7 @@ pub(super) struct Half {
 }
 
 pub(super) type Introduced = BTreeMap<SignerId, Introduction>;
-/// The signers that deal, with the halves of their old shares.
+/// With the halves of their old shares.
 pub(super) type Dealers = BTreeMap<SignerId, PublicShare>;
 
 impl From<&Share> for Half {

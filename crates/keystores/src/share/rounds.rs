@@ -1,8 +1,6 @@
 //! Rounds of messages between signers that make new shares. In each round, each signer sends one message to each other
-//! one, and waits for theirs.
-//!
-//! The last item of a message names the run of its sender, and that of its receiver if the sender knows it. So a message
-//! of an interrupted run does not disturb the next one.
+//! one, and waits for theirs. The last item of a message names the run of its sender, and that of its receiver if the
+//! sender knows it. So a message of an interrupted run does not disturb the next one.
 
 use super::cosigner::{Cosigner, text_of};
 use super::deal::DealingError;

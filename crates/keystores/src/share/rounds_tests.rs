@@ -9,8 +9,8 @@ use tokio::time::Instant;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// The sender, the round and the only item. Round 0: the sender gives up. Item 3 comes from another run of the sender, item
-/// 4 is for another run of alpha, and item 5 names no run.
+/// The sender, the round and the only item. Round 0: the sender gives up. Item 3 comes from another run of the sender,
+/// item 4 is for another run of alpha, and item 5 names no run.
 type Sent = (&'static str, u32, u8);
 
 async fn deliver(inbox: &Inbox, (from, round, item): Sent) -> Result<(), Code> {

@@ -46,7 +46,6 @@ impl<'a, E: Exchange> Sealed<'a, E> {
         self.agreed = Sha256::new_with_prefix(self.agreed).chain_update(seen).finalize().into();
     }
 
-    /// Like [`Exchange::exchange`].
     pub(super) async fn exchange<'m>(
         &mut self,
         message_for: impl Fn(&SignerId) -> &'m [u8],
