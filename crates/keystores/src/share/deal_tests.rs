@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::share::rounds::Items;
-use interlock_disk::sim::{Fault, FaultKind, SplitMix};
-use interlock_disk::{Operation, SimDisk, replace_file};
+use interlock_disk::sim::SplitMix;
+use interlock_disk::{DirectoryLock, DiskFile, LockError, SimDisk, replace_file};
 use interlock_shares::{check_sets, split};
 use std::cell::RefCell;
 use tokio::sync::watch;
@@ -193,21 +193,21 @@ impl Seen {
     }
 }
 
-/// The first interruption is at each step in turn. The seed chooses those of the next runs.
+/// The first interruption is at each step of alpha in turn. The seed chooses the machines and steps of the next ones.
 #[tokio::test]
 async fn after_any_interruptions_the_same_command_gives_shares_that_fit_and_deletes_none() {
     for (wanted, holders) in [(Wanted::SameKey, 2), (Wanted::NewKey, 0)] {
-        for (at, step) in [0, 2].into_iter().flat_map(|at| (0..60).map(move |step| (at, step))) {
+        for step in 0.. {
             let (machines, mut seen) = (Machines::new(wanted, holders), Seen::default());
             seen.printed.extend(
                 machines.0[0].share(FILES[0]).map(|share| BASE64_STANDARD.encode(share.public_key())),
             );
             seen.check(&machines);
-            let mut random = SplitMix::new(step * 3 + at as u64);
-            if !interrupt(&machines, (at, step), &mut seen, random.next_u64()).await {
-                continue;
+            let mut random = SplitMix::new(step);
+            if !interrupt(&machines, (0, step), &mut seen, random.next_u64()).await {
+                assert!(step > 20, "the run has more steps than {step}");
+                break;
             }
-            assert!(step < 59, "the test must reach the last step");
             for _ in 0..random.below(3) {
                 let next = (usize::try_from(random.below(3)).unwrap(), random.below(45));
                 interrupt(&machines, next, &mut seen, random.next_u64()).await;
@@ -216,17 +216,17 @@ async fn after_any_interruptions_the_same_command_gives_shares_that_fit_and_dele
             machines.0.iter().for_each(|machine| machine.disk.power_cut(random.next_u64()));
             seen.check(&machines);
             let (public_key, fingerprint) = machines.assert_fit(FILES[0]);
-            assert!(seen.printed.iter().all(|key| *key == public_key), "{wanted:?} {at} {step}: another key");
+            assert!(seen.printed.iter().all(|key| *key == public_key), "{wanted:?} {step}: another key");
             for result in results {
                 match result {
                     Ok(made) => {
                         assert_eq!((&made.public_key, &made.fingerprint), (&public_key, &fingerprint))
                     }
-                    Err(error) => assert!(matches!(error, DealingError::HasShare(_)), "{at} {step}: {error}"),
+                    Err(error) => assert!(matches!(error, DealingError::HasShare(_)), "{step}: {error}"),
                 }
             }
             if wanted == Wanted::SameKey {
-                assert_eq!(machines.assert_fit(FILES[1]), (public_key, fingerprint), "{at} {step}");
+                assert_eq!(machines.assert_fit(FILES[1]), (public_key, fingerprint), "{step}");
             }
         }
     }
@@ -363,14 +363,47 @@ async fn a_share_of_another_split_is_replaced_and_another_key_is_left_alone() {
     assert_eq!(machines.assert_fit("/consumer"), untouched);
 }
 
+/// Gives the share in use when the pending one is opened.
+#[derive(Debug)]
+struct StaleDisk(SimDisk);
+
+impl Disk for StaleDisk {
+    fn open(&self, _: &Path) -> Result<Box<dyn DiskFile>, DiskError> {
+        self.0.open(Path::new(FILES[0]))
+    }
+    fn create_dir(&self, path: &Path) -> Result<(), DiskError> {
+        self.0.create_dir(path)
+    }
+    fn list(&self, path: &Path) -> Result<Vec<String>, DiskError> {
+        self.0.list(path)
+    }
+    fn create(&self, path: &Path) -> Result<Box<dyn DiskFile>, DiskError> {
+        self.0.create(path)
+    }
+    fn remove(&self, path: &Path) -> Result<(), DiskError> {
+        self.0.remove(path)
+    }
+    fn sync_dir(&self, path: &Path) -> Result<(), DiskError> {
+        self.0.sync_dir(path)
+    }
+    fn rename(&self, from: &Path, to: &Path) -> Result<(), DiskError> {
+        self.0.rename(from, to)
+    }
+    fn lock(&self, path: &Path) -> Result<DirectoryLock, LockError> {
+        self.0.lock(path)
+    }
+}
+
 #[tokio::test]
 async fn no_share_is_replaced_if_a_disk_does_not_return_the_new_one() {
     let machines = Machines::new(Wanted::SameKey, 3);
-    let before = machines.files();
-    let fault = Fault::from_now(Operation::Read, "consumer.new", FaultKind::Io);
-    machines.0[0].disk.inject(fault);
-    let errors = machines.run(&unchanged).await.map(Result::unwrap_err);
-    assert!(matches!(errors[0], DealingError::NewDoNotFit), "{errors:?}");
+    let (before, network, [alpha, beta, gamma]) = (machines.files(), Network::new(&unchanged), &machines.0);
+    let disk = StaleDisk(alpha.disk.clone());
+    let files = alpha.dealing.open(&disk).unwrap();
+    let first = Box::pin(async { alpha.dealing.run(&mut network.port(0), &files, "").await });
+    let (first, second, third) = tokio::join!(first, beta.run(network.port(1)), gamma.run(network.port(2)));
+    assert!(first.unwrap_err().to_string().contains("on the disks do not fit"));
+    assert!(second.is_err() && third.is_err());
     assert_eq!(machines.files()[1..], before[1..]);
 }
 
