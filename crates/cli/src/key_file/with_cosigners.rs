@@ -3,8 +3,6 @@
 
 use crate::error::CliError;
 use crate::output::{self, OutputFormat};
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::Args;
 use interlock_command::config::ConfigFile;
 use interlock_command::config::location::ConfigKind;
@@ -30,6 +28,15 @@ pub(crate) struct SplitKeyArgs {
     output: OutputFormat,
 }
 
+#[derive(Debug, Args)]
+pub(crate) struct NewSharesArgs {
+    #[command(flatten)]
+    split_key: SplitKeyArgs,
+    /// File with a random secret, the same on all signers; only machines that have it get a share
+    #[arg(long, value_name = "FILE")]
+    code_file: Option<PathBuf>,
+}
+
 /// Signers, and whether their shares sign together. Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
 struct SetView {
@@ -37,16 +44,6 @@ struct SetView {
     valid: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     problem: Option<String>,
-}
-
-#[derive(Debug, Serialize)]
-struct NewShareView {
-    /// Base64, as CometBFT writes it.
-    public_key: String,
-    threshold: u16,
-    signers: Vec<String>,
-    file: String,
-    old_file: Option<String>,
 }
 
 impl SplitKeyArgs {
@@ -87,31 +84,27 @@ fn require_valid(sets: &[CheckedSet]) -> Result<(), CliError> {
     }
 }
 
-pub(super) async fn make(args: &SplitKeyArgs, wanted: Wanted) -> Result<(), CliError> {
+pub(super) async fn make(args: &NewSharesArgs, wanted: Wanted) -> Result<(), CliError> {
+    let NewSharesArgs { split_key: args, code_file } = args;
     let config = args.config()?;
     output::note("run this command on all signers of the key at the same time");
-    let made = make_shares(&config, &args.key, wanted, Duration::from_secs(args.wait)).await;
-    let NewShare { public_key, file, old_file, threshold, signers } = made.map_err(CliError::SplitKey)?;
-    let view = NewShareView {
-        public_key: BASE64.encode(public_key),
-        threshold,
-        signers: signers.iter().map(ToString::to_string).collect(),
-        file: file.display().to_string(),
-        old_file: old_file.map(|file| file.display().to_string()),
-    };
-    output::note(&format!(
-        "created {}; any {threshold} of {} sign together",
-        view.file,
-        view.signers.join(", ")
-    ));
-    output::note("next: store an encrypted copy of this share at another place");
-    if wanted == Wanted::SameKey {
-        let here = view.old_file.as_ref().map(|file| format!(", here {file}")).unwrap_or_default();
+    let timeout = Duration::from_secs(args.wait);
+    let made = make_shares(&config, &args.key, (wanted, code_file.as_deref()), timeout).await;
+    let made = made.map_err(CliError::SplitKey)?;
+    let NewShare { file, threshold, signers, keys, old_files, new_signers, .. } = &made;
+    output::note(&format!("created {file}; any {threshold} of {} sign together", signers.join(", ")));
+    output::note(&format!("the new share is in use for key {}", keys.join(", ")));
+    if !new_signers.is_empty() {
+        output::note(&format!("these signers had no old share that fits: {}", new_signers.join(", ")));
+    }
+    output::note("next: compare the fingerprints of all signers, and keep an encrypted copy of this share");
+    if wanted == Wanted::SameKey || !old_files.is_empty() {
+        let here: String = old_files.iter().flat_map(|file| [", here ", file]).collect();
         output::note(&format!(
             "when the key signs again, destroy all old shares{here}: they still fit each other"
         ));
     }
-    output::show(args.output, &view, |view| format!("public key  {}\n", view.public_key))
+    output::show(args.output, &made, |made| super::identity(&made.public_key, &made.fingerprint))
 }
 
 #[cfg(test)]

@@ -9,12 +9,15 @@ mod cosigner;
 #[cfg(test)]
 mod cosigning_tests;
 mod deal;
+mod deal_files;
+mod deal_plan;
 mod describe;
 mod give;
 mod listen;
 mod offline;
 mod place;
 mod rounds;
+mod sealed;
 mod serve;
 mod survey;
 
