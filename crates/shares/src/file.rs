@@ -1,5 +1,5 @@
 //! Share files, in the format of Horcrux. So Interlock uses the shards of Horcrux as they are, and Horcrux can use
-//! these files.
+//! these files. `share.json` of Horcrux 2 has the same values under other names.
 //!
 //! A file does not contain the threshold. Invariant: no error quotes the file.
 
@@ -7,6 +7,7 @@ use crate::share::{Share, ShareError};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::error::Category;
 use std::fmt::Write as _;
 use zeroize::{Zeroize as _, Zeroizing};
@@ -40,11 +41,16 @@ pub enum FileError {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ShareJson {
-    #[serde(rename = "pubKey")]
+    #[serde(rename = "pubKey", alias = "pub_key")]
     public_key: String,
-    #[serde(rename = "privateShard")]
+    #[serde(rename = "privateShard", alias = "secret_share")]
     secret: String,
     id: u16,
+    /// Horcrux 2 keeps the keys for its own connections in the same file.
+    #[serde(default, rename = "rsa_key")]
+    _rsa_key: IgnoredAny,
+    #[serde(default, rename = "rsa_pubs")]
+    _rsa_public_keys: IgnoredAny,
 }
 
 impl Drop for ShareJson {

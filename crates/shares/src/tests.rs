@@ -151,6 +151,12 @@ fn share_files_have_the_format_of_horcrux() {
     let amino = [&[0x16, 0x24, 0xde, 0x64, 32], &key.verifying_key().to_bytes()[..]].concat();
     let old = shares[0].to_text().replace(json["pubKey"].as_str().unwrap(), &BASE64.encode(amino));
     assert!(sign(&[&Share::parse(&old).unwrap(), &shares[2]], b"message").is_ok());
+    // Horcrux 2 has other names, and its RSA keys.
+    let version_2 = serde_json::json!({
+        "pub_key": json["pubKey"], "secret_share": json["privateShard"], "id": 1,
+        "rsa_key": "AAAA", "rsa_pubs": ["AAAA", "AAAA", "AAAA"],
+    });
+    assert_eq!(Share::parse(&version_2.to_string()).unwrap().to_text(), shares[0].to_text());
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use crate::output::OutputFormat;
 use clap::Args;
 use interlock_proto::{Identity, Role};
+use interlock_signer::Address;
 use interlock_tls::host_and_port;
 use std::fmt::Display;
 use std::net::Ipv6Addr;
@@ -23,8 +24,8 @@ pub(crate) struct SetupArgs {
     /// A guard node: its id, the host where all others reach it, and where it stands; three or five times
     #[arg(long = "guard", value_name = "ID=HOST[,REGION]", required_unless_present = "machines")]
     pub(crate) guards: Vec<GuardArg>,
-    /// A signer, and where it stands; in order of priority
-    #[arg(long = "signer", value_name = "NAME[,REGION]", required_unless_present = "machines")]
+    /// A signer, the host where the other signers of a split key reach it, and where it stands; in order of priority
+    #[arg(long = "signer", value_name = "NAME[=HOST][,REGION]", required_unless_present = "machines")]
     pub(crate) signers: Vec<SignerArg>,
     /// A machine with a guard node and a signer: the name of its signer, its host, and where it stands; three or five
     /// times, in order of priority. It replaces --guard
@@ -36,14 +37,24 @@ pub(crate) struct SetupArgs {
     /// Who may look and change nothing
     #[arg(long = "viewer", value_name = "NAME")]
     pub(crate) viewers: Vec<String>,
-    /// The key to sign with: its name, and its chain
-    #[arg(long, value_name = "NAME=CHAIN_ID")]
-    pub(crate) key: Option<KeyArg>,
+    /// A key to sign with: its name, and its chain; once for each chain
+    #[arg(long = "key", value_name = "NAME=CHAIN_ID")]
+    pub(crate) keys: Vec<KeyArg>,
+    /// Give each signer only a share of the keys; `interlock key-file split` makes the shares
+    #[arg(long)]
+    pub(crate) split: bool,
+    /// How many signers sign together with --split [default: the smallest majority]
+    #[arg(long, value_name = "COUNT", requires = "split")]
+    pub(crate) threshold: Option<usize>,
     /// Configuration of the signer that signed until now: tmkms.toml, or the YAML file of Horcrux or cosmos/kms. Its
-    /// chains, validator nodes and key files go into signer.toml. --key then names the key of one chain; Horcrux needs
-    /// it
+    /// chains, validator nodes and key files go into signer.toml. Repeat it for other chains, or give one for each
+    /// signer, in their order. Horcrux 3 needs --key for each chain
     #[arg(long, value_name = "FILE")]
-    pub(crate) from: Option<PathBuf>,
+    pub(crate) from: Vec<PathBuf>,
+    /// A validator node: its key, its signer if it must be this one, and its priv_validator_laddr. With this option,
+    /// only the given nodes of Horcrux 3 are used
+    #[arg(long = "node", value_name = "KEY[@SIGNER]=ADDRESS")]
+    pub(crate) nodes: Vec<NodeArg>,
     /// Longest round trip between two guard nodes
     #[arg(long, value_name = "MS", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=500))]
     pub(crate) longest_rtt_ms: u64,
@@ -66,11 +77,27 @@ pub(crate) struct GuardArg {
     pub(crate) region: Option<String>,
 }
 
-/// `NAME[,REGION]`.
+/// `NAME[=HOST][,REGION]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SignerArg {
     pub(crate) name: String,
+    pub(crate) host: Option<String>,
     pub(crate) region: Option<String>,
+}
+
+impl SignerArg {
+    /// Without a host, the name stands for it.
+    pub(crate) fn host(&self) -> &str {
+        self.host.as_ref().unwrap_or(&self.name)
+    }
+}
+
+/// `KEY[@SIGNER]=ADDRESS`.
+#[derive(Debug, Clone)]
+pub(crate) struct NodeArg {
+    pub(crate) key: String,
+    pub(crate) signer: Option<String>,
+    pub(crate) address: Address,
 }
 
 /// `NAME=HOST[,REGION]`.
@@ -106,8 +133,19 @@ impl FromStr for SignerArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, region) = with_region(text)?;
-        Ok(Self { name: name.to_owned(), region })
+        let (rest, region) = with_region(text)?;
+        let (name, host) = with_part(rest, '=');
+        Ok(Self { name, host: host.map(check_host).transpose()?, region })
+    }
+}
+
+impl FromStr for NodeArg {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (names, address) = text.split_once('=').ok_or("give KEY=ADDRESS, or KEY@SIGNER=ADDRESS")?;
+        let (key, signer) = with_part(names, '@');
+        Ok(Self { key, signer: signer.map(str::to_owned), address: address.parse().map_err(of("the node"))? })
     }
 }
 
@@ -135,6 +173,10 @@ impl FromStr for KeyArg {
 
 fn of<E: Display>(what: &'static str) -> impl Fn(E) -> String {
     move |error| format!("{what}: {error}")
+}
+
+fn with_part(text: &str, separator: char) -> (String, Option<&str>) {
+    text.split_once(separator).map_or((text.to_owned(), None), |(name, part)| (name.to_owned(), Some(part)))
 }
 
 fn with_region(text: &str) -> Result<(&str, Option<String>), String> {

@@ -3,9 +3,9 @@
 //! All values are checked arguments or quoted, so none can end a TOML string early.
 
 use crate::setup::args::{GuardArg, KeyArg, SignerArg};
+use crate::setup::nodes::Assignment;
 use crate::setup::other_signer::quoted;
 use interlock_core::ClusterId;
-use interlock_messages::tezos::parse_chain_id;
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -18,6 +18,7 @@ const COSIGNER_PORT: u16 = 7405;
 const DEFAULT_TIMING_RTT_MS: u64 = 30;
 /// Up to this round trip, the default timing of a signer is right.
 const DEFAULT_SIGNER_TIMING_RTT_MS: u64 = 100;
+pub(super) const NO_KEY: &str = "\n# Add one [[key]] for each key, as in docs/operating/cometbft.md.\n";
 
 /// `node.toml` of one guard node.
 pub(super) fn node(
@@ -60,11 +61,12 @@ fn any_address(host: &str) -> &'static str {
     if host.parse::<Ipv4Addr>().is_ok() { "0.0.0.0" } else { "[::]" }
 }
 
-/// The lines by which signers with shares of one key find each other. `others` have their names and hosts.
-pub(super) fn cosigners<'a>(own_host: &str, others: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let any = any_address(own_host);
+/// The lines by which signers with shares of one key find each other.
+pub(super) fn cosigners(own: &SignerArg, signers: &[SignerArg]) -> String {
+    let any = any_address(own.host());
     let mut text = format!("cosigners = \"{any}:{COSIGNER_PORT}\"      # open to the other signers\n");
-    for (name, host) in others {
+    for other in signers.iter().filter(|other| *other != own) {
+        let (name, host) = (&other.name, other.host());
         write_to(
             &mut text,
             format_args!("\n[[cosigner]]\nname = \"{name}\"\naddress = \"{host}:{COSIGNER_PORT}\"\n"),
@@ -91,25 +93,39 @@ pub(super) fn signer(
     text + keys + &signer_timing(longest_rtt_ms)
 }
 
-/// The `[[key]]` section of a validator that signed with its own key file until now.
-pub(super) fn key(own: &SignerArg, key: Option<&KeyArg>) -> String {
-    let Some(KeyArg { name, chain_id }) = key else {
-        return "\n# Add one [[key]] for each key, as in docs/operating/cometbft.md.\n".to_owned();
-    };
-    if parse_chain_id(chain_id).is_some() {
-        return baking_key(name, chain_id);
-    }
+/// The place of a split key.
+pub(super) fn share(file: &str, threshold: usize) -> String {
+    let file = quoted(file);
     format!(
-        "\n[[key]]\nname = \"{name}\"\nchain_id = {}\nkey_file = \"priv_validator_key.json\"\n\n# The validator node listens there: its \
-            priv_validator_laddr. Each node needs its own name.\n[[key.node]]\nname = \
-         \"node-{}\"\naddress = \"tcp://127.0.0.1:26659\"\nrpc_address = \"http://127.0.0.1:26657\"\n",
-        quoted(chain_id),
-        own.name
+        "\n# Any {threshold} signers sign together.\n[key.store]\nkind = \"share\"\nfile = {file}\nthreshold = {threshold}\n"
     )
 }
 
+/// The `[[key.node]]` sections of one key on one signer. `usual_rpc`: a node at a made-up address has the usual RPC port.
+pub(super) fn nodes<'a>(signer: &str, rows: impl Iterator<Item = &'a Assignment>, usual_rpc: bool) -> String {
+    let mut text = String::new();
+    for (number, (address, note)) in (1..).zip(rows.filter_map(|row| Some((row.address.as_ref()?, row.note))))
+    {
+        // Each validator node needs its own name, even if another signer serves it.
+        let number = if number == 1 { String::new() } else { number.to_string() };
+        let (name, address) = (quoted(&format!("node{number}-{signer}")), quoted(address));
+        let about = if note.is_some() { "Made up by `interlock setup`. " } else { "" };
+        write_to(
+            &mut text,
+            format_args!(
+                "\n# {about}The validator node listens there: its priv_validator_laddr. Each node needs its own name.\n\
+                 [[key.node]]\nname = {name}\naddress = {address}\n"
+            ),
+        );
+        if usual_rpc && note.is_some() {
+            text += "rpc_address = \"http://127.0.0.1:26657\"\n";
+        }
+    }
+    text
+}
+
 /// The server for bakers, and the key of one.
-fn baking_key(name: &str, chain_id: &str) -> String {
+pub(super) fn baking_key(KeyArg { name, chain_id }: &KeyArg) -> String {
     format!(
         "\n# Instead of octez-signer, the baker asks http://127.0.0.1:6732.\n[tezos]\nlisten = \"127.0.0.1:6732\"\n\n[[key]]\nname = \"{name}\"\n\
          protocol = \"tezos\"\nchain_id = {}\nkey_file = \"secret_keys\"    # of octez-client\n",

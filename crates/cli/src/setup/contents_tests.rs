@@ -99,7 +99,7 @@ fn each_directory_has_the_certificate_of_its_owner_and_no_other_key() {
 
 #[test]
 fn the_server_for_bakers_listens_on_this_machine_only() {
-    let text = config_files::key(&"alpha".parse().unwrap(), Some(&"baker=NetXdQprcVkpaWU".parse().unwrap()));
+    let text = config_files::baking_key(&"baker=NetXdQprcVkpaWU".parse().unwrap());
     let config: toml::Table = toml::from_str(&text).unwrap();
     assert_eq!(config["tezos"]["listen"].as_str(), Some("127.0.0.1:6732"));
 }
@@ -112,7 +112,7 @@ fn on_machines(name: &str, text: &str) -> [toml::Table; 3] {
     args.machines =
         ["a=10.1.1.1,fra", "b=10.2.2.1,ams", "c=fd00::3,par"].map(|text| text.parse().unwrap()).into();
     fs::write(scratch.path().join(name), text).unwrap();
-    args.from = Some(scratch.path().join(name));
+    args.from = vec![scratch.path().join(name)];
     run(&args).unwrap();
     let node: NodeConfig = parsed(&args, "machine-b/node.toml");
     assert_eq!((node.region.as_deref(), &*node.member[1].peer_address), (Some("ams"), "10.2.2.1:7400"));
@@ -166,8 +166,9 @@ fn shards_keep_their_threshold_and_their_signers_find_each_other() {
 fn converted(name: &str, text: &str) -> (toml::Table, String) {
     let scratch = tempfile::tempdir().unwrap();
     fs::write(scratch.path().join(name), text).unwrap();
-    let converted = other_signer::read(&scratch.path().join(name), None, 1).unwrap();
-    (toml::from_str(&converted.sections("alpha", 0, 1)).unwrap(), converted.remarks.join("\n"))
+    let args = SetupArgs { keys: Vec::new(), from: vec![scratch.path().join(name)], ..args(PathBuf::new()) };
+    let keys = keys::plan(&args, &args.signers[..1]).unwrap();
+    (toml::from_str(&keys.sections[0]).unwrap(), keys.remarks.join("\n"))
 }
 
 #[test]

@@ -10,6 +10,7 @@ use serde::de::IgnoredAny;
 const CONNECTOR: &str = "http://127.0.0.1:12345";
 
 /// A converted key store.
+#[derive(Clone, PartialEq)]
 pub(super) struct Store {
     /// The lines of its table in `signer.toml`.
     pub(super) table: String,

@@ -16,7 +16,7 @@ pub(super) fn guards(machines: &[MachineArg]) -> Vec<GuardArg> {
 
 /// The signer of a machine has its name.
 pub(super) fn signer(machine: &MachineArg) -> SignerArg {
-    SignerArg { name: machine.name.clone(), region: machine.region.clone() }
+    SignerArg { name: machine.name.clone(), host: Some(machine.host.clone()), region: machine.region.clone() }
 }
 
 /// Name of the directory with all files of a machine.
@@ -50,7 +50,7 @@ interlock cluster raise-rules --newest --wait 60 --config {cluster}/{operator}/o
 }
 
 /// Quotes a text for a shell if it needs quotes.
-fn shell_word(text: &str) -> String {
+pub(super) fn shell_word(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "/._-".contains(letter);
     match text.chars().all(is_plain) {
         true => text.to_owned(),

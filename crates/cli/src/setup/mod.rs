@@ -6,7 +6,9 @@
 pub(crate) mod args;
 mod config_files;
 mod key_stores;
+mod keys;
 mod machines;
+mod nodes;
 mod other_signer;
 
 use crate::error::CliError;
@@ -18,7 +20,9 @@ use args::{GuardArg, SetupArgs, SignerArg};
 use interlock_core::ClusterId;
 use interlock_disk::directory_of;
 use interlock_proto::{Identity, Role};
-use other_signer::ConvertedConfig;
+use interlock_signer::SignerConfig;
+use keys::Keys;
+use nodes::Assignment;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fs;
@@ -43,10 +47,9 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
     let mut cluster = [0; 16];
     getrandom::fill(&mut cluster).map_err(|error| PkiError::Random(error.to_string()))?;
     let cluster = ClusterId(cluster);
-    let from = args.from.as_deref();
-    let signers = args.machines.len() + args.signers.len();
-    let converted = from.map(|path| other_signer::read(path, args.key.as_ref(), signers)).transpose()?;
-    let shares = shares(args, cluster, converted.as_ref())?;
+    let signers = signers(args);
+    let keys = keys::plan(args, &signers)?;
+    let shares = shares(args, cluster, &signers, &keys)?;
     if args.dir.symlink_metadata().is_ok() {
         return Err(PkiError::from(NewFileError::Exists { path: args.dir.clone() }).into());
     }
@@ -59,9 +62,13 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
         return Err(error);
     }
     sync(directory_of(&args.dir))?;
-    report_created(args, &shares);
-    converted.iter().flat_map(|converted| &converted.remarks).for_each(|remark| output::note(remark));
-    output::show(args.output, &SetupView::of(args, cluster, &shares), |_| String::new())
+    report_created(args, &shares, &signers, &keys);
+    output::show(args.output, &SetupView::of(args, cluster, &shares, keys.nodes), SetupView::table)
+}
+
+/// Machines come first.
+fn signers(args: &SetupArgs) -> Vec<SignerArg> {
+    args.machines.iter().map(machines::signer).chain(args.signers.iter().cloned()).collect()
 }
 
 /// The created files. Programs rely on the JSON names.
@@ -71,6 +78,8 @@ struct SetupView {
     /// Directory of the CA. Keep it offline.
     authority: String,
     shares: Vec<ShareView>,
+    /// Which signer got which validator node.
+    nodes: Vec<Assignment>,
 }
 
 #[derive(Debug, Serialize)]
@@ -84,7 +93,7 @@ struct ShareView {
 }
 
 impl SetupView {
-    fn of(args: &SetupArgs, cluster: ClusterId, shares: &[Share]) -> Self {
+    fn of(args: &SetupArgs, cluster: ClusterId, shares: &[Share], nodes: Vec<Assignment>) -> Self {
         let path = |name: &str| args.dir.join(name).display().to_string();
         let share = |share: &Share| ShareView {
             owner: share.identity.dns_name(),
@@ -95,7 +104,17 @@ impl SetupView {
             cluster_id: cluster.to_string(),
             authority: path(AUTHORITY),
             shares: shares.iter().map(share).collect(),
+            nodes,
         }
+    }
+
+    fn table(&self) -> String {
+        let row = |Assignment { key_name, signer, address, note }: &Assignment| {
+            let cells = [key_name.as_deref(), signer.as_deref(), address.as_deref(), *note];
+            cells.map(|cell| cell.unwrap_or("-").escape_debug().to_string())
+        };
+        let table = output::table(["KEY", "SIGNER", "VALIDATOR NODE", "NOTE"], self.nodes.iter().map(row));
+        if self.nodes.is_empty() { String::new() } else { table }
     }
 }
 
@@ -107,19 +126,12 @@ fn draft_of(directory: &Path) -> PathBuf {
     PathBuf::from(draft)
 }
 
-/// The sections about the other signers, for the signer at this place.
-fn cosigners(args: &SetupArgs, signers: &[SignerArg], place: usize) -> String {
-    // Only machines have a known host.
-    let host = |place: usize| args.machines.get(place).map_or(&*signers[place].name, |machine| &machine.host);
-    let others = (0..signers.len()).filter(|other| *other != place);
-    config_files::cosigners(host(place), others.map(|other| (&*signers[other].name, host(other))))
-}
-
 /// The files of all owners, or an error about the arguments.
 fn shares(
     args: &SetupArgs,
     cluster: ClusterId,
-    converted: Option<&ConvertedConfig>,
+    signers: &[SignerArg],
+    keys: &Keys,
 ) -> Result<Vec<Share>, CliError> {
     let guards =
         &if args.machines.is_empty() { args.guards.clone() } else { machines::guards(&args.machines) };
@@ -136,15 +148,8 @@ fn shares(
             text,
         });
     }
-    let signers = args.machines.iter().map(machines::signer).chain(args.signers.iter().cloned());
-    let signers: Vec<SignerArg> = signers.collect();
-    for (place, signer) in signers.iter().enumerate() {
-        let keys = match converted {
-            Some(converted) => converted.sections(&signer.name, place, signers.len()),
-            None => config_files::key(signer, args.key.as_ref()),
-        };
-        let is_split = converted.is_some_and(|converted| converted.is_split);
-        let cosigners = if is_split { cosigners(args, &signers, place) } else { String::new() };
+    for (place, (signer, sections)) in signers.iter().zip(&keys.sections).enumerate() {
+        let cosigners = if keys.is_split { config_files::cosigners(signer, signers) } else { String::new() };
         shares.push(Share {
             directory: homes.get(place).cloned().unwrap_or_else(|| format!("signer-{}", signer.name)),
             identity: identity(&signer.name, Role::Signer)?,
@@ -153,7 +158,7 @@ fn shares(
                 signer,
                 guards,
                 &cosigners,
-                &keys,
+                sections,
                 &args.data_dir,
                 args.longest_rtt_ms,
             ),
@@ -181,13 +186,21 @@ fn shares(
     {
         return Err(argument("--data-dir", "give an absolute path of letters, digits and / . _ -"));
     }
+    // A file without a key, or with a key store that a remark asks to complete, cannot be checked yet.
+    let configs = shares.iter().filter_map(|share| toml::from_str::<SignerConfig>(&share.text).ok());
+    for config in configs.filter(|config| !config.keys.is_empty()) {
+        config.check().map_err(|error| argument("--key, --split, --from", &error.to_string()))?;
+    }
     Ok(shares)
 }
 
 /// An even number of guard nodes tolerates no more failures than one node less. Two nodes tolerate none.
 fn check_guards(guards: &[GuardArg]) -> Result<(), CliError> {
     if !matches!(guards.len(), 1 | 3 | 5) {
-        let problem = format!("there are {}: give 3 or 5 (1 only for tests)", guards.len());
+        let problem = format!(
+            "there are {}: give 3 or 5 (1 only for tests); give further signers with --signer",
+            guards.len()
+        );
         return Err(argument("--guard, --machine", &problem));
     }
     let ids: BTreeSet<u64> = guards.iter().map(|guard| guard.id).collect();
@@ -263,7 +276,7 @@ fn write_error(path: &Path, source: std::io::Error) -> CliError {
 }
 
 /// Reports what was created, and the next steps.
-fn report_created(args: &SetupArgs, shares: &[Share]) {
+fn report_created(args: &SetupArgs, shares: &[Share], signers: &[SignerArg], keys: &Keys) {
     let directory = args.dir.display();
     for share in shares {
         output::note(&format!("created {directory}/{}/{}", share.directory, share.file));
@@ -271,18 +284,30 @@ fn report_created(args: &SetupArgs, shares: &[Share]) {
     output::note(&format!(
         "copy each directory to its machine, as /etc/interlock, and keep {directory}/{AUTHORITY} offline: its ca.key can create operator certificates"
     ));
+    keys.remarks.iter().for_each(|remark| output::note(remark));
+    if keys.is_split {
+        output::note("open port 7405 between the signers");
+        for SignerArg { name, .. } in signers.iter().filter(|signer| signer.host.is_none()) {
+            output::note(&format!(
+                "made up: the [[cosigner]] address {name}:7405; correct it, or give --signer {name}=HOST"
+            ));
+        }
+    }
     let is_operator = |share: &&Share| share.identity.role == Role::Operator;
     let Some(operator) = shares.iter().find(is_operator).filter(|_| !args.machines.is_empty()) else {
         return;
     };
+    let page = if args.from.is_empty() { "three-machines" } else { "moving-in" };
     output::note(&format!(
         "\nNext steps:\n\n1. Install all machines. interlock.deb is the package of Interlock:\n\n{}\n2. Add the key and start the signers: \
-         docs/operating/three-machines.md",
+         docs/operating/{page}.md\n",
         machines::installation(&args.dir, &args.machines, &operator.directory)
     ));
 }
 
 #[cfg(test)]
 mod contents_tests;
+#[cfg(test)]
+mod layout_tests;
 #[cfg(test)]
 mod tests;

@@ -12,44 +12,39 @@ use interlock_core::ChainId;
 use interlock_document::read_text;
 use interlock_signer::Address;
 use serde::Deserialize;
-use std::fmt::Write as _;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// Far above the size of any signer configuration.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
-/// The usual address at which CometBFT nodes wait for their signer. It is used if the file names none.
-const USUAL_ADDRESS: &str = "tcp://127.0.0.1:26659";
+/// Of the YAML files, only those of Horcrux have one of these fields.
+const HORCRUX_FIELDS: [&str; 4] = ["signMode", "thresholdMode", "chainNodes", "chain-id"];
 
-/// The converted configuration.
-pub(crate) struct ConvertedConfig {
-    keys: Vec<ConvertedKey>,
-    /// Whether signers have shares of a key, and so need each other.
-    pub(crate) is_split: bool,
-    /// What the operator must still do.
-    pub(crate) remarks: Vec<String>,
+/// One configuration of any old signer.
+#[derive(Default)]
+pub(super) struct OldSigner {
+    pub(super) chains: Vec<Chain>,
+    /// The validator nodes, each with its chain ID if the file names it.
+    pub(super) nodes: Vec<(Option<String>, Address)>,
+    /// The chain of the other nodes, if the signer is known to have only one.
+    pub(super) only_chain: Option<String>,
+    pub(super) remarks: Vec<String>,
 }
 
-struct ConvertedKey {
-    name: String,
-    chain_id: String,
-    /// The lines that say where the private key is.
-    place: String,
-    nodes: Vec<String>,
-}
-
-/// A chain in the configuration of the other signer.
-struct Chain {
-    id: String,
-    nodes: Vec<String>,
-    key: KeyPlace,
+#[derive(Clone, PartialEq)]
+pub(super) struct Chain {
+    pub(super) id: String,
+    pub(super) key: KeyPlace,
 }
 
 /// Where the other signer has a key.
-enum KeyPlace {
+#[derive(Clone, PartialEq)]
+pub(super) enum KeyPlace {
     File(String),
     /// Shards of Horcrux. `threshold` of its `cosigners` sign together.
     Shards {
-        directory: String,
+        file: String,
         threshold: u16,
         cosigners: usize,
     },
@@ -105,84 +100,81 @@ struct Node {
     addr: String,
 }
 
-/// The fields of `config.yaml` of Horcrux that are needed.
+/// The fields of `config.yaml` of Horcrux that are needed. The names with a hyphen, and the aliases, are of version 2.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Horcrux {
-    #[serde(default)]
+    #[serde(rename = "chain-id")]
+    chain_id: Option<String>,
+    #[serde(rename = "key-file")]
+    key_file: Option<String>,
     key_dir: Option<String>,
-    #[serde(default)]
-    sign_mode: String,
-    #[serde(default)]
-    threshold_mode: ThresholdMode,
-    chain_nodes: Vec<HorcruxNode>,
+    sign_mode: Option<String>,
+    #[serde(alias = "cosigner")]
+    threshold_mode: Option<ThresholdMode>,
+    #[serde(alias = "chain-nodes")]
+    chain_nodes: Option<Vec<HorcruxNode>>,
+    /// Where horcrux-proxy connects.
+    grpc_addr: Option<String>,
+    /// Only horcrux-proxy has this.
+    listen_addr: Option<String>,
 }
 
-#[derive(Deserialize, Default)]
+#[derive(Deserialize)]
 struct ThresholdMode {
-    #[serde(default)]
     threshold: u16,
-    #[serde(default)]
-    cosigners: Vec<serde::de::IgnoredAny>,
+    shares: Option<usize>,
+    /// Version 2 lists only the other cosigners.
+    #[serde(alias = "peers")]
+    cosigners: Option<Vec<IgnoredAny>>,
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
 struct HorcruxNode {
-    priv_val_addr: String,
+    #[serde(rename = "privValAddr", alias = "priv-val-addr")]
+    address: String,
 }
 
-/// Distinguishes the two YAML files.
-#[derive(Deserialize)]
-struct YamlFields {
-    #[serde(default, rename = "chainNodes")]
-    chain_nodes: Option<serde::de::IgnoredAny>,
-}
-
-/// Reads the configuration of another signer. `key` names the key of one chain. Horcrux needs it, because its
-/// configuration has no chain ID. Its shards are used only if there are as many `signers` as it has cosigners.
-pub(crate) fn read(path: &Path, key: Option<&KeyArg>, signers: usize) -> Result<ConvertedConfig, CliError> {
+/// Reads the configuration of another signer. `keys` name the chains of Horcrux 3, whose configuration has no chain ID.
+pub(super) fn read(path: &Path, keys: &[KeyArg]) -> Result<OldSigner, CliError> {
     let text = read_text(path, FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
-    let chains = if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml")) {
+    let is_toml = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"));
+    let file = if is_toml || text.contains("[[chain]]") {
         tmkms(toml::from_str(&text).map_err(|error| {
             let line = error.span().map(|span| 1 + text[..span.start].matches('\n').count());
-            unreadable(path, "tmkms.toml", line)
+            unreadable(path, "it is not a valid tmkms.toml", line)
         })?)
     } else {
-        let fields: YamlFields = yaml(path, &text)?;
-        if fields.chain_nodes.is_some() {
-            let chain_id = key.map(|key| key.chain_id.clone());
-            let missing = "the Horcrux configuration has no chain ID: add --key NAME=CHAIN_ID";
-            horcrux(yaml(path, &text)?, chain_id.ok_or_else(|| wrong(path, &missing))?)
+        let fields: BTreeMap<String, IgnoredAny> =
+            yaml(path, &text, "it is not valid YAML; look for a tab, a wrong indent or a repeated field")?;
+        if HORCRUX_FIELDS.iter().any(|field| fields.contains_key(*field)) {
+            horcrux(yaml(path, &text, "a field of Horcrux is missing, or has a wrong value")?, path, keys)?
         } else {
-            cosmos_kms(yaml(path, &text)?)
+            cosmos_kms(yaml(
+                path,
+                &text,
+                "it is no tmkms.toml, config.yaml of Horcrux or kms.yaml of cosmos/kms",
+            )?)
         }
     };
-    if let Some(key) = key.filter(|key| chains.iter().all(|chain| chain.id != key.chain_id)) {
-        return Err(wrong(path, &format!("it does not contain the chain {} of --key", key.chain_id)));
-    }
-    let mut converted = ConvertedConfig { keys: Vec::new(), is_split: false, remarks: Vec::new() };
-    for chain in chains {
+    for chain in &file.chains {
         ChainId::parse(&chain.id).map_err(|error| wrong(path, &error))?;
-        let name = key.filter(|key| key.chain_id == chain.id).map(|key| key.name.clone());
-        converted.add(chain, name, signers);
     }
-    Ok(converted)
+    Ok(file)
 }
 
-fn yaml<T: serde::de::DeserializeOwned>(path: &Path, text: &str) -> Result<T, CliError> {
+fn yaml<T: DeserializeOwned>(path: &Path, text: &str, problem: &str) -> Result<T, CliError> {
     serde_saphyr::from_str(text).map_err(|error| {
-        let line = error.location().and_then(|location| usize::try_from(location.line()).ok());
-        unreadable(path, "config.yaml of Horcrux or kms.yaml of cosmos/kms", line)
+        unreadable(path, problem, error.location().and_then(|location| usize::try_from(location.line()).ok()))
     })
 }
 
-fn unreadable(path: &Path, what: &str, line: Option<usize>) -> CliError {
+fn unreadable(path: &Path, problem: &str, line: Option<usize>) -> CliError {
     let place = line.map(|line| format!(": see line {line}")).unwrap_or_default();
-    wrong(path, &format!("it is not a {what}{place}. The name of a tmkms file must end with .toml"))
+    wrong(path, &format!("{problem}{place}"))
 }
 
-fn tmkms(file: Tmkms) -> Vec<Chain> {
+fn tmkms(file: Tmkms) -> OldSigner {
     let key = |id: &String| {
         let mut keys = file.providers.softsign.iter().filter(|key| key.key_type != "account");
         if let Some(key) = keys.find(|key| key.chain_ids.contains(id)) {
@@ -194,7 +186,7 @@ fn tmkms(file: Tmkms) -> Vec<Chain> {
     with_nodes(&file.chain, &file.validator, key)
 }
 
-fn cosmos_kms(file: CosmosKms) -> Vec<Chain> {
+fn cosmos_kms(file: CosmosKms) -> OldSigner {
     let place = |id: &String| {
         let key = file.keys.iter().find(|key| key.chain_ids.contains(id))?;
         let is_known = key.algorithm.as_deref().is_none_or(|kind| matches!(kind, "ed25519" | "secp256k1"));
@@ -206,112 +198,95 @@ fn cosmos_kms(file: CosmosKms) -> Vec<Chain> {
     with_nodes(&file.chains, &file.validators, |id| place(id).unwrap_or(KeyPlace::Elsewhere))
 }
 
-fn with_nodes(chains: &[ChainName], nodes: &[Node], key: impl Fn(&String) -> KeyPlace) -> Vec<Chain> {
-    let chain = |ChainName { id }: &ChainName| {
-        let nodes = nodes.iter().filter(|node| node.chain_id == *id).map(|node| node.addr.clone());
-        Chain { id: id.clone(), nodes: nodes.collect(), key: key(id) }
-    };
-    chains.iter().map(chain).collect()
+fn with_nodes(chains: &[ChainName], nodes: &[Node], key: impl Fn(&String) -> KeyPlace) -> OldSigner {
+    let chains = chains.iter().map(|ChainName { id }| Chain { id: id.clone(), key: key(id) }).collect();
+    let mut signer = OldSigner { chains, ..OldSigner::default() };
+    nodes.iter().for_each(|node| signer.add_node(Some(&node.chain_id), &node.addr));
+    signer
 }
 
-fn horcrux(file: Horcrux, id: String) -> Vec<Chain> {
-    let directory = file.key_dir.unwrap_or_else(|| "~/.horcrux".to_owned());
-    let key = if file.sign_mode == "single" {
-        KeyPlace::File(format!("{directory}/{id}_priv_validator_key.json"))
-    } else {
-        let ThresholdMode { threshold, cosigners } = file.threshold_mode;
-        KeyPlace::Shards { directory, threshold, cosigners: cosigners.len() }
-    };
-    vec![Chain { nodes: file.chain_nodes.into_iter().map(|node| node.priv_val_addr).collect(), id, key }]
-}
-
-impl ConvertedConfig {
-    fn add(&mut self, Chain { id, nodes, key }: Chain, name: Option<String>, signers: usize) {
-        let plain = plain(&id);
-        let key_file = format!("{plain}.key");
-        let mut lines = format!("key_file = {}\n", quoted(&key_file));
-        let place = format!("/etc/interlock/{key_file} on each signer, with mode 0600");
-        match key {
-            KeyPlace::File(path) => self.remarks.push(format!("chain {id}: copy {path:?} to {place}")),
-            KeyPlace::Shards { directory, cosigners, .. } if cosigners != signers => self.remarks.push(format!(
-                "chain {id}: the shards in {directory:?} are not used, because Horcrux has {cosigners} \
-                 cosigners, but there are {signers} signers. To keep the key split, give one signer for each \
-                 cosigner. Otherwise copy the whole key to {place}; `interlock key-file join` makes it from shards"
-            )),
-            KeyPlace::Shards { directory, threshold, .. } => {
-                let file = format!("{plain}_shard.json");
-                lines = format!(
-                    "\n# Any {threshold} signers sign together.\n[key.store]\nkind = \"share\"\nfile = {}\nthreshold = {threshold}\n",
-                    quoted(&file)
-                );
-                self.is_split = true;
-                let shard = format!("{directory}/{id}_shard.json");
-                self.remarks.push(format!(
-                    "chain {id}: copy {shard:?} of each cosigner to /etc/interlock/{file} on its own signer, with mode 0600"
-                ));
-                self.remarks.push(
-                    "check the address of each [[cosigner]] in signer.toml, and open port 7405 between the signers"
-                        .to_owned(),
-                );
-            }
-            KeyPlace::Store(Store { table, remarks }) => {
-                lines = format!("\n[key.store]\n{table}");
-                self.remarks.extend(remarks.iter().map(|remark| format!("chain {id}: {remark}")));
-            }
-            KeyPlace::Elsewhere => {
-                self.remarks.push(format!(
-                    "chain {id} is not in signer.toml: Interlock cannot use the key store of the old signer. \
-                     If you have a backup of the key as a file, add a [[key]] section; otherwise keep the old signer \
-                     for this chain"
-                ));
-                return;
-            }
-        }
-        let mut usable = Vec::new();
-        for node in nodes {
-            match node.parse::<Address>() {
-                Ok(_) => usable.push(node),
-                Err(error) => self.remarks.push(format!("chain {id}: a validator node was skipped: {error}")),
-            }
-        }
-        self.keys.push(ConvertedKey {
-            name: name.unwrap_or(plain),
-            chain_id: id,
-            place: lines,
-            nodes: usable,
-        });
+fn horcrux(file: Horcrux, path: &Path, keys: &[KeyArg]) -> Result<OldSigner, CliError> {
+    if file.listen_addr.is_some() {
+        let problem =
+            "it belongs to horcrux-proxy: give the config.yaml of a cosigner, and --node for each sentry";
+        return Err(wrong(path, &problem));
     }
-
-    /// The `[[key]]` sections for one signer. `place` is its index among all `signers`. Each validator node gets only
-    /// one signer, because it listens to one only.
-    pub(crate) fn sections(&self, signer: &str, place: usize, signers: usize) -> String {
-        let mut text = String::new();
-        for key in &self.keys {
-            let own = key.nodes.iter().skip(place).step_by(signers).map(String::as_str);
-            let mut own: Vec<&str> = own.collect();
-            // A signer with a share helps the others without a validator node.
-            if own.is_empty() && (!self.is_split || key.nodes.is_empty()) {
-                own.push(USUAL_ADDRESS);
-            }
-            let (name, chain_id, place) = (quoted(&key.name), quoted(&key.chain_id), &key.place);
-            let _infallible = write!(text, "\n[[key]]\nname = {name}\nchain_id = {chain_id}\n{place}");
-            for (number, address) in (1..).zip(own) {
-                // Each validator node needs its own name, even if another signer serves it.
-                let number = if number == 1 { String::new() } else { number.to_string() };
-                let _infallible = write!(
-                    text,
-                    "\n[[key.node]]\nname = {}\naddress = {}    # its priv_validator_laddr\n",
-                    quoted(&format!("node{number}-{signer}")),
-                    quoted(address)
-                );
-            }
+    let ids: Vec<&String> = match &file.chain_id {
+        Some(id) => vec![id],
+        None if !keys.is_empty() => keys.iter().map(|key| &key.chain_id).collect(),
+        None => {
+            return Err(wrong(
+                path,
+                &"Horcrux names no chain: add --key NAME=CHAIN_ID for each of its chains",
+            ));
         }
-        text
+    };
+    let mut signer =
+        OldSigner { chains: ids.iter().map(|id| file.chain(id)).collect(), ..OldSigner::default() };
+    for node in file.chain_nodes.iter().flatten() {
+        signer.add_node(file.chain_id.as_ref(), &node.address);
+    }
+    if file.grpc_addr.as_ref().is_some_and(|address| !address.is_empty()) {
+        let remark =
+            "Horcrux has a grpcAddr: if horcrux-proxy connects there, give each of its sentries with --node";
+        signer.remarks.push(remark.to_owned());
+    }
+    let mut others = chains_beside(path, file.key_dir.as_deref());
+    others.retain(|id| !ids.contains(&id));
+    signer.remarks.extend(others.iter().map(|id| {
+        format!("Horcrux also has a key of chain {id:?}, which stops with Horcrux: to move it, add --key NAME=CHAIN_ID")
+    }));
+    if let ([id], None, true) = (&ids[..], &file.chain_id, others.is_empty()) {
+        signer.only_chain = Some((*id).clone());
+        signer.remarks.push("Horcrux does not say the chain of a node: if it has several chains, give --key and --node for each".to_owned());
+    }
+    Ok(signer)
+}
+
+impl Horcrux {
+    fn chain(&self, id: &str) -> Chain {
+        let is_set = |text: &&str| !text.is_empty();
+        let directory = self.key_dir.as_deref().filter(is_set).unwrap_or("~/.horcrux");
+        let is_version_2 = self.chain_id.is_some();
+        let file = |old_name: &str, name: &str| match self.key_file.as_deref().filter(is_set) {
+            Some(file) => file.to_owned(),
+            None if is_version_2 => format!("{directory}/{old_name}"),
+            None => format!("{directory}/{id}_{name}"),
+        };
+        let key = match self.threshold_mode.as_ref().filter(|_| self.sign_mode.as_deref() != Some("single")) {
+            None => KeyPlace::File(file("priv_validator_key.json", "priv_validator_key.json")),
+            Some(ThresholdMode { threshold, shares, cosigners }) => KeyPlace::Shards {
+                file: file("share.json", "shard.json"),
+                threshold: *threshold,
+                cosigners: shares.unwrap_or(cosigners.iter().flatten().count() + usize::from(is_version_2)),
+            },
+        };
+        Chain { id: id.to_owned(), key }
+    }
+}
+
+/// The chains whose key files are beside a configuration of Horcrux, or in its `keyDir`. It reads only their names.
+fn chains_beside(path: &Path, key_dir: Option<&str>) -> BTreeSet<String> {
+    let home = interlock_disk::directory_of(path);
+    let directories = [home.to_owned(), home.join(key_dir.unwrap_or_default())];
+    let chain_of = |entry: std::fs::DirEntry| {
+        let name = entry.file_name().into_string().ok()?;
+        Some(name.strip_suffix("_shard.json").or(name.strip_suffix("_priv_validator_key.json"))?.to_owned())
+    };
+    directories.iter().flat_map(std::fs::read_dir).flatten().flatten().filter_map(chain_of).collect()
+}
+
+impl OldSigner {
+    fn add_node(&mut self, chain_id: Option<&String>, address: &str) {
+        match address.parse() {
+            Ok(address) => self.nodes.push((chain_id.cloned(), address)),
+            Err(error) => self.remarks.push(format!("a validator node was skipped: {error}")),
+        }
     }
 }
 
 /// Converts a chain ID to a name for a key and its files.
-fn plain(id: &str) -> String {
+pub(super) fn plain(id: &str) -> String {
     let label = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
     id.chars().map(|letter| if label(letter) { letter } else { '-' }).collect()
 }

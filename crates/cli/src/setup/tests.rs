@@ -2,19 +2,21 @@
 
 use super::*;
 use crate::output::OutputFormat;
-use crate::setup::args::SignerArg;
 
 pub(super) fn args(dir: PathBuf) -> SetupArgs {
     let guard = |id: u64| GuardArg { id, host: format!("10.0.{id}.1"), region: Some(format!("r{id}")) };
     SetupArgs {
         dir,
         guards: (1..=3).map(guard).collect(),
-        signers: ["alpha", "beta"].map(|name| SignerArg { name: name.to_owned(), region: None }).into(),
+        signers: ["alpha", "beta"].map(|name| name.parse().unwrap()).into(),
         machines: Vec::new(),
         operators: vec!["ops".to_owned()],
         viewers: vec!["watch".to_owned()],
-        key: Some("val=my-chain-1".parse().unwrap()),
-        from: None,
+        keys: vec!["val=my-chain-1".parse().unwrap()],
+        split: false,
+        threshold: None,
+        from: Vec::new(),
+        nodes: Vec::new(),
         longest_rtt_ms: 80,
         data_dir: "/var/lib/interlock".into(),
         valid_days: 30,
@@ -51,7 +53,7 @@ fn every_machine_gets_a_configuration_that_a_start_would_take() {
 fn a_baker_gets_a_server_and_its_key() {
     let scratch = tempfile::tempdir().unwrap();
     let mut args = args(scratch.path().join("cluster"));
-    args.key = Some("baker=NetXdQprcVkpaWU".parse().unwrap());
+    args.keys = vec!["baker=NetXdQprcVkpaWU".parse().unwrap()];
     run(&args).unwrap();
     let text = read(&args.dir.join("signer-alpha/signer.toml")).unwrap();
     let config: interlock_signer::SignerConfig = toml::from_str(&text).unwrap();
@@ -114,10 +116,9 @@ fn moved(name: &str, text: &str, key: Option<&str>) -> (Vec<interlock_signer::Si
     let path = scratch.path().join(name);
     fs::write(&path, text).unwrap();
     let mut args = args(scratch.path().join("cluster"));
-    args.key = key.map(|key| key.parse().unwrap());
-    let remarks =
-        other_signer::read(&path, args.key.as_ref(), args.signers.len()).unwrap().remarks.join("\n");
-    args.from = Some(path);
+    args.keys = key.iter().map(|key| key.parse().unwrap()).collect();
+    args.from = vec![path];
+    let remarks = keys::plan(&args, &args.signers).unwrap().remarks.join("\n");
     run(&args).unwrap();
     let config = |name| {
         let text = read(&args.dir.join(format!("signer-{name}/signer.toml"))).unwrap();
@@ -171,7 +172,7 @@ fn a_configuration_of_tmkms_is_taken_over() {
         [
             "val soft-1 soft-1.key; node-alpha tcp://10.9.0.1:26659".to_owned(),
             format!("{odd}alpha {}", "tcp://127.0.0.1:26659"),
-            "device-1 device-1 a store; node-alpha tcp://127.0.0.1:26659".to_owned(),
+            "device-1 device-1 a store; node-alpha tcp://127.0.0.1:26759".to_owned(),
         ]
     );
     assert!(keys(&signers[1])[0].ends_with("; node-beta tcp://127.0.0.1:26659"), "one signer for each node");
@@ -231,8 +232,8 @@ fn a_configuration_of_cosmos_kms_is_taken_over() {
         [
             "1e3 1e3 1e3.key; node-alpha tcp://a.test:1",
             "no no no.key; node-alpha tcp://127.0.0.1:26659",
-            "token-1 token-1 a store; node-alpha tcp://127.0.0.1:26659",
-            "bare-1 bare-1 a store; node-alpha tcp://127.0.0.1:26659",
+            "token-1 token-1 a store; node-alpha tcp://127.0.0.1:26759",
+            "bare-1 bare-1 a store; node-alpha tcp://127.0.0.1:26859",
         ]
     );
     assert!(remarks.contains("copy \"pin.txt\" to /etc/interlock/token-1.pin"), "{remarks}");
@@ -247,12 +248,17 @@ fn a_configuration_that_is_not_understood_is_refused_and_not_quoted() {
         ("b.toml", "[[validator]]\nchain_id = 1", None, "tmkms.toml"),
         ("c.yaml", "pin: sEcReT\nkeys: sEcReT", None, "kms.yaml"),
         ("d.yaml", "chainNodes: []", None, "--key NAME=CHAIN_ID"),
+        ("f.yaml", "signMode: sEcReT\nsignMode: single", None, "a repeated field"),
+        ("g.yaml", "thresholdMode:\n  threshold: sEcReT", None, "a field of Horcrux"),
+        ("h.yaml", "listenAddr: sEcReT\nchainNodes: []", None, "horcrux-proxy"),
+        ("i.conf", "[[chain]]\nid = sEcReT", None, "tmkms.toml: see line 2"),
         ("e.yaml", "chains: [{id: a-1}]", Some("val=b-1"), "the chain b-1"),
     ] {
         let path = scratch.path().join(name);
         fs::write(&path, text).unwrap();
-        let key = key.map(|key: &str| key.parse().unwrap());
-        let Err(error) = other_signer::read(&path, key.as_ref(), 2) else { panic!("{name} was read") };
+        let keys = key.iter().map(|key: &&str| key.parse().unwrap()).collect();
+        let error =
+            run(&SetupArgs { keys, from: vec![path], ..args(scratch.path().join("cluster")) }).unwrap_err();
         assert!(error.to_string().contains(part), "{name}: {error}");
         assert!(!format!("{error} {error:?}").contains("sEcReT"), "{error:?}");
     }
@@ -308,6 +314,13 @@ fn what_cannot_be_a_cluster_is_refused_before_anything_is_made() {
     refused(&|args| args.guards[1].host = "10.0.1.1".to_owned(), "its own ID and host");
     refused(&|args| args.signers[1].name = "alpha".to_owned(), "is repeated");
     refused(&|args| args.signers[1].name = "a b".to_owned(), "a b");
+    refused(&|args| args.keys.push("other=my-chain-1".parse().unwrap()), "a chain ID is repeated");
+    refused(&|args| args.keys.push("val=other-1".parse().unwrap()), "key val is configured twice");
+    refused(&|args| args.keys.push("baker=NetXdQprcVkpaWU".parse().unwrap()), "a Tezos key alone");
+    refused(&|args| (args.split, args.keys) = (true, Vec::new()), "add --key");
+    refused(&|args| (args.split, args.threshold) = (true, Some(1)), "not 1");
+    refused(&|args| args.nodes.push("x=tcp://a:1".parse().unwrap()), "no key \"x\"");
+    refused(&|args| args.nodes.push("val@x=tcp://a:1".parse().unwrap()), "no signer \"x\"");
     refused(&|args| args.data_dir = "var".into(), "absolute");
     refused(
         &|args| {

@@ -94,7 +94,7 @@ fn a_format_answers_with_the_cluster_and_a_setup_with_every_share() {
     assert_eq!((formatted["cluster_id"].as_str().unwrap().len(), &formatted["node_id"]), (32, &1.into()));
 
     let setup = answer(&scratch, "setup --dir made --guard 1=127.0.0.1 --signer alpha");
-    assert_eq!(names(&setup), ["authority", "cluster_id", "shares"]);
+    assert_eq!(names(&setup), ["authority", "cluster_id", "nodes", "shares"]);
     let shares = setup["shares"].as_array().unwrap();
     assert_eq!(shares.len(), 3, "{setup}");
     for share in shares {
