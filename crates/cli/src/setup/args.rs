@@ -29,8 +29,8 @@ pub(crate) struct SetupArgs {
     pub(crate) signers: Vec<SignerArg>,
     /// A machine with a guard node and a signer: the name of its signer, its host, and where it stands; three or five
     /// times, in order of priority. It replaces --guard
-    #[arg(long = "machine", value_name = "NAME=HOST[,REGION]", conflicts_with = "guards")]
-    pub(crate) machines: Vec<MachineArg>,
+    #[arg(long = "machine", value_name = "NAME=HOST[,REGION]", conflicts_with = "guards", value_parser = machine)]
+    pub(crate) machines: Vec<SignerArg>,
     /// An operator: may change everything
     #[arg(long = "operator", value_name = "NAME", default_value = "ops")]
     pub(crate) operators: Vec<String>,
@@ -40,21 +40,18 @@ pub(crate) struct SetupArgs {
     /// A key to sign with: its name, and its chain; once for each chain
     #[arg(long = "key", value_name = "NAME=CHAIN_ID")]
     pub(crate) keys: Vec<KeyArg>,
-    /// Give each signer only a share of the keys; `interlock key-file split` makes the shares
+    /// Give each signer only a share of the keys, so that a majority signs together; `interlock key-file split` makes the shares
     #[arg(long)]
     pub(crate) split: bool,
-    /// How many signers sign together with --split [default: the smallest majority]
-    #[arg(long, value_name = "COUNT", requires = "split")]
-    pub(crate) threshold: Option<usize>,
     /// Configuration of the signer that signed until now: tmkms.toml, or the YAML file of Horcrux or cosmos/kms. Its
     /// chains, validator nodes and key files go into signer.toml. Repeat it for other chains, or give one for each
     /// signer, in their order. Horcrux 3 needs --key for each chain
     #[arg(long, value_name = "FILE")]
     pub(crate) from: Vec<PathBuf>,
-    /// A validator node: its key, its signer if it must be this one, and its priv_validator_laddr. With this option,
-    /// only the given nodes of Horcrux 3 are used
-    #[arg(long = "node", value_name = "KEY[@SIGNER]=ADDRESS")]
-    pub(crate) nodes: Vec<NodeArg>,
+    /// A validator node: its chain, and its priv_validator_laddr. With this option, only the given nodes of Horcrux 3
+    /// are used
+    #[arg(long = "node", value_name = "CHAIN_ID=ADDRESS")]
+    pub(crate) nodes: Vec<Listing>,
     /// Longest round trip between two guard nodes
     #[arg(long, value_name = "MS", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=500))]
     pub(crate) longest_rtt_ms: u64,
@@ -67,6 +64,13 @@ pub(crate) struct SetupArgs {
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     pub(crate) output: OutputFormat,
+}
+
+impl SetupArgs {
+    /// Whether this is the installation of the guides: one validator that had no remote signer.
+    pub(crate) fn is_one_validator(&self) -> bool {
+        self.from.is_empty() && self.keys.len() == 1
+    }
 }
 
 /// `ID=HOST[,REGION]`.
@@ -92,20 +96,14 @@ impl SignerArg {
     }
 }
 
-/// `KEY[@SIGNER]=ADDRESS`.
+/// An address of a validator node, from a file or as `CHAIN_ID=ADDRESS`.
 #[derive(Debug, Clone)]
-pub(crate) struct NodeArg {
-    pub(crate) key: String,
-    pub(crate) signer: Option<String>,
+pub(crate) struct Listing {
+    /// `None`: the file does not say it.
+    pub(crate) chain_id: Option<String>,
     pub(crate) address: Address,
-}
-
-/// `NAME=HOST[,REGION]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct MachineArg {
-    pub(crate) name: String,
-    pub(crate) host: String,
-    pub(crate) region: Option<String>,
+    /// The index of the signer that reaches it. `None`: all do.
+    pub(crate) signer: Option<usize>,
 }
 
 /// `NAME=CHAIN_ID`.
@@ -134,29 +132,28 @@ impl FromStr for SignerArg {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (rest, region) = with_region(text)?;
-        let (name, host) = with_part(rest, '=');
-        Ok(Self { name, host: host.map(check_host).transpose()?, region })
+        let (name, host) = rest.split_once('=').map_or((rest, None), |(name, host)| (name, Some(host)));
+        Ok(Self { name: name.to_owned(), host: host.map(check_host).transpose()?, region })
     }
 }
 
-impl FromStr for NodeArg {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let (names, address) = text.split_once('=').ok_or("give KEY=ADDRESS, or KEY@SIGNER=ADDRESS")?;
-        let (key, signer) = with_part(names, '@');
-        Ok(Self { key, signer: signer.map(str::to_owned), address: address.parse().map_err(of("the node"))? })
-    }
+/// A machine is a signer with a host.
+fn machine(text: &str) -> Result<SignerArg, String> {
+    let (name, _) = text.split_once('=').ok_or("give NAME=HOST, or NAME=HOST,REGION")?;
+    Identity::new(name, Role::Signer).map_err(of("the name"))?;
+    text.parse()
 }
 
-impl FromStr for MachineArg {
+impl FromStr for Listing {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, place) = text.split_once('=').ok_or("give NAME=HOST, or NAME=HOST,REGION")?;
-        Identity::new(name, Role::Signer).map_err(of("the name"))?;
-        let (host, region) = with_region(place)?;
-        Ok(Self { name: name.to_owned(), host: check_host(host)?, region })
+        let (id, address) = text.split_once('=').ok_or("give CHAIN_ID=ADDRESS")?;
+        Ok(Self {
+            chain_id: Some(id.to_owned()),
+            address: address.parse().map_err(of("the node"))?,
+            signer: None,
+        })
     }
 }
 
@@ -173,10 +170,6 @@ impl FromStr for KeyArg {
 
 fn of<E: Display>(what: &'static str) -> impl Fn(E) -> String {
     move |error| format!("{what}: {error}")
-}
-
-fn with_part(text: &str, separator: char) -> (String, Option<&str>) {
-    text.split_once(separator).map_or((text.to_owned(), None), |(name, part)| (name.to_owned(), Some(part)))
 }
 
 fn with_region(text: &str) -> Result<(&str, Option<String>), String> {
@@ -224,9 +217,9 @@ mod tests {
         }
         let signer: SignerArg = "alpha,fra".parse().unwrap();
         assert_eq!((signer.name.as_str(), signer.region.as_deref()), ("alpha", Some("fra")));
-        let machine: MachineArg = "alpha=fd00::2,fra".parse().unwrap();
+        let machine = machine("alpha=fd00::2,fra").unwrap();
         let expected = ("alpha", "[fd00::2]", Some("fra"));
-        assert_eq!((machine.name.as_str(), machine.host.as_str(), machine.region.as_deref()), expected);
+        assert_eq!((machine.name.as_str(), machine.host(), machine.region.as_deref()), expected);
         let key: KeyArg = "val=my-chain-1".parse().unwrap();
         assert_eq!((key.name.as_str(), key.chain_id.as_str()), ("val", "my-chain-1"));
     }
@@ -242,7 +235,7 @@ mod tests {
         }
         assert!(wrong("1=fe80::1%eth0").contains("zone"));
         assert!(wrong("1=a,").contains("the region is"));
-        let wrong = |text: &str| text.parse::<MachineArg>().unwrap_err();
+        let wrong = |text: &str| machine(text).unwrap_err();
         assert!(wrong("10.0.1.1").contains("NAME=HOST"));
         assert!(wrong("a b=10.0.1.1").contains("the name"));
         assert!(wrong("a=10.0.1.1:7400").contains("the host is"));
@@ -260,7 +253,7 @@ mod tests {
             let taken = [
                 format!("1=a,{region}").parse::<GuardArg>().is_ok(),
                 format!("alpha,{region}").parse::<SignerArg>().is_ok(),
-                format!("alpha=a,{region}").parse::<MachineArg>().is_ok(),
+                machine(&format!("alpha=a,{region}")).is_ok(),
             ];
             assert_eq!(taken, [is_taken; 3], "{region}");
         }

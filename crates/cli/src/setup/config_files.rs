@@ -3,10 +3,9 @@
 //! All values are checked arguments or quoted, so none can end a TOML string early.
 
 use crate::setup::args::{GuardArg, KeyArg, SignerArg};
-use crate::setup::nodes::Assignment;
+use crate::setup::nodes::Row;
 use crate::setup::other_signer::quoted;
 use interlock_core::ClusterId;
-use std::fmt::Write as _;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
@@ -34,22 +33,16 @@ pub(super) fn node(
     text += &region(own.region.as_deref());
     text += &tls(&format!("node-{id}"));
     let any = any_address(&own.host);
-    write_to(
-        &mut text,
-        format_args!(
-            "\n[listen]\npeers = \"{any}:{PEER_PORT}\"     # open to the other guard nodes\nclients = \
+    text += &format!(
+        "\n[listen]\npeers = \"{any}:{PEER_PORT}\"     # open to the other guard nodes\nclients = \
              \"{any}:{CLIENT_PORT}\"   # open to signers and operators\nhttp = \"127.0.0.1:7402\"    # health, metrics, status page: for this \
                  machine\nhttps = \"{any}:{HTTPS_PORT}\"     # the same, for certificates of \
              operators and viewers\n"
-        ),
     );
     for GuardArg { id, host, .. } in guards {
-        write_to(
-            &mut text,
-            format_args!(
-                "\n[[member]]\nid = {id}\npeer_address = \"{host}:{PEER_PORT}\"\nclient_address = \
+        text += &format!(
+            "\n[[member]]\nid = {id}\npeer_address = \"{host}:{PEER_PORT}\"\nclient_address = \
                  \"{host}:{CLIENT_PORT}\"\n"
-            ),
         );
     }
     text + &timing(longest_rtt_ms)
@@ -67,10 +60,7 @@ pub(super) fn cosigners(own: &SignerArg, signers: &[SignerArg]) -> String {
     let mut text = format!("cosigners = \"{any}:{COSIGNER_PORT}\"      # open to the other signers\n");
     for other in signers.iter().filter(|other| *other != own) {
         let (name, host) = (&other.name, other.host());
-        write_to(
-            &mut text,
-            format_args!("\n[[cosigner]]\nname = \"{name}\"\naddress = \"{host}:{COSIGNER_PORT}\"\n"),
-        );
+        text += &format!("\n[[cosigner]]\nname = \"{name}\"\naddress = \"{host}:{COSIGNER_PORT}\"\n");
     }
     text
 }
@@ -101,8 +91,8 @@ pub(super) fn share(file: &str, threshold: usize) -> String {
     )
 }
 
-/// The `[[key.node]]` sections of one key on one signer. `usual_rpc`: a node at a made-up address has the usual RPC port.
-pub(super) fn nodes<'a>(signer: &str, rows: impl Iterator<Item = &'a Assignment>, usual_rpc: bool) -> String {
+/// The `[[key.node]]` sections of one key on one signer. `usual_rpc`: a made-up node has the usual RPC port.
+pub(super) fn nodes<'a>(signer: &str, rows: impl Iterator<Item = &'a Row>, usual_rpc: bool) -> String {
     let mut text = String::new();
     for (number, (address, note)) in (1..).zip(rows.filter_map(|row| Some((row.address.as_ref()?, row.note))))
     {
@@ -110,12 +100,9 @@ pub(super) fn nodes<'a>(signer: &str, rows: impl Iterator<Item = &'a Assignment>
         let number = if number == 1 { String::new() } else { number.to_string() };
         let (name, address) = (quoted(&format!("node{number}-{signer}")), quoted(address));
         let about = if note.is_some() { "Made up by `interlock setup`. " } else { "" };
-        write_to(
-            &mut text,
-            format_args!(
-                "\n# {about}The validator node listens there: its priv_validator_laddr. Each node needs its own name.\n\
-                 [[key.node]]\nname = {name}\naddress = {address}\n"
-            ),
+        text += &format!(
+            "\n# {about}The validator node listens there: its priv_validator_laddr. Each node needs its own name.\n\
+             [[key.node]]\nname = {name}\naddress = {address}\n"
         );
         if usual_rpc && note.is_some() {
             text += "rpc_address = \"http://127.0.0.1:26657\"\n";
@@ -178,11 +165,6 @@ fn signer_timing(longest_rtt_ms: u64) -> String {
         "\n# For round trips up to {longest_rtt_ms} ms to and between guard nodes.\n[timing]\nattempt_timeout_ms = \
          {attempt_ms}\nanswer_deadline_ms = 4000\n"
     )
-}
-
-fn write_to(text: &mut String, part: std::fmt::Arguments<'_>) {
-    // Writing to a string cannot fail.
-    let _infallible = text.write_fmt(part);
 }
 
 #[cfg(test)]

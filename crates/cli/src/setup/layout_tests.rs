@@ -3,7 +3,6 @@
 //!
 //! A test generates the real machines first, and then writes the files that their operator would have.
 
-use super::args::NodeArg;
 use super::nodes::{MADE_UP, NO_KEY, NO_NODE, TOO_MANY};
 use super::*;
 use interlock_signer::NODES_PER_KEY_MAX;
@@ -29,8 +28,6 @@ struct Sentry {
     listed_by: BTreeSet<usize>,
     /// Whether its own machine knows it as 127.0.0.1.
     is_local: bool,
-    /// The signer in its `--node`.
-    pinned: Option<usize>,
 }
 
 #[derive(Debug, Clone)]
@@ -47,54 +44,32 @@ struct Layout {
 fn layouts() -> impl Strategy<Value = Layout> {
     use Program::{Horcrux2, Horcrux3, Nothing, Proxy, Tmkms};
     let program = prop::sample::select(vec![Nothing, Proxy, Horcrux2, Horcrux3, Horcrux3, Tmkms]);
-    (program, 3..=5_usize, 1..=3_usize, any::<[bool; 3]>()).prop_flat_map(
-        |(program, signers, chains, flags)| {
-            let has_files = !matches!(program, Nothing | Proxy);
-            let (has_file_for_each, gives_nodes) = (has_files && flags[0], !has_files || flags[1]);
-            let some = prop::collection::btree_set(0..signers, 1..=signers);
-            let pinned = prop::option::weighted(0.2, 0..signers);
-            let sentry = (0..chains, prop::option::of(0..signers), some, any::<bool>(), pinned);
-            let count = prop_oneof![4 => 0..7_usize, 1 => 0..40_usize];
-            count.prop_flat_map(move |count| prop::collection::vec(sentry.clone(), count)).prop_map(
-                move |drawn| {
-                    let sentry = |(number, (chain, machine, some, is_local, pinned)): (u16, _)| {
-                        // A single file is from the first machine.
-                        let is_local = is_local && has_files && (has_file_for_each || machine == Some(0));
-                        let listed_by = match (has_file_for_each, is_local) {
-                            (true, _) => some,
-                            (false, true) => [0].into(),
-                            (false, false) => (0..signers).collect(),
-                        };
-                        // Local nodes of different machines share an address, and take the ports that `setup` makes up.
-                        let port = 26659 + 100 * number;
-                        Sentry {
-                            chain,
-                            machine,
-                            port,
-                            listed_by,
-                            is_local,
-                            pinned: Option::filter(pinned, |_| gives_nodes),
-                        }
-                    };
-                    let mut sentries: Vec<Sentry> = Vec::new();
-                    for one in drawn {
-                        let is_alike = |other: &&Sentry| (other.machine, other.chain) == (one.1, one.0);
-                        let number = sentries.iter().filter(is_alike).count() * chains + one.0;
-                        sentries.push(sentry((number.try_into().unwrap(), one)));
-                    }
-                    Layout {
-                        program,
-                        signers,
-                        chains,
-                        has_file_for_each,
-                        split: flags[2],
-                        gives_nodes,
-                        sentries,
-                    }
-                },
-            )
-        },
-    )
+    // Many sentries are more than the signers can serve.
+    let count = prop_oneof![4 => 0..7_usize, 1 => 0..40_usize];
+    let sizes = (program, 3..=5_usize, 1..=3_usize, count, any::<[bool; 3]>());
+    sizes.prop_flat_map(|(program, signers, chains, count, [for_each, gives_nodes, split])| {
+        let has_files = !matches!(program, Nothing | Proxy);
+        let (has_file_for_each, gives_nodes) = (has_files && for_each, !has_files || gives_nodes);
+        let some = prop::collection::btree_set(0..signers, 1..=signers);
+        let sentry = (0..chains, prop::option::of(0..signers), some, any::<bool>());
+        prop::collection::vec(sentry, count).prop_map(move |drawn| {
+            let mut sentries: Vec<Sentry> = Vec::new();
+            for (chain, machine, some, is_local) in drawn {
+                // A single file is from the first machine.
+                let is_local = is_local && has_files && (has_file_for_each || machine == Some(0));
+                let listed_by = match (has_file_for_each, is_local) {
+                    (true, _) => some,
+                    (false, true) => [0].into(),
+                    (false, false) => (0..signers).collect(),
+                };
+                // Local nodes of different machines share an address, and take the ports that `setup` makes up.
+                let before = sentries.iter().filter(|other| (other.machine, other.chain) == (machine, chain));
+                let port = (26659 + 100 * (before.count() * chains + chain)).try_into().unwrap();
+                sentries.push(Sentry { chain, machine, port, listed_by, is_local });
+            }
+            Layout { program, signers, chains, has_file_for_each, split, gives_nodes, sentries }
+        })
+    })
 }
 
 impl Sentry {
@@ -163,9 +138,9 @@ impl Layout {
         args.signers = (0..self.signers).map(|at| format!("s{at}=10.0.0.{at}").parse().unwrap()).collect();
         args.keys = (0..self.chains).map(|id| format!("k{id}=c-{id}").parse().unwrap()).collect();
         args.split = self.split;
-        let node = |one: &Sentry| -> NodeArg {
-            let pinned = one.pinned.map(|signer| format!("@s{signer}")).unwrap_or_default();
-            format!("k{}{pinned}={}", one.chain, one.public_address()).parse().unwrap()
+        let node = |one: &Sentry| {
+            let address = one.address_in_file(*one.listed_by.first().unwrap());
+            format!("c-{}={address}", one.chain).parse().unwrap()
         };
         args.nodes = self.sentries.iter().filter(|_| self.gives_nodes).map(node).collect();
         let all: Vec<usize> = (0..self.chains).collect();
@@ -188,7 +163,7 @@ impl Layout {
 type Section = (usize, usize, String);
 
 /// Checks each `signer.toml`, and that the report says the same. Returns the nodes in the files.
-fn check_files(layout: &Layout, texts: &[&str], report: &[Assignment]) -> Vec<Section> {
+fn check_files(layout: &Layout, texts: &[&str], report: &[Row]) -> Vec<Section> {
     let is_split = layout.split || !matches!(layout.program, Program::Nothing | Program::Tmkms);
     let mut sections = Vec::new();
     for (signer, text) in texts.iter().enumerate() {
@@ -201,8 +176,8 @@ fn check_files(layout: &Layout, texts: &[&str], report: &[Assignment]) -> Vec<Se
         for (index, key) in config.keys.iter().enumerate() {
             assert_eq!(format!("{} {}", key.name, key.chain_id), format!("k{index} c-{index}"));
             assert_eq!(key.key_file().is_none(), is_split, "a signer with a share has no whole key");
-            let names = (Some(format!("k{index}")), Some(format!("s{signer}")));
-            let rows = report.iter().filter(|row| (row.key_name.clone(), row.signer.clone()) == names);
+            let names = (Some(format!("c-{index}")), Some(format!("s{signer}")));
+            let rows = report.iter().filter(|row| (row.chain_id.clone(), row.signer.clone()) == names);
             let rows: Vec<_> = rows.map(|row| (row.address.clone(), row.note)).collect();
             let is_real = |address: &str| layout.sentries.iter().any(|one| one.is_at(signer, address));
             let addresses = key.nodes.iter().map(|node| node.address.to_string());
@@ -216,20 +191,19 @@ fn check_files(layout: &Layout, texts: &[&str], report: &[Assignment]) -> Vec<Se
     sections
 }
 
-fn check_sentries(layout: &Layout, sections: &[Section], report: &[Assignment]) {
+fn check_sentries(layout: &Layout, sections: &[Section], report: &[Row]) {
     let knows_chains = layout.program != Program::Horcrux3 || layout.gives_nodes || layout.chains == 1;
-    let mut unused: Vec<&Assignment> = report.iter().filter(|row| row.signer.is_none()).collect();
+    let mut unused: Vec<&Row> = report.iter().filter(|row| row.signer.is_none()).collect();
     for one in &layout.sentries {
         let load =
             |signer: &usize| sections.iter().filter(|(key, at, _)| (*key, at) == (one.chain, signer)).count();
-        let able = one.pinned.map_or(one.listed_by.clone(), |signer| [signer].into());
+        let able = &one.listed_by;
         let found: Vec<_> =
             sections.iter().filter(|(_, signer, address)| one.is_at(*signer, address)).collect();
         let [(key, signer, _)] = found[..] else {
             assert!(found.is_empty(), "{one:?} has two signers");
             assert!(!knows_chains || able.iter().all(|signer| load(signer) == NODES_PER_KEY_MAX), "{one:?}");
-            let is_its =
-                |row: &&Assignment| able.iter().any(|at| one.is_at(*at, row.address.as_ref().unwrap()));
+            let is_its = |row: &&Row| able.iter().any(|at| one.is_at(*at, row.address.as_ref().unwrap()));
             let row = unused.remove(unused.iter().position(is_its).expect("it is reported"));
             assert_eq!(row.note, Some(if knows_chains { TOO_MANY } else { NO_KEY }));
             continue;
@@ -281,7 +255,7 @@ const HORCRUX: &str =
 fn a_shard_of_another_chain_is_named_and_its_nodes_are_not_guessed() {
     let files = [("config.yaml", HORCRUX), ("my-chain-1_shard.json", ""), ("other-1_shard.json", "")];
     let keys = plan(&files, |_| ()).unwrap();
-    assert!(keys.remarks[0].contains("chain \"other-1\", which stops with Horcrux"), "{:?}", keys.remarks);
+    assert!(keys.remarks[0].contains("chain \"other-1\" stops with Horcrux"), "{:?}", keys.remarks);
     assert!(!keys.sections.concat().contains("a.test"));
     assert!(plan(&files[..2], |_| ()).unwrap().sections[0].contains("a.test"));
 }
@@ -295,7 +269,8 @@ fn files_that_do_not_fit_together_are_reported() {
     assert!(error.to_string().contains("more files than signers"), "{error}");
     let keys = plan(&[], |args| {
         args.keys.push("second=other-1".parse().unwrap());
-        args.nodes = ["val=tcp://a.test:1", "second=tcp://A.test:1"].map(|text| text.parse().unwrap()).into();
+        args.nodes =
+            ["my-chain-1=tcp://a.test:1", "other-1=tcp://A.test:1"].map(|text| text.parse().unwrap()).into();
     });
     assert_eq!(keys.unwrap().nodes.last().unwrap().note, Some(nodes::TAKEN));
 }
@@ -323,7 +298,8 @@ fn remarks_name_the_files_of_version_2_and_the_command_that_splits() {
 #[test]
 fn a_local_address_in_each_file_gets_its_key_from_one_option() {
     let own = HORCRUX.replace("a.test", "127.0.0.1");
-    let keys =
-        plan(&[("1.yaml", &*own); 3], |args| args.nodes.push("val=tcp://127.0.0.1:1".parse().unwrap()));
+    let keys = plan(&[("1.yaml", &*own); 3], |args| {
+        args.nodes.push("my-chain-1=tcp://127.0.0.1:1".parse().unwrap())
+    });
     assert!(keys.unwrap().sections.iter().all(|text| text.contains("\"tcp://127.0.0.1:1\"")));
 }

@@ -1,38 +1,30 @@
 //! Machines with a guard node and a signer each: one directory for all files of a machine, and the commands that
 //! install it.
 
-use crate::setup::args::{GuardArg, MachineArg, SignerArg};
+use crate::setup::args::{GuardArg, SignerArg};
 use std::path::Path;
 
 /// The guard node of a machine. The IDs follow the order of the machines.
-pub(super) fn guards(machines: &[MachineArg]) -> Vec<GuardArg> {
-    let guard = |(id, MachineArg { host, region, .. }): (u64, &MachineArg)| GuardArg {
-        id,
-        host: host.clone(),
-        region: region.clone(),
-    };
+pub(super) fn guards(machines: &[SignerArg]) -> Vec<GuardArg> {
+    let guard =
+        |(id, on): (u64, &SignerArg)| GuardArg { id, host: on.host().into(), region: on.region.clone() };
     (1..).zip(machines).map(guard).collect()
 }
 
-/// The signer of a machine has its name.
-pub(super) fn signer(machine: &MachineArg) -> SignerArg {
-    SignerArg { name: machine.name.clone(), host: Some(machine.host.clone()), region: machine.region.clone() }
-}
-
 /// Name of the directory with all files of a machine.
-pub(super) fn directory(machine: &MachineArg) -> String {
+pub(super) fn directory(machine: &SignerArg) -> String {
     format!("machine-{}", machine.name)
 }
 
 /// The commands that install the package, the files and the guard node on all machines. The signers follow when the
 /// guard cluster knows their key, because only then they can be enrolled.
-pub(super) fn installation(cluster: &Path, machines: &[MachineArg], operator: &str) -> String {
+pub(super) fn installation(cluster: &Path, machines: &[SignerArg], operator: &str) -> String {
     let cluster = shell_word(&cluster.display().to_string());
     // `scp` needs brackets around an IPv6 address, and `ssh` accepts none.
     let plain = |host: &str| host.trim_matches(['[', ']']).to_owned();
     let each: Vec<String> =
-        machines.iter().map(|machine| format!("{}={}", machine.name, plain(&machine.host))).collect();
-    let has_ipv6 = machines.iter().any(|machine| machine.host.starts_with('['));
+        machines.iter().map(|machine| format!("{}={}", machine.name, plain(machine.host()))).collect();
+    let has_ipv6 = machines.iter().any(|machine| machine.host().starts_with('['));
     let to = if has_ipv6 { "\"root@[${machine#*=}]\"" } else { "root@${machine#*=}" };
     format!(
         "for machine in {each}; do
@@ -67,7 +59,7 @@ mod tests {
     fn the_page_shows_the_printed_loop() {
         let page = include_str!("../../../../docs/operating/three-machines.md");
         let machines = ["alpha=10.1.1.1,fra", "beta=10.2.2.1,ams", "gamma=10.3.3.1,par"];
-        let machines = machines.map(|text| text.parse::<MachineArg>().unwrap());
+        let machines = machines.map(|text| text.parse::<SignerArg>().unwrap());
         let text = installation(Path::new("cluster"), &machines, "operator-ops");
         let (commands, _) = text.split_once(" --config cluster/operator-ops").unwrap();
         assert!(page.contains(commands), "{commands}");
@@ -75,7 +67,7 @@ mod tests {
 
     #[test]
     fn the_installation_has_the_values_of_the_cluster() {
-        let machines = |texts: [&str; 2]| texts.map(|text| text.parse::<MachineArg>().unwrap());
+        let machines = |texts: [&str; 2]| texts.map(|text| text.parse::<SignerArg>().unwrap());
         let text = installation(
             Path::new("my cluster"),
             &machines(["alpha=10.1.1.1,fra", "beta=b.test"]),

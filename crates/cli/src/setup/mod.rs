@@ -22,7 +22,7 @@ use interlock_disk::directory_of;
 use interlock_proto::{Identity, Role};
 use interlock_signer::SignerConfig;
 use keys::Keys;
-use nodes::Assignment;
+use nodes::Row;
 use serde::Serialize;
 use std::collections::BTreeSet;
 use std::fs;
@@ -47,7 +47,7 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
     let mut cluster = [0; 16];
     getrandom::fill(&mut cluster).map_err(|error| PkiError::Random(error.to_string()))?;
     let cluster = ClusterId(cluster);
-    let signers = signers(args);
+    let signers = [&args.machines[..], &args.signers].concat();
     let keys = keys::plan(args, &signers)?;
     let shares = shares(args, cluster, &signers, &keys)?;
     if args.dir.symlink_metadata().is_ok() {
@@ -66,11 +66,6 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
     output::show(args.output, &SetupView::of(args, cluster, &shares, keys.nodes), SetupView::table)
 }
 
-/// Machines come first.
-fn signers(args: &SetupArgs) -> Vec<SignerArg> {
-    args.machines.iter().map(machines::signer).chain(args.signers.iter().cloned()).collect()
-}
-
 /// The created files. Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
 struct SetupView {
@@ -79,7 +74,7 @@ struct SetupView {
     authority: String,
     shares: Vec<ShareView>,
     /// Which signer got which validator node.
-    nodes: Vec<Assignment>,
+    nodes: Vec<Row>,
 }
 
 #[derive(Debug, Serialize)]
@@ -93,7 +88,7 @@ struct ShareView {
 }
 
 impl SetupView {
-    fn of(args: &SetupArgs, cluster: ClusterId, shares: &[Share], nodes: Vec<Assignment>) -> Self {
+    fn of(args: &SetupArgs, cluster: ClusterId, shares: &[Share], nodes: Vec<Row>) -> Self {
         let path = |name: &str| args.dir.join(name).display().to_string();
         let share = |share: &Share| ShareView {
             owner: share.identity.dns_name(),
@@ -109,11 +104,11 @@ impl SetupView {
     }
 
     fn table(&self) -> String {
-        let row = |Assignment { key_name, signer, address, note }: &Assignment| {
-            let cells = [key_name.as_deref(), signer.as_deref(), address.as_deref(), *note];
+        let row = |Row { chain_id, signer, address, note }: &Row| {
+            let cells = [chain_id.as_deref(), signer.as_deref(), address.as_deref(), *note];
             cells.map(|cell| cell.unwrap_or("-").escape_debug().to_string())
         };
-        let table = output::table(["KEY", "SIGNER", "VALIDATOR NODE", "NOTE"], self.nodes.iter().map(row));
+        let table = output::table(["CHAIN", "SIGNER", "VALIDATOR NODE", "NOTE"], self.nodes.iter().map(row));
         if self.nodes.is_empty() { String::new() } else { table }
     }
 }
@@ -284,7 +279,9 @@ fn report_created(args: &SetupArgs, shares: &[Share], signers: &[SignerArg], key
     output::note(&format!(
         "copy each directory to its machine, as /etc/interlock, and keep {directory}/{AUTHORITY} offline: its ca.key can create operator certificates"
     ));
-    keys.remarks.iter().for_each(|remark| output::note(remark));
+    // The files of all cosigners give the same remarks.
+    let mut seen = BTreeSet::new();
+    keys.remarks.iter().filter(|remark| seen.insert(*remark)).for_each(|remark| output::note(remark));
     if keys.is_split {
         output::note("open port 7405 between the signers");
         for SignerArg { name, .. } in signers.iter().filter(|signer| signer.host.is_none()) {

@@ -6,11 +6,11 @@
 
 use crate::error::CliError;
 use crate::input_file::wrong;
-use crate::setup::args::KeyArg;
+use crate::setup::args::{Listing, SetupArgs};
+use crate::setup::argument;
 use crate::setup::key_stores::{Backend, CosmosKey, Store, Yubihsm};
 use interlock_core::ChainId;
 use interlock_document::read_text;
-use interlock_signer::Address;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,15 +20,14 @@ use std::path::Path;
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// Of the YAML files, only those of Horcrux have one of these fields.
 const HORCRUX_FIELDS: [&str; 4] = ["signMode", "thresholdMode", "chainNodes", "chain-id"];
+/// The key file of a validator node.
+pub(super) const NODE_KEY_FILE: &str = "priv_validator_key.json";
 
-/// One configuration of any old signer.
+/// What signed until now, whichever program it is.
 #[derive(Default)]
 pub(super) struct OldSigner {
     pub(super) chains: Vec<Chain>,
-    /// The validator nodes, each with its chain ID if the file names it.
-    pub(super) nodes: Vec<(Option<String>, Address)>,
-    /// The chain of the other nodes, if the signer is known to have only one.
-    pub(super) only_chain: Option<String>,
+    pub(super) nodes: Vec<Listing>,
     pub(super) remarks: Vec<String>,
 }
 
@@ -45,7 +44,7 @@ pub(super) enum KeyPlace {
     /// Shards of Horcrux. `threshold` of its `cosigners` sign together.
     Shards {
         file: String,
-        threshold: u16,
+        threshold: usize,
         cosigners: usize,
     },
     Store(Store),
@@ -116,13 +115,11 @@ struct Horcrux {
     chain_nodes: Option<Vec<HorcruxNode>>,
     /// Where horcrux-proxy connects.
     grpc_addr: Option<String>,
-    /// Only horcrux-proxy has this.
-    listen_addr: Option<String>,
 }
 
 #[derive(Deserialize)]
 struct ThresholdMode {
-    threshold: u16,
+    threshold: usize,
     shares: Option<usize>,
     /// Version 2 lists only the other cosigners.
     #[serde(alias = "peers")]
@@ -135,32 +132,64 @@ struct HorcruxNode {
     address: String,
 }
 
-/// Reads the configuration of another signer. `keys` name the chains of Horcrux 3, whose configuration has no chain ID.
-pub(super) fn read(path: &Path, keys: &[KeyArg]) -> Result<OldSigner, CliError> {
+/// Reads the files of `--from`. Files with the same chains belong to one signer each, in order. Without files, each
+/// `--key` is in the key file of its validator node.
+pub(super) fn read_all(args: &SetupArgs, signers: usize) -> Result<OldSigner, CliError> {
+    let ids = |file: &OldSigner| file.chains.iter().map(|chain| chain.id.clone()).collect::<BTreeSet<_>>();
+    let files: Vec<_> = args.from.iter().map(|path| read(path, args)).collect::<Result<_, _>>()?;
+    let mut all = OldSigner::default();
+    for (index, (file, path)) in files.iter().zip(&args.from).enumerate() {
+        let alike = |files: &[OldSigner]| files.iter().filter(|other| ids(other) == ids(file)).count();
+        if alike(&files) > signers {
+            return Err(wrong(path, &"more files than signers have its chains: give one for each signer"));
+        }
+        let signer = (alike(&files) > 1).then(|| alike(&files[..index]));
+        all.nodes.extend(file.nodes.iter().map(|node| Listing { signer, ..node.clone() }));
+        all.remarks.extend(file.remarks.clone());
+        for chain @ Chain { id, .. } in &file.chains {
+            ChainId::parse(id).map_err(|error| wrong(path, &error))?;
+            match all.chains.iter().find(|known| known.id == *id) {
+                None => all.chains.push(chain.clone()),
+                Some(known) if known == chain => {}
+                Some(_) => all.remarks.push(format!(
+                    "chain {id}: the key in {} has another place or threshold; signer.toml follows the first file",
+                    path.display()
+                )),
+            }
+        }
+    }
+    for id in args.keys.iter().map(|key| &key.chain_id) {
+        if args.keys.iter().filter(|key| key.chain_id == *id).count() > 1 {
+            return Err(argument("--key", "a chain ID is repeated"));
+        } else if let Some(path) = args.from.first().filter(|_| !ids(&all).contains(id)) {
+            return Err(wrong(path, &format!("it does not contain the chain {id} of --key")));
+        } else if files.is_empty() {
+            all.chains.push(Chain { id: id.clone(), key: KeyPlace::File(NODE_KEY_FILE.to_owned()) });
+        }
+    }
+    match args.nodes.iter().flat_map(|node| &node.chain_id).find(|id| !ids(&all).contains(*id)) {
+        Some(id) => Err(argument("--node", &format!("there is no key for chain {id:?}"))),
+        None => Ok(all),
+    }
+}
+
+fn read(path: &Path, args: &SetupArgs) -> Result<OldSigner, CliError> {
     let text = read_text(path, FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
-    let is_toml = path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml"));
-    let file = if is_toml || text.contains("[[chain]]") {
-        tmkms(toml::from_str(&text).map_err(|error| {
+    if path.extension().is_some_and(|end| end.eq_ignore_ascii_case("toml")) || text.contains("[[chain]]") {
+        return toml::from_str(&text).map(tmkms).map_err(|error| {
             let line = error.span().map(|span| 1 + text[..span.start].matches('\n').count());
             unreadable(path, "it is not a valid tmkms.toml", line)
-        })?)
-    } else {
-        let fields: BTreeMap<String, IgnoredAny> =
-            yaml(path, &text, "it is not valid YAML; look for a tab, a wrong indent or a repeated field")?;
-        if HORCRUX_FIELDS.iter().any(|field| fields.contains_key(*field)) {
-            horcrux(yaml(path, &text, "a field of Horcrux is missing, or has a wrong value")?, path, keys)?
-        } else {
-            cosmos_kms(yaml(
-                path,
-                &text,
-                "it is no tmkms.toml, config.yaml of Horcrux or kms.yaml of cosmos/kms",
-            )?)
-        }
-    };
-    for chain in &file.chains {
-        ChainId::parse(&chain.id).map_err(|error| wrong(path, &error))?;
+        });
     }
-    Ok(file)
+    let fields: BTreeMap<String, IgnoredAny> =
+        yaml(path, &text, "it is not valid YAML; look for a tab, a wrong indent or a repeated field")?;
+    if fields.contains_key("listenAddr") {
+        Err(wrong(path, &"it belongs to horcrux-proxy: give that of a cosigner, and --node for each sentry"))
+    } else if HORCRUX_FIELDS.iter().any(|field| fields.contains_key(*field)) {
+        horcrux(&yaml(path, &text, "a field of Horcrux is missing, or has a wrong value")?, path, args)
+    } else {
+        yaml(path, &text, "it is no file of tmkms or Horcrux, and no valid kms.yaml").map(cosmos_kms)
+    }
 }
 
 fn yaml<T: DeserializeOwned>(path: &Path, text: &str, problem: &str) -> Result<T, CliError> {
@@ -205,42 +234,26 @@ fn with_nodes(chains: &[ChainName], nodes: &[Node], key: impl Fn(&String) -> Key
     signer
 }
 
-fn horcrux(file: Horcrux, path: &Path, keys: &[KeyArg]) -> Result<OldSigner, CliError> {
-    if file.listen_addr.is_some() {
-        let problem =
-            "it belongs to horcrux-proxy: give the config.yaml of a cosigner, and --node for each sentry";
-        return Err(wrong(path, &problem));
+fn horcrux(file: &Horcrux, path: &Path, args: &SetupArgs) -> Result<OldSigner, CliError> {
+    let of_keys = || args.keys.iter().map(|key| &key.chain_id).collect();
+    let ids: Vec<&String> = file.chain_id.as_ref().map_or_else(of_keys, |id| vec![id]);
+    if ids.is_empty() {
+        return Err(wrong(path, &"Horcrux names no chain: add --key NAME=CHAIN_ID for each of its chains"));
     }
-    let ids: Vec<&String> = match &file.chain_id {
-        Some(id) => vec![id],
-        None if !keys.is_empty() => keys.iter().map(|key| &key.chain_id).collect(),
-        None => {
-            return Err(wrong(
-                path,
-                &"Horcrux names no chain: add --key NAME=CHAIN_ID for each of its chains",
-            ));
-        }
-    };
-    let mut signer =
-        OldSigner { chains: ids.iter().map(|id| file.chain(id)).collect(), ..OldSigner::default() };
-    for node in file.chain_nodes.iter().flatten() {
-        signer.add_node(file.chain_id.as_ref(), &node.address);
+    let mut old = OldSigner { chains: ids.iter().map(|id| file.chain(id)).collect(), ..OldSigner::default() };
+    for id in chains_beside(path, file.key_dir.as_deref()).iter().filter(|id| !ids.contains(id)) {
+        old.remarks.push(format!("chain {id:?} stops with Horcrux: to move it too, add its --key"));
     }
+    let mut chain_id = file.chain_id.as_ref();
+    if chain_id.is_none() && ids.len() == 1 && old.remarks.is_empty() && args.nodes.is_empty() {
+        chain_id = Some(ids[0]);
+        old.remarks.push("assumed: Horcrux has only one chain; otherwise give --key and --node".to_owned());
+    }
+    file.chain_nodes.iter().flatten().for_each(|node| old.add_node(chain_id, &node.address));
     if file.grpc_addr.as_ref().is_some_and(|address| !address.is_empty()) {
-        let remark =
-            "Horcrux has a grpcAddr: if horcrux-proxy connects there, give each of its sentries with --node";
-        signer.remarks.push(remark.to_owned());
+        old.remarks.push("if horcrux-proxy connects to grpcAddr, give its sentries with --node".to_owned());
     }
-    let mut others = chains_beside(path, file.key_dir.as_deref());
-    others.retain(|id| !ids.contains(&id));
-    signer.remarks.extend(others.iter().map(|id| {
-        format!("Horcrux also has a key of chain {id:?}, which stops with Horcrux: to move it, add --key NAME=CHAIN_ID")
-    }));
-    if let ([id], None, true) = (&ids[..], &file.chain_id, others.is_empty()) {
-        signer.only_chain = Some((*id).clone());
-        signer.remarks.push("Horcrux does not say the chain of a node: if it has several chains, give --key and --node for each".to_owned());
-    }
-    Ok(signer)
+    Ok(old)
 }
 
 impl Horcrux {
@@ -254,7 +267,7 @@ impl Horcrux {
             None => format!("{directory}/{id}_{name}"),
         };
         let key = match self.threshold_mode.as_ref().filter(|_| self.sign_mode.as_deref() != Some("single")) {
-            None => KeyPlace::File(file("priv_validator_key.json", "priv_validator_key.json")),
+            None => KeyPlace::File(file(NODE_KEY_FILE, NODE_KEY_FILE)),
             Some(ThresholdMode { threshold, shares, cosigners }) => KeyPlace::Shards {
                 file: file("share.json", "shard.json"),
                 threshold: *threshold,
@@ -279,7 +292,7 @@ fn chains_beside(path: &Path, key_dir: Option<&str>) -> BTreeSet<String> {
 impl OldSigner {
     fn add_node(&mut self, chain_id: Option<&String>, address: &str) {
         match address.parse() {
-            Ok(address) => self.nodes.push((chain_id.cloned(), address)),
+            Ok(address) => self.nodes.push(Listing { chain_id: chain_id.cloned(), address, signer: None }),
             Err(error) => self.remarks.push(format!("a validator node was skipped: {error}")),
         }
     }

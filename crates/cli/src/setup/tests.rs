@@ -14,7 +14,6 @@ pub(super) fn args(dir: PathBuf) -> SetupArgs {
         viewers: vec!["watch".to_owned()],
         keys: vec!["val=my-chain-1".parse().unwrap()],
         split: false,
-        threshold: None,
         from: Vec::new(),
         nodes: Vec::new(),
         longest_rtt_ms: 80,
@@ -318,9 +317,8 @@ fn what_cannot_be_a_cluster_is_refused_before_anything_is_made() {
     refused(&|args| args.keys.push("val=other-1".parse().unwrap()), "key val is configured twice");
     refused(&|args| args.keys.push("baker=NetXdQprcVkpaWU".parse().unwrap()), "a Tezos key alone");
     refused(&|args| (args.split, args.keys) = (true, Vec::new()), "add --key");
-    refused(&|args| (args.split, args.threshold) = (true, Some(1)), "not 1");
-    refused(&|args| args.nodes.push("x=tcp://a:1".parse().unwrap()), "no key \"x\"");
-    refused(&|args| args.nodes.push("val@x=tcp://a:1".parse().unwrap()), "no signer \"x\"");
+    refused(&|args| (args.split, args.signers) = (true, args.signers[..1].into()), "2 to 7 signers");
+    refused(&|args| args.nodes.push("x=tcp://a:1".parse().unwrap()), "no key for chain \"x\"");
     refused(&|args| args.data_dir = "var".into(), "absolute");
     refused(
         &|args| {
