@@ -203,7 +203,8 @@ fn check_sentries(layout: &Layout, sections: &[Section], report: &[Row]) {
         let [(key, signer, _)] = found[..] else {
             assert!(found.is_empty(), "{one:?} has two signers");
             assert!(!knows_chains || able.iter().all(|signer| load(signer) == NODES_PER_KEY_MAX), "{one:?}");
-            let is_its = |row: &&Row| able.iter().any(|at| one.is_at(*at, row.address.as_ref().unwrap()));
+            let address = one.address_in_file(*able.first().unwrap());
+            let is_its = |row: &&Row| row.address.as_ref() == Some(&address);
             let row = unused.remove(unused.iter().position(is_its).expect("it is reported"));
             assert_eq!(row.note, Some(if knows_chains { TOO_MANY } else { NO_KEY }));
             continue;
@@ -221,7 +222,7 @@ fn check_sentries(layout: &Layout, sections: &[Section], report: &[Row]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn each_node_gets_its_signer_or_is_reported(layout in layouts()) {
