@@ -40,7 +40,8 @@ pub(crate) struct SetupArgs {
     /// A key to sign with: its name, and its chain; once for each chain
     #[arg(long = "key", value_name = "NAME=CHAIN_ID")]
     pub(crate) keys: Vec<KeyArg>,
-    /// Give each signer only a share of the keys, so that a majority signs together; `interlock key-file split` makes the shares
+    /// Give each signer only a share of the keys, so that a majority signs together; `interlock key-file split` makes
+    /// the shares
     #[arg(long)]
     pub(crate) split: bool,
     /// Configuration of the signer that signed until now: tmkms.toml, or the YAML file of Horcrux or cosmos/kms. Its
