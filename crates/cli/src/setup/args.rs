@@ -3,6 +3,7 @@
 use crate::output::OutputFormat;
 use clap::Args;
 use interlock_proto::{Identity, Role};
+use interlock_signer::Address;
 use interlock_tls::host_and_port;
 use std::fmt::Display;
 use std::net::Ipv6Addr;
@@ -23,27 +24,35 @@ pub(crate) struct SetupArgs {
     /// A guard node: its id, the host where all others reach it, and where it stands; three or five times
     #[arg(long = "guard", value_name = "ID=HOST[,REGION]", required_unless_present = "machines")]
     pub(crate) guards: Vec<GuardArg>,
-    /// A signer, and where it stands; in order of priority
-    #[arg(long = "signer", value_name = "NAME[,REGION]", required_unless_present = "machines")]
+    /// A signer, the host where the other signers of a split key reach it, and where it stands; in order of priority
+    #[arg(long = "signer", value_name = "NAME[=HOST][,REGION]", required_unless_present = "machines")]
     pub(crate) signers: Vec<SignerArg>,
     /// A machine with a guard node and a signer: the name of its signer, its host, and where it stands; three or five
     /// times, in order of priority. It replaces --guard
-    #[arg(long = "machine", value_name = "NAME=HOST[,REGION]", conflicts_with = "guards")]
-    pub(crate) machines: Vec<MachineArg>,
+    #[arg(long = "machine", value_name = "NAME=HOST[,REGION]", conflicts_with = "guards", value_parser = machine)]
+    pub(crate) machines: Vec<SignerArg>,
     /// An operator: may change everything
     #[arg(long = "operator", value_name = "NAME", default_value = "ops")]
     pub(crate) operators: Vec<String>,
     /// Who may look and change nothing
     #[arg(long = "viewer", value_name = "NAME")]
     pub(crate) viewers: Vec<String>,
-    /// The key to sign with: its name, and its chain
-    #[arg(long, value_name = "NAME=CHAIN_ID")]
-    pub(crate) key: Option<KeyArg>,
+    /// A key to sign with: its name, and its chain; once for each chain
+    #[arg(long = "key", value_name = "NAME=CHAIN_ID")]
+    pub(crate) keys: Vec<KeyArg>,
+    /// Give each signer only a share of the keys, so that a majority signs together; `interlock key-file split` makes
+    /// the shares
+    #[arg(long)]
+    pub(crate) split: bool,
     /// Configuration of the signer that signed until now: tmkms.toml, or the YAML file of Horcrux or cosmos/kms. Its
-    /// chains, validator nodes and key files go into signer.toml. --key then names the key of one chain; Horcrux needs
-    /// it
+    /// chains, validator nodes and key files go into signer.toml. Repeat it for other chains, or give one for each
+    /// signer, in their order. Horcrux 3 needs --key for each chain
     #[arg(long, value_name = "FILE")]
-    pub(crate) from: Option<PathBuf>,
+    pub(crate) from: Vec<PathBuf>,
+    /// A validator node: its chain, and its priv_validator_laddr. With this option, only the given nodes of Horcrux 3
+    /// are used
+    #[arg(long = "node", value_name = "CHAIN_ID=ADDRESS")]
+    pub(crate) nodes: Vec<Listing>,
     /// Longest round trip between two guard nodes
     #[arg(long, value_name = "MS", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..=500))]
     pub(crate) longest_rtt_ms: u64,
@@ -58,6 +67,13 @@ pub(crate) struct SetupArgs {
     pub(crate) output: OutputFormat,
 }
 
+impl SetupArgs {
+    /// Whether this is the installation of the guides: one validator that had no remote signer.
+    pub(crate) fn is_one_validator(&self) -> bool {
+        self.from.is_empty() && self.keys.len() == 1
+    }
+}
+
 /// `ID=HOST[,REGION]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GuardArg {
@@ -66,19 +82,29 @@ pub(crate) struct GuardArg {
     pub(crate) region: Option<String>,
 }
 
-/// `NAME[,REGION]`.
+/// `NAME[=HOST][,REGION]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SignerArg {
     pub(crate) name: String,
+    pub(crate) host: Option<String>,
     pub(crate) region: Option<String>,
 }
 
-/// `NAME=HOST[,REGION]`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct MachineArg {
-    pub(crate) name: String,
-    pub(crate) host: String,
-    pub(crate) region: Option<String>,
+impl SignerArg {
+    /// Without a host, the name stands for it.
+    pub(crate) fn host(&self) -> &str {
+        self.host.as_ref().unwrap_or(&self.name)
+    }
+}
+
+/// An address of a validator node, from a file or as `CHAIN_ID=ADDRESS`.
+#[derive(Debug, Clone)]
+pub(crate) struct Listing {
+    /// `None`: the file does not say it.
+    pub(crate) chain_id: Option<String>,
+    pub(crate) address: Address,
+    /// The index of the signer that reaches it. `None`: all do.
+    pub(crate) signer: Option<usize>,
 }
 
 /// `NAME=CHAIN_ID`.
@@ -106,19 +132,29 @@ impl FromStr for SignerArg {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, region) = with_region(text)?;
-        Ok(Self { name: name.to_owned(), region })
+        let (rest, region) = with_region(text)?;
+        let (name, host) = rest.split_once('=').map_or((rest, None), |(name, host)| (name, Some(host)));
+        Ok(Self { name: name.to_owned(), host: host.map(check_host).transpose()?, region })
     }
 }
 
-impl FromStr for MachineArg {
+/// A machine is a signer with a host.
+fn machine(text: &str) -> Result<SignerArg, String> {
+    let (name, _) = text.split_once('=').ok_or("give NAME=HOST, or NAME=HOST,REGION")?;
+    Identity::new(name, Role::Signer).map_err(of("the name"))?;
+    text.parse()
+}
+
+impl FromStr for Listing {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (name, place) = text.split_once('=').ok_or("give NAME=HOST, or NAME=HOST,REGION")?;
-        Identity::new(name, Role::Signer).map_err(of("the name"))?;
-        let (host, region) = with_region(place)?;
-        Ok(Self { name: name.to_owned(), host: check_host(host)?, region })
+        let (id, address) = text.split_once('=').ok_or("give CHAIN_ID=ADDRESS")?;
+        Ok(Self {
+            chain_id: Some(id.to_owned()),
+            address: address.parse().map_err(of("the node"))?,
+            signer: None,
+        })
     }
 }
 
@@ -182,9 +218,9 @@ mod tests {
         }
         let signer: SignerArg = "alpha,fra".parse().unwrap();
         assert_eq!((signer.name.as_str(), signer.region.as_deref()), ("alpha", Some("fra")));
-        let machine: MachineArg = "alpha=fd00::2,fra".parse().unwrap();
+        let machine = machine("alpha=fd00::2,fra").unwrap();
         let expected = ("alpha", "[fd00::2]", Some("fra"));
-        assert_eq!((machine.name.as_str(), machine.host.as_str(), machine.region.as_deref()), expected);
+        assert_eq!((machine.name.as_str(), machine.host(), machine.region.as_deref()), expected);
         let key: KeyArg = "val=my-chain-1".parse().unwrap();
         assert_eq!((key.name.as_str(), key.chain_id.as_str()), ("val", "my-chain-1"));
     }
@@ -200,7 +236,7 @@ mod tests {
         }
         assert!(wrong("1=fe80::1%eth0").contains("zone"));
         assert!(wrong("1=a,").contains("the region is"));
-        let wrong = |text: &str| text.parse::<MachineArg>().unwrap_err();
+        let wrong = |text: &str| machine(text).unwrap_err();
         assert!(wrong("10.0.1.1").contains("NAME=HOST"));
         assert!(wrong("a b=10.0.1.1").contains("the name"));
         assert!(wrong("a=10.0.1.1:7400").contains("the host is"));
@@ -218,7 +254,7 @@ mod tests {
             let taken = [
                 format!("1=a,{region}").parse::<GuardArg>().is_ok(),
                 format!("alpha,{region}").parse::<SignerArg>().is_ok(),
-                format!("alpha=a,{region}").parse::<MachineArg>().is_ok(),
+                machine(&format!("alpha=a,{region}")).is_ok(),
             ];
             assert_eq!(taken, [is_taken; 3], "{region}");
         }

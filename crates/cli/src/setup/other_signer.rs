@@ -6,51 +6,45 @@
 
 use crate::error::CliError;
 use crate::input_file::wrong;
-use crate::setup::args::KeyArg;
+use crate::setup::args::{Listing, SetupArgs};
+use crate::setup::argument;
 use crate::setup::key_stores::{Backend, CosmosKey, Store, Yubihsm};
 use interlock_core::ChainId;
 use interlock_document::read_text;
-use interlock_signer::Address;
 use serde::Deserialize;
-use std::fmt::Write as _;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 /// Far above the size of any signer configuration.
 const FILE_BYTES_MAX: u64 = 1024 * 1024;
-/// The usual address at which CometBFT nodes wait for their signer. It is used if the file names none.
-const USUAL_ADDRESS: &str = "tcp://127.0.0.1:26659";
+/// Of the YAML files, only those of Horcrux have one of these fields.
+const HORCRUX_FIELDS: [&str; 4] = ["signMode", "thresholdMode", "chainNodes", "chain-id"];
+/// The key file of a validator node.
+pub(super) const NODE_KEY_FILE: &str = "priv_validator_key.json";
 
-/// The converted configuration.
-pub(crate) struct ConvertedConfig {
-    keys: Vec<ConvertedKey>,
-    /// Whether signers have shares of a key, and so need each other.
-    pub(crate) is_split: bool,
-    /// What the operator must still do.
-    pub(crate) remarks: Vec<String>,
+/// What signed until now, whichever program it is.
+#[derive(Default)]
+pub(super) struct OldSigner {
+    pub(super) chains: Vec<Chain>,
+    pub(super) nodes: Vec<Listing>,
+    pub(super) remarks: Vec<String>,
 }
 
-struct ConvertedKey {
-    name: String,
-    chain_id: String,
-    /// The lines that say where the private key is.
-    place: String,
-    nodes: Vec<String>,
-}
-
-/// A chain in the configuration of the other signer.
-struct Chain {
-    id: String,
-    nodes: Vec<String>,
-    key: KeyPlace,
+#[derive(Clone, PartialEq)]
+pub(super) struct Chain {
+    pub(super) id: String,
+    pub(super) key: KeyPlace,
 }
 
 /// Where the other signer has a key.
-enum KeyPlace {
+#[derive(Clone, PartialEq)]
+pub(super) enum KeyPlace {
     File(String),
     /// Shards of Horcrux. `threshold` of its `cosigners` sign together.
     Shards {
-        directory: String,
-        threshold: u16,
+        file: String,
+        threshold: usize,
         cosigners: usize,
     },
     Store(Store),
@@ -105,84 +99,111 @@ struct Node {
     addr: String,
 }
 
-/// The fields of `config.yaml` of Horcrux that are needed.
+/// The fields of `config.yaml` of Horcrux that are needed. The names with a hyphen, and the aliases, are of version 2.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Horcrux {
-    #[serde(default)]
+    #[serde(rename = "chain-id")]
+    chain_id: Option<String>,
+    #[serde(rename = "key-file")]
+    key_file: Option<String>,
     key_dir: Option<String>,
-    #[serde(default)]
-    sign_mode: String,
-    #[serde(default)]
-    threshold_mode: ThresholdMode,
-    chain_nodes: Vec<HorcruxNode>,
+    sign_mode: Option<String>,
+    #[serde(alias = "cosigner")]
+    threshold_mode: Option<ThresholdMode>,
+    #[serde(alias = "chain-nodes")]
+    chain_nodes: Option<Vec<HorcruxNode>>,
+    /// Where horcrux-proxy connects.
+    grpc_addr: Option<String>,
 }
 
-#[derive(Deserialize, Default)]
+#[derive(Deserialize)]
 struct ThresholdMode {
-    #[serde(default)]
-    threshold: u16,
-    #[serde(default)]
-    cosigners: Vec<serde::de::IgnoredAny>,
+    threshold: usize,
+    shares: Option<usize>,
+    /// Version 2 lists only the other cosigners.
+    #[serde(alias = "peers")]
+    cosigners: Option<Vec<IgnoredAny>>,
 }
 
 #[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
 struct HorcruxNode {
-    priv_val_addr: String,
+    #[serde(rename = "privValAddr", alias = "priv-val-addr")]
+    address: String,
 }
 
-/// Distinguishes the two YAML files.
-#[derive(Deserialize)]
-struct YamlFields {
-    #[serde(default, rename = "chainNodes")]
-    chain_nodes: Option<serde::de::IgnoredAny>,
-}
-
-/// Reads the configuration of another signer. `key` names the key of one chain. Horcrux needs it, because its
-/// configuration has no chain ID. Its shards are used only if there are as many `signers` as it has cosigners.
-pub(crate) fn read(path: &Path, key: Option<&KeyArg>, signers: usize) -> Result<ConvertedConfig, CliError> {
-    let text = read_text(path, FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
-    let chains = if path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("toml")) {
-        tmkms(toml::from_str(&text).map_err(|error| {
-            let line = error.span().map(|span| 1 + text[..span.start].matches('\n').count());
-            unreadable(path, "tmkms.toml", line)
-        })?)
-    } else {
-        let fields: YamlFields = yaml(path, &text)?;
-        if fields.chain_nodes.is_some() {
-            let chain_id = key.map(|key| key.chain_id.clone());
-            let missing = "the Horcrux configuration has no chain ID: add --key NAME=CHAIN_ID";
-            horcrux(yaml(path, &text)?, chain_id.ok_or_else(|| wrong(path, &missing))?)
-        } else {
-            cosmos_kms(yaml(path, &text)?)
+/// Reads the files of `--from`. Files with the same chains belong to one signer each, in order. Without files, each
+/// `--key` is in the key file of its validator node.
+pub(super) fn read_all(args: &SetupArgs, signers: usize) -> Result<OldSigner, CliError> {
+    let ids = |file: &OldSigner| file.chains.iter().map(|chain| chain.id.clone()).collect::<BTreeSet<_>>();
+    let files: Vec<_> = args.from.iter().map(|path| read(path, args)).collect::<Result<_, _>>()?;
+    let mut all = OldSigner::default();
+    for (index, (file, path)) in files.iter().zip(&args.from).enumerate() {
+        let alike = |files: &[OldSigner]| files.iter().filter(|other| ids(other) == ids(file)).count();
+        if alike(&files) > signers {
+            return Err(wrong(path, &"more files than signers have its chains: give one for each signer"));
         }
-    };
-    if let Some(key) = key.filter(|key| chains.iter().all(|chain| chain.id != key.chain_id)) {
-        return Err(wrong(path, &format!("it does not contain the chain {} of --key", key.chain_id)));
+        let signer = (alike(&files) > 1).then(|| alike(&files[..index]));
+        all.nodes.extend(file.nodes.iter().map(|node| Listing { signer, ..node.clone() }));
+        all.remarks.extend(file.remarks.clone());
+        for chain @ Chain { id, .. } in &file.chains {
+            ChainId::parse(id).map_err(|error| wrong(path, &error))?;
+            match all.chains.iter().find(|known| known.id == *id) {
+                None => all.chains.push(chain.clone()),
+                Some(known) if known == chain => {}
+                Some(_) => all.remarks.push(format!(
+                    "chain {id}: the key in {} has another place or threshold; signer.toml follows the first file",
+                    path.display()
+                )),
+            }
+        }
     }
-    let mut converted = ConvertedConfig { keys: Vec::new(), is_split: false, remarks: Vec::new() };
-    for chain in chains {
-        ChainId::parse(&chain.id).map_err(|error| wrong(path, &error))?;
-        let name = key.filter(|key| key.chain_id == chain.id).map(|key| key.name.clone());
-        converted.add(chain, name, signers);
+    for id in args.keys.iter().map(|key| &key.chain_id) {
+        if args.keys.iter().filter(|key| key.chain_id == *id).count() > 1 {
+            return Err(argument("--key", "a chain ID is repeated"));
+        } else if let Some(path) = args.from.first().filter(|_| !ids(&all).contains(id)) {
+            return Err(wrong(path, &format!("it does not contain the chain {id} of --key")));
+        } else if files.is_empty() {
+            all.chains.push(Chain { id: id.clone(), key: KeyPlace::File(NODE_KEY_FILE.to_owned()) });
+        }
     }
-    Ok(converted)
+    match args.nodes.iter().flat_map(|node| &node.chain_id).find(|id| !ids(&all).contains(*id)) {
+        Some(id) => Err(argument("--node", &format!("there is no key for chain {id:?}"))),
+        None => Ok(all),
+    }
 }
 
-fn yaml<T: serde::de::DeserializeOwned>(path: &Path, text: &str) -> Result<T, CliError> {
+fn read(path: &Path, args: &SetupArgs) -> Result<OldSigner, CliError> {
+    let text = read_text(path, FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
+    if path.extension().is_some_and(|end| end.eq_ignore_ascii_case("toml")) || text.contains("[[chain]]") {
+        return toml::from_str(&text).map(tmkms).map_err(|error| {
+            let line = error.span().map(|span| 1 + text[..span.start].matches('\n').count());
+            unreadable(path, "it is not a valid tmkms.toml", line)
+        });
+    }
+    let fields: BTreeMap<String, IgnoredAny> =
+        yaml(path, &text, "it is not valid YAML; look for a tab, a wrong indent or a repeated field")?;
+    if fields.contains_key("listenAddr") {
+        Err(wrong(path, &"it belongs to horcrux-proxy: give that of a cosigner, and --node for each sentry"))
+    } else if HORCRUX_FIELDS.iter().any(|field| fields.contains_key(*field)) {
+        horcrux(&yaml(path, &text, "a field of Horcrux is missing, or has a wrong value")?, path, args)
+    } else {
+        yaml(path, &text, "it is no file of tmkms or Horcrux, and no valid kms.yaml").map(cosmos_kms)
+    }
+}
+
+fn yaml<T: DeserializeOwned>(path: &Path, text: &str, problem: &str) -> Result<T, CliError> {
     serde_saphyr::from_str(text).map_err(|error| {
-        let line = error.location().and_then(|location| usize::try_from(location.line()).ok());
-        unreadable(path, "config.yaml of Horcrux or kms.yaml of cosmos/kms", line)
+        unreadable(path, problem, error.location().and_then(|location| usize::try_from(location.line()).ok()))
     })
 }
 
-fn unreadable(path: &Path, what: &str, line: Option<usize>) -> CliError {
+fn unreadable(path: &Path, problem: &str, line: Option<usize>) -> CliError {
     let place = line.map(|line| format!(": see line {line}")).unwrap_or_default();
-    wrong(path, &format!("it is not a {what}{place}. The name of a tmkms file must end with .toml"))
+    wrong(path, &format!("{problem}{place}"))
 }
 
-fn tmkms(file: Tmkms) -> Vec<Chain> {
+fn tmkms(file: Tmkms) -> OldSigner {
     let key = |id: &String| {
         let mut keys = file.providers.softsign.iter().filter(|key| key.key_type != "account");
         if let Some(key) = keys.find(|key| key.chain_ids.contains(id)) {
@@ -194,7 +215,7 @@ fn tmkms(file: Tmkms) -> Vec<Chain> {
     with_nodes(&file.chain, &file.validator, key)
 }
 
-fn cosmos_kms(file: CosmosKms) -> Vec<Chain> {
+fn cosmos_kms(file: CosmosKms) -> OldSigner {
     let place = |id: &String| {
         let key = file.keys.iter().find(|key| key.chain_ids.contains(id))?;
         let is_known = key.algorithm.as_deref().is_none_or(|kind| matches!(kind, "ed25519" | "secp256k1"));
@@ -206,112 +227,79 @@ fn cosmos_kms(file: CosmosKms) -> Vec<Chain> {
     with_nodes(&file.chains, &file.validators, |id| place(id).unwrap_or(KeyPlace::Elsewhere))
 }
 
-fn with_nodes(chains: &[ChainName], nodes: &[Node], key: impl Fn(&String) -> KeyPlace) -> Vec<Chain> {
-    let chain = |ChainName { id }: &ChainName| {
-        let nodes = nodes.iter().filter(|node| node.chain_id == *id).map(|node| node.addr.clone());
-        Chain { id: id.clone(), nodes: nodes.collect(), key: key(id) }
-    };
-    chains.iter().map(chain).collect()
+fn with_nodes(chains: &[ChainName], nodes: &[Node], key: impl Fn(&String) -> KeyPlace) -> OldSigner {
+    let chains = chains.iter().map(|ChainName { id }| Chain { id: id.clone(), key: key(id) }).collect();
+    let mut signer = OldSigner { chains, ..OldSigner::default() };
+    nodes.iter().for_each(|node| signer.add_node(Some(&node.chain_id), &node.addr));
+    signer
 }
 
-fn horcrux(file: Horcrux, id: String) -> Vec<Chain> {
-    let directory = file.key_dir.unwrap_or_else(|| "~/.horcrux".to_owned());
-    let key = if file.sign_mode == "single" {
-        KeyPlace::File(format!("{directory}/{id}_priv_validator_key.json"))
-    } else {
-        let ThresholdMode { threshold, cosigners } = file.threshold_mode;
-        KeyPlace::Shards { directory, threshold, cosigners: cosigners.len() }
-    };
-    vec![Chain { nodes: file.chain_nodes.into_iter().map(|node| node.priv_val_addr).collect(), id, key }]
-}
-
-impl ConvertedConfig {
-    fn add(&mut self, Chain { id, nodes, key }: Chain, name: Option<String>, signers: usize) {
-        let plain = plain(&id);
-        let key_file = format!("{plain}.key");
-        let mut lines = format!("key_file = {}\n", quoted(&key_file));
-        let place = format!("/etc/interlock/{key_file} on each signer, with mode 0600");
-        match key {
-            KeyPlace::File(path) => self.remarks.push(format!("chain {id}: copy {path:?} to {place}")),
-            KeyPlace::Shards { directory, cosigners, .. } if cosigners != signers => self.remarks.push(format!(
-                "chain {id}: the shards in {directory:?} are not used, because Horcrux has {cosigners} \
-                 cosigners, but there are {signers} signers. To keep the key split, give one signer for each \
-                 cosigner. Otherwise copy the whole key to {place}; `interlock key-file join` makes it from shards"
-            )),
-            KeyPlace::Shards { directory, threshold, .. } => {
-                let file = format!("{plain}_shard.json");
-                lines = format!(
-                    "\n# Any {threshold} signers sign together.\n[key.store]\nkind = \"share\"\nfile = {}\nthreshold = {threshold}\n",
-                    quoted(&file)
-                );
-                self.is_split = true;
-                let shard = format!("{directory}/{id}_shard.json");
-                self.remarks.push(format!(
-                    "chain {id}: copy {shard:?} of each cosigner to /etc/interlock/{file} on its own signer, with mode 0600"
-                ));
-                self.remarks.push(
-                    "check the address of each [[cosigner]] in signer.toml, and open port 7405 between the signers"
-                        .to_owned(),
-                );
-            }
-            KeyPlace::Store(Store { table, remarks }) => {
-                lines = format!("\n[key.store]\n{table}");
-                self.remarks.extend(remarks.iter().map(|remark| format!("chain {id}: {remark}")));
-            }
-            KeyPlace::Elsewhere => {
-                self.remarks.push(format!(
-                    "chain {id} is not in signer.toml: Interlock cannot use the key store of the old signer. \
-                     If you have a backup of the key as a file, add a [[key]] section; otherwise keep the old signer \
-                     for this chain"
-                ));
-                return;
-            }
-        }
-        let mut usable = Vec::new();
-        for node in nodes {
-            match node.parse::<Address>() {
-                Ok(_) => usable.push(node),
-                Err(error) => self.remarks.push(format!("chain {id}: a validator node was skipped: {error}")),
-            }
-        }
-        self.keys.push(ConvertedKey {
-            name: name.unwrap_or(plain),
-            chain_id: id,
-            place: lines,
-            nodes: usable,
-        });
+fn horcrux(file: &Horcrux, path: &Path, args: &SetupArgs) -> Result<OldSigner, CliError> {
+    let of_keys = || args.keys.iter().map(|key| &key.chain_id).collect();
+    let ids: Vec<&String> = file.chain_id.as_ref().map_or_else(of_keys, |id| vec![id]);
+    if ids.is_empty() {
+        return Err(wrong(path, &"Horcrux names no chain: add --key NAME=CHAIN_ID for each of its chains"));
     }
+    let mut old = OldSigner { chains: ids.iter().map(|id| file.chain(id)).collect(), ..OldSigner::default() };
+    for id in chains_beside(path, file.key_dir.as_deref()).iter().filter(|id| !ids.contains(id)) {
+        old.remarks.push(format!("chain {id:?} stops with Horcrux: to move it too, add its --key"));
+    }
+    let mut chain_id = file.chain_id.as_ref();
+    if chain_id.is_none() && ids.len() == 1 && old.remarks.is_empty() && args.nodes.is_empty() {
+        chain_id = Some(ids[0]);
+        old.remarks.push("assumed: Horcrux has only one chain; otherwise give --key and --node".to_owned());
+    }
+    file.chain_nodes.iter().flatten().for_each(|node| old.add_node(chain_id, &node.address));
+    if file.grpc_addr.as_ref().is_some_and(|address| !address.is_empty()) {
+        old.remarks.push("if horcrux-proxy connects to grpcAddr, give its sentries with --node".to_owned());
+    }
+    Ok(old)
+}
 
-    /// The `[[key]]` sections for one signer. `place` is its index among all `signers`. Each validator node gets only
-    /// one signer, because it listens to one only.
-    pub(crate) fn sections(&self, signer: &str, place: usize, signers: usize) -> String {
-        let mut text = String::new();
-        for key in &self.keys {
-            let own = key.nodes.iter().skip(place).step_by(signers).map(String::as_str);
-            let mut own: Vec<&str> = own.collect();
-            // A signer with a share helps the others without a validator node.
-            if own.is_empty() && (!self.is_split || key.nodes.is_empty()) {
-                own.push(USUAL_ADDRESS);
-            }
-            let (name, chain_id, place) = (quoted(&key.name), quoted(&key.chain_id), &key.place);
-            let _infallible = write!(text, "\n[[key]]\nname = {name}\nchain_id = {chain_id}\n{place}");
-            for (number, address) in (1..).zip(own) {
-                // Each validator node needs its own name, even if another signer serves it.
-                let number = if number == 1 { String::new() } else { number.to_string() };
-                let _infallible = write!(
-                    text,
-                    "\n[[key.node]]\nname = {}\naddress = {}    # its priv_validator_laddr\n",
-                    quoted(&format!("node{number}-{signer}")),
-                    quoted(address)
-                );
-            }
+impl Horcrux {
+    fn chain(&self, id: &str) -> Chain {
+        let is_set = |text: &&str| !text.is_empty();
+        let directory = self.key_dir.as_deref().filter(is_set).unwrap_or("~/.horcrux");
+        let is_version_2 = self.chain_id.is_some();
+        let file = |old_name: &str, name: &str| match self.key_file.as_deref().filter(is_set) {
+            Some(file) => file.to_owned(),
+            None if is_version_2 => format!("{directory}/{old_name}"),
+            None => format!("{directory}/{id}_{name}"),
+        };
+        let key = match self.threshold_mode.as_ref().filter(|_| self.sign_mode.as_deref() != Some("single")) {
+            None => KeyPlace::File(file(NODE_KEY_FILE, NODE_KEY_FILE)),
+            Some(ThresholdMode { threshold, shares, cosigners }) => KeyPlace::Shards {
+                file: file("share.json", "shard.json"),
+                threshold: *threshold,
+                cosigners: shares.unwrap_or(cosigners.iter().flatten().count() + usize::from(is_version_2)),
+            },
+        };
+        Chain { id: id.to_owned(), key }
+    }
+}
+
+/// The chains whose key files are beside a configuration of Horcrux, or in its `keyDir`. It reads only their names.
+fn chains_beside(path: &Path, key_dir: Option<&str>) -> BTreeSet<String> {
+    let home = interlock_disk::directory_of(path);
+    let directories = [home.to_owned(), home.join(key_dir.unwrap_or_default())];
+    let chain_of = |entry: std::fs::DirEntry| {
+        let name = entry.file_name().into_string().ok()?;
+        Some(name.strip_suffix("_shard.json").or(name.strip_suffix("_priv_validator_key.json"))?.to_owned())
+    };
+    directories.iter().flat_map(std::fs::read_dir).flatten().flatten().filter_map(chain_of).collect()
+}
+
+impl OldSigner {
+    fn add_node(&mut self, chain_id: Option<&String>, address: &str) {
+        match address.parse() {
+            Ok(address) => self.nodes.push(Listing { chain_id: chain_id.cloned(), address, signer: None }),
+            Err(error) => self.remarks.push(format!("a validator node was skipped: {error}")),
         }
-        text
     }
 }
 
 /// Converts a chain ID to a name for a key and its files.
-fn plain(id: &str) -> String {
+pub(super) fn plain(id: &str) -> String {
     let label = |character: char| character.is_ascii_alphanumeric() || "-_.".contains(character);
     id.chars().map(|letter| if label(letter) { letter } else { '-' }).collect()
 }
