@@ -98,7 +98,7 @@ pub struct HealthRecord {
     pub fault: u32,
     /// From its start until all three showed it. `None`: they did not, while it lasted.
     pub reported_after_ms: Option<u64>,
-    /// The line of `interlock status`.
+    /// The lines of `interlock status`: about the machine, and about each affected key.
     pub text: Option<String>,
     /// From its end until all was well. `None`: not before the next fault.
     pub well_after_ms: Option<u64>,

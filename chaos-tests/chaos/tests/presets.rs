@@ -47,6 +47,7 @@ fn what_is_wrong_with_a_file_is_said_with_its_place() {
             "only Ethereum keys have duties",
         ),
         ("name = \"a\"\n[load]\nheight = \"100ms\"\nstep = \"80ms\"", "a height has at least two steps"),
+        ("name = \"a\"\n[load]\nevery_kind = true", "load.signers is 2; allowed: 3 to 4"),
         ("name = \"a\"\n[cluster]\nrtt = \"5\"", "\"5\" is not a time"),
         (
             "name = \"a\"\n[random]\npause = [\"2s\", \"1s\"]\nlasts = [\"1s\", \"1s\"]\n[[random.fault]]\n\
@@ -69,6 +70,14 @@ fn what_is_wrong_with_a_file_is_said_with_its_place() {
         ("kind = \"power-cut\"\ntarget = \"validator\"", "unknown target with a disk or clock \"validator\""),
         ("kind = \"link\"\nloss = 2.0", "loss is 2; allowed: 0 to 1"),
         ("kind = \"failover\"\noperators = 9", "operators is 9; allowed: 1 to 4"),
+        (
+            "kind = \"clone\"\n[load]\nevery_kind = true\nsigners = 3",
+            "it needs whole CometBFT or Ethereum keys",
+        ),
+        (
+            "kind = \"halt\"\n[load]\nevery_kind = true\nsigners = 3\n[cluster]\nwindow_heights = 1",
+            "has no windows",
+        ),
         ("kind = \"members\"", "a change of members needs a spare node"),
         ("kind = \"lose-guard\"", "each loss needs as many spare nodes as the cluster has"),
     ];

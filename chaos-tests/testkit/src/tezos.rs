@@ -2,6 +2,14 @@
 
 /// A chain ID as text, and as messages have it.
 pub const CHAIN: (&str, [u8; 4]) = ("NetXdQprcVkpaWU", [0x7a, 0x06, 0xa7, 0x70]);
+/// Name, address, public key and private key. It is a key of the tests of tzgo, <https://github.com/trilitech/tzgo>,
+/// `tezos/key_test.go`.
+pub const TZ1: [&str; 4] = [
+    "tz1",
+    "tz1LggX2HUdvJ1tF4Fvv8fjsrzLeW4Jr9t2Q",
+    "edpkv45regue1bWtuHnCgLU8xWKLwa9qRqv4gimgJKro4LSc3C5VjV",
+    "edsk4FTF78Qf1m2rykGpHqostAiq5gYW4YZEoGUSWBTJr2njsDHSnd",
+];
 
 /// A block header of this round.
 #[must_use]

@@ -11,7 +11,7 @@ use interlock_testkit::http::{Page, get, post};
 use interlock_testkit::ports::free_port;
 use interlock_testkit::process::run_to_end;
 use interlock_testkit::program::interlock;
-use interlock_testkit::tezos::{CHAIN, attestation, block, preattestation, transfer};
+use interlock_testkit::tezos::{CHAIN, TZ1, attestation, block, preattestation, transfer};
 use interlock_testkit::tools;
 use interlock_testkit::wait::{Seen, wait_until};
 use serde_json::Value;
@@ -22,12 +22,7 @@ use crate::world::{DEADLINE, PATIENT_SETTINGS, SIGNERS, append};
 /// Name, address, public key and private key of each type. The keys are those of the tests of tzgo,
 /// <https://github.com/trilitech/tzgo>, `tezos/key_test.go`.
 const KEYS: [[&str; 4]; 4] = [
-    [
-        "tz1",
-        "tz1LggX2HUdvJ1tF4Fvv8fjsrzLeW4Jr9t2Q",
-        "edpkv45regue1bWtuHnCgLU8xWKLwa9qRqv4gimgJKro4LSc3C5VjV",
-        "edsk4FTF78Qf1m2rykGpHqostAiq5gYW4YZEoGUSWBTJr2njsDHSnd",
-    ],
+    TZ1,
     [
         "tz2",
         "tz2VN9n2C56xGLykHCjhNvZQqUeTVisrHjxA",

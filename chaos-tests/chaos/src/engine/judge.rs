@@ -40,6 +40,7 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
         planned: &seen.observed.planned,
         faults: &outcome.faults,
         keys: &outcome.keys,
+        judged_keys: &seen.world.judged_keys(),
         promised_ms: u64::try_from(health::promised(&seen.scenario.load).as_millis()).unwrap_or(u64::MAX),
     };
     outcome.health = health::judge(&facts, &mut violations);

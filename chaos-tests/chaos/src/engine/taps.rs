@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use interlock_testkit::tezos;
 use serde::Deserialize;
 
 use crate::error::ChaosError;
@@ -67,6 +68,8 @@ pub(super) fn read_all(world: &World) -> Result<Vec<Tapped>, ChaosError> {
             all.extend(read(signer, path)?);
         }
     }
+    // The checker cannot read Tezos messages.
+    all.retain(|tapped| tapped.key != tezos::CHAIN.0);
     all.sort_by_key(|tapped| tapped.time_unix_ns);
     Ok(all)
 }

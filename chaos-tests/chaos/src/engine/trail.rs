@@ -1,6 +1,6 @@
 //! The audit trails of all nodes, converted to the checker's types.
 
-use interlock_checker::{Applied, Item, Trail};
+use interlock_checker::{Applied, Digest, Item, Trail};
 use interlock_core::LogPosition;
 use interlock_node::{ChainCheck, open_audit};
 use std::collections::BTreeSet;
@@ -35,7 +35,8 @@ pub struct NodeTrail {
 /// The trails of all nodes that ever ran. No node may be running.
 pub(super) fn read_all(world: &World) -> Result<Vec<NodeTrail>, ChaosError> {
     let ran = world.nodes.iter().enumerate().filter(|(index, _)| world.has_run(*index));
-    let trails = ran.map(|(index, node)| read_trail(index as u64 + 1, &node.disk_root.join("data")));
+    let trails =
+        ran.map(|(index, node)| read(index as u64 + 1, &node.disk_root.join("data"), &world.unchecked_keys));
     let mut trails = trails.collect::<Result<Vec<NodeTrail>, ChaosError>>()?;
     let count = trails.len();
     for first in world.successors() {
@@ -88,6 +89,11 @@ fn continue_log(before: &[NodeTrail], after: &mut [NodeTrail]) {
 /// # Errors
 /// If it cannot be read, or a record cannot be converted to the checker's types.
 pub fn read_trail(node: u64, data: &Path) -> Result<NodeTrail, ChaosError> {
+    read(node, data, &[])
+}
+
+/// Of a record about an `unchecked` key, the checker gets only its position and its audit chain.
+fn read(node: u64, data: &Path, unchecked: &[String]) -> Result<NodeTrail, ChaosError> {
     let failed = |problem: String| ChaosError::Trail { node, problem };
     let reader = open_audit(data).map_err(|error| failed(error.to_string()))?;
     let (mut check, mut from) = (ChainCheck::default(), LogPosition { log_index: 0, item: 0 });
@@ -98,9 +104,14 @@ pub fn read_trail(node: u64, data: &Path) -> Result<NodeTrail, ChaosError> {
         for stored in &page.records {
             check.add(stored);
             let record = &stored.record;
-            let applied =
-                crate::trail::applied(node, record.at, &record.chain, &record.command, &record.verdict);
-            let applied = applied.map_err(|error| failed(error.to_string()))?;
+            let applied = if unchecked.contains(&crate::trail::key(record.command.key)) {
+                let LogPosition { log_index, item } = record.at;
+                let what = Item::Other { what: "about an unchecked key".to_owned() };
+                Applied { node, log_index, item, chain: Digest(*record.chain.as_bytes()), key: None, what }
+            } else {
+                crate::trail::applied(node, record.at, &record.chain, &record.command, &record.verdict)
+                    .map_err(|error| failed(error.to_string()))?
+            };
             records.push(Record { applied, applied_at_ms: record.applied_at_ms });
         }
         if page.end {

@@ -77,7 +77,7 @@ fn start(
         Some(index) => {
             let keys: Vec<&GuardedKey> =
                 world.keys.iter().filter(|key| key.signers.contains(&index)).collect();
-            let config = world.files.signer(signer, &name, &state, &keys).map_err(ChaosError::from)?;
+            let config = world.files.signer(signer, &name, &state, &keys, "").map_err(ChaosError::from)?;
             world.start_clone_validators(clone, &keys)?;
             config
         }

@@ -20,7 +20,7 @@ impl InjectedFault {
 
 /// Finds and claims them.
 pub(crate) fn find(world: &World, target: Target, draw: u64) -> Result<InjectedFault, InjectError> {
-    let roles = match target {
+    let mut roles = match target {
         Target::Leader => vec![leader(world)?],
         Target::Node => vec![pick(&nodes(world), draw)?],
         Target::AllNodes => nodes(world),
@@ -36,6 +36,10 @@ pub(crate) fn find(world: &World, target: Target, draw: u64) -> Result<InjectedF
         }
         Target::Everything => [nodes(world), all_signers(world)].concat(),
     };
+    // An agent has the faults of the signer on its host.
+    let agents = (0..world.agents.len()).filter(|index| roles.contains(&Role::Signer(*index)));
+    let agents: Vec<Role> = agents.map(Role::Agent).collect();
+    roles.extend(agents);
     if roles.is_empty() {
         return Err(InjectError::Busy("no target".to_owned()));
     }

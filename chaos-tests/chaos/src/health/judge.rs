@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
+use super::expected::{Expected, JudgedKey, expected};
 use super::{Look, PLACES, Shown};
 use crate::outcome::{FaultRecord, HealthRecord, KeyOutcome, Promise, Violation};
-use crate::scenario::{DiskTrouble, Fault, LoadPlan, Shape, Target};
+use crate::scenario::LoadPlan;
 use crate::schedule::Scheduled;
-
-/// A disk hangs if each sync takes this long.
-const HANGS_AFTER: Duration = Duration::from_secs(30);
 
 pub(crate) struct Facts<'a> {
     pub(crate) looks: &'a [Look],
     pub(crate) planned: &'a [Scheduled],
     pub(crate) faults: &'a [FaultRecord],
     pub(crate) keys: &'a [KeyOutcome],
+    pub(crate) judged_keys: &'a [JudgedKey],
     pub(crate) promised_ms: u64,
 }
 
@@ -22,36 +21,6 @@ pub(crate) struct Facts<'a> {
 pub(crate) fn promised(load: &LoadPlan) -> Duration {
     let slot = if load.ethereum_keys == 0 { Duration::ZERO } else { load.slot };
     (load.height.max(slot) * 10).max(Duration::from_secs(30))
-}
-
-/// The kinds of problems that name a fault. None: the cluster may have no problem with it.
-fn kinds(fault: &Fault) -> &'static [&'static str] {
-    use Target::{
-        AllNodes, AllSigners, Everything, Holder, Leader, LeaderAndHolder, Node, Signer, Validator,
-    };
-    match fault {
-        Fault::Kill(target) | Fault::Pause(target) | Fault::PowerCut(target) => match target {
-            Leader | Node | LeaderAndHolder => &["node_down"],
-            AllNodes | Everything => &["no_leader"],
-            Holder | Signer | AllSigners => &["signer_disconnected"],
-            Validator => &["signer_without_node"],
-        },
-        Fault::Disk(_, DiskTrouble::Slow(sync)) if *sync < HANGS_AFTER => &[],
-        Fault::Disk(Leader | Node, DiskTrouble::Slow(_)) => &["node_stalled"],
-        Fault::Disk(Holder | Signer | AllSigners, DiskTrouble::Slow(_)) => &["signer_unfit", "holder_unfit"],
-        // A process stops if a write that it needs fails.
-        Fault::Disk(Leader | Node, _) => &["node_stalled", "node_down"],
-        Fault::Disk(Holder | Signer | AllSigners, _) => {
-            &["signer_unfit", "holder_unfit", "signer_disconnected"]
-        }
-        Fault::Partition(Shape::IsolateNode | Shape::IsolateLeader | Shape::DeafNode | Shape::MuteNode) => {
-            &["node_down"]
-        }
-        Fault::Partition(Shape::IsolateSigner) => &["signer_disconnected"],
-        Fault::Halt => &["silent"],
-        Fault::OldRequests => &["refused"],
-        _ => &[],
-    }
 }
 
 /// Whether a problem is about the cluster, a key, or a machine that has this fault.
@@ -86,27 +55,38 @@ pub(crate) fn judge(facts: &Facts<'_>, violations: &mut Vec<Violation>) -> Vec<H
     }
     let record = |(fault, from_ms, to_ms): (&FaultRecord, u64, u64)| {
         let planned = facts.planned.iter().find(|planned| planned.number == fault.number);
-        let kinds = planned.map_or(&[][..], |planned| kinds(&planned.fault));
-        let names = |problem: &Shown| {
-            (kinds.is_empty() || kinds.contains(&&*problem.kind)) && is_about(problem, fault)
-        };
-        let named = facts.first_shown(from_ms, to_ms.min(from_ms + promised_ms), names);
+        let expected =
+            planned.map_or_else(Vec::new, |planned| expected(&planned.fault, &fault.what, facts.judged_keys));
+        let until_ms = to_ms.min(from_ms + promised_ms);
         // Another fault can hide this one. Without a leader, for example, nothing is known about signers.
         let is_alone = facts.spans().filter(|(_, from, to)| *from < to_ms && *to > from_ms).count() == 1;
-        if let Err(place) = named
-            && is_alone
-            && !kinds.is_empty()
-            && to_ms >= from_ms + promised_ms
-        {
-            add(None, format!("{place} did not name fault {} ({}) in time", fault.number, fault.what));
+        let is_judged = is_alone && to_ms >= from_ms + promised_ms;
+        let mut named = Vec::new();
+        for expected in &expected {
+            let shown = facts.first_shown(from_ms, until_ms, |problem| expected.accepts(problem));
+            let missing = shown.as_ref().err().copied().or_else(|| facts.dropped_by(until_ms, expected));
+            if let Some(place) = missing.filter(|_| is_judged) {
+                let Expected { about, kinds, text } = expected;
+                let problem = format!("{about}: {} {text}", kinds.join(" or "));
+                let (number, what) = (fault.number, &fault.what);
+                add(
+                    None,
+                    format!("{place} did not name fault {number} ({what}) in time: {}", problem.trim()),
+                );
+            }
+            named.extend(shown);
         }
+        if expected.is_empty() {
+            named.extend(facts.first_shown(from_ms, until_ms, |problem| is_about(problem, fault)));
+        }
+        let (times, lines): (Vec<u64>, Vec<String>) = named.into_iter().unzip();
         let next_ms = facts.spans().map(|(_, from, _)| from).filter(|from| *from > to_ms).min();
         let well = facts.looks.iter().find(|look| look.at_ms >= to_ms && look.is_well());
         let well = well.filter(|look| next_ms.is_none_or(|next_ms| look.at_ms < next_ms));
         HealthRecord {
             fault: fault.number,
-            reported_after_ms: named.as_ref().ok().map(|(at_ms, _)| at_ms - from_ms),
-            text: named.ok().map(|(_, text)| text),
+            reported_after_ms: times.iter().max().map(|at_ms| at_ms - from_ms),
+            text: (!lines.is_empty()).then(|| lines.join("\n")),
             well_after_ms: well.map(|look| look.at_ms - to_ms),
         }
     };
@@ -117,6 +97,16 @@ impl Facts<'_> {
     /// The faults that happened, each with its start and its end.
     fn spans(&self) -> impl Iterator<Item = (&FaultRecord, u64, u64)> {
         self.faults.iter().filter_map(|fault| Some((fault, fault.from_ms?, fault.to_ms?)))
+    }
+
+    /// A place whose last answer until this time lacks the problem. A problem that appears only briefly pages no one.
+    fn dropped_by(&self, until_ms: u64, expected: &Expected) -> Option<&'static str> {
+        let lacks_it = |place: &usize| {
+            let looks = self.looks.iter().filter(|look| look.at_ms <= until_ms);
+            let last = looks.rev().find_map(|look| look.shown[*place].as_ref());
+            last.is_none_or(|problems| !problems.iter().any(|problem| expected.accepts(problem)))
+        };
+        (0..PLACES.len()).find(lacks_it).map(|place| PLACES[place])
     }
 
     /// When the last place showed such a problem, and the text of `status`. The error is a place that did not.

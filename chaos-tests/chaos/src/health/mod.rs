@@ -1,10 +1,12 @@
 //! Checks what the product says about its own health against the faults that really happened.
 
+mod expected;
 mod judge;
 #[cfg(test)]
 mod tests;
 mod watch;
 
+pub(crate) use expected::{JudgedKey, KeyKind, KeySigner};
 pub(crate) use judge::{Facts, judge, promised};
 pub(crate) use watch::{wait_until_well, watch};
 

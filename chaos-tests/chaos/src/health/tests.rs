@@ -3,7 +3,8 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::{Facts, Look, Shown, judge};
+use super::expected::expected;
+use super::{Facts, JudgedKey, KeyKind, KeySigner, Look, Shown, judge};
 use crate::outcome::{FaultRecord, Gap, HealthRecord, KeyOutcome};
 use crate::scenario::{Fault, Target};
 use crate::schedule::Scheduled;
@@ -33,6 +34,7 @@ fn run(about: &str, seconds: &Range<u64>, places: usize, gaps: Vec<Gap>) -> (Vec
         planned: &[Scheduled { number: 1, at, lasts: at, fault, draw: 0 }],
         faults: &[happened],
         keys: &[KeyOutcome { gaps, ..KeyOutcome::default() }],
+        judged_keys: &[],
         promised_ms: 30_000,
     };
     let mut violations = Vec::new();
@@ -52,6 +54,7 @@ fn each_broken_promise_is_a_violation() {
     let outage = Gap { from_ms: 120_000, to_ms: 160_000 };
     for (about, seconds, places, gaps, expected) in [
         ("guard node 2", 71..82, 3, vec![], "interlock status did not name fault 1"),
+        ("guard node 2", 45..60, 3, vec![], "interlock status did not name fault 1"),
         ("guard node 3", 45..82, 3, vec![], "interlock status did not name fault 1"),
         ("guard node 2", 45..82, 2, vec![], "the metrics did not name fault 1"),
         ("guard node 2", 45..111, 3, vec![], "there was no fault at 110000 ms"),
@@ -61,4 +64,26 @@ fn each_broken_promise_is_a_violation() {
         let (_, violations) = run(about, &seconds, places, gaps);
         assert!(violations.len() == 1 && violations[0].starts_with(expected), "{expected}: {violations:?}");
     }
+}
+
+#[test]
+fn a_lost_signer_is_named_with_its_effect_on_each_of_its_keys() {
+    let key = |name: &str, kind, signers: &[&str]| {
+        let signer =
+            |name: &&str| KeySigner { name: (*name).into(), process: (*name).into(), host: (*name).into() };
+        JudgedKey { name: name.into(), kind, signers: signers.iter().map(signer).collect() }
+    };
+    let keys = [
+        key("split", KeyKind::Split, &["alpha", "beta", "gamma"]),
+        key("tezos", KeyKind::Tezos, &["alpha", "beta"]),
+        key("whole", KeyKind::Whole, &["beta", "gamma"]),
+    ];
+    let found = expected(&Fault::Kill(Target::Holder), "kill -9: alpha", &keys);
+    let abouts: Vec<_> = found.iter().map(|it| (it.about.as_str(), it.kinds[0])).collect();
+    let of_signer = ("signer alpha", "signer_disconnected");
+    assert_eq!(abouts, [("key split", "shares_missing"), ("key tezos", "no_standby"), of_signer]);
+    let shown =
+        |text: &str| Shown { kind: "shares_missing".into(), about: "key split".into(), text: text.into() };
+    assert!(found[0].accepts(&shown("2 of 3 shares answer, so one more failure stops the key")));
+    assert!(!found[0].accepts(&shown("1 of 3 shares answer")));
 }

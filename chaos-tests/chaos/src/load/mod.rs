@@ -9,6 +9,7 @@ mod client;
 mod clock;
 mod cometbft;
 mod duties;
+mod more_kinds;
 mod validator;
 
 pub(crate) use answers::{Answer, Answers, Reply};
@@ -17,4 +18,5 @@ pub(crate) use client::{ClientKey, ValidatorClient};
 pub(crate) use clock::{ChainClock, Requests};
 pub(crate) use cometbft::CometbftNode;
 pub(crate) use duties::{FIRST_EPOCH, GENESIS_VALIDATORS_ROOT, Network, NetworkPlan};
+pub(crate) use more_kinds::{BAKER_ADDRESS, Baker, SelfSigningNode};
 pub(crate) use validator::Validator;

@@ -132,7 +132,7 @@ pub(crate) fn health(outcome: &Outcome) -> String {
             record.fault,
             escape(fault.map_or("", |fault| &fault.what)),
             record.reported_after_ms.map_or_else(|| "not reported".to_owned(), span),
-            escape(record.text.as_deref().unwrap_or_default()),
+            record.text.iter().flat_map(|text| text.lines()).map(escape).collect::<Vec<_>>().join("<br/>"),
             record.well_after_ms.map_or_else(String::new, span)
         );
     }

@@ -49,6 +49,7 @@ struct Load {
     provocation: f64,
     ethereum_keys: usize,
     slot: Span,
+    every_kind: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -116,6 +117,7 @@ impl Default for Load {
             provocation: 0.05,
             ethereum_keys: 0,
             slot: ms(1_000),
+            every_kind: false,
         }
     }
 }
@@ -147,6 +149,9 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
     if faults.contains(&&Fault::LoseGuard) {
         check_loss(&cluster, &faults, random.as_ref())?;
     }
+    if load.every_kind {
+        check_every_kind(&cluster, &faults)?;
+    }
     let FloorsOfFile { signatures, failovers, refusals, faults, duties } = file.floors;
     if duties > 0 && load.ethereum_keys == 0 {
         let (one, other) = ("floors.duties".to_owned(), "load.ethereum_keys = 0".to_owned());
@@ -162,6 +167,20 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
         liveness_budget,
         floors: Floors { signatures, failovers, refusals, faults, duties },
     })
+}
+
+fn check_every_kind(cluster: &ClusterPlan, faults: &[&Fault]) -> Result<(), ScenarioError> {
+    let (other, why) =
+        match faults.iter().find(|fault| matches!(fault, Fault::Clone { .. } | Fault::LoseGuard)) {
+            Some(fault) => {
+                (format!("a fault of kind {}", fault.kind()), "it needs whole CometBFT or Ethereum keys")
+            }
+            None if cluster.window_heights > 0 => {
+                ("cluster.window_heights".to_owned(), "a split key has no windows")
+            }
+            None => return Ok(()),
+        };
+    Err(ScenarioError::Together { one: "load.every_kind".to_owned(), other, why })
 }
 
 /// The requirements for the loss of all guard nodes, and its forbidden combinations.
@@ -223,7 +242,7 @@ fn load(file: &Load) -> Result<LoadPlan, ScenarioError> {
     }
     Ok(LoadPlan {
         keys: within("load.keys", file.keys, 1..=4)?,
-        signers: within("load.signers", file.signers, 2..=4)?,
+        signers: within("load.signers", file.signers, if file.every_kind { 3 } else { 2 }..=4)?,
         height,
         step,
         disagreement: share("load.disagreement", file.disagreement)?,
@@ -231,6 +250,7 @@ fn load(file: &Load) -> Result<LoadPlan, ScenarioError> {
         ethereum_keys: within("load.ethereum_keys", file.ethereum_keys, 0..=32)?,
         // Like mainnet. With longer slots, a healthy cluster would exceed the usual liveness budget.
         slot: time("load.slot", file.slot, 100..=12_000)?,
+        every_kind: file.every_kind,
     })
 }
 

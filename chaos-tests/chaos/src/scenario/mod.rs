@@ -65,6 +65,8 @@ pub struct LoadPlan {
     pub ethereum_keys: usize,
     /// Duration of a slot. Each Ethereum key attests once per slot.
     pub slot: Duration,
+    /// The first key is split, 2 of 3. There is also a Tezos key, and a key with an identity lease.
+    pub every_kind: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -12,6 +12,8 @@ pub(crate) enum Role {
     Signer(usize),
     /// The signer of Ethereum keys on the same host.
     EthereumSigner(usize),
+    /// The agent on the same host.
+    Agent(usize),
     /// The validators on a signer's host, by the signer's index.
     Validator(usize),
     /// A host for a clone, by index.

@@ -89,21 +89,33 @@ impl Files {
     }
 
     /// The configuration of a process of signer `name`. The process is called `process`, and its state is in `state`.
+    /// `more` is further TOML.
     pub(crate) fn signer(
         &self,
         name: &str,
         process: &str,
         state: &Path,
         keys: &[&GuardedKey],
+        more: &str,
     ) -> Result<PathBuf, FilesError> {
         let mut sections = String::new();
         for key in keys {
-            let file = self.write_private(&format!("{process}/{}-key.json", key.name), &key.file())?;
+            let store = if key.is_split {
+                self.share_store(name)
+            } else {
+                let file = self.write_private(&format!("{process}/{}-key.json", key.name), &key.file())?;
+                format!("key_file = {file:?}")
+            };
             let node = format!("validator-{process}-{}", key.index + 1);
-            let (store, address) =
-                (format!("key_file = {file:?}"), format!("tcp://127.0.0.1:{}", key.port()));
+            let address = format!("tcp://127.0.0.1:{}", key.port());
             sections += &key_sections((&key.name, &key.chain_id), &store, (&node, &address));
         }
-        self.write_signer((name, process), state, &self.members, &sections)
+        self.write_signer((name, process), state, &self.members, &(sections + more))
+    }
+
+    /// The section for the share of a signer.
+    pub(super) fn share_store(&self, signer: &str) -> String {
+        let file = self.home.join("shares").join(signer).join("share.json");
+        format!("[key.store]\nkind = \"share\"\nfile = {file:?}\nthreshold = 2")
     }
 }

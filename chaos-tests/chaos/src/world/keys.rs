@@ -4,6 +4,7 @@ use interlock_core::{ChainIdentity, KeyId, PublicKey};
 use interlock_testkit::files::{public_key_text, validator_key_file};
 use interlock_toychain::{SigningKey, VerifyingKey};
 
+use super::more_kinds::SHARES;
 use super::plan::SIGNER_NAMES;
 use crate::scenario::Scenario;
 
@@ -30,6 +31,8 @@ pub(crate) struct GuardedKey {
     pub(crate) signers: [usize; 2],
     /// Whether it is added during the run.
     pub(crate) is_late: bool,
+    /// Whether it exists only as shares. Then a third signer helps these two.
+    pub(crate) is_split: bool,
 }
 
 impl GuardedKey {
@@ -46,6 +49,7 @@ impl GuardedKey {
             key,
             signers: [index % signers, (index + 1) % signers],
             is_late: scenario.is_late(index, scenario.load.keys),
+            is_split: scenario.load.every_kind && index == 0,
         }
     }
 
@@ -62,8 +66,9 @@ impl GuardedKey {
         VALIDATOR_PORT + u16::try_from(self.index).unwrap_or_default()
     }
 
-    pub(crate) fn signer_names(&self) -> [&'static str; 2] {
-        self.signers.map(|signer| SIGNER_NAMES[signer])
+    pub(crate) fn signer_names(&self) -> Vec<&'static str> {
+        let helper = self.is_split.then_some(SHARES - 1);
+        self.signers.into_iter().chain(helper).map(|signer| SIGNER_NAMES[signer]).collect()
     }
 
     /// The key in the file format of CometBFT.

@@ -8,6 +8,7 @@ mod clones;
 mod ethereum;
 mod files;
 mod keys;
+mod more_kinds;
 mod net;
 mod operator;
 mod plan;
@@ -24,6 +25,7 @@ use std::time::{Duration, Instant};
 use interlock_testkit::lab::{Lab, LineSettings};
 
 use crate::error::ChaosError;
+use crate::health::{JudgedKey, KeyKind, KeySigner};
 use crate::load::{Answers, Chain, ChainClock, Validator};
 use crate::scenario::Scenario;
 
@@ -47,6 +49,10 @@ pub(crate) struct World {
     pub(crate) signers: Vec<Station>,
     pub(crate) keys: Vec<GuardedKey>,
     pub(crate) ethereum: Ethereum,
+    /// By the index of the signer on the same host.
+    pub(crate) agents: Vec<Station>,
+    /// The IDs of the keys whose messages the checker cannot read.
+    pub(crate) unchecked_keys: Vec<String>,
     pub(crate) answers: Arc<Answers>,
     pub(crate) files: files::Files,
     pub(crate) net: net::Net,
@@ -167,6 +173,7 @@ impl World {
             Role::Node(index) => self.nodes.get(index),
             Role::Signer(index) => self.signers.get(index),
             Role::EthereumSigner(index) => self.ethereum.signers.get(index),
+            Role::Agent(index) => self.agents.get(index),
             Role::Validator(_) | Role::CloneHost(_) | Role::Members | Role::Chains => None,
         }
     }
@@ -211,15 +218,43 @@ impl World {
         LineSettings::delay(if is_far { self.plan.rtt / 2 } else { Duration::ZERO })
     }
 
-    /// The signers of both kinds of keys.
+    /// The signers and agents of all kinds of keys.
     pub(crate) fn all_signers(&self) -> impl Iterator<Item = &Station> {
-        self.signers.iter().chain(&self.ethereum.signers)
+        self.signers.iter().chain(&self.ethereum.signers).chain(&self.agents)
     }
 
     /// The name and the key ID of each key, by its index among all keys.
     pub(crate) fn key_names(&self) -> Vec<(&str, &str)> {
         let keys = self.keys.iter().map(|key| (key.name.as_str(), key.id.as_str()));
         keys.chain(self.ethereum.keys.iter().map(|key| (key.name.as_str(), key.id.as_str()))).collect()
+    }
+
+    /// All keys with their signers, for the check of health.
+    pub(crate) fn judged_keys(&self) -> Vec<JudgedKey> {
+        let key = |name: &str, kind, stations: Vec<&Station>| {
+            let signer = |station: &Station| {
+                let (process, host) = (station.name.clone(), station.host().to_owned());
+                let name = if kind == KeyKind::IdentityLease { &process } else { &host }.clone();
+                KeySigner { name, process, host }
+            };
+            JudgedKey { name: name.to_owned(), kind, signers: stations.into_iter().map(signer).collect() }
+        };
+        let mut keys = Vec::new();
+        for guarded in &self.keys {
+            let kind = if guarded.is_split { KeyKind::Split } else { KeyKind::Whole };
+            let signers =
+                self.signers.iter().filter(|signer| guarded.signer_names().contains(&signer.host()));
+            keys.push(key(&guarded.name, kind, signers.collect()));
+        }
+        for shared in &self.ethereum.keys {
+            keys.push(key(&shared.name, KeyKind::Ethereum, self.ethereum.signers.iter().collect()));
+        }
+        if !self.agents.is_empty() {
+            let bakers = self.signers.iter().take(self.agents.len());
+            keys.push(key(more_kinds::TEZOS_KEY, KeyKind::Tezos, bakers.collect()));
+            keys.push(key(more_kinds::IDENTITY_KEY, KeyKind::IdentityLease, self.agents.iter().collect()));
+        }
+        keys
     }
 
     pub(crate) fn stations(&self) -> impl Iterator<Item = &Station> {

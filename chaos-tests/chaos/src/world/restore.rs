@@ -149,6 +149,6 @@ impl World {
     ) -> Result<PathBuf, ChaosError> {
         let name = super::SIGNER_NAMES[index];
         let its = self.keys.iter().filter(|key| key.signers.contains(&index) && is_wanted(key));
-        Ok(self.files.signer(name, name, state, &its.collect::<Vec<_>>())?)
+        Ok(self.files.signer(name, name, state, &its.collect::<Vec<_>>(), &self.more_sections(index)?)?)
     }
 }

@@ -15,7 +15,7 @@ use super::keys::GuardedKey;
 use super::net::Net;
 use super::plan::{SIGNER_NAMES, hosts, node_host, region_pairs};
 use super::station::Station;
-use super::{Ethereum, PlacedValidator, World, WorldPlan, claims, ethereum, unix_ms};
+use super::{Ethereum, PlacedValidator, World, WorldPlan, claims, ethereum, more_kinds, unix_ms};
 use crate::disk::Disk;
 use crate::error::ChaosError;
 use crate::load::{Answers, Chain, ChainPlan};
@@ -46,6 +46,8 @@ pub(super) fn start(
         signers: Vec::new(),
         keys: (0..scenario.load.keys).map(|index| GuardedKey::new(index, scenario)).collect(),
         ethereum: Ethereum::new(scenario, seed),
+        agents: Vec::new(),
+        unchecked_keys: Vec::new(),
         answers: Arc::new(Answers::default()),
         files,
         net: Net::new(plan),
@@ -74,6 +76,9 @@ pub(super) fn start(
         world.add_key(key, &["--never-signed"])?;
     }
     start_validators(&mut world, scenario, seed)?;
+    if scenario.load.every_kind {
+        more_kinds::start(&mut world)?;
+    }
     for index in 0..scenario.load.signers {
         let signer = signer(&mut world, index)?;
         signer.start(&world.lab)?;
@@ -97,7 +102,7 @@ fn members(lab: &Lab, count: usize) -> Result<Vec<Member>, ChaosError> {
 }
 
 /// A directory for a process, on its own simulated disk if possible.
-fn disk_root(world: &mut World, name: &str) -> Result<(PathBuf, Option<Disk>), ChaosError> {
+pub(super) fn disk_root(world: &mut World, name: &str) -> Result<(PathBuf, Option<Disk>), ChaosError> {
     let root = world.files.home.join(format!("{name}-disk"));
     std::fs::create_dir_all(&root).map_err(ChaosError::file(&root))?;
     if world.no_disks.is_some() {
@@ -133,7 +138,11 @@ fn start_nodes(world: &mut World) -> Result<(), ChaosError> {
     Ok(())
 }
 
-fn spec(files: &Files, name: &str, arguments: impl IntoIterator<Item = std::ffi::OsString>) -> ProcessSpec {
+pub(super) fn spec(
+    files: &Files,
+    name: &str,
+    arguments: impl IntoIterator<Item = std::ffi::OsString>,
+) -> ProcessSpec {
     let shell = ProcessSpec::new(name, "sh", files.log(name)).argument("-c").argument(IGNORE_LIMIT);
     arguments.into_iter().fold(shell.argument(&files.program), ProcessSpec::argument)
 }
@@ -147,12 +156,10 @@ pub(crate) fn signer_spec(files: &Files, name: &str, config: &Path) -> ProcessSp
 
 /// Raises the rule version: a new cluster has the oldest rules, without windows and shared keys.
 fn raise_rules(world: &World, scenario: &Scenario) -> Result<(), ChaosError> {
-    let raise: &[&str] = match scenario.load.ethereum_keys {
-        0 => &["cluster", "raise-rules"],
-        _ => &["cluster", "raise-rules", "--newest"],
-    };
-    if scenario.cluster.window_heights > 0 || scenario.load.ethereum_keys > 0 {
-        world.insist("newer rules", raise)?;
+    if scenario.load.ethereum_keys > 0 || scenario.load.every_kind {
+        world.insist("newer rules", &["cluster", "raise-rules", "--newest"])?;
+    } else if scenario.cluster.window_heights > 0 {
+        world.insist("newer rules", &["cluster", "raise-rules"])?;
     }
     Ok(())
 }

@@ -6,7 +6,9 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use interlock_chaos::{Entered, Outcome, RunOptions, Scenario, Verdict, enter, missing, preset, run};
+use interlock_chaos::{
+    Entered, HealthRecord, Outcome, RunOptions, Scenario, Verdict, enter, missing, preset, run,
+};
 use interlock_testkit::lab::only_this_test;
 use interlock_testkit::program::interlock;
 use interlock_testkit::skip;
@@ -34,13 +36,15 @@ fn no_promise_breaks_under_faults_of_ethereum_signers() {
     });
 }
 
-/// The run itself checks the reports. This test also checks that every fault happened.
+/// The run itself checks the reports. This test also checks that every fault happened, and was over before the next.
 #[test]
-#[ignore = "needs 11 minutes"]
+#[ignore = "needs 15 minutes"]
 fn each_lasting_fault_is_named_in_time() {
     in_own_namespaces(|| {
-        let outcome = good_run("health", 645, 1);
-        let reported = outcome.health.iter().filter(|record| record.reported_after_ms.is_some()).count();
+        let outcome = good_run("health", 900, 1);
+        let is_complete =
+            |record: &&HealthRecord| record.reported_after_ms.and(record.well_after_ms).is_some();
+        let reported = outcome.health.iter().filter(is_complete).count();
         assert!(reported == outcome.faults.len() || !outcome.not_possible.is_empty(), "{:?}", outcome.health);
     });
 }
@@ -88,6 +92,9 @@ fn good_run(name: &str, seconds: u64, seed: u64) -> Outcome {
     let outcome = run(&scenario, &options, &|text| eprintln!("{text}")).unwrap();
     for fault in outcome.faults.iter().filter(|fault| fault.remark.is_some()) {
         eprintln!("fault {}, {}: {}", fault.number, fault.what, fault.remark.as_deref().unwrap_or_default());
+    }
+    for record in outcome.health.iter().filter(|_| name == "health") {
+        eprintln!("{record:?}");
     }
     match &outcome.kept {
         Some(kept) => eprintln!("logs and state are kept in {}", kept.display()),
