@@ -10,7 +10,7 @@ use super::{Look, Shown};
 use crate::error::ChaosError;
 use crate::world::{Supervisor, World};
 
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The node may be paused just after `status` named it.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -31,7 +31,7 @@ pub(crate) fn wait_until_well(world: &World, deadline: Instant) -> Look {
         if is_late || look.is_well() {
             return look;
         }
-        std::thread::sleep(LOOK_EVERY / 4);
+        std::thread::sleep(LOOK_EVERY / 8);
     }
 }
 

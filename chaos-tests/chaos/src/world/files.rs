@@ -7,6 +7,7 @@ use std::time::Duration;
 use interlock_testkit::files::{ClusterFiles, FilesError, Member, key_sections};
 
 use super::keys::GuardedKey;
+use crate::scenario::Scenario;
 
 /// Failover timing for one machine that runs everything. The default is for separate machines. Distant nodes need
 /// longer times (`docs/measurements.md`).
@@ -16,6 +17,10 @@ const NEAR_UP_TO: Duration = Duration::from_millis(40);
 /// The same few signers fail repeatedly here. A short back-off keeps the failovers frequent.
 const FAILOVER: &str = "\n[failover]\nsession_grace_ms = 300\nheartbeat_timeout_ms = 1000\nnode_grace_ms = 1000\n\
      backoff_ms = 200\nbackoff_dead_max_ms = 1000\nbackoff_max_ms = 2000\n";
+/// With every kind of key, there are more processes than a small machine can serve within those times.
+const PATIENT_TIMING: (u64, u64, u64) = (400, 2_000, 3_000);
+const PATIENT_FAILOVER: &str =
+    "\n[failover]\nheartbeat_timeout_ms = 4000\nstalled_ms = 4000\nbackoff_max_ms = 10000\n";
 
 /// The directory of one world.
 #[derive(Debug)]
@@ -23,7 +28,8 @@ pub(crate) struct Files {
     cluster: ClusterFiles,
     members: Vec<Member>,
     founders: usize,
-    rtt: Duration,
+    /// The sections `[failover]` and `[timing]` of the guard nodes.
+    settings: String,
 }
 
 impl Deref for Files {
@@ -41,11 +47,20 @@ impl Files {
         home: &Path,
         members: Vec<Member>,
         founders: usize,
-        rtt: Duration,
+        scenario: &Scenario,
     ) -> Result<Self, FilesError> {
         let cluster = ClusterFiles::create(program, home)?;
         cluster.write_operator("chaos", &members)?;
-        Ok(Self { cluster, members, founders, rtt })
+        let (failover, (heartbeat, least, most)) = match scenario.load.every_kind {
+            true => (PATIENT_FAILOVER, PATIENT_TIMING),
+            false if scenario.cluster.rtt > NEAR_UP_TO => (FAILOVER, FAR_TIMING),
+            false => (FAILOVER, NEAR_TIMING),
+        };
+        let settings = format!(
+            "{failover}\n[timing]\nheartbeat_interval_ms = {heartbeat}\nelection_timeout_min_ms = {least}\n\
+             election_timeout_max_ms = {most}\n"
+        );
+        Ok(Self { cluster, members, founders, settings })
     }
 
     pub(crate) fn members(&self) -> &[Member] {
@@ -80,12 +95,7 @@ impl Files {
         data: &Path,
         founders: &[Member],
     ) -> Result<PathBuf, FilesError> {
-        let (heartbeat, least, most) = if self.rtt > NEAR_UP_TO { FAR_TIMING } else { NEAR_TIMING };
-        let settings = format!(
-            "{FAILOVER}\n[timing]\nheartbeat_interval_ms = {heartbeat}\nelection_timeout_min_ms = {least}\n\
-             election_timeout_max_ms = {most}\n"
-        );
-        self.write_node(&member, data, founders, &settings)
+        self.write_node(&member, data, founders, &self.settings)
     }
 
     /// The configuration of a process of signer `name`. The process is called `process`, and its state is in `state`.

@@ -24,7 +24,7 @@ pub(crate) const AGENTS: [&str; 2] = ["alpha-agent", "beta-agent"];
 pub(crate) const SHARES: usize = 3;
 const COSIGNER_PORT: u16 = 7405;
 /// Short enough for a failover within the promised time, and long enough for a busy machine.
-const LEASE_TTL_MS: &str = "10000";
+const LEASE_TTL_MS: &str = "12000";
 
 /// Splits the first key, adds the other two, and starts their validators and the agents. Call it before the signers
 /// are configured.

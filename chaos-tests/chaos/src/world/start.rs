@@ -39,7 +39,7 @@ pub(super) fn start(
     }
     let founders = scenario.cluster.nodes;
     let members = members(&lab, founders + scenario.cluster.spares)?;
-    let files = Files::create(program, home, members, founders, scenario.cluster.rtt)?;
+    let files = Files::create(program, home, members, founders, scenario)?;
     let mut world = World {
         validators: Vec::new(),
         nodes: Vec::new(),
