@@ -62,7 +62,9 @@ pub fn assess_node(facts: &NodeFacts) -> Vec<Problem> {
     let warning = |kind, text: Option<String>| text.map(|text| Problem::warning(kind, node, text));
     let with = |start: &str, error: &Option<String>| error.as_ref().map(|error| format!("{start}: {error}"));
     let space = match facts.free_bytes {
-        Some(bytes) => (bytes < FREE_BYTES_MIN).then(|| format!("{} MiB free", bytes / MIB)),
+        Some(bytes) => {
+            (bytes < FREE_BYTES_MIN).then(|| format!("its disk has only {} MiB free", bytes / MIB))
+        }
         None => Some("cannot read the free space".to_owned()),
     };
     let unconfirmed = "its state is unconfirmed: no majority has confirmed it yet";

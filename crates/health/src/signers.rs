@@ -38,7 +38,9 @@ impl SignerFacts<'_> {
         matches!(self.link, Link::WithoutKey | Link::Open { .. })
     }
 
-    fn is_cosigner_only(&self) -> bool {
+    /// It helps others to sign with a split key, and has no validator node.
+    #[must_use]
+    pub fn is_cosigner_only(&self) -> bool {
         self.report.is_some_and(|report| report.is_cosigner_only)
     }
 
@@ -55,7 +57,9 @@ impl SignerFacts<'_> {
             (_, Some(Fault::KeyStore)) if is_split => "too few cosigners answer it",
             (_, Some(Fault::KeyStore)) => "its key store does not sign",
             (_, Some(Fault::NoPrivateKey)) => "it has no private key",
-            _ if facts.has_identity_lease() => "its validator is not ready, see the log of its agent",
+            _ if facts.has_identity_lease() => {
+                "its validator is not ready, or it has just returned the lease: see the log of its agent"
+            }
             (_, None) => "it reports that it cannot sign, see its log",
         })
     }

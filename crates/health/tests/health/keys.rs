@@ -198,3 +198,14 @@ fn the_list_is_limited_and_hides_no_kind_behind_another() {
         format!("not connected to the guard cluster (key val and {} more)", LISTED_MAX + 4)
     );
 }
+
+/// An agent waits after it has returned its lease. It then reports the same as for a failed check.
+#[test]
+fn an_agent_that_is_not_ready_is_named_with_both_causes() {
+    let mut world = World::new(KeyType::Generic);
+    world.record.policy.lease_ttl_ms = Some(15_000);
+    world.fault = Some(Fault::AgentNotReady);
+    let found = world.look().of_signers;
+    assert_eq!(found[0].kind, Kind::SignerUnfit);
+    assert!(found[0].text.contains("validator is not ready, or it has just returned the lease"), "{found:?}");
+}

@@ -39,6 +39,8 @@ pub(crate) enum Fault {
     StandbyLosesNode,
     OneCosignerWrong,
     TwoCosignersGone,
+    /// Only with an identity lease, so it is not in [`Self::ALL`].
+    AgentNotReady,
 }
 
 impl Fault {
@@ -233,6 +235,7 @@ impl World {
                 Link::Open { is_fit: true, node_gone: Some(moment), catching_up: None }
             }
             (Some(Fault::HolderDiskHangs | Fault::KeyStoreFails | Fault::TwoCosignersGone), 0) => UNFIT,
+            (Some(Fault::AgentNotReady), 1) => UNFIT,
             _ => OPEN,
         }
     }

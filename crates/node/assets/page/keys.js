@@ -35,8 +35,8 @@ export function showKeys(found, askAgain) {
     return;
   }
   const columns = [
-    ["Key", (key) => el("span", "", el("b", "", key.name), el("span", "line small soft", key.chain)), ""],
-    ["State", state, ""],
+    ["Key", (key) => el("span", "", el("b", "", key.name), el("span", "line small soft", short(key.chain))), ""],
+    ["State", state, "state"],
     ["Holder", holder, ""],
     ["Other signers", standbys, ""],
     ["Height", height, "number"],
@@ -52,13 +52,18 @@ export function showKeys(found, askAgain) {
 function showGroups(groups, askAgain) {
   const columns = [
     ["Keys", (group) => button(plain(group.keys), () => open(group.id, askAgain)), "number"],
-    ["State", state, ""],
+    ["State", state, "state"],
     ["Signers", groupSigners, ""],
-    ["Chain", (group) => group.chain, "small"],
+    ["Chain", (group) => short(group.chain), "small"],
     ["Height", (group) => `up to ${plain(group.height)}`, "number"],
     ["Such as", (group) => group.names.join(", "), "small soft"],
   ];
   fill(at("keys"), table(columns, groups, ""));
+}
+
+/** The name of an Ethereum network ends with 64 hex digits. */
+function short(chain) {
+  return chain.replace(/([0-9a-f]{12})[0-9a-f]{52}$/, "$1\u2026");
 }
 
 /** Shows the keys of one group; of none: all groups. */
@@ -102,10 +107,15 @@ function holder(key) {
   return el("span", "", signer, " ", el("span", "small soft", process), el("span", `line small ${HEARD[heard]}`, how));
 }
 
+function readiness(signer) {
+  if (signer.cosigner_only) return el("span", "small soft", "cosigner only");
+  return signer.ready ? chip("well", "ready") : chip("unknown", "not ready");
+}
+
 function standbys(key) {
   const others = key.signers.filter((signer) => key.holder === null || !key.holder.name.startsWith(`${signer.name}/`));
   if (others.length === 0) return el("span", "soft", "none registered");
-  return el("span", "", ...others.map((signer) => el("span", "line", signer.name, " ", signer.ready ? chip("well", "ready") : chip("unknown", "not ready"))));
+  return el("span", "", ...others.map((signer) => el("span", "line", signer.name, " ", readiness(signer))));
 }
 
 function height(key) {

@@ -38,6 +38,9 @@ function showVerdict({ severity, concerns, more_concerns: more, keys, cluster })
   place.querySelector("h2").textContent = isIdle ? "No problems, but some keys are idle" : VERDICTS[severity];
   const lines = concerns.map(concernLine);
   if (more > 0) lines.push(el("li", "", `and ${plain(more)} more`));
+  if (cluster.leader !== null && concerns.some((concern) => concern.severity === "unknown")) {
+    lines.push(el("li", "", `Only the leader knows all signers. Open the status page of node ${cluster.leader}.`));
+  }
   if (severity === "well") {
     const idle = keys.idle === 0 ? "" : `, and ${plain(keys.idle)} of them idle`;
     const reserve = `${plain(cluster.failures_survivable)} more of its voters may fail`;
@@ -58,7 +61,7 @@ function showMoves({ moves, node }) {
 }
 
 function moveLine(move, nowMs) {
-  const gap = gapOf(move, nowMs);
+  const gap = gapOf(move);
   const first = el("p", "",
     el("b", "", move.key), ": ", move.from ?? "none", el("span", "arrow", " \u2192 "), move.to ?? "none",
     " ", move.by_itself ? chip("warning", "automatic") : null, " ", gap.node);
@@ -67,13 +70,10 @@ function moveLine(move, nowMs) {
 }
 
 /** Time without a signature, if it is known. */
-function gapOf(move, nowMs) {
+function gapOf(move) {
   if (move.to === null) return { severity: "", node: null };
-  if (move.waiting) {
-    const since = move.last_before_ms ?? move.at_ms;
-    const how = since === null ? "" : ` for ${lasting(Math.max(0, nowMs - since))}`;
-    return { severity: "critical", node: chip("critical", `no signature${how}`) };
-  }
+  // This need not be a problem: a key can be idle, and an identity lease has no approvals.
+  if (move.waiting) return { severity: move.by_itself ? "warning" : "", node: el("span", "small soft", "no approval since") };
   if (move.last_before_ms !== null && move.first_after_ms !== null) {
     const ms = Math.max(0, move.first_after_ms - move.last_before_ms);
     return { severity: move.by_itself ? "warning" : "", node: chip(ms > 5000 ? "warning" : "unknown", `${lasting(ms)} without a signature`) };

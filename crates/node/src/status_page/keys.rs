@@ -116,6 +116,8 @@ struct SignerRow {
     name: String,
     /// The signer can take the lease now.
     ready: bool,
+    /// It has a share but no validator node, so it is never ready.
+    cosigner_only: bool,
 }
 
 /// Returns one page of the matching keys, or of their groups. `page` starts at zero. A page beyond the end is empty.
@@ -279,8 +281,11 @@ fn describe(facts: &KeyFacts<'_>, health: KeyHealth) -> Row {
         };
         HolderRow { name: process.to_string(), heard, silent_ms: None }
     });
-    let signer =
-        |signer: &SignerFacts<'_>| SignerRow { name: signer.name.to_string(), ready: signer.is_ready };
+    let signer = |signer: &SignerFacts<'_>| SignerRow {
+        name: signer.name.to_string(),
+        ready: signer.is_ready,
+        cosigner_only: signer.is_cosigner_only(),
+    };
     let mut signers: Vec<_> = facts.holder.iter().chain(facts.others).collect();
     signers.sort_by_key(|signer| signer.name);
     Row {
