@@ -41,7 +41,7 @@ fn no_promise_breaks_under_faults_of_ethereum_signers() {
 #[ignore = "needs 15 minutes"]
 fn each_lasting_fault_is_named_in_time() {
     in_own_namespaces(|| {
-        // With this seed, the disk of the signer that only has a share fails. The other faults hit the first two signers.
+        // With this seed, faults hit the hosts of the Tezos key and the agents, and the disk of the third share.
         let outcome = good_run("health", 900, 12);
         let is_complete =
             |record: &&HealthRecord| record.reported_after_ms.and(record.well_after_ms).is_some();
