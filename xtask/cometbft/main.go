@@ -1,6 +1,6 @@
 // A CometBFT node for `cargo xtask real-chain`, with what the released one does not do by itself: each precommit for a
-// block has an extension with content, and the first validator of a network signs with secp256k1. Everything else is
-// CometBFT's own.
+// block has an extension with content, and the first validator of a network signs with secp256k1, unless the name of
+// this program ends with "-ed25519". Everything else is CometBFT's own.
 package main
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/cometbft/cometbft/abci/example/kvstore"
 	abci "github.com/cometbft/cometbft/abci/types"
@@ -63,9 +64,12 @@ func newNode(config *cfg.Config, logger log.Logger) (*nm.Node, error) {
 // Gives the validator of node0 another key, and its chain the parameters for both.
 func change(network string) error {
 	config := cfg.DefaultConfig().SetRoot(filepath.Join(network, "node0"))
-	validator := privval.NewFilePV(
-		secp256k1.GenPrivKey(), config.PrivValidatorKeyFile(), config.PrivValidatorStateFile())
-	validator.Save()
+	validator := privval.LoadFilePV(config.PrivValidatorKeyFile(), config.PrivValidatorStateFile())
+	if !strings.HasSuffix(os.Args[0], "-ed25519") {
+		validator = privval.NewFilePV(
+			secp256k1.GenPrivKey(), config.PrivValidatorKeyFile(), config.PrivValidatorStateFile())
+		validator.Save()
+	}
 	files, err := filepath.Glob(filepath.Join(network, "node*", "config", "genesis.json"))
 	if err != nil {
 		return err

@@ -6,6 +6,8 @@ use std::process::{Command, Stdio};
 
 use interlock_testkit::cluster::{KEY_NAME, NODE_IDS};
 use interlock_testkit::program::interlock;
+use interlock_testkit::wait::{Seen, wait_until};
+use std::time::Duration;
 
 use crate::world::{THREE_SIGNERS, World};
 
@@ -42,6 +44,7 @@ fn a_split_key_signs_through_the_loss_of_each_machine() {
     let mut world = split_world();
     check_shares(world.directory());
     world.cluster.start_all().unwrap();
+    world.cluster.operate(&["cluster", "raise-rules", "--newest", "--wait", "60"]).unwrap();
     world.begin();
     world.sign_on(3);
     for (id, signer) in NODE_IDS.into_iter().zip(THREE_SIGNERS) {
@@ -53,6 +56,21 @@ fn a_split_key_signs_through_the_loss_of_each_machine() {
         world.wait_until_whole();
         world.wait_until_healthy(signer);
     }
+    // Each signer has started under the newest rules, and says which share it has.
+    wait_until("the description of the split", Duration::from_secs(60), || {
+        match world.cluster.operate(&["key", "show", KEY_NAME]).unwrap() {
+            shown if shown.contains("2 of alpha, beta, gamma; fingerprint") => Seen::Done(()),
+            shown => Seen::Pending(shown),
+        }
+    })
+    .unwrap();
+    let remove =
+        ["key", "signers", KEY_NAME, "--remove", "beta", "--remove", "gamma", "--reason", "a mistake"];
+    assert!(world.cluster.operate(&remove).unwrap_err().to_string().contains("R28 SplitKept"));
+    world.cluster.kill_signer("gamma").unwrap();
+    std::fs::remove_file(world.cluster.files.state_dir("gamma").join(format!("{KEY_NAME}.share-watermark")))
+        .unwrap();
+    assert!(world.cluster.examine_signer("gamma").unwrap_err().to_string().contains("share-watermark"));
     world.finish();
 }
 

@@ -87,7 +87,9 @@ impl Refusals {
             return;
         }
         let is_new_cause = text.split(' ').next() != self.text.split(' ').next();
-        let replaces = if is_late { self.lost == 0 && is_new_cause } else { self.lost == 0 || is_new_cause };
+        // A single lost request, such as a timeout, must not hide the cause of many late ones.
+        let is_mostly_late = self.lost == 0 || self.count / 4 >= self.lost;
+        let replaces = if is_late { is_mostly_late && is_new_cause } else { self.lost == 0 || is_new_cause };
         if replaces {
             self.text = one_line(text);
         }
@@ -144,6 +146,7 @@ mod tests {
         assert_eq!(add(3, false, "R9 a repeat"), (3, 1, "S7 floor".into()));
         assert_eq!(add(4, true, "R10 late"), (4, 1, "S7 floor".into()));
         assert_eq!(add(5, false, "R12 locked\n\u{202e}"), (5, 2, "R12 locked  ".into()));
+        assert_eq!((6..10).map(|height| add(height, true, "S7 late")).last(), Some((9, 2, "S7 late".into())));
     }
 
     #[test]

@@ -41,17 +41,19 @@ pub(crate) fn assess_shares(
     Some(((answering, all), problem))
 }
 
-/// Why a cosigner gives no part for a vote. A trial needs no approval, so it passes without the guard cluster.
+/// Why a cosigner gives no part for a vote. A trial needs no approval and no write, so it proves less.
 fn fault(facts: &KeyFacts<'_>, name: &SignerId, answer: ShareAnswer) -> Option<&'static str> {
-    let is_cut_off = |signer: &SignerFacts<'_>| signer.name == name && !signer.is_connected();
+    let signer = facts.holder.iter().chain(facts.others).find(|signer| signer.name == name);
+    let is_cut_off = facts.viewpoint == Viewpoint::Leader && signer.is_some_and(|it| !it.is_connected());
     Some(match answer {
         _ if !facts.record.is_registered(name) => "is not registered for the key",
         ShareAnswer::Missing => "does not answer",
         ShareAnswer::Refused => "refuses (see its log)",
         ShareAnswer::Invalid => "has a wrong share",
         ShareAnswer::Mismatch => "has a share that does not fit (either one may be wrong)",
-        ShareAnswer::Valid if facts.viewpoint == Viewpoint::Leader && facts.others.iter().any(is_cut_off) => {
-            "is not connected to the guard cluster"
+        ShareAnswer::Valid if is_cut_off => "is not connected to the guard cluster",
+        ShareAnswer::Valid if signer.is_some_and(SignerFacts::has_lost_disk) => {
+            "has a disk that fails or hangs"
         }
         ShareAnswer::Valid => return None,
     })

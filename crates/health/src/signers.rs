@@ -34,6 +34,10 @@ pub enum Link {
 }
 
 impl SignerFacts<'_> {
+    pub(crate) fn has_lost_disk(&self) -> bool {
+        self.disk_failed || self.report.is_some_and(|it| it.fault == Some(Fault::Watermark))
+    }
+
     pub(crate) fn is_connected(&self) -> bool {
         matches!(self.link, Link::WithoutKey | Link::Open { .. })
     }
@@ -155,9 +159,10 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
         Link::Open { .. } if signer.is_ready || !facts.is_active() => return None,
         Link::Open { .. } => return problem(Kind::SignerBehind, "its validator node is behind", None),
     };
-    let lost_disk = signer.disk_failed || signer.report.is_some_and(|it| it.fault == Some(Fault::Watermark));
     let text = match facts.viewpoint {
-        Viewpoint::Leader if lost_disk => "not connected to the guard cluster, after its disk failed",
+        Viewpoint::Leader if signer.has_lost_disk() => {
+            "not connected to the guard cluster, after its disk failed"
+        }
         Viewpoint::Leader => "not connected to the guard cluster",
         // Agents call only the leader.
         _ if facts.has_identity_lease() => return None,

@@ -33,6 +33,10 @@ pub(super) enum Fault {
     /// The chain stands still, and the validator node of the holder restarts. A split key then gives it a second,
     /// different signature for the same vote.
     VoteAskedTwice,
+    /// All signers stop, and make new shares. Before that, this one loses its share and its state directory.
+    NewShares {
+        lost: Option<&'static str>,
+    },
 }
 
 /// The faults of a normal run, in order.
@@ -48,8 +52,14 @@ pub(super) const FAULTS: [Fault; 5] = [
 pub(super) const SHORT: [Fault; 2] = [Fault::HolderKilled, Fault::PlannedFailover];
 
 /// The faults of a run with a split key.
-pub(super) const SPLIT: [Fault; 4] =
-    [Fault::MachineKilled(1), Fault::MachineKilled(2), Fault::MachineKilled(3), Fault::VoteAskedTwice];
+pub(super) const SPLIT: [Fault; 6] = [
+    Fault::NewShares { lost: None },
+    Fault::NewShares { lost: Some("alpha") },
+    Fault::MachineKilled(1),
+    Fault::MachineKilled(2),
+    Fault::MachineKilled(3),
+    Fault::VoteAskedTwice,
+];
 
 /// The faults for random selection.
 const DRAWN: [Fault; 7] = [
@@ -87,6 +97,8 @@ impl Fault {
             Self::PlannedFailover => "planned failover",
             Self::MachineKilled(_) => "machine killed",
             Self::VoteAskedTwice => "vote asked twice",
+            Self::NewShares { lost: None } => "new shares",
+            Self::NewShares { lost: Some(_) } => "machine replaced",
         }
     }
 }
@@ -143,6 +155,7 @@ pub(super) fn strike(fault: Fault, world: &mut World, healthy: &Healthy) -> Outc
             world.cluster.kill_signer(&signer_on(world, id))?;
         }
         Fault::VoteAskedTwice => ask_twice(world, holder)?,
+        Fault::NewShares { lost } => world.cluster.reshare(lost)?,
     }
     Ok(Struck { fault, holder: holder.clone(), epoch: *epoch, leader: *leader, height, time_unix_ns })
 }
@@ -175,7 +188,7 @@ pub(super) fn await_recovery(world: &mut World, struck: Struck) -> Outcome<Recov
     let signature = match struck.fault {
         Fault::MachineKilled(id) if signer_on(world, id) == struck.holder => next_of_another(world, &struck),
         Fault::MachineKilled(id) if id == struck.leader => next_under_new_leader(world, &struck),
-        Fault::MachineKilled(_) | Fault::VoteAskedTwice => {
+        Fault::MachineKilled(_) | Fault::VoteAskedTwice | Fault::NewShares { .. } => {
             let since = now_unix_ns();
             wait_for_signature(world, |_, entries| {
                 entries.iter().find(|entry| entry.time_unix_ns > since).cloned()
@@ -299,7 +312,7 @@ pub(super) fn mend(world: &mut World, recovery: &Recovery) -> Outcome<()> {
             world.cluster.start_node(*id)?;
             world.cluster.start_signer(&signer_on(world, *id))?;
         }
-        Fault::PlannedFailover | Fault::VoteAskedTwice => {}
+        Fault::PlannedFailover | Fault::VoteAskedTwice | Fault::NewShares { .. } => {}
     }
     Ok(())
 }

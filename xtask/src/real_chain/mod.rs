@@ -34,8 +34,8 @@ pub(crate) struct Options {
     /// Version of the nodes, with an Ed25519 key. Default: nodes of 0.38 with vote extensions, and a secp256k1 key
     #[arg(long, value_name = "VERSION")]
     cometbft: Option<String>,
-    /// Split the key over three machines. Each machine is killed once, and a validator node asks for one vote twice
-    #[arg(long, requires = "cometbft")]
+    /// Split the key over three machines. Each is killed once, a vote is asked twice, and new shares replace a machine
+    #[arg(long)]
     split: bool,
     /// Instead of faults: the key moves from a cluster of Horcrux to Interlock, and back
     #[arg(long, requires = "cometbft", conflicts_with_all = ["split", "minutes"])]
@@ -59,7 +59,8 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
     let node = match &named {
         Some(version) => cometbft::install(&target.join("chains"), version)?,
         None => {
-            let node = target.join("chains/cometbft-with-extensions");
+            let key = if options.split { "-ed25519" } else { "" };
+            let node = target.join(format!("chains/cometbft-with-extensions{key}"));
             go::build("cometbft", &node)?;
             node
         }

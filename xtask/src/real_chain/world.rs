@@ -128,6 +128,9 @@ impl World {
             cluster.split_key(2, &[HELPER])?;
         }
         cluster.start_all()?;
+        if is_split {
+            cluster.operate(&["cluster", "raise-rules", "--newest", "--wait", "60"])?;
+        }
         if noise {
             let examined = cluster.examine_signer(SIGNERS[0].0)?;
             let peer_id = peer_id(&examined)?;

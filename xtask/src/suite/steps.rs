@@ -78,7 +78,7 @@ fn full() -> Vec<Step> {
         chain("chain-0.39", "0.39.4 --short"),
         chain("chain-0.40", "0.40.0 --short"),
         chain("chain-1.0", "1.0.1 --short"),
-        chain("chain-split-0.38", "0.38.25 --split"),
+        step("chain-split-0.38", task("real-chain --split")).needing(GO),
         chain("chain-split-1.0", "1.0.1 --split"),
         chain("chain-horcrux", "0.38.25 --from-horcrux"),
         step("ethereum", task("ethereum")).needing(GO),

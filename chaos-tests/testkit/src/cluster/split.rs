@@ -8,6 +8,32 @@ use crate::ports::free_port;
 use crate::process::run_to_end;
 
 impl Cluster {
+    /// Stops all signers, makes new shares, and starts them again. The signer `lost` begins on an empty machine.
+    pub fn reshare(&mut self, lost: Option<&str>) -> Result<(), ClusterError> {
+        let names = self.priority.clone();
+        names.iter().try_for_each(|name| self.kill_signer(name))?;
+        if let Some(name) = lost {
+            for directory in [self.files.home.join("shares").join(name), self.files.state_dir(name)] {
+                let emptied =
+                    std::fs::remove_dir_all(&directory).and_then(|()| std::fs::create_dir(&directory));
+                emptied.map_err(file_error(&directory))?;
+            }
+        }
+        let mut commands = Vec::new();
+        for name in &names {
+            let mut command = Command::new(&self.files.program);
+            command
+                .args(["key-file", "reshare", "--key", KEY_NAME, "--config"])
+                .arg(&self.signer(name)?.config);
+            commands.push(std::thread::spawn(move || run_to_end(&mut command)));
+        }
+        for command in commands {
+            command.join().expect("running a command does not panic")?;
+        }
+        lost.into_iter().try_for_each(|name| self.enroll_signer(name))?;
+        names.iter().try_for_each(|name| self.start_signer(name))
+    }
+
     /// Replaces the key file of each signer by a share. `helpers` are further signers without a validator node. Call it
     /// before [`Self::start_all`].
     pub fn split_key(&mut self, threshold: u16, helpers: &[&str]) -> Result<(), ClusterError> {

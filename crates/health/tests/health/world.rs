@@ -38,13 +38,14 @@ pub(crate) enum Fault {
     StandbysDie,
     StandbyLosesNode,
     OneCosignerWrong,
+    CosignerDiskFails,
     TwoCosignersGone,
     /// Only with an identity lease, so it is not in [`Self::ALL`].
     AgentNotReady,
 }
 
 impl Fault {
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::ChainHalts,
         Self::LeftValidatorSet,
         Self::SignerRefuses,
@@ -57,6 +58,7 @@ impl Fault {
         Self::StandbysDie,
         Self::StandbyLosesNode,
         Self::OneCosignerWrong,
+        Self::CosignerDiskFails,
         Self::TwoCosignersGone,
     ];
 
@@ -82,6 +84,7 @@ impl Fault {
             (Self::StandbysDie, _) => (Kind::NoStandby, "no standby"),
             (Self::StandbyLosesNode, Cometbft | Split | Tezos) => (Kind::SignerWithoutNode, "validator node"),
             (Self::OneCosignerWrong, Split) => (Kind::SharesMissing, "beta has a wrong share"),
+            (Self::CosignerDiskFails, Split) => (Kind::SharesMissing, "beta has a disk that fails"),
             (Self::TwoCosignersGone, Split) => (Kind::TooFewShares, "beta does not answer, gamma does not"),
             _ => return None,
         })
@@ -91,7 +94,7 @@ impl Fault {
         match self {
             Self::HolderDies | Self::HolderDiskHangs => key != KeyType::Ethereum,
             Self::StandbysDie => key == KeyType::Split,
-            Self::StandbyLosesNode | Self::OneCosignerWrong => false,
+            Self::StandbyLosesNode | Self::OneCosignerWrong | Self::CosignerDiskFails => false,
             _ => true,
         }
     }
@@ -205,7 +208,10 @@ impl World {
                 name: &names[number],
                 link: self.link(number),
                 is_ready: self.link(number) == OPEN,
-                disk_failed: number == 0 && self.fault == Some(Fault::HolderDiskHangs),
+                disk_failed: matches!(
+                    (self.fault, number),
+                    (Some(Fault::HolderDiskHangs), 0) | (Some(Fault::CosignerDiskFails), 1)
+                ),
                 report: (number == 0).then_some(&report),
             })
             .collect();
