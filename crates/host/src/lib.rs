@@ -10,6 +10,7 @@ mod blocking;
 pub mod credentials;
 mod hangup;
 mod mailbox;
+mod mutex;
 mod net;
 mod random;
 #[cfg(feature = "simulation")]
@@ -20,6 +21,7 @@ mod worker;
 pub use blocking::blocking;
 pub use hangup::Hangup;
 pub use mailbox::{Mailbox, Sender, Silence, mailbox};
+pub use mutex::Mutex;
 pub use net::{Listener, Stream, closes_unconfirmed, listen};
 pub use random::random_bytes;
 pub use slots::{Slot, Slots};

@@ -1,7 +1,8 @@
 //! The jobs of a worker, in order. Sending never waits. The worker waits, and can limit its wait.
 
+use crate::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Condvar, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The sending side.
@@ -55,13 +56,8 @@ enum Activity {
 }
 
 impl<T> Queue<T> {
-    fn inner(&self) -> MutexGuard<'_, Inner<T>> {
-        // Each statement leaves the queue consistent, so it can be used after a panic.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn send(&self, job: T, urgent: bool) -> Result<(), T> {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         if !inner.open {
             return Err(job);
         }
@@ -79,7 +75,7 @@ impl<T> Queue<T> {
     }
 
     fn next(&self, until: Option<Instant>) -> Result<T, Silence> {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         let mut quiet = false;
         loop {
             inner.worker = Activity::Works;
@@ -102,7 +98,7 @@ impl<T> Queue<T> {
     }
 
     fn close(&self) {
-        self.inner().open = false;
+        self.inner.lock().open = false;
         self.changed.notify_one();
     }
 }
@@ -123,7 +119,7 @@ impl<T> Drop for Mailbox<T> {
             MailboxKind::Thread(queue) => {
                 queue.close();
                 // Drop the queued jobs, so that their senders get an error instead of waiting.
-                let left = std::mem::take(&mut queue.inner().jobs);
+                let left = std::mem::take(&mut queue.inner.lock().jobs);
                 drop(left);
             }
             #[cfg(feature = "simulation")]
@@ -217,7 +213,7 @@ impl<T> Mailbox<T> {
     /// The next job, if there is one now.
     pub fn at_hand(&mut self) -> Option<T> {
         match &mut self.kind {
-            MailboxKind::Thread(queue) => queue.inner().jobs.pop_front(),
+            MailboxKind::Thread(queue) => queue.inner.lock().jobs.pop_front(),
             #[cfg(feature = "simulation")]
             MailboxKind::Task(receiver) => receiver.try_recv().ok(),
         }
@@ -286,7 +282,7 @@ mod tests {
             // The sender is gone, so a wait without a limit also ends.
             assert_eq!(block_on(mailbox.next()), None);
         });
-        while queue(&sender).inner().worker != Activity::WaitsForAWhile {
+        while queue(&sender).inner.lock().worker != Activity::WaitsForAWhile {
             std::thread::yield_now();
         }
         sender.send_lazily(1).unwrap();
@@ -301,7 +297,7 @@ mod tests {
 
         let (sender, mut mailbox) = super::mailbox();
         let worker = std::thread::spawn(move || block_on(mailbox.next()));
-        while queue(&sender).inner().worker != Activity::Waits {
+        while queue(&sender).inner.lock().worker != Activity::Waits {
             std::thread::yield_now();
         }
         sender.send_lazily(3).unwrap();

@@ -8,12 +8,11 @@ use hyper::client::conn::http1::{self, SendRequest};
 use hyper::header::{CONNECTION, DATE, HOST, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER, USER_AGENT};
 use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use interlock_host::Stream;
+use interlock_host::{Mutex, Stream};
 use std::error::Error;
 use std::fmt;
 use std::io;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::task::JoinSet;
@@ -199,17 +198,13 @@ impl Client {
             Err(_) => Err(late()),
         };
         if self.reuse && body.is_ok() {
-            *self.idle() = Some((connection, Instant::now()));
+            *self.idle.lock() = Some((connection, Instant::now()));
         }
         Ok(Answer { status, retry_after, body })
     }
 
-    fn idle(&self) -> std::sync::MutexGuard<'_, Option<(Connection, Instant)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn ask(&self, request: Request) -> Result<(Connection, Response<Incoming>), HttpError> {
-        let idle = self.idle().take().filter(|(_, since)| since.elapsed() < IDLE_MAX);
+        let idle = self.idle.lock().take().filter(|(_, since)| since.elapsed() < IDLE_MAX);
         if let Some((mut connection, _)) = idle
             && connection.requests.ready().await.is_ok()
             && let Ok(answer) = self.ask_on(&mut connection, request.clone()).await

@@ -9,12 +9,12 @@ use interlock_core::PublicKey;
 use interlock_document as document;
 use interlock_document::JsonError;
 use interlock_gate::SecretKey;
+use interlock_host::Mutex;
 use interlock_messages::ethereum::parse_identifier;
 use serde::Deserialize;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use unicode_normalization::UnicodeNormalization as _;
 use zeroize::Zeroizing;
 
@@ -115,7 +115,7 @@ pub struct Keystores {
 
 impl Keystores {
     fn stretch(&self, kdf: &Kdf, password: &str) -> Result<Stretched, KeystoreError> {
-        let known = || self.stretched.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.stretched.lock();
         let name = Sha256::new().chain_update(format!("{kdf:?} ")).chain_update(password).finalize().into();
         if let Some(stretched) = known().get(&name) {
             return Ok(stretched.clone());

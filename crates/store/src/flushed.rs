@@ -6,8 +6,9 @@
 //! because it commits only through its own entries. Invariant: a mark is visible only after the sync that makes it
 //! true.
 
+use interlock_host::Mutex;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use crate::types::{LogId, Vote};
 
@@ -80,7 +81,7 @@ impl Flushed {
 
     /// A lower limit of what the disk has now.
     pub fn now(&self) -> Mark {
-        self.now.lock().unwrap_or_else(PoisonError::into_inner).mark
+        self.now.lock().mark
     }
 
     /// Records that this vote is on disk. Call this only after the sync.
@@ -94,7 +95,7 @@ impl Flushed {
     }
 
     fn raise(&self, change: impl FnOnce(&mut DurableState)) {
-        let mut now = self.now.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut now = self.now.lock();
         change(&mut now);
         now.mark = now.mark.max(Mark::new(now.vote, now.last));
     }

@@ -18,9 +18,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use interlock_disk::{Disk, DiskError, ReadFileError, checksummed, read_checked, replace_file};
+use interlock_host::Mutex;
 use thiserror::Error;
 
 use crate::flushed::Mark;
@@ -166,7 +167,7 @@ impl PeerBook {
     /// # Errors
     /// If the disk fails. The marks stay in memory, and the next call writes them.
     pub fn save(&self) -> Result<(), DiskError> {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing.lock();
         let bytes = {
             let mut book = self.book();
             if !book.changed {
@@ -179,7 +180,7 @@ impl PeerBook {
     }
 
     fn add_new_peer(&self, node_id: u64, mark: PeerMark) -> Result<(), PeerRefused> {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing.lock();
         let bytes = {
             let mut book = self.book();
             if let Some(meanwhile) = book.known.get(&node_id) {
@@ -206,7 +207,7 @@ impl PeerBook {
 
     fn book(&self) -> MutexGuard<'_, Book> {
         pause::point();
-        self.book.lock().unwrap_or_else(PoisonError::into_inner)
+        self.book.lock()
     }
 }
 

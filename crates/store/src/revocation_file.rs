@@ -4,9 +4,10 @@
 //! Invariant: a missing file means "unknown", because older releases wrote none. A damaged file is an error.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use interlock_disk::{Disk, DiskError, ReadFileError, checksummed, read_checked, replace_file};
+use interlock_host::Mutex;
 use thiserror::Error;
 
 use crate::roster::Revocations;
@@ -51,7 +52,7 @@ impl RevocationFile {
 
     /// The content of the file. `None`: there is no file.
     pub fn stored(&self) -> Option<Revocations> {
-        self.stored.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.stored.lock().clone()
     }
 
     /// Adds these lists to the file. It is durable when this returns. Only one task may call this.
@@ -66,7 +67,7 @@ impl RevocationFile {
             minicbor::encode(&after, &mut body).expect("integers and strings encode into memory");
             // Without the lock: a disk that hangs must not block the status of the node.
             replace_file(self.disk.as_ref(), &self.path, &checksummed(body))?;
-            *self.stored.lock().unwrap_or_else(PoisonError::into_inner) = Some(after);
+            *self.stored.lock() = Some(after);
         }
         Ok(())
     }

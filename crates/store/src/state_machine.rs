@@ -5,13 +5,14 @@
 
 use std::fmt;
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, RwLock};
 use std::time::{Instant, SystemTime};
 
 use futures::{Stream, StreamExt as _};
 use interlock_core::book::NotUnderstood;
 use interlock_core::{AuditChain, ClusterId, LogPosition, State};
 use interlock_disk::DirectoryLock;
+use interlock_host::Mutex;
 use openraft::OptionalSend;
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use tokio::sync::{broadcast, oneshot, watch};
@@ -293,9 +294,9 @@ impl Shared {
 
     /// Makes a snapshot durable and the current one, unless a newer one exists. A failed write stops the store.
     fn keep(&self, snapshot: Snapshot) -> Result<Snapshot, io::Error> {
-        let mut files = self.snapshots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut files = self.snapshots.lock();
         let kept = files.keep(snapshot).map_err(|error| self.fatal.raise("write a snapshot", &error))?;
-        *self.current.lock().unwrap_or_else(PoisonError::into_inner) = files.current();
+        *self.current.lock() = files.current();
         Ok(kept)
     }
 }
@@ -382,7 +383,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     }
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot>, io::Error> {
-        Ok(self.shared.current.lock().unwrap_or_else(PoisonError::into_inner).clone())
+        Ok(self.shared.current.lock().clone())
     }
 }
 

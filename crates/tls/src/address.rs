@@ -1,7 +1,8 @@
 //! The address of a server, `host:port`. It may change while connections are open.
 
+use interlock_host::Mutex;
 use std::net::{Ipv4Addr, Ipv6Addr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// An address that a connector reads for each new connection. Cheap to clone. Clones share the address.
 #[derive(Debug, Clone)]
@@ -16,12 +17,12 @@ impl DialAddress {
     /// The address for the next connection.
     #[must_use]
     pub fn get(&self) -> String {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     /// Changes the address. Open connections stay open.
     pub fn set(&self, address: &str) {
-        address.clone_into(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        address.clone_into(&mut self.0.lock());
     }
 }
 

@@ -1,10 +1,11 @@
 //! A connection that other code can close, if a certificate of the connection is revoked.
 
 use futures::task::AtomicWaker;
+use interlock_host::Mutex;
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName};
@@ -39,7 +40,7 @@ pub(crate) struct AllOpen {
 
 impl AllOpen {
     pub(crate) fn add(&self, open: &Arc<Open>) {
-        let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = self.list.lock();
         if list.len() == list.capacity() {
             list.retain(|known| known.strong_count() > 0);
         }
@@ -48,7 +49,7 @@ impl AllOpen {
 
     /// Closes the connections that `refused` now refuses. Returns their number.
     pub(crate) fn close_where(&self, refused: impl Fn(&Open) -> bool) -> usize {
-        let mut list = self.list.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut list = self.list.lock();
         list.retain(|known| known.strong_count() > 0);
         let open = list.iter().filter_map(Weak::upgrade);
         let refused: Vec<_> = open.filter(|open| refused(open)).collect();

@@ -13,12 +13,13 @@ use crate::guarded::{AllOpen, Guarded, Open};
 use crate::handshake::{self, Failure};
 use crate::owner::{facts_of, owner_of};
 use crate::trust::{AuthorityList, Trust};
+use interlock_host::Mutex;
 use interlock_proto::Identity;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -155,7 +156,7 @@ impl TlsMaterial {
     #[must_use]
     pub fn status(&self) -> TlsStatus {
         let (inner, current) = (&self.inner, self.current());
-        let problem = inner.problem.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let problem = inner.problem.lock().clone();
         TlsStatus {
             expiries: current.expiries,
             revoked: current.revoked,
@@ -205,7 +206,7 @@ impl TlsMaterial {
             }
             Look::Same => None,
         };
-        let mut known = inner.problem.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = inner.problem.lock();
         let since = known.as_ref().map_or_else(|| unix_seconds(SystemTime::now()), |(_, since)| *since);
         *known = problem.map(|problem| (problem, since));
         looked

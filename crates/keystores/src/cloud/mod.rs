@@ -14,12 +14,13 @@ mod session;
 use super::folder::{KeyFailure, ValidatorKey};
 use super::parallel::{on_all_processors, on_threads};
 use super::web3signer::secret_key;
+use interlock_host::Mutex;
 use service::{Failure, Kind, Service};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use zeroize::Zeroizing;
 
@@ -172,7 +173,7 @@ struct Progress {
 impl Progress {
     fn log_progress(&self) {
         let done = self.done.fetch_add(1, Ordering::Relaxed) + 1;
-        let mut last_logged = self.last_logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_logged = self.last_logged.lock();
         if last_logged.elapsed() >= PROGRESS_EVERY {
             *last_logged = Instant::now();
             tracing::info!("read {done} of {} secrets", self.of);

@@ -1,7 +1,8 @@
 //! Temporary credentials of a service.
 
 use super::service::Failure;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use interlock_host::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Credentials are used this long. All clouds issue them for longer: their metadata addresses renew them 5 minutes
@@ -25,13 +26,9 @@ impl<T> Default for Session<T> {
 }
 
 impl<T> Session<T> {
-    fn newest(&self) -> MutexGuard<'_, Option<Issued<T>>> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the newest credentials. One thread requests them, and the others wait for it.
     pub(super) fn get(&self, issue: impl FnOnce() -> Result<T, Failure>) -> Result<Arc<T>, Failure> {
-        let mut newest = self.newest();
+        let mut newest = self.newest.lock();
         if let Some((known, Some(since))) = &*newest
             && since.elapsed() < if known.is_ok() { REUSE_FOR } else { RENEW_PAUSE }
         {
@@ -44,7 +41,7 @@ impl<T> Session<T> {
 
     /// Call this after a service rejected the credentials. `true`: a retry can get new ones.
     pub(super) fn end(&self) -> bool {
-        match &mut *self.newest() {
+        match &mut *self.newest.lock() {
             Some((Ok(_), since)) if since.is_none_or(|since| since.elapsed() >= RENEW_PAUSE) => {
                 *since = None;
                 true
@@ -63,7 +60,8 @@ mod tests {
         let session = Session::default();
         let get = |issued: u8| *session.get(|| Ok(issued)).unwrap();
         let age = |seconds| {
-            session.newest().as_mut().unwrap().1 = Instant::now().checked_sub(Duration::from_secs(seconds));
+            session.newest.lock().as_mut().unwrap().1 =
+                Instant::now().checked_sub(Duration::from_secs(seconds));
         };
         assert!(!session.end(), "there are none");
         session.get(|| Err(Failure::busy("busy"))).unwrap_err();

@@ -9,9 +9,10 @@ use cryptoki::session::{Session, UserType};
 use cryptoki::slot::TokenInfo;
 use cryptoki::types::AuthPin;
 use interlock_gate::StoreError;
+use interlock_host::Mutex;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use zeroize::Zeroizing;
 
 /// The user type `CKU_LIMITED_USER` of Luna HSMs.
@@ -46,20 +47,15 @@ pub(super) struct InUse {
     library: Pkcs11,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No panic leaves the data half changed.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Module {
     pub(super) fn of(path: &Path) -> Arc<Self> {
         let new = || Self { path: path.to_owned(), loaded: Mutex::default(), refused: Mutex::default() };
-        Arc::clone(lock(&MODULES).entry(path.to_owned()).or_insert_with(|| Arc::new(new())))
+        Arc::clone(MODULES.lock().entry(path.to_owned()).or_insert_with(|| Arc::new(new())))
     }
 
     /// Loads and initializes the library, if needed. It stays initialized until the last [`InUse`] is dropped.
     pub(super) fn enter(self: Arc<Self>) -> Result<InUse, StoreError> {
-        let mut loaded = lock(&self.loaded);
+        let mut loaded = self.loaded.lock();
         let library = match &loaded.library {
             Some(library) => library.clone(),
             None => {
@@ -100,7 +96,7 @@ impl InUse {
         pin: &str,
     ) -> Result<(), StoreError> {
         let refused = |problem: &str| Err(StoreError::Refused(problem.to_owned()));
-        let mut refused_pins = lock(&self.module.refused);
+        let mut refused_pins = self.module.refused.lock();
         let name = format!("{} {}", token.serial_number(), token.label());
         if refused_pins.iter().any(|known| known.token == name && *known.pin == *pin) {
             return refused("the token refused this PIN before, so Interlock does not try it again");
@@ -128,7 +124,7 @@ impl InUse {
 
 impl Drop for InUse {
     fn drop(&mut self) {
-        let mut loaded = lock(&self.module.loaded);
+        let mut loaded = self.module.loaded.lock();
         loaded.users -= 1;
         if loaded.users == 0
             && let Err(error) = self.library.clone().finalize()

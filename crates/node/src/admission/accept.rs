@@ -1,15 +1,15 @@
 //! Accepts connections: counts them, limits the time of their handshake, and uses the current certificates.
 
 use crate::admission::account::{Account, Accounts, CallerInfo, try_add_one};
-use interlock_host::{Listener, Stream};
+use interlock_host::{Listener, Mutex, Stream};
 use interlock_tls::{Guarded, OwnerError, Speaks, TlsMaterial, owner_of};
 use std::collections::BTreeMap;
 use std::future::Future as _;
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -61,7 +61,7 @@ impl Handshake {
     fn begin(shared: &Arc<Shared>, from: IpAddr) -> Option<Self> {
         let from = host_of(from);
         let limits = &shared.accounts.limits;
-        let mut by_address = shared.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_address = shared.by_address.lock();
         let from_host = by_address.get(&from).copied().unwrap_or(0);
         if from_host >= limits.handshakes_per_address_max
             || !try_add_one(&shared.handshakes, limits.handshakes_max)
@@ -76,7 +76,7 @@ impl Handshake {
 impl Drop for Handshake {
     fn drop(&mut self) {
         self.shared.handshakes.fetch_sub(1, Ordering::AcqRel);
-        let mut by_address = self.shared.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_address = self.shared.by_address.lock();
         let left = by_address.get(&self.from).copied().unwrap_or(0).saturating_sub(1);
         if left == 0 {
             by_address.remove(&self.from);

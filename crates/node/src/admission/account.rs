@@ -3,12 +3,13 @@
 use crate::admission::access::{Kind, Method};
 use crate::admission::bucket::Bucket;
 use crate::config::Limits;
+use interlock_host::Mutex;
 use interlock_proto::{Identity, Role};
 use interlock_telemetry::metrics::Counter;
 use interlock_tls::OwnerError;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 /// The caller at the other end of a connection. Every request of the connection has it as an extension.
@@ -86,7 +87,7 @@ impl Accounts {
 
     /// The account of an owner. All callers without a valid owner share one account.
     pub(super) fn of(self: &Arc<Self>, owner: Option<&Identity>) -> Arc<Account> {
-        let mut accounts = self.by_owner.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut accounts = self.by_owner.lock();
         if let Some(known) = accounts.get(&owner.cloned()).and_then(Weak::upgrade) {
             return known;
         }
@@ -137,7 +138,7 @@ impl Account {
     /// Checks the request rate and the open requests of this caller. The request counts until its slot is dropped.
     pub(super) fn admit(self: &Arc<Self>, role: Role, method: &Method, now: Instant) -> Result<Slot, Full> {
         let counts = &self.all.counts;
-        let taken = self.bucket.lock().unwrap_or_else(PoisonError::into_inner).take(now);
+        let taken = self.bucket.lock().take(now);
         taken.map_err(|wait| {
             counts.rate.add_one();
             let (per_second, _) = self.all.limits.of_role(Some(role));

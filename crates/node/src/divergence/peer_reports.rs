@@ -1,8 +1,9 @@
 //! Values that peers reported when they asked this node. They remain after the peer has stopped.
 
 use interlock_core::AuditChain;
+use interlock_host::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Number of log indexes that are kept. The oldest are removed first.
 const INDEXES_MAX: usize = 64;
@@ -25,7 +26,7 @@ struct Inner {
 impl PeerReports {
     /// Stores the value of a peer whose certificate and data were checked.
     pub(crate) fn note(&self, log_index: u64, node_id: u64, chain: AuditChain) {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         if Some(log_index) <= inner.settled_up_to {
             return;
         }
@@ -38,17 +39,13 @@ impl PeerReports {
     /// Removes the reports up to `log_index`, because a majority has the same value there as this node. A chain value
     /// covers everything before it, so earlier reports cannot change the result any more.
     pub(super) fn settle(&self, log_index: u64) {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.settled_up_to = inner.settled_up_to.max(Some(log_index));
         inner.reports.retain(|index, _| *index > log_index);
     }
 
     pub(crate) fn all(&self) -> Reports {
-        self.inner().reports.clone()
-    }
-
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock().reports.clone()
     }
 }
 

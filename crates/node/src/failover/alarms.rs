@@ -3,8 +3,8 @@
 use crate::wall_clock::unix_ms;
 use interlock_core::{KeyId, KeyName};
 use interlock_health::{Delivery, Kind};
+use interlock_host::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Most alarms at the same time. Further ones are only counted, because an operator with that many reads the log.
@@ -147,11 +147,6 @@ pub(crate) struct Alarms {
 }
 
 impl Alarms {
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        // Each statement leaves the table consistent.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Raises an alarm. Returns true if it is new, or its text is.
     pub(crate) fn raise(
         &self,
@@ -161,7 +156,7 @@ impl Alarms {
         text: String,
         now: Instant,
     ) -> bool {
-        self.inner().raise((key, kind), name, text, now)
+        self.inner.lock().raise((key, kind), name, text, now)
     }
 
     /// Makes the alarms about problems equal to `found`. Returns those that are new, or have a new text.
@@ -170,7 +165,7 @@ impl Alarms {
         found: BTreeMap<(KeyId, Kind), FoundProblem>,
         now: Instant,
     ) -> Vec<FoundProblem> {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         if !inner.leads {
             return Vec::new();
         }
@@ -190,7 +185,7 @@ impl Alarms {
 
     /// The keys with an alarm about their silence, at this node or at the leader.
     pub(crate) fn silent_keys(&self) -> BTreeSet<KeyId> {
-        let inner = self.inner();
+        let inner = self.inner.lock();
         let all = inner.alarms.keys().copied().chain(inner.heard.iter().map(|heard| (heard.key, heard.kind)));
         let silent =
             all.filter(|(_, kind)| matches!(kind, AlarmKind::Problem(Kind::Silent | Kind::NotVoting)));
@@ -199,7 +194,7 @@ impl Alarms {
 
     /// The texts of the alarms of this kind, by key.
     pub(crate) fn texts(&self, of: AlarmKind) -> BTreeMap<KeyId, String> {
-        let inner = self.inner();
+        let inner = self.inner.lock();
         let alarms = inner.alarms.iter().filter(|((_, kind), _)| *kind == of);
         alarms.map(|((key, _), alarm)| (*key, alarm.text.clone())).collect()
     }
@@ -207,7 +202,7 @@ impl Alarms {
     /// Call this when this node becomes the leader. It inherits the known alarms of the previous leader. A key without
     /// a name was removed.
     pub(crate) fn inherit(&self, name: impl Fn(KeyId) -> Option<KeyName>, now: Instant) {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.leads = true;
         for HeardAlarm { key, kind, raised_at_ms } in std::mem::take(&mut inner.heard) {
             if let Some(name) = if kind.is_warning() { Some(cluster_name()) } else { name(key) } {
@@ -221,7 +216,7 @@ impl Alarms {
     /// Inherited alarms of the failure detector that this leader has not raised itself yet, with the time when it
     /// inherited them.
     pub(crate) fn inherited(&self) -> Vec<(KeyId, AlarmKind, Instant)> {
-        let inner = self.inner();
+        let inner = self.inner.lock();
         let inherited =
             inner.alarms.iter().filter(|((_, kind), alarm)| alarm.inherited && AlarmKind::ALL.contains(kind));
         inherited.map(|((key, kind), alarm)| (*key, *kind, alarm.since)).collect()
@@ -229,7 +224,7 @@ impl Alarms {
 
     /// The alarms for the other nodes. `None`: this node is not the leader.
     pub(crate) fn of_leader(&self) -> Option<Vec<HeardAlarm>> {
-        let inner = self.inner();
+        let inner = self.inner.lock();
         let heard = |((key, kind), alarm): (&(KeyId, AlarmKind), &Alarm)| HeardAlarm {
             key: *key,
             kind: *kind,
@@ -240,31 +235,31 @@ impl Alarms {
 
     /// Stores the alarms of the leader.
     pub(crate) fn hear(&self, heard: Vec<HeardAlarm>) {
-        self.inner().heard = heard;
+        self.inner.lock().heard = heard;
     }
 
     /// Ends an alarm, if it exists.
     pub(crate) fn clear(&self, key: KeyId, kind: AlarmKind) {
-        self.inner().clear((key, kind));
+        self.inner.lock().clear((key, kind));
     }
 
     /// Ends all alarms, because this node is no longer the leader. It keeps a copy until it gets the alarms of the new
     /// leader. It needs the copy if it becomes the leader again before that.
     pub(crate) fn clear_all(&self) {
         let heard = self.of_leader().unwrap_or_default();
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         let ended = std::mem::take(&mut inner.ended);
         *inner = Inner { step_downs: inner.step_downs + 1, ended, heard, ..Inner::default() };
     }
 
     /// This number changes when this node stops being the leader. If an alarm disappears then, it may not have ended.
     pub(crate) fn step_downs(&self) -> u64 {
-        self.inner().step_downs
+        self.inner.lock().step_downs
     }
 
     /// The newest alarms that ended while this node was the leader, in the order of their ends.
     pub(crate) fn ended(&self) -> Vec<Ended> {
-        self.inner().ended.iter().cloned().collect()
+        self.inner.lock().ended.iter().cloned().collect()
     }
 
     /// The alarms about keys, by key, and the number of further ones that were not kept.
@@ -275,7 +270,7 @@ impl Alarms {
     }
 
     pub(crate) fn list_with_warnings(&self) -> (Vec<(KeyId, AlarmKind, Alarm)>, u64) {
-        let inner = self.inner();
+        let inner = self.inner.lock();
         let list = inner.alarms.iter().map(|((key, kind), alarm)| (*key, *kind, alarm.clone())).collect();
         (list, inner.not_kept)
     }

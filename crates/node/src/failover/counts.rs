@@ -1,9 +1,10 @@
 //! Counts automatic failovers and their durations, for metrics. The counters are only in memory.
 
 use crate::failover::cause::Cause;
+use interlock_host::Mutex;
 use interlock_telemetry::metrics::Histogram;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -23,27 +24,18 @@ pub(crate) struct FailoverCounts {
 }
 
 impl FailoverCounts {
-    fn counts(&self) -> MutexGuard<'_, BTreeMap<Cause, Count>> {
-        // Each statement leaves it consistent.
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn moved(&self, cause: Cause, took: Duration) {
-        let mut counts = self.counts();
+        let mut counts = self.counts.lock();
         let count = counts.entry(cause).or_default();
         count.moves += 1;
         count.last = took;
         drop(counts);
-        self.all_durations().entry(cause).or_default().observe(took);
-    }
-
-    fn all_durations(&self) -> MutexGuard<'_, BTreeMap<Cause, Arc<Histogram>>> {
-        self.durations.lock().unwrap_or_else(PoisonError::into_inner)
+        self.durations.lock().entry(cause).or_default().observe(took);
     }
 
     /// Durations by cause, including causes that never occurred.
     pub(crate) fn durations(&self) -> BTreeMap<Cause, Arc<Histogram>> {
-        let mut durations = self.all_durations();
+        let mut durations = self.durations.lock();
         for cause in
             Cause::ALL.into_iter().filter(|cause| !matches!(cause, Cause::NoHolder | Cause::NoSigner))
         {
@@ -54,6 +46,6 @@ impl FailoverCounts {
 
     /// The counts of all causes that occurred.
     pub(crate) fn all(&self) -> BTreeMap<Cause, Count> {
-        self.counts().clone()
+        self.counts.lock().clone()
     }
 }

@@ -3,8 +3,9 @@
 
 use interlock_core::{Action, Command, KeyId, Verdict};
 use interlock_health::{REPORT_KEYS_MAX, Refusals};
+use interlock_host::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 #[derive(Debug, Default)]
 pub(crate) struct Denials(Mutex<HashMap<KeyId, Refusals>>);
@@ -12,7 +13,7 @@ pub(crate) struct Denials(Mutex<HashMap<KeyId, Refusals>>);
 impl Denials {
     pub(crate) fn lock(&self) -> MutexGuard<'_, HashMap<KeyId, Refusals>> {
         // Each statement leaves the table consistent.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(crate) fn applied(&self, command: &Command, verdict: &Verdict) {

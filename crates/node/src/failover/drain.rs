@@ -7,9 +7,10 @@
 use crate::failover::attention::Attention;
 use crate::failover::watch::TICK;
 use interlock_core::{Epoch, Holder, KeyId};
+use interlock_host::Mutex;
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{broadcast, watch};
 
@@ -89,11 +90,6 @@ impl Default for Drains {
 }
 
 impl Drains {
-    fn table(&self) -> MutexGuard<'_, BTreeMap<KeyId, OperatorMove>> {
-        // Each statement leaves the table consistent, so a panic elsewhere cannot leave an incomplete change.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Starts a planned failover of a key. It ends when the returned value is dropped.
     pub(crate) fn begin(
         self: &Arc<Self>,
@@ -101,7 +97,7 @@ impl Drains {
         by: &str,
         to: &Holder,
     ) -> Result<Moving, AlreadyMoving> {
-        let mut table = self.table();
+        let mut table = self.table.lock();
         if let Some(OperatorMove { by, to, .. }) = table.get(&key) {
             return Err(AlreadyMoving { to: to.clone(), by: by.clone() });
         }
@@ -111,12 +107,12 @@ impl Drains {
 
     /// Whether an operator moves this lease now.
     pub(crate) fn is_moving(&self, key: KeyId) -> bool {
-        self.table().contains_key(&key)
+        self.table.lock().contains_key(&key)
     }
 
     /// Whether an operator moves any lease now.
     pub(crate) fn any(&self) -> bool {
-        !self.table().is_empty()
+        !self.table.lock().is_empty()
     }
 
     /// Removes the keys whose leases an operator moves now, and plans a check for later. A holder that returns its
@@ -141,7 +137,8 @@ impl Drains {
 
     /// A holder reports that it has finished its height under this lease epoch.
     pub(crate) fn finished(&self, holder: &Holder, key: KeyId, epoch: Epoch) {
-        if let Some(OperatorMove { asked: Some((asked, asked_epoch, answer)), .. }) = self.table().get(&key)
+        if let Some(OperatorMove { asked: Some((asked, asked_epoch, answer)), .. }) =
+            self.table.lock().get(&key)
             && (asked, *asked_epoch) == (holder, epoch)
         {
             answer.send_replace(HolderAnswer::Finished);
@@ -150,7 +147,7 @@ impl Drains {
 
     /// The session of a process has ended.
     pub(crate) fn closed(&self, holder: &Holder) {
-        for operator_move in self.table().values() {
+        for operator_move in self.table.lock().values() {
             if let Some((asked, _, answer)) = &operator_move.asked
                 && asked == holder
             {
@@ -192,7 +189,7 @@ impl Moving {
     /// Asks the holder to finish. The answer arrives in the returned receiver. `None`: this node has no open session.
     pub(super) fn ask(&self, holder: &Holder, epoch: Epoch) -> Option<watch::Receiver<HolderAnswer>> {
         let (answer, heard) = watch::channel(HolderAnswer::Silent);
-        if let Some(operator_move) = self.drains.table().get_mut(&self.key) {
+        if let Some(operator_move) = self.drains.table.lock().get_mut(&self.key) {
             operator_move.asked = Some((holder.clone(), epoch, answer));
         }
         let asked = DrainRequest { holder: holder.clone(), key: self.key, epoch, ends_after: DRAIN };
@@ -202,7 +199,7 @@ impl Moving {
 
 impl Drop for Moving {
     fn drop(&mut self) {
-        self.drains.table().remove(&self.key);
+        self.drains.table.lock().remove(&self.key);
     }
 }
 

@@ -2,9 +2,10 @@
 //! the quorum needs it.
 
 use interlock_disk::{Disk, DiskError};
+use interlock_host::Mutex;
 use interlock_store::identity::PROBE_FILE;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const PROBE_EVERY: Duration = Duration::from_secs(5);
@@ -31,14 +32,9 @@ impl DiskProbe {
         Self { disk, data_dir: data_dir.to_owned(), state: Mutex::new(state) }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Each statement leaves the state consistent.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Why the disk does not work. Anyone may read the text, so it has no path.
     pub(crate) fn error(&self, now: Instant) -> Option<String> {
-        let state = self.state();
+        let state = self.state.lock();
         let hangs =
             state.running_since.is_some_and(|since| now.saturating_duration_since(since) >= HANGS_AFTER);
         state.error.clone().or_else(|| hangs.then(|| "an fsync hangs".to_owned()))
@@ -46,7 +42,7 @@ impl DiskProbe {
 
     /// Free space at the last probe. `None`: the system does not report it.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
-        self.state().free_bytes
+        self.state.lock().free_bytes
     }
 
     pub(super) async fn run(&self) {
@@ -57,12 +53,12 @@ impl DiskProbe {
     }
 
     pub(super) async fn probe(&self, number: u64) {
-        self.state().running_since = Some(Instant::now());
+        self.state.lock().running_since = Some(Instant::now());
         let (disk, dir) = (Arc::clone(&self.disk), self.data_dir.clone());
         let probe = move || (write(&*disk, &dir.join(PROBE_FILE), number).err(), free_bytes(&dir));
         // The task fails only while the node stops.
         let Ok((error, free_bytes)) = interlock_host::blocking(probe).await else { return };
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some(error) = error.as_ref().filter(|_| state.error.is_none()) {
             tracing::error!("cannot write to the data directory: {error}");
         }

@@ -5,9 +5,8 @@ use crate::failover::AlarmKind;
 use crate::failover::detector::View;
 use crate::sessions::{Session, of_signer};
 use interlock_core::{Holder, KeyId, KeyRecord, Position, SignerId};
-use interlock_health::{KeyFacts, KeyHealth, KeyHistory, Link, Signature, SignerFacts, Viewpoint};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{MutexGuard, PoisonError};
+use interlock_health::{KeyFacts, KeyHealth, Link, Signature, SignerFacts, Viewpoint};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// The data that is common to all keys of one look.
@@ -23,11 +22,6 @@ impl<'a> KeyLook<'a> {
         let alarms = &monitor.findings.alarms;
         let (silent_keys, unapproved) = (alarms.silent_keys(), alarms.texts(AlarmKind::SignedUnapproved));
         Self { monitor, viewpoint, silent_keys, unapproved }
-    }
-
-    fn histories(&self) -> MutexGuard<'a, HashMap<KeyId, KeyHistory>> {
-        // A history is consistent after each statement.
-        self.monitor.memory.keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Calls `each` for the keys that still exist. Heartbeats and `apply` wait meanwhile, so pass few keys.
@@ -47,7 +41,7 @@ impl<'a> KeyLook<'a> {
             let view = View { sessions, settings, now, watching_since: now };
             cluster.state.read(|applied| {
                 let is_all_paused = applied.state.book().settings().automation_paused().is_some();
-                let (mut histories, mut denials) = (self.histories(), findings.denials.lock());
+                let (mut histories, mut denials) = (self.monitor.memory.keys.lock(), findings.denials.lock());
                 let mut others = Vec::new();
                 for (key, record) in keys.iter().filter_map(|key| Some((*key, applied.state.key(*key)?))) {
                     let is_other =
@@ -110,7 +104,7 @@ impl<'a> KeyLook<'a> {
     /// Forgets the keys that were removed. `count` is the number of present keys.
     pub(super) fn forget_removed(&self, count: usize) {
         self.monitor.cluster.state.read(|applied| {
-            let mut histories = self.histories();
+            let mut histories = self.monitor.memory.keys.lock();
             if histories.len() > count {
                 histories.retain(|key, _| applied.state.key(*key).is_some());
                 self.monitor.findings.denials.lock().retain(|key, _| histories.contains_key(key));

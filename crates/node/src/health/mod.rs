@@ -26,10 +26,11 @@ use interlock_health::{
     Assessment, Certificate, ClusterFacts, FirstSeen, KeyHistory, Kind, LOOK_EVERY, MemberFacts, NodeFacts,
     Problem, Subject, Viewpoint, assess_cluster, assess_node, assess_signer,
 };
+use interlock_host::Mutex;
 use interlock_tls::{Expiry, TlsMaterial, unix_seconds};
 use openraft::async_runtime::WatchReceiver as _;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
 

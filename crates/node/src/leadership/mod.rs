@@ -15,12 +15,13 @@ mod present;
 pub(crate) use present::{hears_majority, present_leader};
 
 use crate::membership::{behind, listed, silence};
+use interlock_host::Mutex;
 use interlock_store::{StateMachine, TypeConfig, Vote};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 use openraft::{RaftMetrics, ServerState};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
@@ -108,12 +109,12 @@ impl Leadership {
 
     /// Records the time of a transfer. Call this for the transfers of other leaders too: they tell all voters.
     pub(crate) fn note_transfer(&self) {
-        *self.transferred_at.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.transferred_at.lock() = Some(Instant::now());
     }
 
     /// When a leader last transferred its leadership. `None`: not since this process started.
     pub(crate) fn last_transfer(&self) -> Option<std::time::Instant> {
-        self.transferred_at.lock().unwrap_or_else(PoisonError::into_inner).map(Instant::into_std)
+        self.transferred_at.lock().map(Instant::into_std)
     }
 
     /// Whether a transfer is running. Then this node proposes nothing. It may also be the last to know the new leader,

@@ -4,8 +4,8 @@
 //! cluster that needs its vote loses its quorum.
 
 use crate::membership::change::HEARD_ELECTION_TIMEOUTS;
+use interlock_host::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -37,7 +37,7 @@ impl Steady {
     /// Records an answer of the process `run` of a member. After a gap or a restart, its time begins again.
     pub(crate) fn record(&self, node_id: u64, run: u64) {
         let now = Instant::now();
-        let mut periods = self.periods.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut periods = self.periods.lock();
         let continued =
             periods.get(&node_id).filter(|known| known.run == run && now - known.last <= self.gap_max);
         let first = continued.map_or(now, |known| known.first);
@@ -46,7 +46,7 @@ impl Steady {
 
     /// The members that have answered for [`STEADY_AFTER`], and still answer.
     pub(crate) fn members(&self) -> BTreeSet<u64> {
-        let periods = self.periods.lock().unwrap_or_else(PoisonError::into_inner);
+        let periods = self.periods.lock();
         let is_steady = |period: &Period| {
             period.last - period.first >= STEADY_AFTER && period.last.elapsed() <= self.gap_max
         };

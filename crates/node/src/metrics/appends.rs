@@ -2,9 +2,10 @@
 //!
 //! The design promises one round trip for each approval. These metrics show whether that is true.
 
+use interlock_host::Mutex;
 use interlock_telemetry::metrics::{Counter, Histogram};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 /// Append requests to one peer.
 #[derive(Debug, Default)]
@@ -22,12 +23,12 @@ pub(crate) struct AppendsByPeer(Mutex<BTreeMap<u64, Arc<Appends>>>);
 impl AppendsByPeer {
     /// The counters of one peer. Its sender keeps them.
     pub(crate) fn of(&self, peer: u64) -> Arc<Appends> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         Arc::clone(all.entry(peer).or_default())
     }
 
     pub(crate) fn read(&self) -> Vec<(u64, Arc<Appends>)> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         all.iter().map(|(peer, appends)| (*peer, Arc::clone(appends))).collect()
     }
 }

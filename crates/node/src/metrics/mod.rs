@@ -10,11 +10,12 @@ pub(crate) use appends::{Appends, AppendsByPeer};
 pub(crate) use proposals::{Ending, ProposalMetrics};
 pub(crate) use undelivered::UndeliveredAlarms;
 
+use interlock_host::Mutex;
 use interlock_store::{StateMachine, Timing, TypeConfig};
 use interlock_telemetry::metrics::{Counter, Histogram};
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 #[derive(Debug, Default)]
@@ -50,14 +51,10 @@ pub(crate) struct RoundTrips {
 }
 
 impl Metrics {
-    fn trips(&self) -> MutexGuard<'_, BTreeMap<u64, RoundTrips>> {
-        self.round_trips.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records a round trip to a peer that has just ended.
     pub(crate) fn round_trip(&self, peer: u64, took: Duration, disk_error: Option<String>) {
         let last = (Instant::now(), took);
-        let mut trips = self.trips();
+        let mut trips = self.round_trips.lock();
         let trips =
             trips.entry(peer).or_insert_with(|| RoundTrips { took: Arc::default(), last, disk_error: None });
         trips.took.observe(took);
@@ -66,16 +63,16 @@ impl Metrics {
     }
 
     pub(crate) fn disk_error_of(&self, peer: u64) -> Option<String> {
-        self.trips().get(&peer)?.disk_error.clone()
+        self.round_trips.lock().get(&peer)?.disk_error.clone()
     }
 
     /// Time of the peer's last answer, and how long it took. `None`: it has never answered.
     pub(crate) fn answered(&self, peer: u64) -> Option<(Instant, Duration)> {
-        self.trips().get(&peer).map(|trips| trips.last)
+        self.round_trips.lock().get(&peer).map(|trips| trips.last)
     }
 
     pub(crate) fn round_trips(&self) -> BTreeMap<u64, RoundTrips> {
-        self.trips().clone()
+        self.round_trips.lock().clone()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Alarms that did not reach the webhook. Operators learn of them from the metrics and the status page.
 
+use interlock_host::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How long a lost alarm is counted.
@@ -20,14 +20,9 @@ struct Inner {
 pub(crate) struct UndeliveredAlarms(Mutex<Inner>);
 
 impl UndeliveredAlarms {
-    fn inner(&self) -> MutexGuard<'_, Inner> {
-        // Each statement leaves it consistent.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Stores how many alarms failed and wait for another attempt. `why`: the newest failure.
     pub(crate) fn wait(&self, waiting: usize, why: Option<&str>) {
-        let mut inner = self.inner();
+        let mut inner = self.0.lock();
         inner.waiting = waiting;
         if let Some(why) = why {
             why.clone_into(&mut inner.why);
@@ -36,7 +31,7 @@ impl UndeliveredAlarms {
 
     /// An alarm will not be delivered any more.
     pub(crate) fn lose(&self, why: &str, now: Instant) {
-        let mut inner = self.inner();
+        let mut inner = self.0.lock();
         if inner.lost.len() == LOST_MAX {
             inner.lost.pop_front();
         }
@@ -46,7 +41,7 @@ impl UndeliveredAlarms {
 
     /// The number of alarms that failed and wait, or were lost in the last hour, with the newest reason.
     pub(crate) fn read(&self, now: Instant) -> (usize, String) {
-        let mut inner = self.inner();
+        let mut inner = self.0.lock();
         inner.lost.retain(|at| now.saturating_duration_since(*at) < REMEMBERED);
         (inner.waiting + inner.lost.len(), inner.why.clone())
     }

@@ -11,6 +11,7 @@ use crate::raft::network::{Peer, unreachable};
 use crate::raft::peers::Peers;
 use crate::raft::{CONNECT_TIMEOUT, announce, wire};
 use futures::{Stream, stream};
+use interlock_host::Mutex;
 use interlock_proto::raft as proto;
 use interlock_store::{LogId, TypeConfig};
 use openraft::base::BoxStream;
@@ -18,7 +19,7 @@ use openraft::errors::RPCError;
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendResult};
 use std::collections::VecDeque;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -62,23 +63,19 @@ struct Outstanding {
 }
 
 impl Outstanding {
-    fn queue(&self) -> MutexGuard<'_, VecDeque<SentRequest>> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn push(&self, request: &AppendEntriesRequest<TypeConfig>) {
         let previous = request.prev_log_id;
         let last = request.entries.last().map(|entry| entry.log_id).or(previous);
         let with_entries = !request.entries.is_empty();
-        self.queue().push_back(SentRequest { previous, last, with_entries, at: Instant::now() });
+        self.queue.lock().push_back(SentRequest { previous, last, with_entries, at: Instant::now() });
     }
 
     fn pop(&self) -> Result<SentRequest, Status> {
-        self.queue().pop_front().ok_or_else(|| Status::internal("an answer to nothing that was asked"))
+        self.queue.lock().pop_front().ok_or_else(|| Status::internal("an answer to nothing that was asked"))
     }
 
     fn has_stalled(&self) -> bool {
-        self.queue().front().is_some_and(|oldest| oldest.at.elapsed() >= STALL)
+        self.queue.lock().front().is_some_and(|oldest| oldest.at.elapsed() >= STALL)
     }
 }
 
@@ -324,9 +321,9 @@ mod tests {
     fn a_stream_has_stalled_if_its_oldest_request_is_late_and_never_while_it_is_idle() {
         assert!(!Outstanding::default().has_stalled());
         let outstanding = three_requests();
-        outstanding.queue().iter_mut().for_each(|sent| sent.at += STALL * 1000);
+        outstanding.queue.lock().iter_mut().for_each(|sent| sent.at += STALL * 1000);
         assert!(!outstanding.has_stalled());
-        outstanding.queue()[0].at = Instant::now().checked_sub(STALL).unwrap();
+        outstanding.queue.lock()[0].at = Instant::now().checked_sub(STALL).unwrap();
         assert!(outstanding.has_stalled());
     }
 }

@@ -6,10 +6,11 @@
 //! which keeps them open under every leader.
 
 use crate::raft::network::lazy_client;
+use interlock_host::Mutex;
 use interlock_proto::raft::raft_client::RaftClient;
 use interlock_tls::TlsMaterial;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
 use tonic::transport::Channel;
@@ -49,7 +50,7 @@ impl Lanes {
         address: &str,
     ) -> Result<RaftClient<Channel>, Status> {
         // Each change is a single insertion, so a panic elsewhere cannot leave an incomplete change.
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clients = self.clients.lock();
         if let Some((known, client)) = clients.get(&(target, lane))
             && known == address
         {

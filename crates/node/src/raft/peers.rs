@@ -9,10 +9,10 @@ use crate::raft::admission::Admission;
 use crate::raft::quorum_loss::QuorumLoss;
 use crate::raft::ticks::LeaderHeard;
 use crate::raft::{Addresses, LocalNode, wire};
+use interlock_host::Mutex;
 use interlock_proto::raft as proto;
 use interlock_store::{DiskError, Flushed, Mark, Membership, PeerBook, PeerMark, PeerRefused};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
@@ -39,10 +39,6 @@ struct Members {
     ids: BTreeSet<u64>,
     /// The highest ID that any member ever had. No ID is used twice.
     highest_id: u64,
-}
-
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Peers {
@@ -82,7 +78,7 @@ impl Peers {
             target,
             founders: self.local.founders,
             presence: Some(self.presence()),
-            refusal: locked(&self.refusals).get(&target).cloned(),
+            refusal: self.refusals.lock().get(&target).cloned(),
         }
     }
 
@@ -101,7 +97,7 @@ impl Peers {
             return Ok(());
         }
         let Err(refused) = self.book.hear(node_id, &presence) else {
-            locked(&self.refusals).remove(&node_id);
+            self.refusals.lock().remove(&node_id);
             return Ok(());
         };
         let refusal = proto::Refusal { run: presence.run, reason: refused.to_string() };
@@ -109,7 +105,7 @@ impl Peers {
             tracing::error!(node_id, "{refused}");
             return Err(Status::failed_precondition(refusal.reason));
         }
-        let known = locked(&self.refusals).insert(node_id, refusal.clone());
+        let known = self.refusals.lock().insert(node_id, refusal.clone());
         if known.as_ref() != Some(&refusal) {
             tracing::error!(node_id, "{refused}");
         }
@@ -181,14 +177,14 @@ impl Peers {
 
     /// Whether a node is a former member. Its certificate may still be valid, and may have been stolen.
     pub(crate) fn is_removed(&self, node_id: u64) -> bool {
-        let members = locked(&self.members);
+        let members = self.members.lock();
         node_id <= members.highest_id && !members.ids.contains(&node_id)
     }
 
     /// Stores the committed members and their leader.
     pub(crate) fn set_members(&self, membership: &Membership, leader: Option<u64>) {
         let ids = membership.nodes().map(|(id, _)| *id).chain(leader).collect();
-        *locked(&self.members) = Members { ids, highest_id: highest_id(membership) };
+        *self.members.lock() = Members { ids, highest_id: highest_id(membership) };
     }
 }
 

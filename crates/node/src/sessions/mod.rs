@@ -17,9 +17,10 @@ pub(crate) use health::{KeyHealth, KeyReport};
 use interlock_core::cometbft::Position;
 use interlock_core::{Holder, Incarnation, KeyId, SignerId};
 use interlock_health::SignerReport;
+use interlock_host::Mutex;
 use interlock_proto::{HolderSignatures, SESSION_KEYS_MAX, v1};
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, broadcast};
 
@@ -181,7 +182,7 @@ impl Sessions {
     fn inner(&self) -> MutexGuard<'_, Inner> {
         interlock_store::assert_no_state_is_read();
         // The table is consistent after each statement, so a panic elsewhere cannot leave an incomplete change.
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     /// Reserves room for the keys of a new stream, until the stream ends.
@@ -190,7 +191,7 @@ impl Sessions {
         signer: &SignerId,
         count: usize,
     ) -> Result<OwnedSemaphorePermit, TooManyKeys> {
-        let mut keys_left = self.keys_left.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut keys_left = self.keys_left.lock();
         keys_left.retain(|_, left| left.available_permits() < KEYS_PER_SIGNER_MAX);
         let all = || Arc::new(Semaphore::new(KEYS_PER_SIGNER_MAX));
         let left = Arc::clone(keys_left.entry(signer.clone()).or_insert_with(all));
@@ -331,13 +332,13 @@ impl Sessions {
 
     /// Stores signatures that the holder of a key's lease has made.
     pub(crate) fn note_signatures(&self, key: KeyId, made: &[v1::HolderSignature]) {
-        let mut signatures = self.signatures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut signatures = self.signatures.lock();
         signatures.entry(key).or_default().add_from_wire(made);
     }
 
     /// The newest signatures of a key, by any holder.
     pub(crate) fn signatures_of(&self, key: KeyId) -> HolderSignatures {
-        let signatures = self.signatures.lock().unwrap_or_else(PoisonError::into_inner);
+        let signatures = self.signatures.lock();
         signatures.get(&key).cloned().unwrap_or_default()
     }
 

@@ -257,7 +257,7 @@ impl Filter {
 }
 
 fn row(checks: &KeyLook<'_>, status_page: &StatusPage, key: KeyId) -> Option<Row> {
-    let approved_at_ms = status_page.history().approved_at_ms(key);
+    let approved_at_ms = status_page.history.lock().approved_at_ms(key);
     let mut found = None;
     checks
         .check(&[key], |facts, health| found = Some((describe(facts, health), facts.record.holder.clone())));

@@ -25,10 +25,11 @@ use crate::raft::RegionAsker;
 use crate::wall_clock::unix_ms;
 use history::{History, Item};
 use interlock_core::{Action, Command, KeyId, LogPosition};
+use interlock_host::Mutex;
 use interlock_store::{AuditReader, GuardNode};
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::broadcast::error::RecvError;
 
@@ -50,14 +51,9 @@ pub(crate) struct StatusPage {
 }
 
 impl StatusPage {
-    fn history(&self) -> MutexGuard<'_, History> {
-        // Each statement leaves it consistent.
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The region of a node. `None`: it has not reported one recently.
     fn region(&self, node_id: u64) -> Option<String> {
-        let regions = self.regions.lock().unwrap_or_else(PoisonError::into_inner);
+        let regions = self.regions.lock();
         regions.get(&node_id).map(|(region, _)| region.clone())
     }
 }
@@ -73,7 +69,7 @@ pub(crate) async fn follow(
     let old = interlock_host::blocking(move || reader.tail(OLD_RECORDS)).await;
     match old {
         Ok(Ok(records)) => {
-            let mut history = status_page.history();
+            let mut history = status_page.history.lock();
             for record in &records {
                 let (command, verdict, at_ms) = (&record.command, &record.verdict, record.applied_at_ms);
                 let item = Item { at: record.at, command, verdict, at_ms };
@@ -87,14 +83,14 @@ pub(crate) async fn follow(
     loop {
         match applied.recv().await {
             Ok(entry) => {
-                let (mut history, at_ms) = (status_page.history(), unix_ms());
+                let (mut history, at_ms) = (status_page.history.lock(), unix_ms());
                 let applied = entry.batch.commands().iter().zip(&entry.verdicts.0);
                 for (item, (command, verdict)) in (0_u32..).zip(applied) {
                     let at = LogPosition { log_index: entry.log_id.index, item };
                     history.take(&Item { at, command, verdict, at_ms }, || name_of(&cluster, command));
                 }
             }
-            Err(RecvError::Lagged(_)) => status_page.history().lost_some(),
+            Err(RecvError::Lagged(_)) => status_page.history.lock().lost_some(),
             Err(RecvError::Closed) => return "no more events from the state".to_owned(),
         }
     }
@@ -124,11 +120,11 @@ pub(crate) async fn ask_regions(
             let is_fresh = |regions: &BTreeMap<u64, (String, Instant)>| {
                 regions.get(&node_id).is_some_and(|(_, at)| at.elapsed() < REGIONS_AGAIN)
             };
-            if is_fresh(&status_page.regions.lock().unwrap_or_else(PoisonError::into_inner)) {
+            if is_fresh(&status_page.regions.lock()) {
                 continue;
             }
             let answer = asker.ask(node_id, &node).await;
-            let mut regions = status_page.regions.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut regions = status_page.regions.lock();
             match answer {
                 Ok(region) => drop(regions.insert(node_id, (region, Instant::now()))),
                 // An old answer may be wrong by now.

@@ -134,7 +134,7 @@ pub(crate) async fn overview(scraped: &Scraped, status_page: &StatusPage) -> Ove
     let (concerns, more_concerns) = concerns(&health.problems);
     let (signers, more_signers) = signers(shared, &health);
     let members = members(status_page, shared, &health);
-    let history = status_page.history();
+    let history = status_page.history.lock();
     let (told_from_log_index, lost_some) = history.starts_at();
     Overview {
         severity: health.problems.first().map_or(Severity::Well, |worst| worst.severity).name(),

@@ -13,10 +13,11 @@ use crate::sign::{SharedKey, SharedSigner};
 use interlock_client::LeaderClient;
 use interlock_core::ethereum::EthereumRecord;
 use interlock_core::{ChainIdentity, ClusterId, KeyId, PublicKey, SignerId};
+use interlock_host::Mutex as Lock;
 use interlock_keystores::{KeyFolder, LoadedKeys, ValidatorKey};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex as Lock, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
@@ -72,11 +73,6 @@ pub(crate) struct Change {
     _held: OwnedMutexGuard<()>,
 }
 
-fn lock<T>(mutex: &Lock<T>) -> MutexGuard<'_, T> {
-    // A panic leaves no change half done.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// What all keys share.
 pub(crate) struct SharedParts {
     pub(crate) shared_signer: Arc<SharedSigner>,
@@ -121,7 +117,7 @@ impl Keys {
             }
         }
         if unknown > 0 {
-            *lock(&keys.failures) += unknown;
+            *keys.failures.lock() += unknown;
             tracing::error!(
                 "{unknown} keys are not enrolled and do not sign: stop this signer and run `interlock signer enroll`, or reload its keys"
             );
@@ -133,7 +129,7 @@ impl Keys {
 
     /// Reports why keys were not loaded. Anyone may read this text, so it has no details.
     fn report_load(&self, failed_reload: Option<&EthereumError>) {
-        let failures = *lock(&self.failures);
+        let failures = *self.failures.lock();
         let text = match failed_reload {
             Some(_) => {
                 Some("its last reload failed, so the keys from before still sign: see its log".to_owned())
@@ -161,7 +157,7 @@ impl Keys {
     fn install(&self, key_map: KeyMap) {
         let here: BTreeSet<KeyId> = key_map.values().map(|key| key.shared.key.id()).collect();
         let absent = {
-            let mut absent = lock(&self.absent);
+            let mut absent = self.absent.lock();
             absent.compare(self.shared_signer.watermarks.enrolled().into_iter(), &here);
             absent.keys()
         };
@@ -171,8 +167,8 @@ impl Keys {
 
     /// The client of these validators has disabled them, so this signer need not have them.
     fn give_up(&self, disabled: &BTreeSet<PublicKey>) {
-        lock(&self.absent).give_up(disabled.iter().map(|key| self.id(key)));
-        lock(&self.disabled).clone_from(disabled);
+        self.absent.lock().give_up(disabled.iter().map(|key| self.id(key)));
+        self.disabled.lock().clone_from(disabled);
     }
 
     /// Checks absent keys at the start, and then from time to time.
@@ -188,14 +184,14 @@ impl Keys {
     /// Asks the guard cluster which of the enrolled keys without a private key this signer should have. Returns how
     /// many of them should sign now.
     async fn check_absent(&self, _: &Change) -> usize {
-        let asked = lock(&self.absent).keys();
+        let asked = self.absent.lock().keys();
         if asked.is_empty() {
             return 0;
         }
         let mut findings =
             absent::check(&self.leader, &self.signer, &self.shared_signer.network, asked).await;
         let (missing, idle) = (std::mem::take(&mut findings.missing), findings.idle.len());
-        if lock(&self.absent).apply(findings) {
+        if self.absent.lock().apply(findings) {
             self.install(KeyMap::clone(&self.key_map()));
         }
         if let Some(example) = missing.first() {
@@ -219,7 +215,7 @@ impl Keys {
         // After an outage of a day, all keys look idle.
         let has_none = self.key_map().is_empty();
         let absent = {
-            let absent = lock(&self.absent);
+            let absent = self.absent.lock();
             if has_none { absent.keys() } else { absent.used() }
         };
         absent.into_iter().filter(|key| self.standing.is_active(*key)).count()
@@ -231,11 +227,11 @@ impl Keys {
     }
 
     pub(crate) fn count(&self) -> LoadedCount {
-        LoadedCount { keys_loaded: self.key_map().len(), error_count: *lock(&self.failures) }
+        LoadedCount { keys_loaded: self.key_map().len(), error_count: *self.failures.lock() }
     }
 
     pub(crate) fn reload_state(&self) -> Reload {
-        lock(&self.reload).clone()
+        self.reload.lock().clone()
     }
 
     /// Waits until all earlier changes have ended.
@@ -256,7 +252,7 @@ impl Keys {
         };
         // There is no `await` from here on. Otherwise, a client that hangs up could leave the status `Running` forever.
         {
-            let mut reload = lock(&self.reload);
+            let mut reload = self.reload.lock();
             if reload.status == ReloadStatus::Running {
                 return false;
             }
@@ -282,7 +278,7 @@ impl Keys {
             };
             tracing::info!(?status, keys = keys.key_map().len(), error, "keys reloaded");
             let ended_at = Some(interlock_client::unix_seconds(std::time::SystemTime::now()).unsigned_abs());
-            *lock(&keys.reload) = Reload { status, ended_at, error };
+            *keys.reload.lock() = Reload { status, ended_at, error };
         });
         true
     }
@@ -293,7 +289,7 @@ impl Keys {
     /// elsewhere afterwards. But the signer is then unhealthy, unless the guard cluster knows that the key was removed.
     async fn load_again(&self, change: &Change) -> Result<(usize, usize), EthereumError> {
         let (loaded, folders) = load_all(&self.folders).await?;
-        for (before, now) in lock(&self.loaded_folders).iter().zip(&folders) {
+        for (before, now) in self.loaded_folders.lock().iter().zip(&folders) {
             before.check_is_mounted(now)?;
         }
         let mut failures = loaded.failures.len();
@@ -325,8 +321,8 @@ impl Keys {
         }
         self.give_up(&loaded.disabled);
         self.install(key_map);
-        *lock(&self.failures) = failures;
-        *lock(&self.loaded_folders) = folders;
+        *self.failures.lock() = failures;
+        *self.loaded_folders.lock() = folders;
         Ok((failures, self.check_absent(change).await))
     }
 
@@ -373,19 +369,19 @@ impl Keys {
         store: impl FnOnce() -> Result<(), String> + Send + 'static,
     ) -> Result<(), String> {
         let public_key = secret.public_key();
-        if lock(&self.disabled).contains(&public_key) {
+        if self.disabled.lock().contains(&public_key) {
             return Err(
                 "the validator is disabled in its client: enable it there, then reload the keys".to_owned()
             );
         }
         let id = self.id(&public_key);
-        let was_expected = lock(&self.absent).keys().contains(&id);
+        let was_expected = self.absent.lock().keys().contains(&id);
         self.check_left_out(id, &newest)?;
         let key = self.enroll(secret, newest).await.map_err(|error| error.to_string())?;
         let stored = interlock_host::blocking(store).await.unwrap_or_else(|error| Err(error.to_string()));
         // The key has marks now, but it did not arrive. So it must not count as missing.
         if stored.is_err() && !was_expected {
-            lock(&self.absent).give_up([id]);
+            self.absent.lock().give_up([id]);
             self.shared_signer.give_up(id).await.map_err(|refused| refused.to_string())?;
         }
         stored?;
@@ -406,7 +402,7 @@ impl Keys {
         interlock_host::blocking(store).await.map_err(|error| error.to_string())??;
         let mut key_map = KeyMap::clone(&self.key_map());
         let id = self.id(key);
-        lock(&self.absent).give_up([id]);
+        self.absent.lock().give_up([id]);
         if let Some(removed) = key_map.remove(key) {
             self.install(key_map);
             drop(removed.shared.watermark.lock().await);

@@ -2,12 +2,12 @@
 
 use super::EthereumError;
 use interlock_core::PublicKey;
+use interlock_host::Mutex;
 use interlock_keystores::{KeyFailure, KeyFolder, LoadedKeys, NamedKeys};
 use std::collections::BTreeSet;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Most failures that are logged one by one.
@@ -96,7 +96,7 @@ async fn read_each<T: Send + 'static>(
     let read_all = move || {
         let last_logged = Mutex::new(Instant::now());
         let progress = |done: usize, of: usize| {
-            let mut last_logged = last_logged.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut last_logged = last_logged.lock();
             if last_logged.elapsed() >= PROGRESS_EVERY {
                 *last_logged = Instant::now();
                 tracing::info!("opened {done} of {of} keystores");

@@ -7,10 +7,11 @@ use crate::run::session_settings;
 use interlock_client::{GuardSessions, LeaderClient, SessionIdentity, SessionSettings, Sessions};
 use interlock_core::{ClusterId, Incarnation, KeyId};
 use interlock_disk::Disk;
+use interlock_host::Mutex;
 use interlock_proto::SESSION_KEYS_MAX;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -67,18 +68,10 @@ impl Standing {
         }
     }
 
-    fn running(&self) -> MutexGuard<'_, Option<OpenSessions>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn stopped(&self) -> MutexGuard<'_, BTreeMap<KeyId, u64>> {
-        self.stopped.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The log index at which the key was not active, if that is its newest known state. New sessions know nothing at
     /// first, and their first update can come from a guard node that is behind.
     fn stopped_at(&self, running: Option<&OpenSessions>, key: KeyId) -> Option<u64> {
-        let before = self.stopped().get(&key).copied();
+        let before = self.stopped.lock().get(&key).copied();
         let view = running.and_then(|run| run.sessions.view(key));
         match view.and_then(|view| view.borrow().as_ref().map(|view| (view.log_index, view.active))) {
             Some((at, is_active)) if before.is_none_or(|before| at > before) => (!is_active).then_some(at),
@@ -90,15 +83,15 @@ impl Standing {
     fn remember_stopped(&self, ending: &OpenSessions) {
         for key in &ending.keys {
             match self.stopped_at(Some(ending), *key) {
-                Some(log_index) => self.stopped().insert(*key, log_index),
-                None => self.stopped().remove(key),
+                Some(log_index) => self.stopped.lock().insert(*key, log_index),
+                None => self.stopped.lock().remove(key),
             };
         }
     }
 
     /// These keys sign from now on. Those that are `absent` should sign, but have no private key here.
     pub(crate) fn follow(&self, keys: Vec<KeyId>, absent: &[KeyId]) {
-        let mut running = self.running();
+        let mut running = self.running.lock();
         if let Some(ending) = running.as_ref() {
             self.remember_stopped(ending);
         }
@@ -130,7 +123,7 @@ impl Standing {
 
     /// Whether the guard cluster lets this key sign, as far as this process knows.
     pub(crate) fn is_active(&self, key: KeyId) -> bool {
-        self.stopped_at(self.running().as_ref(), key).is_none()
+        self.stopped_at(self.running.lock().as_ref(), key).is_none()
     }
 
     /// Waits until a guard node has described the key, or [`STATE_TIMEOUT`] has passed.
@@ -143,13 +136,13 @@ impl Standing {
 
     /// Whether the key counts as active only because the present sessions have not described it yet.
     fn lacks_state(&self, key: KeyId) -> bool {
-        let view = self.running().as_ref().and_then(|run| run.sessions.view(key));
+        let view = self.running.lock().as_ref().and_then(|run| run.sessions.view(key));
         view.is_some_and(|view| view.borrow().is_none()) && self.is_active(key)
     }
 
     /// The guard nodes that have a session with this signer.
     pub(crate) fn sessions(&self) -> Option<GuardSessions> {
-        self.running().as_ref().map(|run| run.sessions.open())
+        self.running.lock().as_ref().map(|run| run.sessions.open())
     }
 }
 

@@ -7,7 +7,8 @@ use super::drain::{Drain, DrainState};
 use interlock_client::DrainOrder;
 use interlock_core::Epoch;
 use interlock_core::cometbft::Position;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use interlock_host::Mutex;
+use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -32,13 +33,8 @@ impl DrainGate {
         Self { drain: Mutex::new(drain), state }
     }
 
-    fn drain(&self) -> MutexGuard<'_, Drain> {
-        // `Drain` is consistent after each call, so a poisoned lock can still be used.
-        self.drain.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn change<T>(&self, change: impl FnOnce(&mut Drain) -> T) -> T {
-        let mut drain = self.drain();
+        let mut drain = self.drain.lock();
         let changed = change(&mut drain);
         // Sent while the lock is held, so that an older state never overwrites a newer one.
         let now = drain.state();
@@ -78,12 +74,12 @@ impl DrainGate {
 
     /// Whether the gate is permanently closed for this lease.
     pub(crate) fn has_left(&self, epoch: Epoch) -> bool {
-        self.drain().has_left(epoch)
+        self.drain.lock().has_left(epoch)
     }
 
     /// Whether a drain order is in force.
     pub(crate) fn is_ordered(&self) -> bool {
-        self.drain().is_ordered()
+        self.drain.lock().is_ordered()
     }
 }
 

@@ -5,11 +5,11 @@ use interlock_core::cometbft::{Position, Step};
 use interlock_core::ethereum::EthereumIntent;
 use interlock_core::tezos::Kind;
 use interlock_core::{ChainId, Holder, Intent, PublicKey};
+use interlock_host::Mutex;
 use serde::Serialize;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The signature log failed, so the answer must not leave.
@@ -144,7 +144,7 @@ impl SignatureLog {
         let failed = |source| SignatureLogError { path: self.path.clone(), source };
         let mut text = serde_json::to_vec(line).map_err(|error| failed(error.into()))?;
         text.push(b'\n');
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = self.file.lock();
         file.write_all(&text).map_err(failed)
     }
 }

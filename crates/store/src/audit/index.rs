@@ -9,10 +9,11 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use interlock_core::{KeyId, LogPosition};
 use interlock_disk::DiskError;
+use interlock_host::Mutex;
 use thiserror::Error;
 
 use super::record::AuditRecord;
@@ -114,7 +115,7 @@ impl Index {
         for (place, offset) in additions.by_place {
             trees.by_place.insert(place, &offset)?;
         }
-        let mut newest = self.newest();
+        let mut newest = self.newest.lock();
         newest.segment = segment;
         newest.offsets.append(&mut additions.by_key);
         Ok(entries)
@@ -123,7 +124,7 @@ impl Index {
     /// Closes the newest segment: the next records belong to another one. Returns how many entries the trees took.
     pub(super) fn complete(&self) -> Result<usize, IndexError> {
         let (segment, mut offsets) = {
-            let newest = self.newest();
+            let newest = self.newest.lock();
             (newest.segment, newest.offsets.clone())
         };
         if offsets.is_empty() {
@@ -138,12 +139,8 @@ impl Index {
             entries += 1;
         }
         // Not earlier: a query must find each record either in memory or in the trees, and in only one of them.
-        self.newest().offsets = Vec::new();
+        self.newest.lock().offsets = Vec::new();
         Ok(entries)
-    }
-
-    fn newest(&self) -> MutexGuard<'_, Newest> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Removes all segments before this one from the index.
@@ -152,7 +149,7 @@ impl Index {
         let kept = trees.split_off(&first);
         let old = std::mem::replace(&mut *trees, kept);
         drop(trees);
-        let mut newest = self.newest();
+        let mut newest = self.newest.lock();
         if newest.segment < first {
             newest.offsets = Vec::new();
         }
@@ -177,7 +174,7 @@ impl Index {
     /// Locations of a key's newest records, newest first.
     pub(super) fn newest_of(&self, key: KeyId, count: usize) -> Result<Vec<Location>, IndexError> {
         let (incomplete, mut locations) = {
-            let Newest { segment, offsets } = &*self.newest();
+            let Newest { segment, offsets } = &*self.newest.lock();
             let of_key = offsets.iter().rev().filter(|(of, _)| *of == key).take(count);
             let locations: Vec<Location> =
                 of_key.map(|(_, offset)| Location { segment: *segment, offset: *offset }).collect();

@@ -1,9 +1,10 @@
 //! Data that the writer, the indexer and the readers of the trail share.
 
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Condvar, PoisonError, RwLock};
 use std::time::Duration;
 
 use interlock_core::LogPosition;
+use interlock_host::Mutex;
 use tokio::sync::watch;
 
 use super::IndexStatus;
@@ -58,17 +59,13 @@ impl Shared {
         }
     }
 
-    fn work(&self) -> MutexGuard<'_, Work> {
-        self.work.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn end(&self) -> TrailEnd {
-        self.work().end
+        self.work.lock().end
     }
 
     /// The writer calls this after the bytes are in the file.
     pub(super) fn set_end(&self, end: TrailEnd) {
-        let mut work = self.work();
+        let mut work = self.work.lock();
         work.end = end;
         // Waking the indexer for every entry would cost more than indexing most entries.
         if std::mem::take(&mut work.idle) {
@@ -78,18 +75,18 @@ impl Shared {
 
     /// The owner calls this once, after the last [`Shared::set_end`].
     pub(super) fn close(&self, clean: bool) {
-        self.work().closing = Some(clean);
+        self.work.lock().closing = Some(clean);
         self.changed.notify_one();
     }
 
     pub(super) fn disable_index(&self) {
-        self.work().given_up = true;
+        self.work.lock().given_up = true;
     }
 
     /// Waits until the indexer, which has processed everything up to `done`, has work. With `gather`, waits for more
     /// records.
     pub(super) fn wait_for_work(&self, done: Location, first_segment: u64, gather: bool) -> IndexerTask {
-        let mut work = self.work();
+        let mut work = self.work.lock();
         let mut gather = gather;
         loop {
             // When closing, do not wait for an incomplete build: the next start begins it again.
@@ -141,7 +138,7 @@ impl Shared {
         tracing::warn!(reason, "wrong audit index: audit queries are slow until it is rebuilt");
         self.publish_index(None);
         self.status.send_replace(IndexStatus::Building { reason: reason.to_owned() });
-        self.work().rebuild = Some(reason.to_owned());
+        self.work.lock().rebuild = Some(reason.to_owned());
         self.changed.notify_one();
     }
 }

@@ -5,10 +5,11 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use interlock_core::ClusterId;
 use interlock_disk::{Disk, DiskError, DiskFile, Operation};
+use interlock_host::Mutex;
 
 use super::{SnapshotError, decode};
 use crate::types::SnapshotMeta;
@@ -39,7 +40,7 @@ pub(super) struct SnapshotFile {
 
 impl Drop for SnapshotFile {
     fn drop(&mut self) {
-        let temporary = self.temporary.get_mut().unwrap_or_else(PoisonError::into_inner).take();
+        let temporary = self.temporary.get_mut().take();
         if let Some(path) = temporary
             && let Err(error) = self.disk.remove(&path)
         {
@@ -138,7 +139,7 @@ impl SnapshotData {
     /// The received file of this snapshot, if it is not installed yet.
     pub(super) fn temporary(&self) -> Option<(&SnapshotFile, PathBuf)> {
         let Source::File(file) = &self.source else { return None };
-        let path = file.temporary.lock().unwrap_or_else(PoisonError::into_inner).clone()?;
+        let path = file.temporary.lock().clone()?;
         Some((file, path))
     }
 }
@@ -146,7 +147,7 @@ impl SnapshotData {
 impl SnapshotFile {
     /// Marks the file as installed under its final name.
     pub(super) fn kept(&self) {
-        *self.temporary.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.temporary.lock() = None;
     }
 }
 

@@ -5,10 +5,11 @@
 //! starts or the node stops. A complete snapshot is verified before it is installed.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use interlock_disk::{Disk, DiskError, DiskFile};
+use interlock_host::Mutex;
 use thiserror::Error;
 
 use super::data::SnapshotData;
@@ -90,7 +91,7 @@ impl SnapshotInbox {
 
     /// Number of received bytes of this transfer. Changes nothing.
     pub fn received(&self, id: &TransferId) -> u64 {
-        let partial = self.inner.partial.lock().unwrap_or_else(PoisonError::into_inner);
+        let partial = self.inner.partial.lock();
         partial.as_ref().filter(|partial| partial.id == *id).map_or(0, |partial| partial.received)
     }
 
@@ -104,7 +105,7 @@ impl SnapshotInbox {
             let (bytes, limit) = (id.total_bytes, SNAPSHOT_BYTES_MAX);
             return Err(TransferError::TooLarge { bytes, limit });
         }
-        let mut partial = self.inner.partial.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut partial = self.inner.partial.lock();
         if let Some(partial) = partial.as_ref().filter(|partial| partial.id == *id) {
             return Ok(partial.received);
         }
@@ -123,7 +124,7 @@ impl SnapshotInbox {
     /// # Errors
     /// If the bytes are not the next ones, too many, or cannot be written.
     pub fn append(&self, id: &TransferId, offset: u64, bytes: &[u8]) -> Result<(), TransferError> {
-        let mut partial = self.inner.partial.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut partial = self.inner.partial.lock();
         let partial = partial.as_mut().filter(|partial| partial.id == *id).ok_or(TransferError::Replaced)?;
         if partial.received != offset {
             return Err(TransferError::NotNext { received: partial.received, offset });
@@ -143,7 +144,7 @@ impl SnapshotInbox {
     /// # Errors
     /// If bytes are missing.
     pub fn finish(&self, id: &TransferId) -> Result<SnapshotData, TransferError> {
-        let mut partial = self.inner.partial.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut partial = self.inner.partial.lock();
         let received = partial.as_ref().filter(|partial| partial.id == *id).map(|partial| partial.received);
         let total = id.total_bytes;
         match received {

@@ -11,10 +11,10 @@ mod writer;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use interlock_disk::{Disk, DiskError, DiskFile};
-use interlock_host::{Sender, Worker, mailbox};
+use interlock_host::{Mutex, Sender, Worker, mailbox};
 use thiserror::Error;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -245,7 +245,7 @@ impl Wal {
         {
             return Err(SubmitError::TooLarge { bytes, limit });
         }
-        let sender = self.sender.lock().unwrap_or_else(PoisonError::into_inner);
+        let sender = self.sender.lock();
         let sent = sender.as_ref().is_some_and(|sender| match submission.done {
             Some(_) => sender.send(submission).is_ok(),
             None => sender.send_lazily(submission).is_ok(),
@@ -266,7 +266,7 @@ impl Wal {
 
 impl Drop for Wal {
     fn drop(&mut self) {
-        drop(self.sender.get_mut().unwrap_or_else(PoisonError::into_inner).take());
+        drop(self.sender.get_mut().take());
         if let Some(worker) = self.worker.take()
             && worker.join().is_err()
         {

@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use interlock_disk::{Disk, DiskError, DiskFile, write_zeros};
+use interlock_host::Mutex;
 
 use crate::pause;
 
@@ -54,7 +55,7 @@ impl SegmentFiles {
     fn files(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<dyn DiskFile>>> {
         pause::point();
         // Each method leaves the map complete, so it can be used after a panic.
-        self.files.lock().unwrap_or_else(PoisonError::into_inner)
+        self.files.lock()
     }
 
     pub(super) fn get(&self, number: u64) -> Option<Arc<dyn DiskFile>> {

@@ -4,13 +4,13 @@
 //! some time, even if bytes of a request still arrive.
 
 use axum::serve::Listener;
-use interlock_host::{Slot, Slots};
+use interlock_host::{Mutex, Slot, Slots};
 use std::collections::BTreeMap;
 use std::future::Future as _;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -46,7 +46,7 @@ impl Bounded {
 
     /// Counts one more connection of this address; `None` if the address is at its limit.
     fn take_place(&self, from: IpAddr) -> Option<Place> {
-        let mut by_address = self.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_address = self.by_address.lock();
         let open = by_address.entry(from).or_default();
         if *open >= CONNECTIONS_PER_ADDRESS_MAX {
             return None;
@@ -83,7 +83,7 @@ pub struct Place {
 
 impl Drop for Place {
     fn drop(&mut self) {
-        let mut by_address = self.by_address.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_address = self.by_address.lock();
         let left = by_address.get(&self.from).copied().unwrap_or(0).saturating_sub(1);
         if left == 0 {
             by_address.remove(&self.from);
