@@ -10,7 +10,6 @@ mod counted;
 mod health;
 mod holder_signature;
 mod identity;
-mod methods;
 mod outcome;
 mod positions;
 mod refusal;
@@ -39,9 +38,6 @@ pub mod cosigner {
 /// The descriptors of the public API, an encoded `FileDescriptorSet` for gRPC reflection.
 pub const PUBLIC_DESCRIPTORS: &[u8] = include_bytes!("../generated/public.bin");
 
-/// The descriptors of all services of guard nodes, including Raft.
-pub const ALL_DESCRIPTORS: &[u8] = include_bytes!("../generated/all.bin");
-
 pub use claims::{claim_from_wire, claim_to_wire, policy_from_wire, policy_to_wire};
 pub use convert::{
     ConversionError, approved_alike_from_wire, approved_from_wire, approved_to_wire, automation_to_wire,
@@ -53,7 +49,6 @@ pub use counted::{CountingCodec, CountingDecoder};
 pub use health::{millis, problem_to_wire, signer_report_from_wire, signer_report_to_wire};
 pub use holder_signature::{HOLDER_SIGNATURES_MAX, HolderSignature, HolderSignatures};
 pub use identity::{Identity, IdentityError, Role};
-pub use methods::methods_in;
 pub use outcome::{NotCommitted, exhausted, not_committed, not_committed_of};
 pub use positions::{any_position_from_wire, any_position_to_wire, intent_from_wire, intent_to_wire};
 pub use refusal::MembersRefusal;

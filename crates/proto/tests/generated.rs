@@ -17,8 +17,6 @@ const FILES: [&str; 6] = [
     "interlock/raft/v1/raft.proto",
     "interlock/cosigner/v1/cosigner.proto",
 ];
-/// Guard nodes do not serve this one.
-const BETWEEN_SIGNERS: &str = "interlock.cosigner.v1";
 
 fn generate(sources: &Path, out: &Path) {
     let descriptors = protox::compile(FILES, [sources]).unwrap();
@@ -26,10 +24,6 @@ fn generate(sources: &Path, out: &Path) {
     let mut public = descriptors.clone();
     public.file.retain(|file| file.package() == "interlock.v1");
     std::fs::write(out.join("public.bin"), public.encode_to_vec()).unwrap();
-    // All methods of guard nodes, including those between them.
-    let mut of_nodes = descriptors.clone();
-    of_nodes.file.retain(|file| file.package() != BETWEEN_SIGNERS);
-    std::fs::write(out.join("all.bin"), of_nodes.encode_to_vec()).unwrap();
     let generator = tonic_prost_build::configure().codec_path("crate::CountingCodec").out_dir(out);
     generator.compile_fds(descriptors).unwrap();
 }

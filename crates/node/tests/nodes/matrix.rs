@@ -1,13 +1,12 @@
 //! Calls every method of every service with each role. Also with bad certificates (without a valid owner, expired,
 //! revoked, or from another CA), and without one.
 //!
-//! The list of methods comes from the API description in the server. So a new method without an entry in the table
-//! fails here.
+//! The list of methods comes from `proto/`. So a new method without an entry in the table fails here.
 
 use crate::support::{Authority, Cluster};
 use bytes::{Buf as _, BufMut as _};
 use interlock_node::config::TlsFiles;
-use interlock_proto::{ALL_DESCRIPTORS, Identity, Role, methods_in};
+use interlock_proto::{Identity, Role};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -138,13 +137,19 @@ fn address_of(cluster: &Cluster, method: &str) -> SocketAddr {
 
 #[test]
 fn every_method_has_an_entry() {
+    let sources = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");
+    let mut compiler = protox::Compiler::new([&sources]).unwrap();
+    for package in ["interlock/v1", "interlock/raft/v1"] {
+        for file in std::fs::read_dir(sources.join(package)).unwrap() {
+            compiler.open_file(file.unwrap().path()).unwrap();
+        }
+    }
+    let mut pool = compiler.descriptor_pool();
+    pool.decode_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET).unwrap();
+    pool.decode_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET).unwrap();
     let mut methods = BTreeSet::new();
-    for descriptors in [
-        ALL_DESCRIPTORS,
-        tonic_health::pb::FILE_DESCRIPTOR_SET,
-        tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET,
-    ] {
-        methods.extend(methods_in(descriptors).unwrap());
+    for service in pool.services() {
+        methods.extend(service.methods().map(|method| format!("/{}/{}", service.full_name(), method.name())));
     }
     assert_eq!(methods, matrix().into_keys().collect());
 }
