@@ -81,7 +81,6 @@ pub enum AgentError {
 #[derive(Debug)]
 pub struct Agent {
     me: Holder,
-    timeline: Timeline,
     notes: Sender<Note>,
     ended: Ended,
     channels: Channels,
@@ -119,7 +118,7 @@ impl Agent {
         let (notes, ended) = start_control(config, timeline, &me, caller)?;
         let mut certificates = JoinSet::new();
         certificates.spawn(tls.keep_fresh(LOOK_EVERY));
-        Ok(Self { me, timeline, notes, ended, channels, _certificates: certificates, _lock: lock })
+        Ok(Self { me, notes, ended, channels, _certificates: certificates, _lock: lock })
     }
 
     /// This process as a lease holder.
@@ -132,11 +131,6 @@ impl Agent {
     #[must_use]
     pub fn channels(&self) -> &Channels {
         &self.channels
-    }
-
-    #[must_use]
-    pub fn timeline(&self) -> Timeline {
-        self.timeline
     }
 
     /// Makes the validator passive, gives the lease back so that another host can take it, and becomes a standby.

@@ -172,30 +172,6 @@ impl Stream {
             StreamKind::Simulated(_) => Ok(()),
         }
     }
-
-    /// The address of this end.
-    ///
-    /// # Errors
-    /// If the connection is gone.
-    pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        match &self.kind {
-            StreamKind::Tcp(stream) => stream.local_addr(),
-            #[cfg(feature = "simulation")]
-            StreamKind::Simulated(stream) => stream.local_addr(),
-        }
-    }
-
-    /// The address of the other end.
-    ///
-    /// # Errors
-    /// If the connection is gone.
-    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        match &self.kind {
-            StreamKind::Tcp(stream) => stream.peer_addr(),
-            #[cfg(feature = "simulation")]
-            StreamKind::Simulated(stream) => stream.peer_addr(),
-        }
-    }
 }
 
 /// Most connections that wait to be accepted.

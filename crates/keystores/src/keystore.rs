@@ -12,13 +12,12 @@ use interlock_gate::SecretKey;
 use interlock_host::Mutex;
 use interlock_messages::ethereum::parse_identifier;
 use serde::Deserialize;
-use serde_json::json;
 use sha2::{Digest as _, Sha256};
 use std::collections::HashMap;
 use unicode_normalization::UnicodeNormalization as _;
 use zeroize::Zeroizing;
 
-/// The version that Interlock reads and writes.
+/// The version that Interlock reads.
 const VERSION: u64 = 4;
 /// Most memory for deriving a key from the password, bytes. Common keystores need 256 MiB.
 const MEMORY_MAX: u64 = 1 << 30;
@@ -168,54 +167,6 @@ pub(super) fn named_key(text: &str) -> Result<Option<PublicKey>, KeystoreError> 
     Ok(parse(text)?.pubkey.and_then(|named| parse_identifier(&named).ok()))
 }
 
-/// Encrypts a key as a keystore that every client can open.
-///
-/// # Errors
-/// If the operating system gives no random bytes.
-#[cfg_attr(not(test), expect(dead_code, reason = "the demo will write keystores"))]
-pub(crate) fn encrypt(key: &bls::SecretKey, password: &str) -> Result<String, getrandom::Error> {
-    let mut random = [0; 64];
-    getrandom::fill(&mut random)?;
-    let (salt, rest) = random.split_at(32);
-    let iv = *rest.first_chunk::<16>().expect("16 of 32 bytes");
-    let mut uuid = hex::encode(&rest[16..]);
-    // A random UUID: version 4 and the usual variant.
-    uuid.replace_range(12..13, "4");
-    uuid.replace_range(16..17, "a");
-    [20, 16, 12, 8].into_iter().for_each(|place| uuid.insert(place, '-'));
-
-    let (n, r, p) = (1 << 18, 8, 1);
-    let kdf = Kdf::Scrypt { dklen: 32, n, r, p, salt: hex::encode(salt) };
-    let stretched = kdf.stretch(&normalized(password)).expect("these parameters are usable");
-    let mut secret = Zeroizing::new(key.to_bytes());
-    apply_cipher(&stretched, &iv, secret.as_mut_slice());
-    let keystore = json!({
-        "crypto": {
-            "kdf": {
-                "function": "scrypt",
-                "params": {"dklen": 32, "n": n, "r": r, "p": p, "salt": hex::encode(salt)},
-                "message": "",
-            },
-            "checksum": {
-                "function": "sha256",
-                "params": {},
-                "message": hex::encode(checksum_of(&stretched, secret.as_slice())),
-            },
-            "cipher": {
-                "function": "aes-128-ctr",
-                "params": {"iv": hex::encode(iv)},
-                "message": hex::encode(secret.as_slice()),
-            },
-        },
-        "description": "",
-        "pubkey": hex::encode(key.sk_to_pk().to_bytes()),
-        "path": "",
-        "uuid": uuid,
-        "version": VERSION,
-    });
-    Ok(keystore.to_string())
-}
-
 impl Kdf {
     fn stretch(&self, password: &str) -> Result<Stretched, KeystoreError> {
         let unusable = || KeystoreError::Parameter { field: "crypto.kdf.params" };
@@ -274,6 +225,7 @@ fn apply_cipher(stretched: &Stretched, iv: &[u8; 16], secret: &mut [u8]) {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use serde_json::json;
 
     /// Two keys in keystores that `ethstaker-deposit` 1.3.1 wrote, with few rounds so that tests are quick.
     pub(crate) const PBKDF2: &str = r#"{"crypto": {
@@ -359,14 +311,6 @@ pub(crate) mod tests {
             let printed = format!("{error} {error:?}");
             assert!(printed.contains(part) && !printed.contains("sEcReT"), "{printed}");
         }
-    }
-
-    #[test]
-    fn what_is_written_opens_again() {
-        let key = bls::SecretKey::key_gen(&[7; 32], &[]).unwrap();
-        let [text, other] = [(); 2].map(|()| encrypt(&key, PASSWORD).unwrap());
-        assert_ne!(text, other, "salt, IV and UUID are random");
-        assert_eq!(decrypt(&text, PASSWORD), Ok(hex::encode(key.to_bytes())));
     }
 
     /// Keystores as operators have them. Runs only if the folder of the Ethereum vectors exists.

@@ -6,15 +6,13 @@
 use crate::event::Step;
 use interlock_privval::{BlockId, SignedMsgType, decode_canonical_proposal, decode_canonical_vote};
 use std::collections::BTreeMap;
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 /// A valid signature from a signer.
 #[derive(Clone, Debug)]
 pub struct SignatureRecord {
     /// When the node received it.
     pub at: Instant,
-    /// The same time by the wall clock.
-    pub wall_clock: SystemTime,
     /// The node that requested it.
     pub node: usize,
     pub height: i64,
@@ -175,7 +173,7 @@ mod tests {
         };
         SignatureRecord {
             at: Instant::now(),
-            wall_clock: SystemTime::now(),
+
             node,
             height: request.height(),
             step: request.step(),

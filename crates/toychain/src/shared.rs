@@ -5,7 +5,7 @@ use crate::event::{Event, Step};
 use crate::ledger::{Ledger, SignatureRecord};
 use crate::request::{Answer, Request};
 use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 use tokio::sync::{broadcast, watch};
 
 /// If a slow receiver is this many events behind, it loses the oldest.
@@ -71,7 +71,7 @@ impl Shared {
             // The clock is read under the lock, so the ledger is in the order of time.
             ledger.record(SignatureRecord {
                 at: Instant::now(),
-                wall_clock: SystemTime::now(),
+
                 node,
                 height,
                 step,

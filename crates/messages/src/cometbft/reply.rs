@@ -50,20 +50,6 @@ pub enum RequestKind {
     Bytes,
 }
 
-impl RequestKind {
-    /// The type of a request; `None` for a message without an error reply.
-    #[must_use]
-    pub fn of(message: &Message) -> Option<Self> {
-        match message {
-            Message::PubKeyRequest(_) => Some(Self::PublicKey),
-            Message::SignVoteRequest(_) => Some(Self::Vote),
-            Message::SignProposalRequest(_) => Some(Self::Proposal),
-            Message::SignBytesRequest(_) => Some(Self::Bytes),
-            _ => None,
-        }
-    }
-}
-
 /// The final refusal: the node gives up this step and does not request it again. So do not send it for something that
 /// may be signed a moment later. A long text is cut to [`ERROR_TEXT_MAX_BYTES`].
 #[must_use]

@@ -3,7 +3,7 @@
 //! The first byte is the type of the message. A baking key signs three types: blocks, preattestations and attestations.
 //! Everything else is refused, above all operations, because a transfer is one.
 
-use super::{Curve, format_chain_id};
+use super::format_chain_id;
 use interlock_core::tezos::{Kind, Position, TezosIntent};
 use interlock_core::{Digest, Rule};
 use sha2::{Digest as _, Sha256};
@@ -155,14 +155,6 @@ fn parse_vote(kind: Kind, bytes: &[u8]) -> Result<(u32, u32), &'static str> {
         return Err("something follows it");
     }
     Ok((level, round))
-}
-
-impl Curve {
-    /// Whether keys of this type sign the message itself, not its digest.
-    #[must_use]
-    pub fn signs_messages(self) -> bool {
-        self == Self::Bls12381
-    }
 }
 
 #[cfg(test)]

@@ -144,7 +144,6 @@ fn each_curve_has_the_forms_of_octez() {
         assert_eq!(key.address().to_bytes(), [&[number], &address[3..]].concat());
         assert!(key.signature_text(&vec![7; length]).starts_with(beginning), "{beginning}");
         assert_eq!(parse_signature(&key.signature_text(&vec![7; length + 1])), None);
-        assert_eq!(curve.signs_messages(), beginning == "BLsig");
     }
     let generic = encode(&[4, 130, 43], &[7; 64]);
     assert!(generic.starts_with("sig"), "{generic}");

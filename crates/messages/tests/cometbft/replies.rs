@@ -11,8 +11,8 @@ use interlock_messages::cometbft::{
     ERROR_TEXT_MAX_BYTES, ReplyError, RequestKind, VoteToSign, error_reply, parse_sign_vote,
 };
 use interlock_privval::{
-    BlockId, MAX_RESPONSE_BYTES, Message, PartSetHeader, PubKeyRequest, SignVoteRequest, SignedVoteResponse,
-    Vote, proposal_sign_bytes, vote_extension_sign_bytes, vote_sign_bytes,
+    BlockId, MAX_RESPONSE_BYTES, Message, PartSetHeader, SignVoteRequest, SignedVoteResponse, Vote,
+    proposal_sign_bytes, vote_extension_sign_bytes, vote_sign_bytes,
 };
 use sha2::{Digest as _, Sha512};
 
@@ -253,15 +253,4 @@ fn error_replies_match_the_request_and_stay_short() {
     let short = error_reply(RequestKind::Vote, "R11 NoConflict: double sign");
     let Message::SignedVoteResponse(reply) = short else { panic!("another kind") };
     assert_eq!(reply.error.unwrap().description, "R11 NoConflict: double sign");
-}
-
-#[test]
-fn requests_know_their_kind() {
-    let request = SignVoteRequest { vote: Some(prevote()), chain_id: CHAIN.into(), ..Default::default() };
-    assert_eq!(RequestKind::of(&Message::SignVoteRequest(request)), Some(RequestKind::Vote));
-    assert_eq!(
-        RequestKind::of(&Message::PubKeyRequest(PubKeyRequest::default())),
-        Some(RequestKind::PublicKey)
-    );
-    assert_eq!(RequestKind::of(&error_reply(RequestKind::Vote, "")), None);
 }

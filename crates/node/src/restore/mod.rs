@@ -33,7 +33,6 @@ pub struct Restored {
     pub before: State,
     /// The first record of the new cluster.
     pub after: State,
-    pub keys: Vec<KeyFloor>,
 }
 
 /// What a restore with these sources would create. Nothing is created yet.
@@ -91,9 +90,9 @@ pub fn restore(
     let me = this_member(config)?;
     let cluster = ClusterId(random().map_err(|error| RestoreError::Random(error.to_string()))?);
     let incarnation = u128::from_be_bytes(random().map_err(|error| RestoreError::Random(error.to_string()))?);
-    let Outlook { after, keys } = outlook_if_covered(record, cluster, sources, reason)?;
+    let after = outlook_if_covered(record, cluster, sources, reason)?.after;
     interlock_store::restore(&RealDisk, &config.data_dir, me, incarnation, &after, &WalOptions::default())?;
-    Ok(Restored { cluster, before: record.clone(), after, keys })
+    Ok(Restored { cluster, before: record.clone(), after })
 }
 
 /// Returns the first record of a new cluster. Every key is quarantined, and raised to what it may have signed since.
