@@ -3,7 +3,7 @@
 use crate::address::Address;
 use crate::framing::{MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, MessageStream, RecvError, SendError};
 use crate::messages::Message;
-use crate::noise::{End, NoiseConnection, NoiseId};
+use crate::noise::{self, End, NoiseConnection, NoiseId};
 use crate::peer_id::PeerId;
 use crate::secret_connection::{HandshakeError, SecretConnection};
 use ed25519_dalek::SigningKey;
@@ -103,7 +103,7 @@ impl Connection {
             }
             RawStream::Noise(stream, end, expected) => {
                 stream.set_nodelay(true)?;
-                let noise = NoiseConnection::handshake(stream, identity, end, expected, deadline).await?;
+                let noise = noise::handshake(stream, identity, end, expected, deadline).await?;
                 Ok(Self::Noise(Box::new(MessageStream::new(noise, max_recv_bytes))))
             }
         }

@@ -14,7 +14,7 @@ const DATA_MAX: usize = SEALED_MAX - TAG_LEN;
 
 /// Both directions. After an error, the connection is unusable: if a message cannot be decrypted, its counter does not
 /// advance, so later messages fail too.
-pub(super) struct Frames(pub(super) TransportState);
+pub struct Frames(pub(super) TransportState);
 
 impl fmt::Debug for Frames {
     /// Shows no keys.

@@ -17,10 +17,8 @@ use prost::Message as _;
 use snow::params::NoiseParams;
 use snow::{Builder, HandshakeState};
 use std::io;
-use std::pin::Pin;
-use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio_util::codec::Framed;
 use tokio_util::io::{SinkWriter, StreamReader};
 
@@ -36,8 +34,7 @@ pub(crate) enum End {
 }
 
 /// An encrypted byte stream over `S` between two identities that know each other.
-#[derive(Debug)]
-pub struct NoiseConnection<S>(SinkWriter<StreamReader<Framed<S, Frames>, BytesMut>>);
+pub type NoiseConnection<S> = SinkWriter<StreamReader<Framed<S, Frames>, BytesMut>>;
 
 /// The proof of an identity: a signature over the key of this handshake.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -48,18 +45,16 @@ struct Proof {
     signature: Vec<u8>,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> NoiseConnection<S> {
-    pub(crate) async fn handshake(
-        stream: S,
-        identity: &SigningKey,
-        end: End,
-        expected: NoiseId,
-        deadline: Duration,
-    ) -> Result<Self, HandshakeError> {
-        match tokio::time::timeout(deadline, run(stream, identity, end, expected)).await {
-            Ok(result) => result,
-            Err(_) => Err(HandshakeError::DeadlinePassed { deadline_ms: deadline.as_millis() }),
-        }
+pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
+    stream: S,
+    identity: &SigningKey,
+    end: End,
+    expected: NoiseId,
+    deadline: Duration,
+) -> Result<NoiseConnection<S>, HandshakeError> {
+    match tokio::time::timeout(deadline, run(stream, identity, end, expected)).await {
+        Ok(result) => result,
+        Err(_) => Err(HandshakeError::DeadlinePassed { deadline_ms: deadline.as_millis() }),
     }
 }
 
@@ -93,7 +88,7 @@ async fn run<S: AsyncRead + AsyncWrite + Unpin>(
         }
     }
     let frames = Frames(noise.into_transport_mode().map_err(HandshakeError::NotNoise)?);
-    Ok(NoiseConnection(SinkWriter::new(StreamReader::new(Framed::new(stream, frames)))))
+    Ok(SinkWriter::new(StreamReader::new(Framed::new(stream, frames))))
 }
 
 /// Creates a new key for each handshake. The identity signs it.
@@ -121,30 +116,6 @@ fn check_proof(proof: &[u8], handshake_key: &[u8], expected: NoiseId) -> Result<
     let is_proven = VerifyingKey::from_bytes(&claimed)
         .and_then(|key| key.verify_strict(&signed, &Signature::from_slice(&signature)?));
     is_proven.map_err(|_| HandshakeError::WrongSignature { claimed })
-}
-
-impl<S: AsyncRead + Unpin> AsyncRead for NoiseConnection<S> {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        cx: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().0).poll_read(cx, buffer)
-    }
-}
-
-impl<S: AsyncWrite + Unpin> AsyncWrite for NoiseConnection<S> {
-    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.get_mut().0).poll_write(cx, bytes)
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().0).poll_flush(cx)
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.get_mut().0).poll_shutdown(cx)
-    }
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ async fn receive(
 
 async fn dial(stream: DuplexStream, deadline: Duration) -> Connected {
     let expected = NoiseId::of(&key(NODE).verifying_key());
-    NoiseConnection::handshake(stream, &key(SIGNER), End::Signer, expected, deadline).await
+    handshake(stream, &key(SIGNER), End::Signer, expected, deadline).await
 }
 
 /// Runs a handshake in which the node sends this proof. The node is `None` if the signer proved nothing to it.
