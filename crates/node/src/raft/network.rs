@@ -164,10 +164,16 @@ impl Peer {
         self.peers.accept_presence(self.target, presence)
     }
 
-    fn vote_answer(
-        &self,
-        answer: Result<Response<proto::VoteResponse>, Status>,
+    async fn ask_for_vote<Fut: Future<Output = Result<Response<proto::VoteResponse>, Status>>>(
+        &mut self,
+        rpc: &VoteRequest<TypeConfig>,
+        option: &RPCOption,
+        send: impl Fn(RaftClient<Channel>, Request<proto::VoteRequest>) -> Fut,
     ) -> Result<VoteResponse<TypeConfig>, Status> {
+        let client = self.client(Lane::Talk)?;
+        let message = wire::vote_request_to_wire(self.sender(), rpc);
+        let ask = || send(client.clone(), Self::request(message.clone(), option));
+        let answer = ask_with_one_retry(ask).await;
         let response = self.answer(answer)?;
         self.accept_presence(response.presence.as_ref())?;
         wire::vote_response_from_wire(response)
@@ -240,15 +246,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let call = async {
-            let (client, message) =
-                (self.client(Lane::Talk)?, wire::vote_request_to_wire(self.sender(), &rpc));
-            let ask = || {
-                let (mut client, request) = (client.clone(), Self::request(message.clone(), &option));
-                async move { client.vote(request).await }
-            };
-            self.vote_answer(ask_with_one_retry(ask).await)
-        };
+        let call =
+            self.ask_for_vote(&rpc, &option, |mut client, request| async move { client.vote(request).await });
         call.await.map_err(|status| RPCError::Unreachable(unreachable(&status)))
     }
 
@@ -258,15 +257,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let call = async {
-            let (client, message) =
-                (self.client(Lane::Talk)?, wire::vote_request_to_wire(self.sender(), &rpc));
-            let ask = || {
-                let (mut client, request) = (client.clone(), Self::request(message.clone(), &option));
-                async move { client.pre_vote(request).await }
-            };
-            self.vote_answer(ask_with_one_retry(ask).await)
-        };
+        let call = self
+            .ask_for_vote(&rpc, &option, |mut client, request| async move { client.pre_vote(request).await });
         call.await.map_err(|status| RPCError::Unreachable(unreachable(&status)))
     }
 
