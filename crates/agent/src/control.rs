@@ -9,6 +9,7 @@ use crate::link::Link;
 use crate::machine::{Effect, Hook, Input, Machine, Settings, State};
 use crate::message::{Order, Plan, Report};
 use crate::moment::Moment;
+use interlock_proto::millis;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::sync::mpsc::UnboundedSender;
@@ -200,11 +201,11 @@ impl Control {
                 Effect::RunUntil(until) => self.order(&Order::Until(until)),
                 Effect::Start { epoch } => self.order(&Order::Start { epoch: epoch.0 }),
                 Effect::RunHook { hook, limit, epoch, why } => {
-                    let limit_ms = milliseconds(limit);
+                    let limit_ms = millis(limit);
                     self.order(&Order::Hook { hook, limit_ms, epoch: epoch.0, why });
                 }
                 Effect::Terminate { order, limit } => {
-                    self.order(&Order::Terminate { order, limit_ms: milliseconds(limit) });
+                    self.order(&Order::Terminate { order, limit_ms: millis(limit) });
                 }
                 Effect::Kill { order } => self.kill(order),
                 Effect::Finish => self.finished = true,
@@ -278,10 +279,6 @@ impl Control {
         }
         Ok(())
     }
-}
-
-fn milliseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 //! at most `clock_rate_error_ppm`. The default values never contradict each other.
 
 use crate::moment::Moment;
+use interlock_proto::millis;
 use serde::Deserialize;
 use std::time::Duration;
 
@@ -108,7 +109,7 @@ impl LeaseConfig {
         // Rounded up, so that the assumed error is never too small.
         let clock_error_ms = (ttl_ms * error_ppm).div_ceil(1_000_000);
         let fence_after_ms = ttl_ms.saturating_sub(clock_error_ms).saturating_sub(kill_margin_ms);
-        let demotion_ms = u64::try_from(demotion.as_millis()).unwrap_or(u64::MAX);
+        let demotion_ms = millis(demotion);
         if demote_after_ms.saturating_add(demotion_ms) > fence_after_ms {
             return Err(TimelineError::DemotionDoesNotFit {
                 ttl_ms,

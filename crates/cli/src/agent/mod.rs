@@ -13,11 +13,10 @@ use interlock_command::error::CommandError;
 use interlock_command::error::codes::Exit;
 use interlock_command::logging;
 use interlock_command::shutdown::{survive_hangup, wait_for_shutdown};
-use interlock_proto::Role;
+use interlock_proto::{Role, millis};
 use serde::Serialize;
 use std::io;
 use std::path::Path;
-use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
@@ -80,15 +79,14 @@ fn check(args: &AgentCheckArgs) -> Result<(), CliError> {
         output::note(&format!("warning: {warning}"));
     }
     let Timeline { renew_every, demote_after, fence_after, kill_margin, ttl } = timeline;
-    let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let view = TimelineView {
         key: config.key.to_string(),
         key_name: config.key.to_string(),
-        renew_every_ms: ms(renew_every),
-        demote_after_ms: ms(demote_after),
-        fence_after_ms: ms(fence_after),
-        kill_margin_ms: ms(kill_margin),
-        ttl_ms: ms(ttl),
+        renew_every_ms: millis(renew_every),
+        demote_after_ms: millis(demote_after),
+        fence_after_ms: millis(fence_after),
+        kill_margin_ms: millis(kill_margin),
+        ttl_ms: millis(ttl),
     };
     output::show(args.output, &view, render)
 }

@@ -16,6 +16,7 @@ pub(crate) use present::{hears_majority, present_leader};
 
 use crate::membership::{behind, listed, silence};
 use interlock_host::Mutex;
+use interlock_proto::millis;
 use interlock_store::{StateMachine, TypeConfig, Vote};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
@@ -222,10 +223,6 @@ fn choose(
         silent_ms: silence(metrics).get(&to).map(|silent| millis(*silent)),
         silent_max_ms: millis(silent_max),
     })
-}
-
-fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// Transfers the leadership to `to` and returns the new leader. If there is none after `bound`, steps down.

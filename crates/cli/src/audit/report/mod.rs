@@ -14,7 +14,7 @@ use crate::error::CliError;
 use crate::output;
 use collect::{Collected, Collector, End};
 use interlock_client::OperatorClient;
-use interlock_proto::v1;
+use interlock_proto::{millis, v1};
 use other_nodes::Comparison;
 use period::Period;
 use std::collections::BTreeMap;
@@ -35,7 +35,7 @@ pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
         from = page.next;
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let now_ms = u64::try_from(now.as_millis()).unwrap_or(u64::MAX);
+    let now_ms = millis(now);
     let node_id = source.node_id();
     let (found, comparison) = match &source {
         Source::Directory(_) => (collector.finish(End { now_ms, is_current: false }), Comparison::default()),
