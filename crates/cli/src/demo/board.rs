@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 const WINDOW: Duration = Duration::from_secs(2);
 
 /// The state that is shown.
+#[derive(Default)]
 pub(super) struct Board {
     pub(super) leader: Option<u64>,
     pub(super) dead_nodes: BTreeSet<u64>,
@@ -25,20 +26,6 @@ pub(super) struct Board {
 }
 
 impl Board {
-    pub(super) fn new() -> Self {
-        Self {
-            leader: None,
-            dead_nodes: BTreeSet::new(),
-            holder: None,
-            epoch: 0,
-            height: 0,
-            signed: 0,
-            missed: 0,
-            latencies: VecDeque::new(),
-            double_signs: 0,
-        }
-    }
-
     pub(super) fn record(&mut self, event: &Event) {
         match event {
             Event::HeightStarted { height } => self.height = *height,

@@ -170,7 +170,7 @@ mod tests {
 
     #[test]
     fn the_live_screen_fits_the_smallest_terminal_and_shows_refusals() {
-        let mut board = super::super::board::Board::new();
+        let mut board = super::super::board::Board::default();
         board.double_signs = 2;
         let story: Vec<_> = (0..40).flat_map(|piece| timed(f64::from(piece), &"piece ".repeat(9))).collect();
         let lines = frame(0.0, board.lines(), &story);

@@ -55,7 +55,7 @@ pub(super) struct RefusalCount {
 }
 
 /// What the records of the period show.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Collected {
     pub(super) records: u64,
     pub(super) changes: Vec<Placed<Change>>,
@@ -81,7 +81,7 @@ pub(super) struct End {
     pub(super) is_current: bool,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Collector {
     period: Period,
     names: BTreeMap<KeyId, String>,
@@ -97,29 +97,7 @@ pub(super) struct Collector {
 
 impl Collector {
     pub(super) fn new(period: Period) -> Self {
-        let found = Collected {
-            records: 0,
-            changes: Vec::new(),
-            moves: Vec::new(),
-            double_signs: Vec::new(),
-            double_sign_requests: 0,
-            unlisted: 0,
-            refusals: Vec::new(),
-            chain: None,
-            newest: None,
-            missing: Vec::new(),
-        };
-        Self {
-            period,
-            names: BTreeMap::new(),
-            found,
-            double_signs: BTreeMap::new(),
-            refusals: BTreeMap::new(),
-            chain: PeriodChain::default(),
-            oldest: None,
-            newest_ms: None,
-            has_later_record: false,
-        }
+        Self { period, ..Self::default() }
     }
 
     /// Adds the next record of the trail. Begin with the oldest one.

@@ -11,7 +11,7 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 const DATE_SHAPE: &str = "0000-00-00";
 
 /// From `from_ms` to just before `to_ms`, in ms since 1970.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Period {
     pub(super) from_ms: u64,
     pub(super) to_ms: u64,

@@ -52,7 +52,7 @@ pub(super) async fn run_all(is_split: bool) -> Result<Summary, DemoError> {
 
 impl Story {
     async fn set_up(is_split: bool) -> Result<Self, DemoError> {
-        let screen = Screen::new(Board::new());
+        let screen = Screen::new(Board::default());
         let mut world = World::create()?;
         screen.say("made certificates, configurations and one validator key");
         if is_split {
