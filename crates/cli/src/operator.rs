@@ -52,9 +52,7 @@ pub fn connect(args: &OperatorArgs) -> Result<OperatorClient, CliError> {
 
 /// Makes all checks that a command makes before it connects. Returns a summary for people.
 pub(crate) fn check(path: &Path) -> Result<String, CliError> {
-    let (file, mut config) = ConfigFile::read::<OperatorConfig>(path)?;
-    config.tls = config.tls.relative_to(file.directory());
-    require_tls(&file, &config.tls)?;
+    let (file, config) = operator_config(&OperatorArgs { config: Some(path.to_owned()) })?;
     let identity = check_identity(path, &config.tls, &[Role::Operator, Role::Viewer])?;
     let tls = config.tls.load().map_err(|error| file.wrong(error.to_string()))?;
     Channels::new(&config.guard, &tls).map_err(|error| file.wrong(error.to_string()))?;

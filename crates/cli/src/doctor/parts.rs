@@ -48,10 +48,8 @@ async fn check_node(part: &Part) -> Vec<Finding> {
         Ok(read) => read,
         Err(error) => return vec![Finding::error(NODE, CONFIGURATION, about, &error)],
     };
-    let tls =
-        TlsFiles { ca: config.tls.ca.clone(), cert: config.tls.cert.clone(), key: config.tls.key.clone() };
     let mut findings = vec![Finding::good(NODE, CONFIGURATION, about, summary)];
-    findings.extend(expiries(NODE, &tls));
+    findings.extend(expiries(NODE, &config.tls));
     let data = config.data_dir.display();
     findings.push(match interlock_node::check_data(&config) {
         Ok(()) => Finding::good(NODE, DATA, data, "it belongs to this node"),

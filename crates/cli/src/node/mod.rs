@@ -8,9 +8,8 @@ use crate::error::start::at_start;
 use crate::output;
 use crate::signing_history::parse_cluster_id;
 use args::{NodeCommand, NodeFormatArgs, NodeStartArgs, NodeTestWebhookArgs};
-use interlock_client::TlsFiles;
 use interlock_command::config::location::ConfigKind;
-use interlock_command::config::{ConfigFile, check_identity};
+use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_command::error::CommandError;
 use interlock_command::error::Failure as _;
 use interlock_command::logging;
@@ -123,11 +122,8 @@ async fn test_webhook(args: &NodeTestWebhookArgs) -> Result<(), CliError> {
 pub(crate) fn read(path: &Path) -> Result<(ConfigFile, NodeConfig), CliError> {
     let (file, mut config) = ConfigFile::read::<NodeConfig>(path)?;
     config.check().map_err(|error| file.wrong(error.to_string()))?;
-    let tls = &mut config.tls;
-    for (field, path) in [("tls.ca", &mut tls.ca), ("tls.cert", &mut tls.cert), ("tls.key", &mut tls.key)] {
-        file.resolve(path);
-        file.require_file(field, path)?;
-    }
+    config.tls = config.tls.relative_to(file.directory());
+    require_tls(&file, &config.tls)?;
     if let Some(token_file) = &mut config.metrics.token_file {
         file.resolve(token_file);
     }
@@ -146,9 +142,7 @@ pub(crate) fn check(path: &Path) -> Result<String, CliError> {
     if !config.member.is_empty() {
         config.check_members().map_err(|error| file.wrong(error.to_string()))?;
     }
-    let tls = &config.tls;
-    let tls = TlsFiles { ca: tls.ca.clone(), cert: tls.cert.clone(), key: tls.key.clone() };
-    let identity = check_identity(path, &tls, &[Role::Node])?;
+    let identity = check_identity(path, &config.tls, &[Role::Node])?;
     if identity.name != config.node_id.to_string() {
         let node_id = config.node_id;
         return Err(file.wrong(format!("node_id is {node_id}, but tls.cert belongs to {identity}")).into());

@@ -9,6 +9,7 @@ use crate::output;
 use crate::pki::answer::{self, RevokedView};
 use crate::pki::args::{PkiRenewArgs, PkiRevokeArgs};
 use crate::pki::authority::{make_certificate, read_authority, read_file};
+use crate::pki::show::{all_of, revoked_of};
 use crate::pki::{PkiError, parse_identity};
 use interlock_proto::Identity;
 use interlock_tls::{CertificateFacts, RevokedSerial, certificates_in, facts_of, is_issued_by, revoked_in};
@@ -76,10 +77,7 @@ pub(crate) fn renew_one(args: &PkiRenewArgs, identity: &Identity) -> Result<Rene
 
 /// Whether the CA in this directory has revoked a certificate. If so, `--within-days` does not prevent its renewal.
 pub(crate) fn is_revoked(directory: &Path, serial: &str) -> Result<bool, CliError> {
-    let path = directory.join("ca.pem");
-    let (revoked, _) = revoked_in(read_file(&path)?.as_bytes())
-        .map_err(|reason| PkiError::Unreadable { path: path.clone(), reason })?;
-    Ok(revoked.iter().any(|entry| entry.serial == serial))
+    Ok(revoked_of(&directory.join("ca.pem"))?.contains(serial))
 }
 
 pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
@@ -189,13 +187,7 @@ pub(crate) fn all_in(directory: &Path) -> Result<Vec<(PathBuf, CertificateFacts)
     paths.sort();
     let mut all = Vec::new();
     for path in paths {
-        let unreadable = |reason: String| PkiError::Unreadable { path: path.clone(), reason };
-        let found =
-            certificates_in(read_file(&path)?.as_bytes()).map_err(|error| unreadable(error.to_string()))?;
-        for der in found {
-            let facts = facts_of(&der).map_err(|error| unreadable(error.to_string()))?;
-            all.push((path.clone(), facts));
-        }
+        all.extend(all_of(&path)?);
     }
     Ok(all)
 }

@@ -55,7 +55,7 @@ pub(crate) fn show(args: &PkiShowArgs) -> Result<(), CliError> {
     })
 }
 
-fn all_of(path: &Path) -> Result<Vec<(PathBuf, CertificateFacts)>, PkiError> {
+pub(super) fn all_of(path: &Path) -> Result<Vec<(PathBuf, CertificateFacts)>, PkiError> {
     let unreadable = |reason: String| PkiError::Unreadable { path: path.to_owned(), reason };
     let found =
         certificates_in(read_file(path)?.as_bytes()).map_err(|error| unreadable(error.to_string()))?;
@@ -64,7 +64,7 @@ fn all_of(path: &Path) -> Result<Vec<(PathBuf, CertificateFacts)>, PkiError> {
 }
 
 /// The serial numbers on the revocation lists in a file.
-fn revoked_of(path: &Path) -> Result<BTreeSet<String>, PkiError> {
+pub(super) fn revoked_of(path: &Path) -> Result<BTreeSet<String>, PkiError> {
     let unreadable = |reason: String| PkiError::Unreadable { path: path.to_owned(), reason };
     let (revoked, _) = revoked_in(read_file(path)?.as_bytes()).map_err(unreadable)?;
     Ok(revoked.into_iter().map(|entry| entry.serial).collect())
