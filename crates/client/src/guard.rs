@@ -104,10 +104,7 @@ pub async fn get_key(
     limits: CallLimits,
 ) -> Result<(ClusterId, v1::Key), GetKeyError> {
     let request = selector.to_wire();
-    let call = |channel| {
-        let request = request.clone();
-        async move { Rpc::new(channel).get_key(request).await }
-    };
+    let call = |channel| async { Rpc::new(channel).get_key(request.clone()).await };
     match leader.call(limits, call).await {
         CallOutcome::Answered { answer, .. } => {
             let cluster = interlock_proto::cluster_id(&answer.cluster_id)?;

@@ -63,10 +63,7 @@ impl GuardClient {
             incarnation: self.incarnation().0.to_vec(),
             expected_epoch: expected.0,
         };
-        let call = |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).acquire(request).await }
-        };
+        let call = |channel| async { Rpc::new(channel).acquire(request.clone()).await };
         match self.leader().call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => self.acquire_outcome(answer),
             CallOutcome::NotCommitted { message } => AcquireOutcome::Unavailable { message },
@@ -105,10 +102,7 @@ impl GuardClient {
             health: Some(health.to_wire(None)),
             certificate_expires_at: self.leader().channels().certificate_expires_at(),
         };
-        let call = |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).renew(request).await }
-        };
+        let call = |channel| async { Rpc::new(channel).renew(request.clone()).await };
         match self.leader().call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => match self.renewed(&answer) {
                 Ok(renewed) => RenewOutcome::Confirmed(renewed),

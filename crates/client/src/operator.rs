@@ -163,13 +163,8 @@ impl OperatorClient {
     pub async fn show_key(&self, key: &KeySelector) -> Result<v1::GetKeyResponse, OperatorError> {
         let limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
         let request = key.to_wire();
-        let outcome = self
-            .leader
-            .call(limits, |channel| {
-                let request = request.clone();
-                async move { Rpc::new(channel).show_key(request).await }
-            })
-            .await;
+        let call = |channel| async { Rpc::new(channel).show_key(request.clone()).await };
+        let outcome = self.leader.call(limits, call).await;
         read_of(outcome)
     }
 
@@ -179,10 +174,7 @@ impl OperatorClient {
         request: &v1::ExplainKeyRequest,
     ) -> Result<v1::ExplainKeyResponse, OperatorError> {
         let limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
-        let call = |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).explain_key(request).await }
-        };
+        let call = |channel| async { Rpc::new(channel).explain_key(request.clone()).await };
         read_of(self.leader.call(limits, call).await)
     }
 
@@ -213,13 +205,8 @@ impl OperatorClient {
     ) -> Result<v1::ChangeMembersResponse, OperatorError> {
         let limits = self.members_limits();
         let request = v1::ChangeMembersRequest { goal: Some(goal.clone()) };
-        let outcome = self
-            .leader
-            .call(limits, |channel| {
-                let request = request.clone();
-                async move { MembershipClient::new(channel).change_members(request).await }
-            })
-            .await;
+        let call = |channel| async { MembershipClient::new(channel).change_members(request.clone()).await };
+        let outcome = self.leader.call(limits, call).await;
         let outcome = match outcome {
             // Ignore earlier attempts: the refusal is about the current state.
             CallOutcome::Rejected { status, .. } => CallOutcome::Rejected { status, after_unknown: false },

@@ -21,9 +21,8 @@ impl OperatorClient {
         key: Option<KeyId>,
     ) -> Result<Vec<v1::AuditRecord>, OperatorError> {
         let request = v1::AuditTailRequest { count, key_id: key.map(|key| key.0.to_vec()) };
-        let answered = self.first_answer(node_id, STATUS_TIMEOUT, |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).audit_tail(request).await }
+        let answered = self.first_answer(node_id, STATUS_TIMEOUT, |channel| async {
+            Rpc::new(channel).audit_tail(request.clone()).await
         });
         answered.await.map(|(_, response)| response.records)
     }
@@ -31,10 +30,7 @@ impl OperatorClient {
     /// The newest audit records of one key from the leader, oldest first.
     pub async fn audit_of_key(&self, key: KeyId, count: u32) -> Result<Vec<v1::AuditRecord>, OperatorError> {
         let request = v1::AuditTailRequest { count, key_id: Some(key.0.to_vec()) };
-        let call = |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).audit_tail(request).await }
-        };
+        let call = |channel| async { Rpc::new(channel).audit_tail(request.clone()).await };
         let answer = self.leader.call(self.limits(STATUS_TIMEOUT, Repeat::Always), call).await;
         read_of(answer).map(|answer| answer.records)
     }
@@ -46,9 +42,8 @@ impl OperatorClient {
         node_id: Option<u64>,
         request: &v1::AuditPageRequest,
     ) -> Result<(u64, v1::AuditPageResponse), OperatorError> {
-        self.first_answer(node_id, PAGE_TIMEOUT, |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).audit_page(request).await }
+        self.first_answer(node_id, PAGE_TIMEOUT, |channel| async {
+            Rpc::new(channel).audit_page(request.clone()).await
         })
         .await
     }

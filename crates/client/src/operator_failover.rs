@@ -70,13 +70,8 @@ impl OperatorClient {
         };
         let deadline = Instant::now() + self.patience.max(FAILOVER_PATIENCE);
         let limits = CallLimits { deadline, attempt_timeout: FAILOVER_TIMEOUT, repeat };
-        let outcome = self
-            .leader
-            .call(limits, |channel| {
-                let request = request.clone();
-                async move { Rpc::new(channel).failover(request).await }
-            })
-            .await;
+        let call = |channel| async { Rpc::new(channel).failover(request.clone()).await };
+        let outcome = self.leader.call(limits, call).await;
         let (response, after_unknown) = answered(outcome)?;
         match &response.outcome {
             Some(failover_response::Outcome::Lease(lease)) => moved(&response, lease)
@@ -126,9 +121,8 @@ impl OperatorClient {
         node_id: Option<u64>,
         request: &v1::EventsRequest,
     ) -> Result<Events, OperatorError> {
-        let answered = self.first_answer(node_id, STATUS_TIMEOUT, |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).events(request).await }
+        let answered = self.first_answer(node_id, STATUS_TIMEOUT, |channel| async {
+            Rpc::new(channel).events(request.clone()).await
         });
         answered.await.map(|(node_id, stream)| Events { node_id, stream })
     }

@@ -79,10 +79,7 @@ impl OperatorClient {
     pub(crate) async fn note_removals(&self, keys: &mut [v1::AddKeyRequest]) -> Result<(), OperatorError> {
         for chunk in keys.chunks_mut(CHANGES_MAX) {
             let request = v1::RemovedVersionsRequest { keys: chunk.to_vec() };
-            let call = |channel| {
-                let request = request.clone();
-                async move { Rpc::new(channel).removed_versions(request).await }
-            };
+            let call = |channel| async { Rpc::new(channel).removed_versions(request.clone()).await };
             let removed = match self.leader.call(self.limits(ATTEMPT_TIMEOUT, Repeat::Always), call).await {
                 CallOutcome::Rejected { status, .. } if status.code() == Code::Unimplemented => return Ok(()),
                 outcome => read_of(outcome)?.keys,

@@ -60,10 +60,7 @@ async fn call(
 ) -> Result<v1::ReportResponse, GetKeyError> {
     let limits =
         CallLimits { deadline: Instant::now() + CALL_TIMEOUT, attempt_timeout, repeat: Repeat::Always };
-    let call = |channel| {
-        let request = request.clone();
-        async move { Rpc::new(channel).report(request).await }
-    };
+    let call = |channel| async { Rpc::new(channel).report(request.clone()).await };
     match leader.call(limits, call).await {
         CallOutcome::Answered { answer, .. } => Ok(answer),
         CallOutcome::NotCommitted { message } | CallOutcome::Unknown { message } => {

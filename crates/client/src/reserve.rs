@@ -61,10 +61,7 @@ impl GuardClient {
             height,
             up_to_height,
         };
-        let call = |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).reserve(request).await }
-        };
+        let call = |channel| async { Rpc::new(channel).reserve(request.clone()).await };
         match self.leader().call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, after_unknown } => verdict(&asked, answer, after_unknown),
             CallOutcome::NotCommitted { message } => ReserveOutcome::Unavailable { message },
@@ -100,10 +97,7 @@ impl GuardClient {
             epoch: epoch.0,
             give_back: give_back.map(watermark_to_wire),
         };
-        let call = |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).release(request).await }
-        };
+        let call = |channel| async { Rpc::new(channel).release(request.clone()).await };
         match self.leader().call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => match answer.outcome {
                 Some(release_response::Outcome::Done(_)) => ReleaseOutcome::Released,
