@@ -59,4 +59,4 @@ pub use interlock_store::{RevocationList, Revocations, Roster, RosterMember};
 
 pub use data::{OpenAuditError, open_audit};
 /// Reads the audit trail of a data directory without a running node. The command line checks and exports it.
-pub use interlock_store::{AuditReadError, AuditReader, AuditRecord, ChainCheck, ChainReport, StoredRecord};
+pub use interlock_store::{AuditReader, AuditRecord, ChainCheck, ChainReport, StoredRecord};

@@ -39,8 +39,8 @@ pub mod wal;
 mod tests;
 
 pub use audit::{
-    AuditOptions, AuditOptionsError, AuditPage, AuditReadError, AuditReader, AuditRecord, AuditSummary,
-    Break, ChainCheck, ChainReport, Gap, IndexStatus, StoredRecord,
+    AuditOptions, AuditOptionsError, AuditPage, AuditReader, AuditRecord, AuditSummary, Break, ChainCheck,
+    ChainReport, Gap, IndexStatus, StoredRecord,
 };
 pub use backup::{Backup, BackupError, BackupLabel, BackupOrigin, write_backup};
 pub use batch::{Batch, BatchError};

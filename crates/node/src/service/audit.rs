@@ -3,7 +3,7 @@
 use crate::audit_wire::{audit_record_to_wire, stored_record_to_wire};
 use interlock_core::{KeyId, LogPosition};
 use interlock_proto::v1;
-use interlock_store::{AuditReadError, AuditReader, AuditRecord};
+use interlock_store::{AuditReader, AuditRecord, DiskError};
 use tonic::Status;
 
 /// The newest records of one key, or of all.
@@ -42,7 +42,7 @@ pub(super) async fn page(
 
 async fn read<T: Send + 'static>(
     reader: &AuditReader,
-    ask: impl FnOnce(&AuditReader) -> Result<T, AuditReadError> + Send + 'static,
+    ask: impl FnOnce(&AuditReader) -> Result<T, DiskError> + Send + 'static,
 ) -> Result<T, Status> {
     let reader = reader.clone();
     let asked = interlock_host::blocking(move || ask(&reader)).await;

@@ -33,7 +33,7 @@ use crate::state_machine::AppliedEntry;
 use indexer::Indexer;
 use manifest::IndexPlace;
 pub use pages::{AuditPage, StoredRecord};
-pub use reader::{AuditReadError, AuditReader, AuditSummary, QUERY_RECORDS_MAX};
+pub use reader::{AuditReader, AuditSummary, QUERY_RECORDS_MAX};
 pub use record::AuditRecord;
 use record::EntryRecords;
 use segments::SegmentReader;

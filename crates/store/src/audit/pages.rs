@@ -3,8 +3,9 @@
 use std::ops::ControlFlow;
 
 use interlock_core::{AuditChain, KeyId, LogPosition};
+use interlock_disk::DiskError;
 
-use super::reader::{AuditReadError, AuditReader, if_there};
+use super::reader::{AuditReader, if_there};
 use super::record::AuditRecord;
 use super::segments::{Header, Location};
 
@@ -71,12 +72,7 @@ impl PartialPage {
 impl AuditReader {
     /// Up to `count` records from a position on, in order, of one key or of all keys. There may be fewer if records are
     /// large or far apart: continue at [`AuditPage::next`] until [`AuditPage::end`].
-    pub fn page(
-        &self,
-        from: LogPosition,
-        count: usize,
-        key: Option<KeyId>,
-    ) -> Result<AuditPage, AuditReadError> {
+    pub fn page(&self, from: LogPosition, count: usize, key: Option<KeyId>) -> Result<AuditPage, DiskError> {
         let page = AuditPage { records: Vec::new(), next: from, end: true, damage: Vec::new() };
         let mut filling = PartialPage { from, count, key, page, bytes: 0, looked_at: 0 };
         let segments = self.shared.segments.segments()?;
@@ -91,7 +87,7 @@ impl AuditReader {
         Ok(filling.page)
     }
 
-    fn fill_from(&self, segment: u64, newest: bool, filling: &mut PartialPage) -> Result<(), AuditReadError> {
+    fn fill_from(&self, segment: u64, newest: bool, filling: &mut PartialPage) -> Result<(), DiskError> {
         let files = &self.shared.segments;
         let Some(header) = if_there(files.header(segment))? else { return Ok(()) };
         let start = self.seek(segment, filling.from);

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use interlock_core::{KeyId, LogPosition};
 use interlock_disk::{Disk, DiskError};
-use thiserror::Error;
 use tokio::sync::watch;
 
 use super::IndexStatus;
@@ -17,12 +16,6 @@ use super::shared::{Shared, TrailEnd};
 use crate::identity::AUDIT_DIRECTORY;
 
 pub const QUERY_RECORDS_MAX: usize = 10_000;
-
-#[derive(Debug, Error)]
-pub enum AuditReadError {
-    #[error(transparent)]
-    Disk(#[from] DiskError),
-}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditSummary {
@@ -61,13 +54,13 @@ impl AuditReader {
 
     /// The newest `count` records (at most [`QUERY_RECORDS_MAX`]), oldest first. The very latest commands may be
     /// missing.
-    pub fn tail(&self, count: usize) -> Result<Vec<AuditRecord>, AuditReadError> {
+    pub fn tail(&self, count: usize) -> Result<Vec<AuditRecord>, DiskError> {
         // One segment usually has more records than needed, and reads quickly.
         self.search(count.min(QUERY_RECORDS_MAX), |_| true)
     }
 
     /// The newest `count` records about a key, oldest first.
-    pub fn of_key(&self, key: KeyId, count: usize) -> Result<Vec<AuditRecord>, AuditReadError> {
+    pub fn of_key(&self, key: KeyId, count: usize) -> Result<Vec<AuditRecord>, DiskError> {
         let wanted = |record: &AuditRecord| record.key() == key;
         let count = count.min(QUERY_RECORDS_MAX);
         if let Some((index, done)) = self.shared.index() {
@@ -109,7 +102,7 @@ impl AuditReader {
         done: Location,
         count: usize,
         wanted: &impl Fn(&AuditRecord) -> bool,
-    ) -> Result<Vec<AuditRecord>, AuditReadError> {
+    ) -> Result<Vec<AuditRecord>, DiskError> {
         let mut found: BTreeMap<LogPosition, AuditRecord> =
             indexed.into_iter().map(|record| (record.at, record)).collect();
         for segment in self.shared.segments.segments()?.into_iter().filter(|segment| *segment >= done.segment)
@@ -133,7 +126,7 @@ impl AuditReader {
         &self,
         count: usize,
         wanted: impl Fn(&AuditRecord) -> bool,
-    ) -> Result<Vec<AuditRecord>, AuditReadError> {
+    ) -> Result<Vec<AuditRecord>, DiskError> {
         let mut newest: VecDeque<AuditRecord> = VecDeque::new();
         for segment in self.shared.segments.segments()?.into_iter().rev() {
             let room = count - newest.len();

@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use super::reader::if_there;
 use interlock_core::AuditChain;
 use interlock_disk::{Disk, DiskError, DiskFile};
 
@@ -124,7 +125,11 @@ impl SegmentReader {
         for location in locations {
             let file = match &mut open {
                 Some((segment, file)) if *segment == location.segment => file,
-                _ => &mut open.insert((location.segment, self.open_if_there(location.segment)?)).1,
+                _ => {
+                    &mut open
+                        .insert((location.segment, if_there(self.disk.open(&self.path(location.segment)))?))
+                        .1
+                }
             };
             found.push(match file {
                 Some(file) => read_one(file.as_ref(), location.offset)?,
@@ -132,15 +137,6 @@ impl SegmentReader {
             });
         }
         Ok(found)
-    }
-
-    /// Retention may remove a segment at any time.
-    fn open_if_there(&self, segment: u64) -> Result<Option<Box<dyn DiskFile>>, DiskError> {
-        match self.disk.open(&self.path(segment)) {
-            Ok(file) => Ok(Some(file)),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error),
-        }
     }
 }
 

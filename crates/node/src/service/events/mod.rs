@@ -15,7 +15,7 @@ use crate::wall_clock::unix_ms;
 use event::gap;
 use interlock_core::{AuditChain, KeyId, LogPosition};
 use interlock_proto::{key_id, v1};
-use interlock_store::{Applied as State, AuditPage, AuditReadError, AuditReader, StoredRecord};
+use interlock_store::{Applied as State, AuditPage, AuditReader, DiskError, StoredRecord};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -285,7 +285,7 @@ impl EventStreamer {
     /// Reads the audit trail. This needs files, so it never runs on a thread of the runtime.
     async fn read<T: Send + 'static>(
         &self,
-        ask: impl FnOnce(&AuditReader) -> Result<T, AuditReadError> + Send + 'static,
+        ask: impl FnOnce(&AuditReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, StreamEnd> {
         let reader = self.shared.audit.clone();
         let asked = interlock_host::blocking(move || ask(&reader).map_err(|error| error.to_string()));
