@@ -29,7 +29,7 @@ impl<'de, S: DeserializeSeed<'de>> Visitor<'de> for Member<S> {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<S::Value, A::Error> {
         let mut seed = Some(self.seed);
         let mut value = None;
-        while let Some(is_it) = map.next_key_seed(IsNamed(self.name))? {
+        while let Some(is_it) = map.next_key_seed(Name(|name: &str| name == self.name))? {
             if !is_it {
                 map.next_value::<IgnoredAny>()?;
                 continue;
@@ -42,24 +42,25 @@ impl<'de, S: DeserializeSeed<'de>> Visitor<'de> for Member<S> {
     }
 }
 
-struct IsNamed(&'static str);
+/// Looks up the name of a field without copying it.
+pub(super) struct Name<F>(pub(super) F);
 
-impl<'de> DeserializeSeed<'de> for IsNamed {
-    type Value = bool;
+impl<'de, T, F: FnOnce(&str) -> T> DeserializeSeed<'de> for Name<F> {
+    type Value = T;
 
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<bool, D::Error> {
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<T, D::Error> {
         deserializer.deserialize_str(self)
     }
 }
 
-impl Visitor<'_> for IsNamed {
-    type Value = bool;
+impl<T, F: FnOnce(&str) -> T> Visitor<'_> for Name<F> {
+    type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the name of a field")
     }
 
-    fn visit_str<E: Error>(self, name: &str) -> Result<bool, E> {
-        Ok(name == self.0)
+    fn visit_str<E: Error>(self, name: &str) -> Result<T, E> {
+        Ok(self.0(name))
     }
 }

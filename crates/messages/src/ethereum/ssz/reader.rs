@@ -2,6 +2,7 @@
 
 use super::kind::{Field, Kind, Limit, Size, Sizes};
 use super::leaf;
+use super::member::Name;
 use super::tree::{Chunk, Tree, Width, hash, number};
 use serde::de::{
     DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Unexpected, Visitor,
@@ -181,7 +182,8 @@ impl<const WANTED: usize> Value<'_, WANTED> {
         width: Width,
     ) -> Result<Chunk, A::Error> {
         let mut roots = [None; FIELDS_MAX];
-        while let Some(index) = map.next_key_seed(Name(fields))? {
+        let index_of = |name: &str| fields.iter().position(|(known, _)| *known == name);
+        while let Some(index) = map.next_key_seed(Name(index_of))? {
             let Some(index) = index else {
                 map.next_value::<IgnoredAny>()?;
                 continue;
@@ -317,29 +319,6 @@ impl<'de, const WANTED: usize> Visitor<'de> for Value<'_, WANTED> {
             }
             _ => Err(A::Error::invalid_type(Unexpected::Map, &self)),
         }
-    }
-}
-
-/// The name of a field. The result is its index in the table; `None`: the table does not have it.
-struct Name(&'static [Field]);
-
-impl<'de> DeserializeSeed<'de> for Name {
-    type Value = Option<usize>;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Option<usize>, D::Error> {
-        deserializer.deserialize_str(self)
-    }
-}
-
-impl Visitor<'_> for Name {
-    type Value = Option<usize>;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the name of a field")
-    }
-
-    fn visit_str<E: Error>(self, name: &str) -> Result<Option<usize>, E> {
-        Ok(self.0.iter().position(|(known, _)| *known == name))
     }
 }
 
