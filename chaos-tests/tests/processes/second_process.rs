@@ -3,12 +3,10 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use interlock_testkit::cluster::KEY_NAME;
 use interlock_testkit::history::Entry;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
-use interlock_testkit::wait::{Seen, wait_until};
 
-use crate::world::{DEADLINE, SIGNERS, World, node_of};
+use crate::world::{SIGNERS, World, node_of};
 use interlock_testkit::program::interlock;
 
 /// Index of the clone's validator node.
@@ -41,8 +39,7 @@ fn a_signer_that_lost_its_watermark_does_not_start_until_it_is_enrolled_again() 
     world.lose_state(&lost);
     let signed_before = world.tap(&lost).len();
 
-    world.cluster.start_signer(&lost).unwrap();
-    let refusal = world.wait_for_the_end_of(&lost);
+    let refusal = world.refuses_to_start(&lost);
     assert!(refusal.contains("interlock signer enroll"), "{refusal}");
     assert_eq!(world.tap(&lost).len(), signed_before);
     world.sign_on(2);
@@ -51,7 +48,7 @@ fn a_signer_that_lost_its_watermark_does_not_start_until_it_is_enrolled_again() 
     world.cluster.enroll_signer(&lost).unwrap();
     world.cluster.start_signer(&lost).unwrap();
     world.wait_until_healthy(&lost);
-    world.hand_over_to(&lost);
+    world.move_the_lease_to(&lost);
     world.wait_until_refused(node_of(&lost), &["S7 ", "R10 ", "R11 "]);
     world.wait(&format!("{lost} to sign again"), |world| match world.tap(&lost).len() {
         signed if signed > signed_before => Ok(()),
@@ -61,33 +58,6 @@ fn a_signer_that_lost_its_watermark_does_not_start_until_it_is_enrolled_again() 
 }
 
 impl World {
-    /// Waits until a signer that must not start has ended with an error. Returns the end of its log.
-    fn wait_for_the_end_of(&mut self, signer: &str) -> String {
-        let ended = wait_until("its end", DEADLINE, || {
-            match self.cluster.signer_process(signer).unwrap().exit_status().unwrap() {
-                Some(status) => Seen::Done(status),
-                None => Seen::Pending("it runs".to_owned()),
-            }
-        });
-        assert!(!ended.unwrap().success());
-        let log = self.cluster.signer_process(signer).unwrap().log_tail();
-        // Forgets the process. An error here means that it had already ended, as expected.
-        self.cluster.kill_signer(signer).unwrap_err();
-        log
-    }
-
-    /// A planned failover. It is repeated until the standby is ready.
-    fn hand_over_to(&mut self, signer: &str) {
-        self.wait(&format!("a handover to {signer}"), |world| {
-            let arguments = ["failover", KEY_NAME, "--to", signer, "--reason", "test"];
-            let answer = world.cluster.operate(&arguments).map(drop).map_err(|error| error.to_string());
-            match world.cluster.key().map(|key| key.holder) {
-                Ok(Some(holder)) if holder == signer => Ok(()),
-                other => Err(format!("{answer:?}; {other:?}")),
-            }
-        });
-    }
-
     /// A second process of alpha, with the same certificate and key file, but its own state and validator node.
     fn start_clone_of_alpha(&mut self) -> (Process, PathBuf) {
         let home = self.directory().join("clone");

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_testkit::cluster::{Cluster, KeyPlan, KeyView, NODE_IDS, SignerPlan};
+use interlock_testkit::cluster::{Cluster, KEY_NAME, KeyPlan, KeyView, NODE_IDS, SignerPlan};
 use interlock_testkit::files::validator_key_file;
 use interlock_testkit::history::{Entry, read_tap};
 use interlock_testkit::wait::{Seen, wait_until};
@@ -247,6 +247,34 @@ impl World {
                 }
                 Ok(signed @ DoubleSignOutcome::Signed { .. }) => panic!("a double sign: {signed:?}"),
                 Err(error) => Err(error.to_string()),
+            }
+        });
+    }
+
+    /// Starts a signer that must end with an error. Returns the end of its log.
+    pub(crate) fn refuses_to_start(&mut self, signer: &str) -> String {
+        self.cluster.start_signer(signer).unwrap();
+        let ended = wait_until("its end", DEADLINE, || {
+            match self.cluster.signer_process(signer).unwrap().exit_status().unwrap() {
+                Some(status) => Seen::Done(status),
+                None => Seen::Pending("it runs".to_owned()),
+            }
+        });
+        assert!(!ended.unwrap().success());
+        let log = self.cluster.signer_process(signer).unwrap().log_tail();
+        // Forgets the process. An error here means that it had already ended, as expected.
+        self.cluster.kill_signer(signer).unwrap_err();
+        log
+    }
+
+    /// A planned failover. It is repeated until the standby is ready.
+    pub(crate) fn move_the_lease_to(&mut self, signer: &str) {
+        self.wait(&format!("a handover to {signer}"), |world| {
+            let arguments = ["failover", KEY_NAME, "--to", signer, "--reason", "maintenance"];
+            let answer = world.cluster.operate(&arguments).map(drop).map_err(|error| error.to_string());
+            match world.cluster.key().map(|key| key.holder) {
+                Ok(Some(holder)) if holder == signer => Ok(()),
+                other => Err(format!("{answer:?}; {other:?}")),
             }
         });
     }
