@@ -5,14 +5,14 @@ mod split;
 use super::board::Board;
 use super::children::Children;
 use super::files::SIGNERS;
-use super::gaps::{longest_silence, millis};
+use super::gaps::longest_silence;
 use super::nodes::{connect, leader_of, start_nodes};
 use super::screen::Screen;
 use super::world::{CHAIN_ID, KEY_NAME, World};
 use super::{DemoError, Failover, STEP_TIMEOUT, Summary, watch};
 use interlock_client::{KeySelector, OperatorClient};
 use interlock_core::Rule;
-use interlock_proto::v1;
+use interlock_proto::{millis, v1};
 use interlock_toychain::{Address, Chain, ChainConfig, DoubleSignOutcome, Report};
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -52,7 +52,7 @@ pub(super) async fn run_all(is_split: bool) -> Result<Summary, DemoError> {
 
 impl Story {
     async fn set_up(is_split: bool) -> Result<Self, DemoError> {
-        let screen = Screen::new(Board::new());
+        let screen = Screen::new(Board::default());
         let mut world = World::create()?;
         screen.say("made certificates, configurations and one validator key");
         if is_split {
