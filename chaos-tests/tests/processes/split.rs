@@ -68,7 +68,7 @@ fn a_split_key_signs_through_the_loss_of_each_machine() {
         ["key", "signers", KEY_NAME, "--remove", "beta", "--remove", "gamma", "--reason", "a mistake"];
     assert!(world.cluster.operate(&remove).unwrap_err().to_string().contains("R28 SplitKept"));
     world.cluster.kill_signer("gamma").unwrap();
-    std::fs::remove_file(world.cluster.files.state_dir("gamma").join(format!("{KEY_NAME}.share-watermark")))
+    std::fs::remove_file(world.directory().join("gamma/state").join(format!("{KEY_NAME}.share-watermark")))
         .unwrap();
     assert!(world.cluster.examine_signer("gamma").unwrap_err().to_string().contains("share-watermark"));
     world.finish();

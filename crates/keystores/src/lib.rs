@@ -12,6 +12,7 @@ mod client_list;
 mod cloud;
 mod credential;
 #[cfg(test)]
+#[path = "testing/example.rs"]
 mod example;
 mod file;
 mod folder;
@@ -30,6 +31,7 @@ mod repeat;
 mod server;
 mod share;
 #[cfg(test)]
+#[path = "testing/stand_in.rs"]
 mod stand_in;
 mod tezos;
 mod token;

@@ -22,6 +22,7 @@ mod material;
 mod owner;
 mod renew;
 #[cfg(any(test, feature = "test-ca"))]
+#[path = "testing/test_ca.rs"]
 pub mod test_ca;
 mod trust;
 
