@@ -123,7 +123,10 @@ const ARROWS: [Arrow; 36] = [
     arrow("interlock-model", &[CORE], &[]),
     arrow(
         TURMOIL,
-        &[CORE, DISK, HOST, PROTO, STORE, NODE, CLIENT, SIGNER, HTTP, TLS, TOYCHAIN, CHECKER, CHAOS, TESTKIT],
+        &[
+            CORE, DISK, HOST, PROTO, STORE, NODE, CLIENT, SIGNER, HTTP, TLS, TOYCHAIN, CHECKER, CHAOS,
+            TESTKIT, MESSAGES, PRIVVAL, SHARES,
+        ],
         &[],
     ),
     arrow(FUZZ, &[CORE, MESSAGES, HISTORY, PRIVVAL, PROTO, STORE, DISK, NODE, SIGNER, TLS, SHARES], &[]),
@@ -137,8 +140,8 @@ const HOMES: [(&str, &[&str]); 10] = [
     ("prost", &[PROTO, PRIVVAL, COMPARE, FUZZ]),
     ("tonic-prost", &[PROTO, COMPARE]),
     ("tonic-prost-build", &[PROTO]),
-    ("protox", &[PROTO]),
-    ("tonic", &[PROTO, NODE, CLIENT, COMPARE, KEYSTORES]),
+    ("protox", &[PROTO, NODE]),
+    ("tonic", &[PROTO, NODE, CLIENT, COMPARE, KEYSTORES, TURMOIL]),
     // A program that links the second crate replaces the clock and the random numbers of its whole process.
     ("turmoil", &[HOST, TURMOIL]),
     ("mad-turmoil", &[TURMOIL]),

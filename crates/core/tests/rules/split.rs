@@ -17,7 +17,8 @@ proptest! {
         lies in prop::collection::vec(prop::option::of(2..9_u16), 0..5),
     ) {
         let mut machine = Machine::holding(10, Policy { window_heights: 4, ..Policy::default() });
-        let (cluster, version) = (machine.state.cluster(), |machine: &Machine| machine.state.key(key_id(COMETBFT)).unwrap().version);
+        let cluster = machine.state.cluster();
+        let version = |machine: &Machine| machine.state.key(key_id(COMETBFT)).unwrap().version;
         for rules in machine.state.rule_version() + 1..=RULES_NEWEST {
             let action = Action::RaiseRules { expected_rules: rules - 1, rules };
             machine.apply(&Command { cluster, key: KeyId::of_cluster(cluster), action });

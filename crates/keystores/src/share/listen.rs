@@ -1,7 +1,7 @@
 //! Connections from the other signers of split keys. Every caller needs the certificate of a signer.
 //!
-//! Invariant: no caller waits for a place. Each cosigner has places of its own, where its newest connection replaces its
-//! oldest. A new handshake replaces the oldest one from the address that has the most.
+//! Invariant: no caller waits for a place. Each cosigner has places of its own, where its newest connection replaces
+//! its oldest. A new handshake replaces the oldest one from the address that has the most.
 
 use interlock_core::SignerId;
 use interlock_host::{Listener, Stream};

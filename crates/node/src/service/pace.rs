@@ -1,8 +1,8 @@
 //! How far the holder of a split key may raise its watermark (R13). It is pure, with time as data.
 //!
 //! A watermark never decreases, and R13 limits only one step. So a holder that is taken over could stop the key for
-//! ever, with many steps. Invariant: a height is allowed only if another signer has seen the chain there, or if the time
-//! that passed explains it. This limit only refuses, so safety does not depend on the clock.
+//! ever, with many steps. Invariant: a height is allowed only if another signer has seen the chain there, or if the
+//! time that passed explains it. This limit only refuses, so safety does not depend on the clock.
 
 use std::time::{Duration, Instant};
 
@@ -66,7 +66,10 @@ mod tests {
 
         /// The key misses any number of heights, and no other signer sees the chain.
         #[test]
-        fn no_real_chain_is_refused(block_ms in PER_HEIGHT_MS..10_000, steps in prop::collection::vec(1..9_000_u64, 1..50)) {
+        fn no_real_chain_is_refused(
+            block_ms in PER_HEIGHT_MS..10_000,
+            steps in prop::collection::vec(1..9_000_u64, 1..50),
+        ) {
             let (start, mut reached) = (Instant::now(), 0);
             let mut pace = Pace::new(0, start);
             for heights in steps {
