@@ -35,7 +35,7 @@ impl Restored {
     }
 
     fn act(&mut self, action: Action) -> Verdict {
-        self.machine.apply(&Command { cluster: RESTORED, key: key_id(self.key), action })
+        self.machine.apply(&Command { cluster: self.machine.state.cluster(), key: key_id(self.key), action })
     }
 
     fn report(&mut self, by: u8, claim: Claim) -> Verdict {
@@ -93,6 +93,15 @@ fn pending(block: u8) -> Claim {
         floor_height: 0,
         signed: Some(ClaimedMessage { pending, ..ClaimedMessage::at(PREVOTE) }),
     })
+}
+
+#[test]
+fn each_restore_waits_for_new_reports() {
+    let mut world = Restored::with(COMETBFT);
+    world.finish(ALPHA);
+    let next = world.machine.state.restored_with(ClusterId([9; 16]), &reason("again"), Findings::default());
+    world.machine.state = next;
+    assert_eq!(world.awaited(), ["alpha", "beta"]);
 }
 
 #[test]
