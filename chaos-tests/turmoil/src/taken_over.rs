@@ -56,7 +56,7 @@ impl World<'_> {
         loot.violations.into_iter().take(3).for_each(|violation| self.violation(violation));
         if self.plan.outlasts_thief {
             let is_back = self.step_until(BACK_MS, |world, from| world.all_signed(from, 1))?.is_some();
-            // The last approval may have reached the thief no more.
+            // The thief may have missed the answer to its last approval, so compare with the limit.
             if !is_back || self.chains[0].height() > height_max + 2 {
                 self.violation(
                     "the key did not sign when the chain had passed the thief's heights".to_owned(),

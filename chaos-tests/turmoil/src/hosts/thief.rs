@@ -7,8 +7,8 @@ use crate::hosts::signer::SignerHost;
 use crate::keys::Key;
 use crate::plan::{COSIGNER_PORT, Plan, signer_name};
 use interlock_client::{
-    ApproveOutcome, Channels, GuardClient, GuardEndpoint, KeyHealth, KeySelector, LeaderClient, RenewOutcome,
-    ReserveOutcome, TlsMaterial, get_key,
+    ApproveOutcome, BatchItem, Channels, GuardClient, GuardEndpoint, KeyHealth, KeySelector, LeaderClient,
+    RenewOutcome, ReserveOutcome, TlsMaterial, get_key,
 };
 use interlock_core::cometbft::CometbftIntent;
 use interlock_core::{ChainId, Digest, Epoch, HeldShare, Incarnation, Intent, KeyId, NodeName};
@@ -196,9 +196,14 @@ impl Thief {
         let (payload, timestamp, node) = (content.payload, content.timestamp, NodeName::parse("thief")?);
         let intent =
             Intent::Cometbft(CometbftIntent { position, block: Some(payload), payload, timestamp, node });
-        if let ApproveOutcome::Permitted(_) =
+        let outcome = if self.random.one_in(2) {
             self.guard.approve(self.key, self.epoch, &intent, deadline).await
-        {
+        } else {
+            // Two items, so that the client sends a batch.
+            let item = BatchItem { key: self.key, epoch: self.epoch, intent };
+            self.guard.approve_batch(&[item.clone(), item], deadline).await.swap_remove(0)
+        };
+        if let ApproveOutcome::Permitted(_) = outcome {
             self.approved = vote.clone();
             self.machine.loot.borrow_mut().highest_approved = position.height;
         }

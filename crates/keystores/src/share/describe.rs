@@ -94,3 +94,34 @@ impl SplitKey {
         is_wrong
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_proto::share_to_wire;
+    use interlock_shares::{Share, split};
+    use rand_core::OsRng;
+
+    #[test]
+    fn an_old_share_is_named_whatever_threshold_its_signer_states_and_it_judges_no_part() {
+        let [new, old] = [(); 2].map(|()| split(&[7; 32], 2, 3, &mut OsRng).unwrap());
+        let state = |signer, share: &Share, threshold| {
+            let (id, public_half) = (share.signer(), Digest(share.public().to_bytes()));
+            share_to_wire(signer, HeldShare { threshold, id, public_half })
+        };
+        for threshold in [2, 3, 9] {
+            let shares = vec![state("a", &new[0], 2), state("b", &new[1], 2), state("c", &old[2], threshold)];
+            let key = v1::Key { public_key: new[0].public_key().to_vec(), shares, ..v1::Key::default() };
+            let known = KnownSplit::of(&key).unwrap();
+            assert_eq!(
+                (known.threshold, known.fitting.concat(), known.others.concat()),
+                (2, "ab".into(), "c".into())
+            );
+            for (share, is_wrong) in [(&new[2], false), (&old[2], true)] {
+                let own = SplitKey::new(Share::parse(&share.to_text()).unwrap(), 2);
+                assert_eq!(own.describe(KnownSplit::of(&key), false), is_wrong);
+                assert_eq!(own.description.borrow().is_none(), is_wrong);
+            }
+        }
+    }
+}

@@ -174,6 +174,24 @@ mod tests {
     }
 
     #[test]
+    fn a_removed_signer_knows_no_holder() {
+        let mut world = World::new();
+        let (key, beta) = (world.key, holder("beta", 1));
+        let set_signers = |expected_version, signers| {
+            let action = Action::SetSigners { expected_version, signers, reason: "test".parse().unwrap() };
+            Command { cluster: CLUSTER, key, action }
+        };
+        world.apply(set_signers(1, vec![holder("alpha", 1).signer, beta.signer.clone()]));
+        let action = Action::Acquire { holder: beta.clone(), expected_epoch: Epoch(0) };
+        world.apply(Command { cluster: CLUSTER, key, action });
+        let mut key_updates = world.key_updates();
+        assert!(is_held(&key_updates.news(&[key])[0]));
+        world.apply(set_signers(2, vec![beta.signer]));
+        assert_eq!(key_updates.news(&[key]).iter().map(is_held).collect::<Vec<_>>(), [false]);
+        assert!(key_updates.news(&[key]).is_empty(), "that was its last update");
+    }
+
+    #[test]
     fn a_session_that_missed_changes_looks_at_all_its_keys() {
         let mut world = World::new();
         let mut key_updates = world.key_updates();
