@@ -141,7 +141,7 @@ impl Thief {
             self.epoch = lease.epoch;
             self.machine.loot.borrow_mut().held.extend(lease.is_ours.then(Instant::now));
         }
-        let jump = self.pick(&[0, 1, 1, 30, 10_000]);
+        let jump = self.pick(&[0, 1, 30, 10_000]);
         let mut vote = Vote {
             msg_type: SignedMsgType::Precommit.into(),
             height: self.approved.height + jump,
@@ -196,13 +196,12 @@ impl Thief {
         let (payload, timestamp, node) = (content.payload, content.timestamp, NodeName::parse("thief")?);
         let intent =
             Intent::Cometbft(CometbftIntent { position, block: Some(payload), payload, timestamp, node });
-        let outcome = if self.random.one_in(2) {
-            self.guard.approve(self.key, self.epoch, &intent, deadline).await
-        } else {
+        let mut outcome = self.guard.approve(self.key, self.epoch, &intent, deadline).await;
+        if matches!(outcome, ApproveOutcome::Denied { .. }) {
             // Two items, so that the client sends a batch.
             let item = BatchItem { key: self.key, epoch: self.epoch, intent };
-            self.guard.approve_batch(&[item.clone(), item], deadline).await.swap_remove(0)
-        };
+            outcome = self.guard.approve_batch(&[item.clone(), item], deadline).await.swap_remove(0);
+        }
         if let ApproveOutcome::Permitted(_) = outcome {
             self.approved = vote.clone();
             self.machine.loot.borrow_mut().highest_approved = position.height;
