@@ -122,13 +122,11 @@ impl Agent {
     }
 
     /// This process as a lease holder.
-    #[must_use]
     pub fn holder(&self) -> &Holder {
         &self.me
     }
 
     /// The channels to the guard nodes. They follow changes of the configuration.
-    #[must_use]
     pub fn channels(&self) -> &Channels {
         &self.channels
     }

@@ -196,7 +196,6 @@ impl AgentConfig {
     }
 
     /// The protections that this configuration lacks, each with its remedy.
-    #[must_use]
     pub fn warnings(&self) -> Vec<&'static str> {
         let hooks = &self.hooks;
         let unverified = (hooks.verify.is_none() && hooks.all().next().is_some()).then_some(

@@ -31,7 +31,6 @@ pub enum GuardChildError {
 }
 
 /// Replaces this process with `command`, in its own session. It dies with `parent`. Returns only on failure.
-#[must_use]
 pub fn guard_child(parent: u32, command: &[String]) -> GuardChildError {
     match prepare(parent, command) {
         Ok(mut program) => {

@@ -17,7 +17,6 @@ pub struct Moment {
 impl Moment {
     pub const NEVER: Self = Self { nanoseconds: u64::MAX };
 
-    #[must_use]
     pub fn now() -> Self {
         let time = clock_gettime(ClockId::Boottime);
         let seconds = u64::try_from(time.tv_sec).unwrap_or(0);
@@ -26,7 +25,6 @@ impl Moment {
     }
 
     /// The moment `since_start` after the machine started.
-    #[must_use]
     pub fn after_start(since_start: Duration) -> Self {
         Self { nanoseconds: nanoseconds(since_start) }
     }
@@ -38,7 +36,6 @@ impl Moment {
     }
 
     /// The time since `earlier`; zero if this moment is before it.
-    #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.nanoseconds.saturating_sub(earlier.nanoseconds))
     }

@@ -131,13 +131,11 @@ impl LeaseConfig {
 
 impl Timeline {
     /// When the demotion starts, if no renewal after `sent` is acknowledged.
-    #[must_use]
     pub fn demote_at(&self, sent: Moment) -> Moment {
         sent.plus(self.demote_after)
     }
 
     /// When SIGKILL is sent, if no renewal after `sent` is acknowledged.
-    #[must_use]
     pub fn fence_at(&self, sent: Moment) -> Moment {
         sent.plus(self.fence_after)
     }

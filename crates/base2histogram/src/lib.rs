@@ -27,7 +27,6 @@ impl<T> Default for Histogram<T> {
 
 impl<T> Histogram<T> {
     /// Nothing was counted so far.
-    #[must_use]
     pub fn new() -> Self {
         Self { counts: [0; BUCKETS], unused: PhantomData }
     }
@@ -44,13 +43,11 @@ impl<T> Histogram<T> {
     }
 
     /// Numbers that were counted.
-    #[must_use]
     pub fn total(&self) -> u64 {
         self.counts.iter().fold(0, |total, count| total.saturating_add(*count))
     }
 
     /// At most so large were all but the largest of what was counted, each told as the largest of its power of two.
-    #[must_use]
     pub fn percentile_stats(&self) -> PercentileStats {
         let at = |per_mille: u64| self.at(per_mille);
         PercentileStats {
@@ -122,7 +119,6 @@ pub struct AsciiChart {
 
 impl AsciiChart {
     /// Without any.
-    #[must_use]
     pub fn new() -> Self {
         Self::default()
     }

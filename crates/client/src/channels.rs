@@ -145,13 +145,11 @@ impl Channels {
     }
 
     /// The channel to a node; `None` if the node is not configured.
-    #[must_use]
     pub fn channel(&self, node_id: u64) -> Option<Channel> {
         self.nodes.borrow().get(&node_id).map(|node| node.channel.clone())
     }
 
     /// The address that is used for a node.
-    #[must_use]
     pub fn address(&self, node_id: u64) -> Option<String> {
         self.nodes.borrow().get(&node_id).map(|node| node.address.get())
     }

@@ -61,7 +61,6 @@ pub type Guard = GuardClient;
 impl GuardClient {
     /// A client of this cluster. `attempt_timeout` limits the wait for one node, so that a paused leader does not use
     /// up the whole deadline of a request.
-    #[must_use]
     pub fn new(
         leader: LeaderClient,
         cluster: ClusterId,
@@ -72,13 +71,11 @@ impl GuardClient {
     }
 
     /// The cluster that this process has pinned.
-    #[must_use]
     pub fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
     /// This process.
-    #[must_use]
     pub fn incarnation(&self) -> Incarnation {
         self.incarnation
     }

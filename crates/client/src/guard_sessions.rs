@@ -40,13 +40,11 @@ impl GuardSessions {
     }
 
     /// Each configured node, and whether its session is open.
-    #[must_use]
     pub fn read(&self) -> Vec<(u64, bool)> {
         self.inner().open.iter().map(|(node_id, open)| (*node_id, *open)).collect()
     }
 
     /// Time since a leader with a quorum last answered a heartbeat. `None`: none has yet.
-    #[must_use]
     pub fn leader_silent_for(&self) -> Option<Duration> {
         self.inner().leader_answered_at.map(|at| at.elapsed())
     }

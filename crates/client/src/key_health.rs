@@ -32,7 +32,6 @@ pub struct KeyHealth {
 
 impl KeyHealth {
     /// The health before anything is known: the key is usable.
-    #[must_use]
     pub fn fresh(key: KeyId) -> Self {
         Self {
             key,

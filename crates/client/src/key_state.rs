@@ -35,12 +35,10 @@ impl From<&v1::Key> for KeyState {
 
 impl KeyState {
     /// The same as [`KeyState::from`], for programs of earlier releases.
-    #[must_use]
     pub fn of(key: &v1::Key) -> Self {
         Self::from(key)
     }
 
-    #[must_use]
     pub fn signs_now(self) -> bool {
         self == Self::Active
     }
@@ -48,7 +46,6 @@ impl KeyState {
     /// Whether the key cannot sign here until an operator unfreezes it. Only then is its signing history complete, and
     /// another signer can continue from it. A key that is only quarantined is different: the command that lets it sign
     /// again does not mention other signers.
-    #[must_use]
     pub fn stays_stopped(self) -> bool {
         match self {
             Self::Frozen | Self::Retired | Self::Quarantined { frozen: true } => true,
@@ -71,7 +68,6 @@ impl std::fmt::Display for KeyState {
 }
 
 /// Why a key is frozen; `None` if it is not.
-#[must_use]
 pub fn frozen_reason(key: &v1::Key) -> Option<&str> {
     match KeyState::from(key) {
         KeyState::Frozen => Some(&key.state_reason),

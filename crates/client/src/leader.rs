@@ -86,7 +86,6 @@ pub struct LeaderClient {
 
 impl LeaderClient {
     /// A client that does not know the leader yet.
-    #[must_use]
     pub fn new(channels: Channels) -> Self {
         Self { channels, leader: Arc::default(), looks_up_address: false }
     }
@@ -97,12 +96,10 @@ impl LeaderClient {
         Self { looks_up_address: true, ..self }
     }
 
-    #[must_use]
     pub fn channels(&self) -> &Channels {
         &self.channels
     }
 
-    #[must_use]
     pub fn leader(&self) -> Option<u64> {
         *self.leader.lock().unwrap_or_else(PoisonError::into_inner)
     }

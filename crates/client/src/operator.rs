@@ -114,7 +114,6 @@ pub struct OperatorClient {
 
 impl OperatorClient {
     /// Creates a client that retries each call for up to `patience`.
-    #[must_use]
     pub fn new(channels: Channels, patience: Duration) -> Self {
         Self { leader: LeaderClient::new(channels).with_address_lookup(), patience }
     }

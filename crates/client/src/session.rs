@@ -113,7 +113,6 @@ enum SessionEnd {
 impl Sessions {
     /// Keeps one session with each configured node, including nodes that are configured later. Heartbeats contain
     /// `health`.
-    #[must_use]
     pub fn start(
         leader: LeaderClient,
         identity: SessionIdentity,
@@ -124,7 +123,6 @@ impl Sessions {
     }
 
     /// Like [`Self::start`]. Heartbeats also contain `report`, which tells operators why a key does not sign.
-    #[must_use]
     pub fn start_reporting(
         leader: LeaderClient,
         identity: SessionIdentity,
@@ -145,21 +143,18 @@ impl Sessions {
     }
 
     /// Shows with which guard nodes a session is open.
-    #[must_use]
     pub fn open(&self) -> GuardSessions {
         self.open.clone()
     }
 
     /// The known state of a key. The inner `None` means that no node has described it yet. The outer `None` means that
     /// the key was not named at the start.
-    #[must_use]
     pub fn view(&self, key: KeyId) -> Option<watch::Receiver<Option<KeyView>>> {
         self.views.get(&key).cloned()
     }
 
     /// The newest order to drain a lease of a key. The inner `None` means that there was none. The outer `None` means
     /// that the key was not named at the start.
-    #[must_use]
     pub fn drain(&self, key: KeyId) -> Option<watch::Receiver<Option<DrainOrder>>> {
         self.drains.get(&key).cloned()
     }

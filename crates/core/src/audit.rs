@@ -61,14 +61,12 @@ impl Write for BufferedHasher {
 
 impl AuditChain {
     /// The chain before the first item.
-    #[must_use]
     pub fn start() -> Self {
         let digest: [u8; 32] = Sha256::digest(b"interlock audit chain v1").into();
         Self(ByteArray::from(digest))
     }
 
     /// The chain before the first item of a cluster that was restored with this state.
-    #[must_use]
     pub(crate) fn after_restore(state: Digest) -> Self {
         let mut hash = Sha256::new();
         hash.update(b"interlock audit chain restored v1");
@@ -87,7 +85,6 @@ impl AuditChain {
         Self(ByteArray::from(hasher.finish()))
     }
 
-    #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0
     }

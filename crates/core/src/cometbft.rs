@@ -112,7 +112,6 @@ pub struct LastApproved {
 
 impl LastApproved {
     /// The only payload that can be approved at this position.
-    #[must_use]
     pub fn payload(self) -> Option<Digest> {
         self.content.map(|content| content.payload).or(self.pending)
     }
@@ -204,7 +203,6 @@ pub struct ClaimedMessage {
 
 impl ClaimedMessage {
     /// A message with an unknown payload.
-    #[must_use]
     pub fn at(position: Position) -> Self {
         Self { position, content: None, block: None, pending: None }
     }
@@ -230,7 +228,6 @@ impl CometbftClaim {
     }
 
     /// Claims that nothing above this height was signed.
-    #[must_use]
     pub fn floor(floor_height: u64) -> Self {
         Self { floor_height, signed: None }
     }
@@ -249,13 +246,11 @@ fn replaces_lock(lock: &Lock, newest: Position, claimed: Position, block: Digest
 
 impl CometbftRecord {
     /// The record of a key without approvals.
-    #[must_use]
     pub fn new(floor_height: u64) -> Self {
         Self { floor_height, last: None, lock: None, vote: None }
     }
 
     /// Highest height that was approved or is excluded by the floor.
-    #[must_use]
     pub fn height(&self) -> u64 {
         self.last.map_or(self.floor_height, |last| last.position.height.max(self.floor_height))
     }

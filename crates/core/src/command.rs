@@ -243,7 +243,6 @@ pub enum Grounds {
 
 impl Action {
     /// The signer process that sent the command or is to get the lease; `None` for an operator's change.
-    #[must_use]
     pub fn holder(&self) -> Option<&Holder> {
         match self {
             Self::Acquire { holder, .. }
@@ -269,7 +268,6 @@ impl Action {
 
     /// The oldest rule version that knows every field of this command. Under an older version, the command is refused
     /// (R41), and an older release may be unable to read it.
-    #[must_use]
     pub fn rules_needed(&self) -> u32 {
         match self {
             Self::SetAutomation { .. } | Self::Handover { grounds: Some(_), .. } => RULES_WITH_GROUNDS,
@@ -337,7 +335,6 @@ impl AddKey {
         self.policy.rules_needed().max(of_removal).max(of_old_cluster)
     }
 
-    #[must_use]
     pub fn into_command(self, cluster: ClusterId) -> Command {
         let key = KeyId::of(&self.chain, &self.public_key);
         Command { cluster, key, action: Action::AddKey(self) }

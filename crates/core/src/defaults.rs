@@ -17,7 +17,6 @@ pub struct Defaults {
 }
 
 impl Protocol {
-    #[must_use]
     pub const fn defaults(self) -> Defaults {
         let (max_jump_heights, connects_per_request, extra_hold_ms) = match self {
             // 17 hours at 6 s per block. The block time of a generic chain is unknown.

@@ -430,7 +430,6 @@ pub enum Denial {
 }
 
 impl Denial {
-    #[must_use]
     pub fn rule(&self) -> Rule {
         match self {
             Self::UnknownKey { .. } => Rule::KeyKnown,

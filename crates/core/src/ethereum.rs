@@ -103,7 +103,6 @@ pub struct ClaimedEpochs {
 }
 
 impl EthereumIntent {
-    #[must_use]
     pub fn position(&self) -> Position {
         match *self {
             Self::Block { slot, .. } => Position::EthereumBlock { slot },
@@ -113,7 +112,6 @@ impl EthereumIntent {
         }
     }
 
-    #[must_use]
     pub fn signing_root(&self) -> Digest {
         match *self {
             Self::Block { signing_root, .. } | Self::Attestation { signing_root, .. } => signing_root,
@@ -144,7 +142,6 @@ impl EthereumClaim {
 
 impl EthereumRecord {
     /// The positions of this record, without signing roots.
-    #[must_use]
     pub fn claim(&self) -> EthereumClaim {
         let epochs = self.attestation.map(|newest| ClaimedEpochs {
             source_epoch: newest.source_epoch,
@@ -154,7 +151,6 @@ impl EthereumRecord {
     }
 
     /// Highest slot of a block or a target.
-    #[must_use]
     pub fn height(&self) -> u64 {
         let block = self.block.map_or(0, |block| block.slot);
         block.max(self.attestation.map_or(0, |attestation| first_slot(attestation.target_epoch)))
@@ -179,7 +175,6 @@ impl EthereumRecord {
     }
 
     /// Whether this record excludes everything in the claim.
-    #[must_use]
     pub fn covers(&self, claim: &EthereumClaim) -> bool {
         let has_epochs = claim.epochs.is_none_or(|claimed| {
             self.attestation.is_some_and(|newest| {

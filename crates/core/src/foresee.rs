@@ -21,7 +21,6 @@ pub struct Foreseen {
 impl KeyRecord {
     /// The answer that `holder` would get now, under the rule version in force. The request uses the current lease
     /// epoch, or no lease if the key is shared.
-    #[must_use]
     pub fn foresee(
         &self,
         (cluster, rules): (ClusterId, u32),

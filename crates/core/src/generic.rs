@@ -54,7 +54,6 @@ pub struct GenericClaim {
 
 impl GenericRecord {
     /// Highest first number that was approved or is excluded.
-    #[must_use]
     pub fn height(&self) -> u64 {
         self.newest.map(|newest| newest.position[0]).max(self.floor_height).unwrap_or(0)
     }

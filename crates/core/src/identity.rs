@@ -44,20 +44,17 @@ use core::time::Duration;
 pub const RATE_ERROR_DIVISOR: u32 = 4;
 
 /// How long the leader waits before it may move a lease with this time to live.
-#[must_use]
 pub fn wait(ttl: Duration) -> Duration {
     ttl.saturating_add(ttl / RATE_ERROR_DIVISOR)
 }
 
 /// The time on the holder's own clock when its node must be stopped. It counts from when the holder *sent* the
 /// acknowledged request, because the leader counts from a later moment.
-#[must_use]
 pub fn runs_until(sent: Duration, ttl: Duration) -> Duration {
     sent.saturating_add(ttl)
 }
 
 /// The time to live of an identity lease; `None` for a key that needs approvals.
-#[must_use]
 pub fn lease_ttl(record: &KeyRecord) -> Option<Duration> {
     record.policy.lease_ttl_ms.map(|ms| Duration::from_millis(ms.into()))
 }
@@ -244,7 +241,6 @@ impl Gate {
     }
 
     /// How long until the lease of a key may move, if no further renewal arrives. Zero if it may move now.
-    #[must_use]
     pub fn left(&self, key: KeyId, ttl: Duration, now: Duration) -> Duration {
         let Some(Leadership { since, .. }) = self.leadership else { return wait(ttl) };
         let received = self.keys.get(&key).and_then(|tracked| tracked.received);

@@ -105,7 +105,6 @@ impl KeyId {
     }
 
     /// The ID of a key on a chain. One public key on two chains has two IDs.
-    #[must_use]
     pub fn of(chain: &ChainIdentity, public_key: &PublicKey) -> Self {
         let mut hash = Sha256::new();
         hash.update(b"interlock key v1");
@@ -119,7 +118,6 @@ impl KeyId {
     }
 
     /// The key ID in commands about a whole cluster. No key has this ID.
-    #[must_use]
     pub fn of_cluster(cluster: ClusterId) -> Self {
         let mut hash = Sha256::new();
         hash.update(b"interlock cluster v1");
@@ -142,13 +140,11 @@ impl Epoch {
     pub(crate) const OF_A_CLUSTER: u64 = 1_000_000_000;
 
     /// Whether the key has not had a lease in this cluster yet.
-    #[must_use]
     pub fn is_before_first(self) -> bool {
         self.0.is_multiple_of(Self::OF_A_CLUSTER)
     }
 
     /// The epoch of the next grant. `None` after 2^64 grants of one key, which cannot happen in practice.
-    #[must_use]
     pub fn next(self) -> Option<Self> {
         self.0.checked_add(1).map(Self)
     }

@@ -114,7 +114,6 @@ impl Claim {
     }
 
     /// The highest height in the claim.
-    #[must_use]
     pub fn reach_height(&self) -> u64 {
         match self {
             Self::Cometbft(CometbftClaim { floor_height, signed }) => {
@@ -144,7 +143,6 @@ pub(crate) enum Judgement {
 }
 
 impl Intent {
-    #[must_use]
     pub fn position(&self) -> Position {
         match self {
             Self::Cometbft(intent) => Position::Cometbft(intent.position),
@@ -155,7 +153,6 @@ impl Intent {
     }
 
     /// The digest that must not differ at one position.
-    #[must_use]
     pub fn payload(&self) -> Digest {
         match self {
             Self::Cometbft(intent) => intent.payload,
@@ -166,7 +163,6 @@ impl Intent {
     }
 
     /// The timestamp to sign with; `None` if the protocol compares every byte.
-    #[must_use]
     pub fn timestamp(&self) -> Option<Timestamp> {
         match self {
             Self::Cometbft(intent) => Some(intent.timestamp),
@@ -183,7 +179,6 @@ impl fmt::Display for Intent {
 
 impl Position {
     /// The first number of the position. For an attestation, this is the first slot of its target epoch.
-    #[must_use]
     pub fn height(self) -> u64 {
         match self {
             Self::Cometbft(position) => position.height,
@@ -220,7 +215,6 @@ impl Watermark {
         }
     }
 
-    #[must_use]
     pub fn protocol(&self) -> Protocol {
         match self {
             Self::Cometbft(_) => Protocol::Cometbft,
@@ -231,7 +225,6 @@ impl Watermark {
     }
 
     /// Highest height that was approved or is excluded by a floor.
-    #[must_use]
     pub fn height(&self) -> u64 {
         match self {
             Self::Cometbft(record) => record.height(),
@@ -243,7 +236,6 @@ impl Watermark {
 
     /// Highest height that is excluded completely. `None` if there is none, and always for Ethereum, whose keys have no
     /// windows.
-    #[must_use]
     pub fn floor_height(&self) -> Option<u64> {
         match self {
             Self::Cometbft(record) => Some(record.floor_height),
@@ -253,7 +245,6 @@ impl Watermark {
         }
     }
 
-    #[must_use]
     pub fn cometbft(&self) -> Option<&CometbftRecord> {
         match self {
             Self::Cometbft(record) => Some(record),
@@ -430,7 +421,6 @@ impl Watermark {
     }
 
     /// Whether no part of this watermark is lower than in `earlier` (S4).
-    #[must_use]
     pub fn is_at_least(&self, earlier: &Self) -> bool {
         match (self, earlier) {
             (Self::Cometbft(now), Self::Cometbft(before)) => now.is_at_least(before),

@@ -42,7 +42,6 @@ pub enum Protocol {
 
 impl Protocol {
     /// The name of the protocol as it is hashed into a key's identity.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Cometbft => "cometbft",
@@ -81,7 +80,6 @@ pub enum ChainIdentity {
 }
 
 impl ChainIdentity {
-    #[must_use]
     pub fn protocol(&self) -> Protocol {
         match self {
             Self::Cometbft(_) => Protocol::Cometbft,
@@ -92,7 +90,6 @@ impl ChainIdentity {
     }
 
     /// Name of the chain within its protocol, as it is hashed into the key's identity.
-    #[must_use]
     pub fn name(&self) -> Cow<'_, str> {
         match self {
             Self::Cometbft(name) | Self::Tezos(name) | Self::Generic(name) => Cow::Borrowed(name.as_str()),
@@ -102,7 +99,6 @@ impl ChainIdentity {
 
     /// Whether a holder can reserve heights of this chain. Not for Ethereum: its keys advance in slots and epochs at
     /// once.
-    #[must_use]
     pub fn has_windows(&self) -> bool {
         !matches!(self, Self::Ethereum { .. })
     }
@@ -148,7 +144,6 @@ impl PublicKey {
         Ok(Self(Box::from(bytes)))
     }
 
-    #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
@@ -193,7 +188,6 @@ pub enum KeyState {
 }
 
 impl KeyState {
-    #[must_use]
     pub const fn name(&self) -> StateName {
         match self {
             Self::Active => StateName::Active,
@@ -216,7 +210,6 @@ pub enum StateName {
 impl StateName {
     pub const ALL: [Self; 4] = [Self::Active, Self::Frozen, Self::Quarantined, Self::Retired];
 
-    #[must_use]
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Active => "active",
@@ -227,7 +220,6 @@ impl StateName {
     }
 
     /// `None`: a state from a later release.
-    #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|name| name.as_str() == text)
     }
@@ -284,14 +276,12 @@ impl Default for Policy {
 impl Policy {
     /// The default policy for this protocol: the lock rule applies, there are no windows, and the lease does not
     /// expire.
-    #[must_use]
     pub fn of(protocol: Protocol) -> Self {
         let max_jump_heights = protocol.defaults().max_jump_heights;
         Self { max_jump_heights, lock_rule: true, window_heights: 0, lease_ttl_ms: None, shared: false }
     }
 
     /// The oldest rule version that knows these settings.
-    #[must_use]
     pub fn rules_needed(&self) -> u32 {
         if self.shared {
             return RULES_WITH_SHARED;
@@ -373,7 +363,6 @@ pub enum OldHistory {
 
 impl OldHistory {
     /// Whether the operator's statement is still missing.
-    #[must_use]
     pub fn is_missing(self) -> bool {
         matches!(self, Self::Missing | Self::MissingSince)
     }
@@ -398,19 +387,16 @@ pub enum Unused {
 }
 
 impl KeyRecord {
-    #[must_use]
     pub fn id(&self) -> KeyId {
         KeyId::of(&self.chain, &self.public_key)
     }
 
     /// The epoch that an approval request must name.
-    #[must_use]
     pub fn epoch_to_ask(&self) -> Epoch {
         if self.policy.shared { Epoch::NONE } else { self.epoch }
     }
 
     /// Whether this signer may hold the lease, or use the key if it is shared.
-    #[must_use]
     pub fn is_registered(&self, signer: &SignerId) -> bool {
         self.signers.contains(signer)
     }
@@ -423,7 +409,6 @@ impl KeyRecord {
 
     /// Highest height that may have been signed: it was approved, is excluded by the floor, or is inside the window.
     /// Exports and backups must state this height.
-    #[must_use]
     pub fn reach_height(&self) -> u64 {
         self.watermark.height().max(self.window_height.unwrap_or(0))
     }

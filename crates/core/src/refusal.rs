@@ -13,7 +13,6 @@ pub struct Refusal {
 }
 
 impl Refusal {
-    #[must_use]
     pub fn is(&self, rule: Rule) -> bool {
         self.rule == rule.number()
     }

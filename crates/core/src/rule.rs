@@ -16,12 +16,10 @@ macro_rules! rules {
             /// Every rule, in order of precedence.
             pub const ALL: &'static [Rule] = &[$(Rule::$name),*];
 
-            #[must_use]
             pub fn number(self) -> u32 {
                 match self { $(Rule::$name => $number),* }
             }
 
-            #[must_use]
             pub fn name(self) -> &'static str {
                 match self { $(Rule::$name => stringify!($name)),* }
             }

@@ -38,13 +38,11 @@ impl KeyRecord {
         self.shares.iter().flat_map(|shares| &shares.0).map(|(signer, share)| (signer, *share))
     }
 
-    #[must_use]
     pub fn share_of(&self, signer: &SignerId) -> Option<HeldShare> {
         self.shares.as_ref()?.0.get(signer).copied()
     }
 
     /// Whether at least two signers say that they have a share.
-    #[must_use]
     pub fn is_split(&self) -> bool {
         self.held_shares().nth(1).is_some()
     }

@@ -44,7 +44,6 @@ pub enum StateError {
 
 impl State {
     /// The state of a cluster before its first command. Only `node format` and a replay from the start create it (S6).
-    #[must_use]
     pub fn genesis(cluster: ClusterId) -> Self {
         Self { book: Book::new(cluster), applied: None, chain: AuditChain::start() }
     }
@@ -53,7 +52,6 @@ impl State {
     ///
     /// # Panics
     /// If it is the same cluster.
-    #[must_use]
     pub fn restored_with(&self, cluster: ClusterId, reason: &Reason, findings: Findings) -> Self {
         Self::first_of(self.book.restored_with(cluster, reason, findings))
     }
@@ -62,7 +60,6 @@ impl State {
     ///
     /// # Panics
     /// If it is the same cluster.
-    #[must_use]
     pub fn restored_as(&self, cluster: ClusterId, reason: &Reason) -> Self {
         Self::first_of(self.book.restored_as(cluster, reason))
     }
@@ -75,40 +72,33 @@ impl State {
         restored
     }
 
-    #[must_use]
     pub fn book(&self) -> &Book {
         &self.book
     }
 
-    #[must_use]
     pub fn cluster(&self) -> ClusterId {
         self.book.cluster()
     }
 
     /// The rule version in force.
-    #[must_use]
     pub fn rule_version(&self) -> u32 {
         self.book.rules()
     }
 
     /// Newest applied log position; `None` before the first command.
-    #[must_use]
     pub fn applied(&self) -> Option<LogPosition> {
         self.applied
     }
 
     /// The audit chain after the newest applied command.
-    #[must_use]
     pub fn audit_chain(&self) -> AuditChain {
         self.chain
     }
 
-    #[must_use]
     pub fn key(&self, key: KeyId) -> Option<&KeyRecord> {
         self.book.key(key)
     }
 
-    #[must_use]
     pub fn key_named(&self, name: &KeyName) -> Option<(KeyId, &KeyRecord)> {
         self.book.key_named(name)
     }
@@ -149,7 +139,6 @@ impl State {
     }
 
     /// The canonical encoding: equal states have equal bytes, and no other bytes decode to them.
-    #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = STATE_FORMAT.to_be_bytes().to_vec();
         let Ok(()) = minicbor::encode(self, &mut bytes) else {
@@ -179,7 +168,6 @@ impl State {
     }
 
     /// SHA-256 over the canonical encoding.
-    #[must_use]
     pub fn digest(&self) -> Digest {
         Digest(Sha256::digest(self.to_bytes()).into())
     }

@@ -45,7 +45,6 @@ pub enum TextError {
 
 /// Whether a character controls a terminal, ends a line, changes the direction of text, or has no width. The joiners
 /// do not count, because some scripts need them.
-#[must_use]
 pub fn is_hidden(c: char) -> bool {
     c.is_control()
         || matches!(c, '\u{61c}' | '\u{200b}' | '\u{200e}' | '\u{200f}' | '\u{feff}')
@@ -53,7 +52,6 @@ pub fn is_hidden(c: char) -> bool {
 }
 
 /// Escapes hidden characters, except line feeds and tabs. The escapes are those of JSON, so JSON keeps its values.
-#[must_use]
 pub fn printable(text: &str) -> Cow<'_, str> {
     let needs_escape = |c: char| is_hidden(c) && !matches!(c, '\n' | '\t');
     if !text.contains(needs_escape) {
@@ -64,7 +62,6 @@ pub fn printable(text: &str) -> Cow<'_, str> {
 }
 
 /// A value as one word of a printed command. A path or a key name that looks like an option gets `./` in front.
-#[must_use]
 pub fn word(value: impl fmt::Display) -> String {
     let text = format!("{value}");
     let text = if text.starts_with('-') { format!("./{text}") } else { text };
@@ -129,7 +126,6 @@ macro_rules! bounded_text {
                 Ok(Self(<$storage>::from(Box::<str>::from(text))))
             }
 
-            #[must_use]
             pub fn as_str(&self) -> &str {
                 &self.0
             }

@@ -170,7 +170,6 @@ impl TezosRecord {
     }
 
     /// Highest level that was approved in any kind, or is excluded.
-    #[must_use]
     pub fn height(&self) -> u64 {
         let newest = self.marks().into_iter().flatten().map(|mark| mark.at.level).max();
         u64::from(newest.max(self.floor_level).unwrap_or(0))

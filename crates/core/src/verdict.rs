@@ -134,7 +134,6 @@ pub struct Reserved {
 }
 
 impl Verdict {
-    #[must_use]
     pub fn rule(&self) -> Rule {
         match self {
             Self::Approved(Approved { approval: Approval::Fresh, .. }) => Rule::Advance,
@@ -149,7 +148,6 @@ impl Verdict {
         }
     }
 
-    #[must_use]
     pub fn is_denied(&self) -> bool {
         matches!(self, Self::Denied(_))
     }

@@ -46,7 +46,6 @@ pub enum WindowRefused {
 
 impl Windows {
     /// The memory of a new process, without an open window.
-    #[must_use]
     pub fn new(cluster: ClusterId, key: KeyId, me: Holder) -> Self {
         Self { cluster, key, me, newest_epoch: None, open: None }
     }
@@ -78,13 +77,11 @@ impl Windows {
     }
 
     /// Last height of the open window.
-    #[must_use]
     pub fn up_to_height(&self) -> Option<u64> {
         self.open.as_ref().map(|open| open.up_to_height)
     }
 
     /// Epoch of the open window.
-    #[must_use]
     pub fn epoch(&self) -> Option<Epoch> {
         self.open.as_ref().map(|open| open.epoch)
     }

@@ -113,7 +113,6 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
 }
 
 /// The directory that contains this path. For a bare name it is `.`, because an empty path cannot be listed or synced.
-#[must_use]
 pub fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

@@ -196,7 +196,6 @@ const KNOWN: [(&[&str], &str); 11] = [
 ];
 
 /// The type of a JSON file, from its field names. Their values are ignored. `None`: it is not known.
-#[must_use]
 pub fn what_is(text: &str) -> Option<&'static str> {
     #[derive(Deserialize)]
     struct Fields(BTreeMap<String, IgnoredAny>);

@@ -131,7 +131,6 @@ impl ShareRequest {
     }
 
     /// Whether [`KeyShare::allow`] would accept this report. `None`: there is no report yet.
-    #[must_use]
     pub fn judge(&self, report: Option<&KeyReport>) -> Judgment {
         match (judge(self.needs, report), &self.begun_by, report) {
             (Judgment::Yes, Some(caller), Some(report)) if !self.may_begin(caller, report) => {
@@ -154,7 +153,6 @@ impl ShareRequest {
 
 impl KeyShare {
     /// `threshold` is the number of signers that sign together, with this one.
-    #[must_use]
     pub fn new(share: Share, threshold: u16, random_bytes: RandomBytes) -> Self {
         Self { share, threshold, random_bytes, nonces_made: AtomicU64::new(0) }
     }

@@ -82,35 +82,29 @@ impl Key {
     }
 
     /// It signs on the thread of its caller, because this takes less time than waking another thread.
-    #[must_use]
     pub fn in_memory(key: SecretKey, chain: &ChainIdentity) -> Self {
         let public_key = key.public_key();
         Self::with_public_key(key, public_key, chain)
     }
 
     /// Like [`Self::in_memory`], but does not compute the public key: tens of thousands of keys are opened at once.
-    #[must_use]
     pub fn with_public_key(key: SecretKey, public_key: SchemeKey, chain: &ChainIdentity) -> Self {
         Self::new(Private::Memory(key), public_key, chain)
     }
 
-    #[must_use]
     pub fn outside(key: Arc<dyn OutsideKey>, public_key: SchemeKey, chain: &ChainIdentity) -> Self {
         Self::new(Private::Outside(key), public_key, chain)
     }
 
-    #[must_use]
     pub fn id(&self) -> KeyId {
         self.id
     }
 
     /// The ID that the key would have on this CometBFT chain.
-    #[must_use]
     pub fn id_on(&self, chain_id: &ChainId) -> KeyId {
         KeyId::of(&ChainIdentity::Cometbft(chain_id.clone()), &self.public_key.to_core())
     }
 
-    #[must_use]
     pub fn public_key(&self) -> &SchemeKey {
         &self.public_key
     }

@@ -21,7 +21,6 @@ pub trait OutsideKey: fmt::Debug + Send + Sync {
 pub struct Authorized(pub(crate) Vec<Vec<u8>>);
 
 impl Authorized {
-    #[must_use]
     pub fn into_messages(self) -> Vec<Vec<u8>> {
         self.0
     }

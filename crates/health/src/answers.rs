@@ -39,7 +39,6 @@ pub struct AnswerFacts {
 }
 
 /// The guard nodes report some of these problems too, with more details. Older releases do not.
-#[must_use]
 pub fn assess_answers(facts: &AnswerFacts) -> Vec<Problem> {
     let cluster = &Subject::Cluster;
     let of_cluster = match (&facts.confirmation, facts.keys) {

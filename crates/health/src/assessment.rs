@@ -62,14 +62,12 @@ impl Assessment {
     }
 
     /// The number of keys that certainly have this problem.
-    #[must_use]
     pub fn count(&self, kind: Kind) -> usize {
         let known = [Severity::Critical, Severity::Warning];
         known.iter().filter_map(|severity| self.counts.get(&(kind, *severity))).sum()
     }
 
     /// The number of keys that nothing stops, but that have not signed lately.
-    #[must_use]
     pub fn idle_keys(&self) -> usize {
         self.idle
     }

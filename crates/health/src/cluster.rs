@@ -31,7 +31,6 @@ pub struct MemberFacts {
 }
 
 impl MemberFacts {
-    #[must_use]
     pub fn answers(&self) -> bool {
         self.silent_for < SILENT_AFTER
     }
@@ -59,7 +58,6 @@ pub struct ClusterHealth {
     pub failures_survivable: Option<usize>,
 }
 
-#[must_use]
 pub fn assess_cluster(facts: &ClusterFacts) -> ClusterHealth {
     let (mut problems, mut voters, mut working) = (Vec::new(), 0, 0_usize);
     for member in &facts.members {

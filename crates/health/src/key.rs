@@ -92,7 +92,6 @@ pub struct KeyHealth {
 }
 
 impl KeyHealth {
-    #[must_use]
     pub fn severity(&self) -> Severity {
         self.problems.first().map_or(Severity::Well, |worst| worst.severity)
     }

@@ -44,7 +44,6 @@ impl Check {
 }
 
 /// Returns whether the process is ready, and the answer. Passed checks are listed only with `is_verbose`.
-#[must_use]
 pub fn render(checks: &[Check], is_verbose: bool) -> (bool, String) {
     let line = |Check { name, found, text }: &Check| match found {
         Found::Passed => is_verbose.then(|| format!("[+] {name}: {text}\n")),
@@ -59,7 +58,6 @@ pub fn render(checks: &[Check], is_verbose: bool) -> (bool, String) {
 }
 
 /// The checks of a guard node.
-#[must_use]
 pub fn node_probe(facts: &NodeFacts) -> Vec<Check> {
     let problems = assess_node(facts);
     let check = |name, kind, passed: &str| {
@@ -130,7 +128,6 @@ impl SignerProbeFacts {
 }
 
 /// The checks of a signer of keys with a lease.
-#[must_use]
 pub fn signer_probe(facts: &SignerProbeFacts) -> Vec<Check> {
     let keys = facts.keys;
     let of_keys = |name, count: usize, failure: &str, passed| {
@@ -168,7 +165,6 @@ pub fn signer_probe(facts: &SignerProbeFacts) -> Vec<Check> {
 }
 
 /// The checks of a signer of Ethereum keys, with the names of Web3Signer. Its `/healthcheck` is up only if all pass.
-#[must_use]
 pub fn web3signer_probe(facts: &SignerProbeFacts) -> [Check; 4] {
     let KeyCounts { all, missing, .. } = facts.keys;
     // Without any key, there are no sessions.

@@ -18,7 +18,6 @@ pub enum Severity {
 
 impl Severity {
     /// The name in APIs and metrics.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::Critical => "critical",
@@ -50,18 +49,15 @@ macro_rules! kinds {
             pub const ALL: &[Self] = &[$(Self::$kind,)*];
 
             /// The name in APIs and metrics. It must not change.
-            #[must_use]
             pub fn label(self) -> &'static str {
                 match self { $(Self::$kind => $label,)* }
             }
 
-            #[must_use]
             pub fn delivery(self) -> Delivery {
                 match self { $(Self::$kind => Delivery::$delivery,)* }
             }
 
             /// The page that helps: an alert, an error code, or a file of the manual.
-            #[must_use]
             pub fn page(self) -> &'static str {
                 match self { $(Self::$kind => $page,)* }
             }
@@ -119,13 +115,11 @@ kinds! {
 
 impl Kind {
     /// `None`: only a later release knows this label.
-    #[must_use]
     pub fn from_label(label: &str) -> Option<Self> {
         Self::ALL.iter().copied().find(|kind| kind.label() == label)
     }
 
     /// Whether the subject of this kind is a key.
-    #[must_use]
     pub fn is_about_key(self) -> bool {
         (Self::SignedUnapproved..=Self::Paused).contains(&self)
     }
@@ -144,7 +138,6 @@ pub enum Subject {
 
 impl Subject {
     /// How many parts it stands for.
-    #[must_use]
     pub fn count(&self) -> usize {
         if let Self::MoreKeys(count) = self { *count } else { 1 }
     }
@@ -198,7 +191,6 @@ impl Problem {
     }
 
     /// Whether it has lasted long enough for a message to the webhook.
-    #[must_use]
     pub fn is_due(&self) -> bool {
         match self.kind.delivery() {
             Delivery::Alarm => self.lasted >= Some(ALARM_AFTER),

@@ -48,14 +48,12 @@ pub struct NodeFacts {
 }
 
 impl NodeFacts {
-    #[must_use]
     pub fn has_caught_up(&self) -> bool {
         self.entries_behind <= BEHIND_ENTRIES_MAX
     }
 }
 
 /// The problems of a guard node that only it knows. The others are in [`crate::assess_cluster`].
-#[must_use]
 pub fn assess_node(facts: &NodeFacts) -> Vec<Problem> {
     let node = &Subject::Node(facts.id);
     let critical = |kind, text: Option<String>| text.map(|text| Problem::critical(kind, node, text));
@@ -94,7 +92,6 @@ pub struct ProcessFacts {
     pub token_seconds: Option<i64>,
 }
 
-#[must_use]
 pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
     let signer = &Subject::Signer(facts.signer.clone());
     let mistakes =

@@ -73,7 +73,6 @@ pub struct Refusals {
 impl Refusals {
     /// Whether a refusal by this rule counts, and whether its request was late. `None`: the state or the lease of the
     /// key explains it.
-    #[must_use]
     pub fn is_late(rule: u32) -> Option<bool> {
         let is_one_of = |rules: &[Rule]| rules.iter().any(|known| known.number() == rule);
         let is_explained =
@@ -123,7 +122,6 @@ pub enum ShareAnswer {
 
 /// Makes a text of another process safe to print: one short line, without characters that control a terminal or reverse
 /// the text.
-#[must_use]
 pub fn one_line(text: &str) -> String {
     text.chars().take(TEXT_MAX).map(|c| if is_hidden(c) { ' ' } else { c }).collect()
 }

@@ -43,7 +43,6 @@ impl SignerFacts<'_> {
     }
 
     /// It helps others to sign with a split key, and has no validator node.
-    #[must_use]
     pub fn is_cosigner_only(&self) -> bool {
         self.report.is_some_and(|report| report.is_cosigner_only)
     }

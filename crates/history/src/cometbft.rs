@@ -59,7 +59,6 @@ impl StateWriter {
         }
     }
 
-    #[must_use]
     pub fn form(self) -> StateForm {
         match self {
             Self::Cometbft | Self::Horcrux => StateForm::Cometbft,
@@ -293,7 +292,6 @@ fn position(
 
 /// Creates a state file with which another signer refuses everything up to this position. Without a position, it is the
 /// file of a signer that never signed.
-#[must_use]
 pub fn write_state_file(form: StateForm, last: Option<Position>) -> String {
     let step = match (form, last.map(|last| last.step)) {
         (_, None) => 0,
@@ -321,7 +319,6 @@ fn step_index(step: Step) -> i64 {
 }
 
 /// The last position of a height that both formats can express. It excludes the whole height.
-#[must_use]
 pub fn end_of_height(height: u64) -> Position {
     Position { height, round: ROUND_MAX, step: Step::Precommit }
 }

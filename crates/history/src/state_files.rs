@@ -101,14 +101,12 @@ pub fn newest(
 }
 
 /// Whether this key made the signature that a state file keeps.
-#[must_use]
 pub fn is_by(kept: &KeptSignature, public_key: &[u8]) -> bool {
     SchemeKey::from_bytes(public_key).is_some_and(|key| key.verify(&kept.sign_bytes, &kept.signature))
 }
 
 /// The signing history that a state file gives for a key. The content of the last message counts only if a signature of
 /// this key proves it. Then the same message may be signed again.
-#[must_use]
 pub fn claim_of(last: &LastSigned, public_key: &[u8], chain_id: &str) -> CometbftClaim {
     let position = last.position;
     let proven = || {

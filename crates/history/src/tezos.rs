@@ -68,7 +68,6 @@ pub enum WatermarkFile {
 
 impl WatermarkFile {
     /// Recognizes a file by its name, without its directory.
-    #[must_use]
     pub fn of_name(name: &str) -> Option<Self> {
         let stem = name.strip_suffix(".json").unwrap_or(name);
         match stem.strip_suffix(OCTEZ_ENDING) {
@@ -159,7 +158,6 @@ impl Marks {
     }
 
     /// The kinds that no file is about, in the names of Octez.
-    #[must_use]
     pub fn unknown(&self) -> Vec<&'static str> {
         let names = ["block", "preattestation", "attestation"];
         let kinds = names.into_iter().zip(self.kinds);
@@ -167,7 +165,6 @@ impl Marks {
     }
 
     /// The signing history. `None`: nothing was signed, or it is unknown.
-    #[must_use]
     pub fn claim(&self) -> Option<TezosClaim> {
         let [block, preattestation, attestation] = self.kinds.map(|newest| match newest {
             Newest::At(at) => Some(at),

@@ -7,7 +7,6 @@ use interlock_core::{Claim, Position, Verdict};
 /// The newest record is the last one.
 ///
 /// Only attestations count: a validator that worked elsewhere attested there in every epoch.
-#[must_use]
 pub fn attested_when_frozen(trail: &[(Action, Verdict)], version: u64) -> Option<u64> {
     let newest_change = trail.iter().rev().find_map(|(_, verdict)| match verdict {
         Verdict::Changed { version } => Some(*version),

@@ -17,7 +17,6 @@ fn directory() -> Option<PathBuf> {
 
 /// Resolves a path from a configuration in `base`: to a credential, or relative to `base`. If there are no credentials,
 /// a credential path stays unchanged, and [`is_missing`] recognizes it.
-#[must_use]
 pub fn resolve(base: &Path, path: &Path) -> PathBuf {
     resolve_in(directory().as_deref(), base, path)
 }
@@ -31,13 +30,11 @@ fn resolve_in(directory: Option<&Path>, base: &Path, path: &Path) -> PathBuf {
 }
 
 /// Whether a resolved path names a credential, but systemd gave this process none.
-#[must_use]
 pub fn is_missing(path: &Path) -> bool {
     path.starts_with(PREFIX)
 }
 
 /// Whether this file is a credential from systemd.
-#[must_use]
 pub fn is_credential(path: &Path) -> bool {
     directory().is_some_and(|directory| path.parent() == Some(&directory))
 }

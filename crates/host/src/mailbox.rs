@@ -138,7 +138,6 @@ pub enum Silence {
 }
 
 /// Creates a mailbox for a [`crate::Worker`], of the right kind for this host.
-#[must_use]
 pub fn mailbox<T>() -> (Sender<T>, Mailbox<T>) {
     #[cfg(feature = "simulation")]
     if crate::simulation::is_inside() {

@@ -118,7 +118,6 @@ impl From<turmoil::net::TcpStream> for Stream {
 }
 
 /// Whether [`Stream::set_unconfirmed_max`] works here. Otherwise, a program must notice dead connections itself.
-#[must_use]
 pub fn closes_unconfirmed() -> bool {
     #[cfg(feature = "simulation")]
     if crate::simulation::is_inside() {

@@ -12,7 +12,6 @@ thread_local! {
 }
 
 /// Whether the caller runs on a simulated host.
-#[must_use]
 pub fn is_inside() -> bool {
     turmoil::in_simulation()
 }

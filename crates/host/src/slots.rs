@@ -23,7 +23,6 @@ pub struct Slot {
 }
 
 impl Slots {
-    #[must_use]
     pub fn new(connections_max: usize, failure: &'static str) -> Self {
         Self { free: Arc::new(Semaphore::new(connections_max)), failure }
     }

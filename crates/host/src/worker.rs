@@ -52,7 +52,6 @@ impl Worker {
 
 /// How many workers can use all processors. A simulated host has one, so that a seed gives the same run on every
 /// machine.
-#[must_use]
 pub fn processors() -> usize {
     #[cfg(feature = "simulation")]
     if crate::simulation::is_inside() {

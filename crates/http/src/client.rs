@@ -91,18 +91,15 @@ pub struct Request {
 
 impl Request {
     /// A GET request for `path`, which begins with `/` or is empty.
-    #[must_use]
     pub fn get(path: impl Into<String>) -> Self {
         Self { method: Method::GET, path: path.into(), headers: Vec::new(), body: Bytes::new() }
     }
 
-    #[must_use]
     pub fn post(path: impl Into<String>, body: impl Into<Bytes>) -> Self {
         Self { method: Method::POST, path: path.into(), headers: Vec::new(), body: body.into() }
     }
 
     /// A PUT request for `path`. A few services need this method to issue a token.
-    #[must_use]
     pub fn put(path: impl Into<String>, body: impl Into<Bytes>) -> Self {
         Self { method: Method::PUT, ..Self::post(path, body) }
     }

@@ -94,7 +94,6 @@ impl Target {
     }
 
     /// Whether it is this machine.
-    #[must_use]
     pub fn is_here(&self) -> bool {
         let address = self.host.parse::<IpAddr>();
         self.host == "localhost" || address.is_ok_and(|ip| ip.to_canonical().is_loopback())
@@ -110,7 +109,6 @@ impl Target {
     }
 
     /// Whether it has a path of its own.
-    #[must_use]
     pub fn has_path(&self) -> bool {
         self.base != "/"
     }
@@ -124,7 +122,6 @@ impl Target {
     }
 
     /// Host and port, as in the header `Host`: without the default port of the scheme.
-    #[must_use]
     pub fn authority(&self) -> String {
         let full = self.host_and_port();
         full.strip_suffix(&format!(":{}", usual_port(self.is_secure))).unwrap_or(&full).to_owned()

@@ -107,9 +107,6 @@ impl Drop for TypedValue {
 }
 
 /// Reads and checks the key file of this signer. Only its owner may have access to it.
-///
-/// # Errors
-/// See [`KeyFileError`].
 fn load(path: &Path) -> Result<SecretKey, KeyFileError> {
     parse(path, &read_private(path)?)
 }
@@ -143,9 +140,6 @@ pub fn secret_in(path: &Path) -> Option<(Secret, SchemeKey)> {
 
 /// Returns the public key from the key file of a validator node. The node is responsible for the permissions of that
 /// file, so they are not checked.
-///
-/// # Errors
-/// See [`KeyFileError`].
 pub fn public_half(path: &Path) -> Result<SchemeKey, KeyFileError> {
     Ok(parse(path, &read(path, open(path)?)?)?.public_key())
 }

@@ -37,7 +37,6 @@ pub enum Unslashable {
 
 impl Slashable {
     /// What the guard cluster is asked to approve.
-    #[must_use]
     pub fn intent(&self) -> Intent {
         match self {
             Self::Bft(message) => message.intent(),
@@ -46,7 +45,6 @@ impl Slashable {
     }
 
     /// The chain on which a signature of this message is valid.
-    #[must_use]
     pub fn chain(&self) -> ChainIdentity {
         match self {
             Self::Bft(message) => match &**message {
@@ -64,7 +62,6 @@ impl Slashable {
     }
 
     /// See [`BftMessage::sign_bytes`].
-    #[must_use]
     pub fn sign_bytes(&self, timestamp: Timestamp) -> Vec<u8> {
         match self {
             Self::Bft(message) => message.sign_bytes(timestamp),
@@ -75,7 +72,6 @@ impl Slashable {
 
 impl BftMessage {
     /// What the guard cluster is asked to approve.
-    #[must_use]
     pub fn intent(&self) -> Intent {
         match self {
             Self::Vote(vote) => vote.intent(),
@@ -85,7 +81,6 @@ impl BftMessage {
     }
 
     /// The position in local watermarks and heartbeats.
-    #[must_use]
     pub fn position(&self) -> Position {
         match self {
             Self::Vote(vote) => vote.position(),
@@ -96,7 +91,6 @@ impl BftMessage {
 
     /// The bytes to sign, with the timestamp of the approval. If a request is repeated, this is not the requested
     /// timestamp. Only CometBFT votes use it.
-    #[must_use]
     pub fn sign_bytes(&self, timestamp: Timestamp) -> Vec<u8> {
         match self {
             Self::Vote(vote) => vote.sign_bytes(timestamp).as_bytes().to_vec(),
@@ -106,7 +100,6 @@ impl BftMessage {
     }
 
     /// The vote extension. It cannot cause slashing, but is signed only together with its vote.
-    #[must_use]
     pub fn extension(&self) -> Option<ExtensionSignBytes> {
         match self {
             Self::Vote(vote) => vote.extension_sign_bytes(),
@@ -116,7 +109,6 @@ impl BftMessage {
 }
 
 impl Unslashable {
-    #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         match self {
             Self::RawBytes(raw_bytes) => raw_bytes.as_bytes(),
@@ -125,7 +117,6 @@ impl Unslashable {
     }
 
     /// The protocol in which these bytes are unslashable. For a key of another protocol, they may be a vote.
-    #[must_use]
     pub fn protocol(&self) -> Protocol {
         match self {
             Self::RawBytes(_) => Protocol::Cometbft,
@@ -134,7 +125,6 @@ impl Unslashable {
     }
 
     /// The type name in the signature log.
-    #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
             Self::RawBytes(_) => "raw_bytes",

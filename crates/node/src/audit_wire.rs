@@ -4,7 +4,6 @@ use interlock_core::{Action, Command, Grounds, Verdict};
 use interlock_proto::v1;
 use interlock_store::{AuditRecord, AuditSummary, StoredRecord, codec};
 
-#[must_use]
 pub fn audit_record_to_wire(record: &AuditRecord) -> v1::AuditRecord {
     v1::AuditRecord {
         log_index: record.at.log_index,

@@ -23,7 +23,6 @@ pub struct ExpectedApproval {
 }
 
 impl ExpectedApproval {
-    #[must_use]
     pub fn new(cluster: ClusterId, key: KeyId, epoch: Epoch, intent: &Intent) -> Self {
         let has_timestamp = intent.timestamp().is_some();
         Self { cluster, key, epoch, position: intent.position(), payload: intent.payload(), has_timestamp }
@@ -102,18 +101,15 @@ impl Permit {
         Ok(Self { approved })
     }
 
-    #[must_use]
     pub fn key(&self) -> KeyId {
         self.approved.key
     }
 
-    #[must_use]
     pub fn position(&self) -> Position {
         self.approved.position
     }
 
     /// The payload: the bytes to sign must have this digest.
-    #[must_use]
     pub fn payload(&self) -> Digest {
         self.approved.payload
     }
@@ -125,7 +121,6 @@ impl Permit {
     }
 
     /// The epoch of the lease that it was approved under.
-    #[must_use]
     pub fn epoch(&self) -> Epoch {
         self.approved.epoch
     }
@@ -137,7 +132,6 @@ impl Permit {
     }
 
     /// The place of the approval in the log of the guard cluster.
-    #[must_use]
     pub fn approved_at(&self) -> LogPosition {
         self.approved.at
     }

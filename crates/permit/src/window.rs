@@ -61,12 +61,10 @@ impl Reservation {
     }
 
     /// Last height of the window.
-    #[must_use]
     pub fn up_to_height(&self) -> u64 {
         self.reserved.up_to_height
     }
 
-    #[must_use]
     pub fn epoch(&self) -> Epoch {
         self.reserved.epoch
     }
@@ -92,7 +90,6 @@ pub struct Closed {
 
 impl Closed {
     /// The epoch of the lease to give back.
-    #[must_use]
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }
@@ -120,7 +117,6 @@ pub struct Window {
 
 impl Window {
     /// The state of a new process: no window is open.
-    #[must_use]
     pub fn new(cluster: ClusterId, key: KeyId, me: Holder) -> Self {
         Self { cluster, key, windows: Windows::new(cluster, key, me) }
     }

@@ -95,7 +95,6 @@ fn generic(wire: &v1::GenericClaim) -> Result<GenericClaim, ConversionError> {
     Ok(GenericClaim { floor_height, newest })
 }
 
-#[must_use]
 pub fn claim_to_wire(claim: &Claim) -> v1::Claim {
     use v1::claim::Kind;
     let kind = match claim {
@@ -178,7 +177,6 @@ pub fn policy_from_wire(wire: Option<&v1::Policy>) -> Result<Policy, ConversionE
     })
 }
 
-#[must_use]
 pub fn policy_to_wire(policy: Policy) -> v1::Policy {
     use v1::policy::Lease;
     let lease = match policy {

@@ -63,12 +63,10 @@ pub fn holder_from_wire(wire: &v1::Holder) -> Result<Holder, ConversionError> {
     Ok(Holder { signer, incarnation: incarnation(&wire.incarnation)? })
 }
 
-#[must_use]
 pub fn holder_to_wire(holder: &Holder) -> v1::Holder {
     v1::Holder { signer: holder.signer.to_string(), incarnation: holder.incarnation.0.to_vec() }
 }
 
-#[must_use]
 pub fn lease_to_wire(holder: Option<&Holder>, epoch: Epoch) -> v1::Lease {
     v1::Lease { holder: holder.map(holder_to_wire), epoch: epoch.0 }
 }
@@ -85,7 +83,6 @@ pub fn position_from_wire(wire: &v1::CometbftPosition) -> Result<CometbftPositio
     Ok(CometbftPosition { height: wire.height, round: wire.round, step })
 }
 
-#[must_use]
 pub fn position_to_wire(position: CometbftPosition) -> v1::CometbftPosition {
     let step = match position.step {
         Step::Proposal => v1::Step::Proposal,
@@ -95,12 +92,10 @@ pub fn position_to_wire(position: CometbftPosition) -> v1::CometbftPosition {
     v1::CometbftPosition { height: position.height, round: position.round, step: step.into() }
 }
 
-#[must_use]
 pub fn timestamp_from_wire(wire: &v1::Timestamp) -> Timestamp {
     Timestamp { seconds: wire.seconds, nanos: wire.nanos }
 }
 
-#[must_use]
 pub fn timestamp_to_wire(timestamp: Timestamp) -> v1::Timestamp {
     v1::Timestamp { seconds: timestamp.seconds, nanos: timestamp.nanos }
 }
@@ -131,7 +126,6 @@ pub fn approved_alike_from_wire(
     Ok(Approved { approval, key: key_id(&wire.key_id)?, ..before })
 }
 
-#[must_use]
 pub fn approved_to_wire(approved: &Approved) -> v1::Approved {
     v1::Approved {
         cluster_id: approved.cluster.0.to_vec(),
@@ -145,7 +139,6 @@ pub fn approved_to_wire(approved: &Approved) -> v1::Approved {
     }
 }
 
-#[must_use]
 pub fn denied_to_wire(denial: &Denial) -> v1::Denied {
     let rule = denial.rule();
     v1::Denied { rule: rule.number(), rule_name: rule.name().to_owned(), message: denial.to_string() }
@@ -157,12 +150,10 @@ impl From<v1::Denied> for Refusal {
     }
 }
 
-#[must_use]
 pub fn encoded_bytes<T: prost::Message>(message: &T) -> usize {
     message.encoded_len()
 }
 
-#[must_use]
 pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
     let (state, state_reason) = (record.state.name().as_str(), state_reason(&record.state));
     let last = record.watermark.cometbft().and_then(|watermark| watermark.last);
@@ -201,7 +192,6 @@ pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
     }
 }
 
-#[must_use]
 pub fn share_to_wire(signer: &str, share: HeldShare) -> v1::HeldShare {
     let (threshold, id, public_half) =
         (share.threshold.into(), share.id.into(), share.public_half.0.to_vec());
@@ -242,7 +232,6 @@ pub fn ethereum_record_from_wire(key: &v1::Key) -> Result<EthereumRecord, Conver
     Ok(record)
 }
 
-#[must_use]
 pub fn automation_to_wire(settings: &Settings) -> v1::Automation {
     let paused = settings.automation_paused().map(ToString::to_string);
     v1::Automation { paused, version: settings.automation_version() }

@@ -27,7 +27,6 @@ fn from_wire<T: Copy, W: Into<i32> + Copy>(table: &[(T, W)], wire: i32) -> Optio
     table.iter().find(|(_, known)| (*known).into() == wire).map(|(value, _)| *value)
 }
 
-#[must_use]
 pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
     let cosigner = |(name, answer): (&SignerId, &Option<ShareAnswer>)| v1::CosignerStatus {
         signer: name.to_string(),
@@ -87,7 +86,6 @@ fn key_report(wire: &v1::KeyDetails) -> Result<KeyReport, ConversionError> {
     })
 }
 
-#[must_use]
 pub fn problem_to_wire(problem: &Problem) -> v1::Problem {
     v1::Problem {
         kind: problem.kind.label().to_owned(),
@@ -100,7 +98,6 @@ pub fn problem_to_wire(problem: &Problem) -> v1::Problem {
 }
 
 /// A duration as fields in milliseconds have it.
-#[must_use]
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

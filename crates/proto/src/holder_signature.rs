@@ -53,7 +53,6 @@ impl HolderSignature {
 pub struct HolderSignatures(Arc<[HolderSignature]>);
 
 impl HolderSignatures {
-    #[must_use]
     pub fn at(&self, position: Position) -> Option<&HolderSignature> {
         self.0.iter().find(|known| known.position == position)
     }
@@ -87,7 +86,6 @@ impl HolderSignatures {
     }
 
     /// The signatures whose positions are missing in `sent`, as messages.
-    #[must_use]
     pub fn to_wire_since(&self, sent: Option<&Self>) -> Vec<v1::HolderSignature> {
         let is_new = |known: &&HolderSignature| sent.is_none_or(|sent| sent.at(known.position).is_none());
         self.0.iter().filter(is_new).map(HolderSignature::to_wire).collect()

@@ -24,7 +24,6 @@ impl Role {
     pub const ALL: [Role; 4] = [Role::Node, Role::Signer, Role::Operator, Role::Viewer];
 
     /// The role's name in certificates and on the command line.
-    #[must_use]
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Node => "node",
@@ -85,19 +84,16 @@ impl Identity {
         Ok(Self { name: name.to_owned(), role })
     }
 
-    #[must_use]
     pub fn node(node_id: u64) -> Self {
         Self { name: node_id.to_string(), role: Role::Node }
     }
 
     /// The node ID; `None` for other roles.
-    #[must_use]
     pub fn node_id(&self) -> Option<u64> {
         (self.role == Role::Node).then(|| self.name.parse().ok()).flatten()
     }
 
     /// The DNS name in the certificate.
-    #[must_use]
     pub fn dns_name(&self) -> String {
         format!("{}.{}.{SUFFIX}", self.name, self.role)
     }

@@ -19,7 +19,6 @@ pub struct NotCommitted {
     pub message: String,
 }
 
-#[must_use]
 pub fn not_committed(outcome: &NotCommitted) -> Status {
     let mut status = Status::new(Code::Unavailable, outcome.message.clone());
     let metadata = status.metadata_mut();
@@ -31,7 +30,6 @@ pub fn not_committed(outcome: &NotCommitted) -> Status {
 }
 
 /// The status for a request that was refused because its caller sends too many. It was certainly not committed.
-#[must_use]
 pub fn exhausted(message: &str) -> Status {
     let mut status = Status::new(Code::ResourceExhausted, message);
     status.metadata_mut().insert(OUTCOME_KEY, MetadataValue::from_static(NOT_COMMITTED));
@@ -39,7 +37,6 @@ pub fn exhausted(message: &str) -> Status {
 }
 
 /// Reads the guarantee from a status; `None` means that the outcome is unknown.
-#[must_use]
 pub fn not_committed_of(status: &Status) -> Option<NotCommitted> {
     let marker = status.metadata().get(OUTCOME_KEY)?.to_str().ok()?;
     let promised = matches!(status.code(), Code::Unavailable | Code::ResourceExhausted);

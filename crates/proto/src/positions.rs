@@ -26,7 +26,6 @@ pub fn any_position_from_wire(wire: Option<&v1::Position>) -> Result<Position, C
     })
 }
 
-#[must_use]
 pub fn any_position_to_wire(position: Position) -> v1::Position {
     use v1::position::Kind;
     let kind = match position {
@@ -81,7 +80,6 @@ fn ethereum_intent(wire: &v1::EthereumIntent) -> Result<EthereumIntent, Conversi
     })
 }
 
-#[must_use]
 pub fn intent_to_wire(intent: &Intent) -> v1::Intent {
     use v1::intent::Kind;
     let payload = intent.payload().0.to_vec();

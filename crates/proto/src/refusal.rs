@@ -32,14 +32,12 @@ impl MembersRefusal {
         }
     }
 
-    #[must_use]
     pub fn status(self, message: &str) -> Status {
         let mut status = Status::failed_precondition(message);
         status.metadata_mut().insert(REFUSAL_KEY, MetadataValue::from_static(self.as_str()));
         status
     }
 
-    #[must_use]
     pub fn of(status: &Status) -> Option<Self> {
         let name = status.metadata().get(REFUSAL_KEY)?.to_str().ok()?;
         let refusal = Self::ALL.into_iter().find(|refusal| refusal.as_str() == name);

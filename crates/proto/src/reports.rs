@@ -7,7 +7,6 @@ use interlock_core::cometbft::CometbftClaim;
 use interlock_core::{Action, Claim, Command, Digest, KeyId, SignerId};
 
 /// `claim` is `None` if the signer has no watermark of the key from an old cluster.
-#[must_use]
 pub fn report_to_wire(key: KeyId, claim: Option<&Claim>) -> v1::KeyReport {
     let pending = match claim {
         Some(Claim::Cometbft(CometbftClaim { signed: Some(message), .. })) => message.pending,

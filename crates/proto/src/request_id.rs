@@ -43,7 +43,6 @@ impl FromStr for RequestId {
 impl RequestId {
     /// The ID of a process's request to sign. A repeated request has the same ID. A request from another process, or
     /// with another payload, has a different one.
-    #[must_use]
     pub fn of_approval(key: KeyId, incarnation: Incarnation, intent: &v1::Intent) -> Self {
         let mut digest = Sha256::new();
         digest.update(b"interlock request\0");
@@ -55,7 +54,6 @@ impl RequestId {
     }
 
     /// Reads the ID from a call; `None` if it is missing or malformed.
-    #[must_use]
     pub fn of(metadata: &MetadataMap) -> Option<Self> {
         metadata.get(KEY)?.to_str().ok()?.parse().ok()
     }

@@ -30,7 +30,6 @@ pub fn reserved_from_wire(wire: &v1::Reserved) -> Result<Reserved, ConversionErr
     })
 }
 
-#[must_use]
 pub fn reserved_to_wire(reserved: &Reserved) -> v1::Reserved {
     v1::Reserved {
         cluster_id: reserved.cluster.0.to_vec(),
@@ -56,7 +55,6 @@ pub fn watermark_from_wire(wire: Option<&v1::Watermark>) -> Result<Watermark, Co
 
 /// Converts a record to its message. An Ethereum key has no windows, so its record becomes an empty message, which no
 /// reader accepts.
-#[must_use]
 pub fn watermark_to_wire(watermark: &Watermark) -> v1::Watermark {
     use v1::watermark::Kind;
     let kind = match watermark {

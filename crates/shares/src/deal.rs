@@ -66,9 +66,6 @@ pub fn check_threshold(threshold: u16, signers: usize) -> Result<u16, DealError>
 }
 
 /// Splits a private key into shares with the ids 1 to `signers`. `scalar` is the secret scalar of the key, reduced.
-///
-/// # Errors
-/// See [`DealError`].
 pub fn split(
     scalar: &[u8; 32],
     threshold: u16,
@@ -90,9 +87,6 @@ pub fn split(
 }
 
 /// Checks that each set with as many shares as the threshold gives the same key.
-///
-/// # Errors
-/// See [`DealError`].
 pub fn check_sets(shares: &[Share], threshold: u16) -> Result<(), DealError> {
     check_threshold(threshold, shares.len())?;
     sets_of(shares, threshold.into()).try_for_each(|set| reconstruct_key(&set).map(drop))
@@ -122,9 +116,6 @@ pub(crate) fn has_fixed_bits(scalar: &[u8]) -> bool {
 /// nonces of its signatures. The original of these bytes is not in the shares, so give random ones.
 ///
 /// Half of the keys that never had a seed have no scalar with the bits of RFC 8032. Their scalar is returned reduced.
-///
-/// # Errors
-/// See [`DealError`].
 pub fn join(shares: &[Share], random: &[u8; 32]) -> Result<Zeroizing<[u8; 64]>, DealError> {
     let key = reconstruct_key(&shares.iter().collect::<Vec<_>>())?;
     let scalar = Zeroizing::new(key.serialize());

@@ -44,19 +44,16 @@ impl PublicShare {
         (id > 0 && point.is_torsion_free()).then_some(Self { id, point })
     }
 
-    #[must_use]
     pub fn id(&self) -> u16 {
         self.id
     }
 
-    #[must_use]
     pub fn to_bytes(&self) -> [u8; 32] {
         self.point.compress().to_bytes()
     }
 }
 
 impl Share {
-    #[must_use]
     pub fn public(&self) -> PublicShare {
         let bytes = self.package.verifying_share().serialize().ok();
         bytes.and_then(|bytes| PublicShare::parse(self.signer(), &bytes)).expect("`Share::new` checks it")
@@ -66,7 +63,6 @@ impl Share {
 impl Description {
     /// The split of this key that has the most of these halves, and at least `threshold`. Halves after the first
     /// [`SIGNERS_MAX`] are ignored.
-    #[must_use]
     pub fn derive(public_key: &[u8; 32], threshold: u16, halves: &[PublicShare]) -> Option<Self> {
         let halves = &halves[..halves.len().min(SIGNERS_MAX.into())];
         let has_different_ids = |set: &Vec<&PublicShare>| {
@@ -85,7 +81,6 @@ impl Description {
     }
 
     /// It is the same, whichever halves the description was derived from.
-    #[must_use]
     pub fn fingerprint(&self) -> Fingerprint {
         let mut hash = Sha256::new_with_prefix(b"interlock split v1");
         for (id, _) in (0..).zip(&self.basis) {

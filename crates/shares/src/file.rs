@@ -61,9 +61,6 @@ impl Drop for ShareJson {
 
 impl Share {
     /// Reads a share file.
-    ///
-    /// # Errors
-    /// See [`FileError`].
     pub fn parse(text: &str) -> Result<Self, FileError> {
         let form: ShareJson = serde_json::from_str(text).map_err(|error| problem_of(text, &error))?;
         let decoded = |field, text: &str| BASE64.decode(text.trim()).map_err(|_| FileError::Base64 { field });
@@ -74,7 +71,6 @@ impl Share {
     }
 
     /// The text of its file.
-    #[must_use]
     pub fn to_text(&self) -> Zeroizing<String> {
         let public_key = BASE64.encode([PROTOBUF, self.public_key()].concat());
         let secret = Zeroizing::new(BASE64.encode(self.secret()));

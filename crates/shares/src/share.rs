@@ -47,13 +47,11 @@ impl Share {
     }
 
     /// The id of the signer, which is also the place of the share on the polynomial.
-    #[must_use]
     pub fn signer(&self) -> u16 {
         self.signer
     }
 
     /// The public key of the whole key.
-    #[must_use]
     pub fn public_key(&self) -> &[u8; 32] {
         &self.public_key
     }

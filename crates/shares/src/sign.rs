@@ -52,12 +52,10 @@ impl Commitment {
         Some(Self { signer, points, checked })
     }
 
-    #[must_use]
     pub fn signer(&self) -> u16 {
         self.signer
     }
 
-    #[must_use]
     pub fn points(&self) -> &[u8; 64] {
         &self.points
     }
@@ -79,7 +77,6 @@ pub struct Part(pub [u8; 32]);
 impl Share {
     /// Makes nonces for this message. `before` has the commitments of the signers before this one; none for the first.
     /// `random` must be fresh for each call.
-    #[must_use]
     pub fn begin(&self, message: &[u8], before: &[Commitment], random: &[u8; 32]) -> (Nonces, Commitment) {
         let mut source = NonceSource::new(&self.secret(), message, before, random);
         let (nonces, commitments) = round1::commit(self.package.signing_share(), &mut source);
@@ -90,9 +87,6 @@ impl Share {
     }
 
     /// This signer's part of the signature. `set` has the commitments of all signers of the set.
-    ///
-    /// # Errors
-    /// See [`SignError`].
     pub fn add(&self, nonces: Nonces, message: &[u8], set: &[Commitment]) -> Result<Part, SignError> {
         let package = package(message, set)?;
         let part = round2::sign(&package, &nonces.0, &self.package).map_err(|_| SignError::OtherSet)?;
@@ -101,9 +95,6 @@ impl Share {
     }
 
     /// Joins the parts of a whole set to a signature, and verifies it.
-    ///
-    /// # Errors
-    /// See [`SignError`].
     pub fn join_parts(&self, message: &[u8], parts: &[(Commitment, Part)]) -> Result<[u8; 64], SignError> {
         let (package, parts) = read_parts(message, parts)?;
         let public = PublicKeyPackage::new(BTreeMap::new(), *self.package.verifying_key(), None);

@@ -67,9 +67,6 @@ impl Share {
 
 impl NewSplit {
     /// A signer without an old share deals nothing, so its [`Public`] is empty.
-    ///
-    /// # Errors
-    /// See [`DealError`].
     pub fn begin(
         self,
         old: Option<&Share>,
@@ -118,9 +115,6 @@ impl NewSplit {
 
 impl Dealer {
     /// Checks what all signers showed, and only then returns the pieces for the others. Both are by the new ids.
-    ///
-    /// # Errors
-    /// See [`DealError`].
     pub fn deal(self, shown: &BTreeMap<u16, Public>) -> Result<(Collector, BTreeMap<u16, Piece>), DealError> {
         let Self { split, mut pieces } = self;
         let verify = |(id, half): (&u16, &PublicShare)| {
@@ -135,9 +129,6 @@ impl Dealer {
 
 impl Collector {
     /// Checks the pieces from the other dealers, and adds them to the new share.
-    ///
-    /// # Errors
-    /// See [`DealError`].
     pub fn finish(self, mut pieces: BTreeMap<u16, Piece>) -> Result<Share, DealError> {
         let Self { split, coefficients, own } = self;
         pieces.extend(own.map(|own| (split.me, own)));

@@ -22,13 +22,11 @@ impl fmt::Debug for WholeKey {
 
 impl WholeKey {
     /// Reads a key as other programs store it. `None`: these bytes are something else.
-    #[must_use]
     pub fn from_expanded(bytes: &[u8; 64]) -> Option<Self> {
         Self::from_any_scalar(bytes).filter(|_| crate::deal::has_fixed_bits(bytes))
     }
 
     /// Reads each result of [`crate::join`]. `None`: the scalar is zero.
-    #[must_use]
     pub fn from_any_scalar(bytes: &[u8; 64]) -> Option<Self> {
         let (scalar, prefix) = bytes.split_at(32);
         let scalar: Zeroizing<[u8; 32]> = Zeroizing::new(scalar.try_into().ok()?);
@@ -37,19 +35,16 @@ impl WholeKey {
         Some(Self { key, public_key, prefix: Zeroizing::new(prefix.try_into().ok()?) })
     }
 
-    #[must_use]
     pub fn public_key(&self) -> &[u8; 32] {
         &self.public_key
     }
 
     /// The secret scalar, reduced, to split the key again.
-    #[must_use]
     pub fn to_scalar(&self) -> [u8; 32] {
         self.key.clone().to_scalar().to_bytes()
     }
 
     /// Signs without random numbers: the same message always has the same signature.
-    #[must_use]
     pub fn sign(&self, message: &[u8]) -> [u8; 64] {
         let secret = Zeroizing::new(self.key.serialize());
         let source = NonceSource::new(&secret, message, &[], &self.prefix);

@@ -94,7 +94,6 @@ pub enum BackupError {
 }
 
 impl Backup {
-    #[must_use]
     pub fn of(state: State, origin: BackupOrigin) -> Backup {
         let BackupOrigin { node_id, saved_at_unix_seconds, saved_by, program } = origin;
         let label = BackupLabel {
@@ -112,7 +111,6 @@ impl Backup {
         Backup { label, state }
     }
 
-    #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut label = Vec::new();
         minicbor::encode(&self.label, &mut label).expect("integers and strings encode into memory");

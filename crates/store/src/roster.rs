@@ -46,7 +46,6 @@ pub struct RevocationList {
 }
 
 impl Roster {
-    #[must_use]
     pub fn of(membership: &Membership, revocations: Option<Revocations>) -> Roster {
         let members = membership.nodes().map(|(id, node)| RosterMember {
             id: *id,
@@ -76,7 +75,6 @@ impl Revocations {
 
     /// What a node knows after it has loaded this CA file. It keeps the list of a CA that it no longer trusts, because
     /// an old file brings that CA back. Only a newer list removes an entry, as some CAs do after a certificate expires.
-    #[must_use]
     pub fn after_loading(mut self, file: &Revocations) -> Revocations {
         for (authority, loaded) in &file.0 {
             let known = self.0.entry(authority.clone()).or_default();

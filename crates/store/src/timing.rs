@@ -16,7 +16,6 @@ pub trait Timing: Send + Sync {
 pub struct TimingHook(Option<Arc<dyn Timing>>);
 
 impl TimingHook {
-    #[must_use]
     pub fn new(listener: Arc<dyn Timing>) -> TimingHook {
         TimingHook(Some(listener))
     }

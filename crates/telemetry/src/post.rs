@@ -30,7 +30,6 @@ pub enum PostError {
 
 impl PostError {
     /// Whether the same post may succeed later.
-    #[must_use]
     pub fn may_pass(&self) -> bool {
         match self {
             Self::Refused { status, .. } => {

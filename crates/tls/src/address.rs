@@ -9,13 +9,11 @@ use std::sync::Arc;
 pub struct DialAddress(Arc<Mutex<String>>);
 
 impl DialAddress {
-    #[must_use]
     pub fn new(address: &str) -> Self {
         Self(Arc::new(Mutex::new(address.to_owned())))
     }
 
     /// The address for the next connection.
-    #[must_use]
     pub fn get(&self) -> String {
         self.0.lock().clone()
     }
@@ -33,7 +31,6 @@ const HOST_BYTES_MAX: usize = 255;
 ///
 /// An IPv6 address must be in brackets, which the result does not have. A zone (`%eth0`) is refused: it names an
 /// interface of one machine, but the address is for all machines.
-#[must_use]
 pub fn host_and_port(address: &str) -> Option<(&str, u16)> {
     let (host, port) = address.rsplit_once(':')?;
     let port = port.bytes().all(|digit| digit.is_ascii_digit()).then(|| port.parse().ok())??;

@@ -37,7 +37,6 @@ pub enum Urgency {
 
 impl Expiry {
     /// How urgent a renewal is; `None` if there is enough time.
-    #[must_use]
     pub fn urgency(&self, now_unix_seconds: i64) -> Option<Urgency> {
         let left = self.at_unix_seconds.saturating_sub(now_unix_seconds);
         match left {
@@ -49,13 +48,11 @@ impl Expiry {
     }
 
     /// When the renewal became urgent, in seconds since 1970.
-    #[must_use]
     pub fn presses_since(&self) -> i64 {
         self.at_unix_seconds.saturating_sub(WARN_DAYS * DAY_SECONDS)
     }
 
     /// One line for operators; `None` if there is enough time.
-    #[must_use]
     pub fn warning(&self, now_unix_seconds: i64) -> Option<String> {
         let urgency = self.urgency(now_unix_seconds)?;
         let whose = match self.of {
@@ -71,7 +68,6 @@ impl Expiry {
 }
 
 /// Seconds since 1970; 0 for earlier times.
-#[must_use]
 pub fn unix_seconds(at: SystemTime) -> i64 {
     at.duration_since(UNIX_EPOCH).map_or(0, |since| i64::try_from(since.as_secs()).unwrap_or(i64::MAX))
 }

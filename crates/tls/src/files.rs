@@ -45,7 +45,6 @@ impl Contents {
 impl TlsFiles {
     /// The same files with resolved paths. Relative paths start in `directory`, where the configuration file is.
     /// Credentials of systemd have their own directory.
-    #[must_use]
     pub fn relative_to(&self, directory: &Path) -> Self {
         let resolve = |path| credentials::resolve(directory, path);
         Self { ca: resolve(&self.ca), cert: resolve(&self.cert), key: resolve(&self.key) }

@@ -148,12 +148,10 @@ impl TlsMaterial {
     }
 
     /// The identity in our certificate.
-    #[must_use]
     pub fn identity(&self) -> &Identity {
         &self.inner.identity
     }
 
-    #[must_use]
     pub fn status(&self) -> TlsStatus {
         let (inner, current) = (&self.inner, self.current());
         let problem = inner.problem.lock().clone();
@@ -169,13 +167,11 @@ impl TlsMaterial {
     }
 
     /// What each trusted CA has revoked, now and after each reload.
-    #[must_use]
     pub fn revocation_lists(&self) -> watch::Receiver<Vec<AuthorityList>> {
         self.inner.lists.subscribe()
     }
 
     /// Connects to the server with this identity, always with the current certificates.
-    #[must_use]
     pub fn connector(&self, server: &Identity) -> Connector {
         Connector::new(self.clone(), server)
     }

@@ -91,7 +91,6 @@ pub struct Machine {
 
 impl Machine {
     /// Creates a machine as a standby. A unit may still run from an earlier agent, so it is first made passive.
-    #[must_use]
     pub fn new(settings: Settings, now: Moment) -> (Self, Vec<Effect>) {
         let mut machine = Self {
             settings,
@@ -130,24 +129,20 @@ impl Machine {
         (machine, effects)
     }
 
-    #[must_use]
     pub fn state(&self) -> State {
         self.state
     }
 
     /// Whether the validator may be active.
-    #[must_use]
     pub fn is_exposed(&self) -> bool {
         self.exposed
     }
 
-    #[must_use]
     pub fn epoch(&self) -> Option<Epoch> {
         self.lease.map(|lease| lease.epoch)
     }
 
     /// When SIGKILL is due; `None` unless the validator may be active under a lease.
-    #[must_use]
     pub fn fence_at(&self) -> Option<Moment> {
         let lease = self.lease.filter(|_| self.exposed)?;
         Some(self.settings.timeline.fence_at(lease.sent))
@@ -163,7 +158,6 @@ impl Machine {
     }
 
     /// The next time at which something is due without an input.
-    #[must_use]
     pub fn wake_at(&self) -> Moment {
         let mut next = Moment::NEVER;
         let mut consider = |moment: Moment| next = next.min(moment);

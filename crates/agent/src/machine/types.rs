@@ -80,7 +80,6 @@ pub enum Hook {
 
 impl Hook {
     /// As in the configuration.
-    #[must_use]
     pub fn name(self) -> &'static str {
         match self {
             Self::OnGain => "on_gain",
@@ -302,7 +301,6 @@ pub enum State {
 }
 
 impl State {
-    #[must_use]
     pub fn word(self) -> &'static str {
         match self {
             Self::Standby => "stand-by",

@@ -43,25 +43,21 @@ impl Settings {
     }
 
     /// The rule version in force.
-    #[must_use]
     pub fn rules(&self) -> u32 {
         self.rules
     }
 
     /// Why automation is paused for all keys; `None` while it runs. A single key can still be paused in its own record.
-    #[must_use]
     pub fn automation_paused(&self) -> Option<&Reason> {
         self.automation.paused.as_ref()
     }
 
     /// How often automation was paused or resumed. The next such command must name this number.
-    #[must_use]
     pub fn automation_version(&self) -> u64 {
         self.automation.version
     }
 
     /// The grounds of a failover, or `None` if the rules in force do not know grounds yet.
-    #[must_use]
     pub fn grounds(&self, grounds: Grounds) -> Option<Grounds> {
         (self.rules >= RULES_WITH_GROUNDS).then_some(grounds)
     }

@@ -235,7 +235,6 @@ impl Evidence {
 
 impl Book {
     /// Whether this cluster takes reports: it was restored under rule version 7 or later.
-    #[must_use]
     pub fn takes_reports(&self) -> bool {
         self.evidence.is_some()
     }

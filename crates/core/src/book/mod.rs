@@ -100,36 +100,30 @@ pub struct NotUnderstood {
 
 impl Book {
     /// The book of a cluster before its first command.
-    #[must_use]
     pub fn new(cluster: ClusterId) -> Self {
         let (keys, names, pool) = (Records::new(), Names::default(), Pool::default());
         let (settings, removed) = (Settings::new(), removal::Removed::new());
         Self { cluster, settings, keys, names, removed, continued: None, evidence: None, pool }
     }
 
-    #[must_use]
     pub fn cluster(&self) -> ClusterId {
         self.cluster
     }
 
     /// The rule version in force.
-    #[must_use]
     pub fn rules(&self) -> u32 {
         self.settings.rules()
     }
 
     /// The settings that apply to all keys.
-    #[must_use]
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
 
-    #[must_use]
     pub fn key(&self, key: KeyId) -> Option<&KeyRecord> {
         self.keys.get(&key).map(|record| &**record)
     }
 
-    #[must_use]
     pub fn key_named(&self, name: &KeyName) -> Option<(KeyId, &KeyRecord)> {
         self.names.find(name, &self.keys)
     }

@@ -58,7 +58,6 @@ impl Book {
     }
 
     /// The version at which a key was removed; `None` if it exists or was added again.
-    #[must_use]
     pub fn removed_version(&self, key: KeyId) -> Option<u64> {
         self.removed.get(&key).map(|trace| trace.version)
     }

@@ -28,7 +28,6 @@ pub(super) struct Continued {
 impl Book {
     /// The cluster that this one continues after a restore. `None` if this cluster started without keys, or if a
     /// release before rule version 6 restored it.
-    #[must_use]
     pub fn continues(&self) -> Option<ClusterId> {
         self.continued.map(|continued| continued.cluster)
     }
@@ -49,7 +48,6 @@ impl Book {
     ///
     /// # Panics
     /// When it is the same cluster: commands of its old signers would stay valid.
-    #[must_use]
     pub fn restored_as(&self, cluster: ClusterId, reason: &Reason) -> Self {
         assert!(cluster != self.cluster, "a restored cluster is another cluster");
         let mut restored = self.clone();

@@ -128,7 +128,6 @@ impl SharedWatermark {
 }
 
 impl LockedWatermark<'_> {
-    #[must_use]
     pub fn newest(&self) -> EthereumRecord {
         *self.newest
     }

@@ -223,7 +223,6 @@ pub struct Opened {
 
 impl Opened {
     /// The marks of all keys, including those that are left out.
-    #[must_use]
     pub fn marks(&self) -> &Marks {
         &self.marks
     }

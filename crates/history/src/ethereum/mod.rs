@@ -185,7 +185,6 @@ impl Interchange {
     }
 
     /// What each key may have signed, as in [`HistoryClaims`].
-    #[must_use]
     pub fn claims(&self) -> BTreeMap<PublicKey, EthereumClaim> {
         let mut claims = BTreeMap::new();
         for record in &self.records {
@@ -199,7 +198,6 @@ impl Interchange {
     }
 
     /// Creates a file that says what these keys may have signed here.
-    #[must_use]
     pub fn of_records<'a>(
         genesis_validators_root: Digest,
         records: impl IntoIterator<Item = (&'a PublicKey, &'a EthereumRecord)>,
@@ -212,7 +210,6 @@ impl Interchange {
         Self { genesis_validators_root, records: records.collect() }
     }
 
-    #[must_use]
     pub fn to_json(&self) -> String {
         let file = File {
             metadata: Metadata {

@@ -29,7 +29,6 @@ pub struct KnownSplit {
 
 impl KnownSplit {
     /// `None`: no signer says that it has a share.
-    #[must_use]
     pub fn of(key: &v1::Key) -> Option<Self> {
         let stated = key.shares.iter().filter_map(|wire| Some((&wire.signer, share_from_wire(wire).ok()?)));
         let half = |share: HeldShare| PublicShare::parse(share.id, &share.public_half.0);

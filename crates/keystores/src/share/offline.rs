@@ -33,9 +33,6 @@ pub struct NewKeyFiles {
 }
 
 /// Splits a plain key file, as `key_file` names it.
-///
-/// # Errors
-/// See [`SharesError`].
 pub fn split_key_file(key_file: &Path, threshold: u16, signers: usize) -> Result<NewKeyFiles, SharesError> {
     let (public_key, scalar) = match KeyFile(key_file.to_owned()).open()? {
         Opened::Memory(SecretKey::Ed25519(key)) => {
@@ -51,9 +48,6 @@ pub fn split_key_file(key_file: &Path, threshold: u16, signers: usize) -> Result
 
 /// Joins share files to the text of a key file, in the form of an expanded tmkms key. If the key does not have this
 /// form, the text is JSON that only Interlock reads.
-///
-/// # Errors
-/// See [`SharesError`].
 pub fn join_share_files(files: &[PathBuf]) -> Result<NewKeyFiles, SharesError> {
     let shares = read(files)?;
     let mut random = Zeroizing::new([0; 32]);
@@ -70,9 +64,6 @@ pub fn join_share_files(files: &[PathBuf]) -> Result<NewKeyFiles, SharesError> {
 }
 
 /// Checks that each set with as many files as the threshold gives the same key.
-///
-/// # Errors
-/// See [`SharesError`].
 pub fn check_share_files(files: &[PathBuf], threshold: u16) -> Result<(), SharesError> {
     Ok(check_sets(&read(files)?, threshold)?)
 }

@@ -21,7 +21,6 @@ pub enum Cosigned {
 }
 
 /// Parses sign bytes for the key of chain `chain_id`. `None` if they are not canonical, or for another chain.
-#[must_use]
 pub fn parse_cosigned(chain_id: &ChainId, sign_bytes: &[u8]) -> Option<Cosigned> {
     if let Some(message) = claimed_message(chain_id, sign_bytes) {
         return Some(Cosigned::Guarded { position: message.position, content: message.content? });

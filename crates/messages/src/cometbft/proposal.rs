@@ -53,24 +53,20 @@ pub fn parse_sign_proposal(
 
 impl ProposalToSign {
     /// The intent for the approval request.
-    #[must_use]
     pub fn intent(&self) -> Intent {
         Intent::Cometbft(self.intent.clone())
     }
 
-    #[must_use]
     pub fn position(&self) -> Position {
         self.intent.position
     }
 
     /// The same intent with the types of this chain.
-    #[must_use]
     pub fn cometbft_intent(&self) -> &CometbftIntent {
         &self.intent
     }
 
     /// The bytes to sign. They include the timestamp, so a repeat has the same one.
-    #[must_use]
     pub fn sign_bytes(&self) -> SignBytes {
         SignBytes::new(proposal_sign_bytes(self.chain_id.as_str(), &self.proposal))
     }

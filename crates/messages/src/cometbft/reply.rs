@@ -52,7 +52,6 @@ pub enum RequestKind {
 
 /// The final refusal: the node gives up this step and does not request it again. So do not send it for something that
 /// may be signed a moment later. A long text is cut to [`ERROR_TEXT_MAX_BYTES`].
-#[must_use]
 pub fn error_reply(kind: RequestKind, text: &str) -> Message {
     let end = text.floor_char_boundary(ERROR_TEXT_MAX_BYTES);
     let error = RemoteSignerError { code: ERROR_CODE, description: text[..end].to_owned() };

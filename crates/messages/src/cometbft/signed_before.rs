@@ -12,7 +12,6 @@ use interlock_privval::{
 };
 
 /// The message with these sign bytes. `None` if they are not a vote or a proposal of this chain.
-#[must_use]
 pub fn claimed_message(chain_id: &ChainId, sign_bytes: &[u8]) -> Option<ClaimedMessage> {
     // The requesting node is neither compared nor stored.
     let node = NodeName::parse("before").ok()?;

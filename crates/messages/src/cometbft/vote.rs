@@ -76,31 +76,26 @@ fn sign_bytes_at(chain_id: &ChainId, vote: &Vote, timestamp: Timestamp) -> Vec<u
 
 impl VoteToSign {
     /// The intent for the approval request.
-    #[must_use]
     pub fn intent(&self) -> Intent {
         Intent::Cometbft(self.intent.clone())
     }
 
-    #[must_use]
     pub fn position(&self) -> Position {
         self.intent.position
     }
 
     /// The same intent with the types of this chain.
-    #[must_use]
     pub fn cometbft_intent(&self) -> &CometbftIntent {
         &self.intent
     }
 
     /// The bytes to sign with the timestamp from the approval. For a repeat, it differs from the requested one.
-    #[must_use]
     pub fn sign_bytes(&self, timestamp: Timestamp) -> SignBytes {
         SignBytes::new(sign_bytes_at(&self.chain_id, &self.vote, timestamp))
     }
 
     /// The bytes of the extension. They exist for every precommit for a block, even if the extension is empty. `None`
     /// for any other vote, or if the node needs no extension signature.
-    #[must_use]
     pub fn extension_sign_bytes(&self) -> Option<ExtensionSignBytes> {
         let bytes = || vote_extension_sign_bytes(self.chain_id.as_str(), &self.vote);
         self.with_extension.then(|| ExtensionSignBytes::new(bytes()))

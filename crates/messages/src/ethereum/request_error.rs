@@ -70,7 +70,6 @@ pub enum RequestError {
 
 impl RequestError {
     /// Status code of the answer, as in Web3Signer.
-    #[must_use]
     pub fn status(&self) -> u16 {
         match self {
             Self::NoPublicKey => 404,

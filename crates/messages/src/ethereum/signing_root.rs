@@ -57,12 +57,10 @@ impl SigningRoot {
     }
 
     /// The payload of an intent.
-    #[must_use]
     pub fn digest(self) -> Digest {
         self.0
     }
 
-    #[must_use]
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0.0
     }

@@ -19,12 +19,10 @@ pub(super) fn decode(prefix: &[u8], text: &str, length: usize) -> Option<Zeroizi
 }
 
 /// Parses a chain ID such as `NetXdQprcVkpaWU`, which messages have as four bytes.
-#[must_use]
 pub fn parse_chain_id(text: &str) -> Option<[u8; 4]> {
     decode(CHAIN_ID, text, 4)?.as_slice().try_into().ok()
 }
 
-#[must_use]
 pub fn format_chain_id(id: [u8; 4]) -> String {
     encode(CHAIN_ID, &id)
 }

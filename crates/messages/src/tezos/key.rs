@@ -97,7 +97,6 @@ pub struct PublicKey {
 
 impl PublicKey {
     /// `None`: a point of this curve has another length. The point itself is not checked.
-    #[must_use]
     pub fn new(curve: Curve, point: &[u8]) -> Option<Self> {
         let mut bytes = [0; PUBLIC_KEY_BYTES_MAX];
         bytes[0] = curve as u8;
@@ -109,35 +108,29 @@ impl PublicKey {
     }
 
     /// Parses the result of [`Self::as_bytes`].
-    #[must_use]
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (number, point) = bytes.split_first()?;
         Self::new(Curve::of_number(*number)?, point)
     }
 
-    #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes[..=self.curve.point_bytes()]
     }
 
     /// The key as its curve encodes it.
-    #[must_use]
     pub fn point(&self) -> &[u8] {
         &self.as_bytes()[1..]
     }
 
-    #[must_use]
     pub fn curve(&self) -> Curve {
         self.curve
     }
 
-    #[must_use]
     pub fn address(&self) -> Address {
         Address { curve: self.curve, hash: Blake2b::<U20>::digest(self.point()).into() }
     }
 
     /// The text form of a signature of this key.
-    #[must_use]
     pub fn signature_text(&self, signature: &[u8]) -> String {
         encode(self.curve.signature().0, signature)
     }
@@ -178,7 +171,6 @@ pub struct Address {
 
 impl Address {
     /// The binary form.
-    #[must_use]
     pub fn to_bytes(&self) -> Vec<u8> {
         [&[self.curve as u8][..], &self.hash].concat()
     }
@@ -209,7 +201,6 @@ impl fmt::Debug for Address {
 }
 
 /// Parses a signature of any curve. `None`: it is not a signature.
-#[must_use]
 pub fn parse_signature(text: &str) -> Option<Vec<u8>> {
     let of_curves = Curve::ALL.map(Curve::signature);
     let mut forms = of_curves.into_iter().chain([(ANY_SIGNATURE, ECDSA_BYTES)]);

@@ -80,17 +80,14 @@ impl MessageToSign {
         Ok(Self { chain, position: Position { kind, level, round }, bytes: bytes.to_vec() })
     }
 
-    #[must_use]
     pub fn position(&self) -> Position {
         self.position
     }
 
-    #[must_use]
     pub fn intent(&self) -> TezosIntent {
         TezosIntent { position: self.position, payload: Digest(Sha256::digest(&self.bytes).into()) }
     }
 
-    #[must_use]
     pub fn as_bytes(&self) -> &[u8] {
         &self.bytes
     }

@@ -15,7 +15,6 @@ pub use secret_key::{SecretKeyError, SecretKeyText};
 use blake2::{Blake2b256, Digest as _};
 
 /// What a baker signs instead of the message, except with a tz4 key.
-#[must_use]
 pub fn digest(message: &[u8]) -> [u8; 32] {
     Blake2b256::digest(message).into()
 }

@@ -115,7 +115,6 @@ pub enum WebhookError {
 
 impl Webhook {
     /// A webhook to this address, with defaults for all other settings.
-    #[must_use]
     pub fn to(url: &str) -> Self {
         Self {
             format: Format::Json,

@@ -59,7 +59,6 @@ pub(crate) struct LocalNode {
 pub(crate) const JOINED_LATER: u64 = 0;
 
 /// Digest of the founding members' IDs (FNV-1a, 64 bit). It detects mistakes. It does not stop attackers, but TLS does.
-#[must_use]
 pub fn founders_digest(ids: impl IntoIterator<Item = u64>) -> u64 {
     let bytes = ids.into_iter().flat_map(u64::to_be_bytes);
     bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))

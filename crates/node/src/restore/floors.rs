@@ -47,7 +47,6 @@ pub struct KeyFloor {
 
 impl KeyFloor {
     /// Whether a source shows how far the key signed.
-    #[must_use]
     pub fn is_covered(&self) -> bool {
         self.is_retired || self.is_identity || self.heard.iter().any(|(_, covers)| covers.is_ok())
     }

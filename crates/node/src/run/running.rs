@@ -96,7 +96,6 @@ impl RunningNode {
     }
 
     /// The present alarms, one line each. Only the leader has any.
-    #[must_use]
     pub fn alarms(&self) -> Vec<String> {
         let (alarms, untold) = self.findings.alarms.list();
         let lines = alarms.into_iter().map(|(_, _, alarm)| format!("{}: {}", alarm.name, alarm.text));
@@ -105,7 +104,6 @@ impl RunningNode {
 
     /// Number of automatic failovers since this node started, by cause. With the time that the last one took, from the
     /// signal to the new lease.
-    #[must_use]
     pub fn failovers(&self) -> BTreeMap<String, (u64, Duration)> {
         let counts = self.findings.counts.all().into_iter();
         counts.map(|(cause, count)| (cause.to_string(), (count.moves, count.last))).collect()

@@ -149,7 +149,6 @@ impl KeyConfig {
     }
 
     /// The key file, for a key that has one.
-    #[must_use]
     pub fn key_file(&self) -> Option<&Path> {
         match &self.place {
             KeyPlace::File(KeyFile(path)) => Some(path),

@@ -34,7 +34,6 @@ pub(super) fn check(config: &SignerConfig) -> Result<(), ConfigError> {
 }
 
 /// The warning that a start logs if the epoch of the next fork is missing or looks wrong.
-#[must_use]
 pub fn fork_warning(config: &SignerConfig) -> Option<String> {
     let network = config.ethereum.as_ref()?.network().ok()?;
     let Finding { severity, message, fix, .. } = fork::check(&network, now());

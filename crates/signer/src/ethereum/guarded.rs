@@ -76,7 +76,6 @@ impl Newest {
     }
 
     /// The record that excludes these messages. It has no signing roots, so neither message can be repeated.
-    #[must_use]
     pub fn record(&self) -> EthereumRecord {
         let attestation = |newest: ClaimedEpochs| AttestationMark {
             source_epoch: newest.source_epoch,

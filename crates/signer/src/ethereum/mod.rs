@@ -214,25 +214,21 @@ impl EthereumSigner {
     }
 
     /// This process as the guard cluster knows it.
-    #[must_use]
     pub fn holder(&self) -> &Holder {
         &self.process.me
     }
 
     /// The channels to the guard nodes. They follow changes of the configuration.
-    #[must_use]
     pub fn channels(&self) -> &Channels {
         &self.process.channels
     }
 
     /// The address of the server for validator clients.
-    #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.address
     }
 
     /// Number of keys that sign.
-    #[must_use]
     pub fn key_count(&self) -> usize {
         self.keys.key_map().len()
     }

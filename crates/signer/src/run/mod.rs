@@ -104,19 +104,16 @@ impl Signer {
     }
 
     /// The address for bakers. `None`: this signer has no Tezos key.
-    #[must_use]
     pub fn baker_address(&self) -> Option<SocketAddr> {
         self.baker_address
     }
 
     /// This process, as the guard cluster knows it.
-    #[must_use]
     pub fn holder(&self) -> &Holder {
         &self.process.me
     }
 
     /// The channels to the guard nodes. After a change of the configuration, call [`Channels::set_endpoints`].
-    #[must_use]
     pub fn channels(&self) -> &Channels {
         &self.process.channels
     }

@@ -118,9 +118,6 @@ pub async fn check_shares(
 
 /// Makes a new share of this key together with all `[[cosigner]]`s, with the `threshold` of the configuration. Each
 /// section with the same public key gets it. The signer must not run, and cannot start meanwhile.
-///
-/// # Errors
-/// See [`DealingError`].
 pub async fn make_shares(
     config: &SignerConfig,
     key: &KeyName,

@@ -144,7 +144,6 @@ impl Validator {
     }
 
     /// All data, for [`Self::read`] on another machine.
-    #[must_use]
     pub fn to_json(&self) -> String {
         let state = |last: &LastSigned| {
             let step = match last.position.step {
@@ -178,7 +177,6 @@ fn chain(text: &str) -> Result<ChainId, ValidatorError> {
 
 /// The address of the validator with this key, as the blocks of a CometBFT chain have it. `None`: no such chain has
 /// keys of this type.
-#[must_use]
 pub fn comet_address(public_key: &[u8]) -> Option<[u8; 20]> {
     SchemeKey::from_bytes(public_key)?.address()
 }

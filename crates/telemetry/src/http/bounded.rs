@@ -38,7 +38,6 @@ pub struct Bounded {
 
 impl Bounded {
     /// A listener with the limits of this port.
-    #[must_use]
     pub fn new(listener: TcpListener) -> Self {
         let slots = Slots::new(CONNECTIONS_MAX, "cannot accept HTTP connections");
         Self { listener, slots, by_address: ByAddress::default(), silence: SILENCE_MAX }

@@ -3,14 +3,12 @@
 use axum::http::StatusCode;
 
 /// Whether a query also requests the successful checks: `?verbose`.
-#[must_use]
 pub fn is_verbose(query: Option<&str>) -> bool {
     let asks = |part: &str| part == "verbose" || part.starts_with("verbose=");
     query.is_some_and(|query| query.split('&').any(asks))
 }
 
 /// The answer: 200 if the process is ready, otherwise 503.
-#[must_use]
 pub fn ready((is_ready, text): (bool, String)) -> (StatusCode, String) {
     (if is_ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }, text)
 }

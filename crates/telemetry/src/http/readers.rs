@@ -10,7 +10,6 @@ use axum::http::header::{AUTHORIZATION, HOST, HeaderName};
 use std::net::IpAddr;
 
 /// Whether an address can only be reached from this machine.
-#[must_use]
 pub fn is_here(address: IpAddr) -> bool {
     address.to_canonical().is_loopback()
 }

@@ -60,13 +60,11 @@ impl Token {
     }
 
     /// The secret, to send it.
-    #[must_use]
     pub fn secret(&self) -> &str {
         &self.0
     }
 
     /// Whether `given` is this secret. The time does not depend on which characters are wrong.
-    #[must_use]
     pub fn is(&self, given: &str) -> bool {
         let (ours, given) = (self.0.as_bytes(), given.as_bytes());
         ours.len() == given.len()

@@ -64,7 +64,6 @@ impl Page {
         self.line(format_args!("{family}_count{} {}", Labels(labels), reading.count));
     }
 
-    #[must_use]
     pub fn into_text(self) -> String {
         self.text
     }

@@ -36,7 +36,6 @@ impl SpanLayer {
 
 /// Whether this process exports spans of this request. Check it before creating spans that are only needed for the
 /// export.
-#[must_use]
 pub fn is_exported(request_id: u64) -> bool {
     let takes = |dispatch: &dispatcher::Dispatch| {
         dispatch.downcast_ref::<SpanLayer>().is_some_and(|layer| layer.rate.takes(request_id))

@@ -26,7 +26,6 @@ impl FromStr for SampleRate {
 
 impl SampleRate {
     /// Whether nothing is exported.
-    #[must_use]
     pub fn is_off(self) -> bool {
         self.0 <= 0.0
     }

@@ -97,13 +97,11 @@ impl Network {
     }
 
     /// A built-in network by its name, in any case.
-    #[must_use]
     pub fn named(name: &str) -> Option<Self> {
         BUILT_IN.iter().find(|network| network.name.eq_ignore_ascii_case(name)).cloned()
     }
 
     /// The built-in network that a key of this chain belongs to.
-    #[must_use]
     pub fn of_chain(genesis_validators_root: Digest) -> Option<Self> {
         let is_it = |network: &&Self| network.genesis_validators_root == genesis_validators_root;
         BUILT_IN.iter().find(is_it).cloned()
@@ -145,37 +143,31 @@ impl Network {
         })
     }
 
-    #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
     /// The chain identity of its keys.
-    #[must_use]
     pub fn genesis_validators_root(&self) -> Digest {
         self.genesis_validators_root
     }
 
     /// The slot at this Unix time; `None` before slot 0, or if the time of slot 0 is unknown.
-    #[must_use]
     pub fn slot_at(&self, unix_seconds: u64) -> Option<u64> {
         let since = unix_seconds.checked_sub(self.genesis_time?)?;
         Some(since.saturating_mul(1000) / self.slot_ms)
     }
 
     /// Unix time of the first slot of an epoch; `None` if the time of slot 0 is unknown.
-    #[must_use]
     pub fn time_of(&self, epoch: u64) -> Option<u64> {
         let slots = epoch.saturating_mul(self.slots_per_epoch);
         Some(self.genesis_time?.saturating_add(slots.saturating_mul(self.slot_ms) / 1000))
     }
 
-    #[must_use]
     pub fn slots_per_epoch(&self) -> u64 {
         self.slots_per_epoch
     }
 
-    #[must_use]
     pub fn epoch_of(&self, slot: u64) -> u64 {
         slot / self.slots_per_epoch
     }
@@ -195,7 +187,6 @@ impl Network {
     }
 
     /// The newest fork that this program knows: Gloas.
-    #[must_use]
     pub fn gloas(&self) -> ForkDate {
         self.gloas
     }

@@ -105,7 +105,6 @@ impl SignRequest {
         Ok(request)
     }
 
-    #[must_use]
     pub fn signing_root(&self) -> &SigningRoot {
         match self {
             Self::Slashable(message) => &message.signing_root,
@@ -116,19 +115,16 @@ impl SignRequest {
 
 impl SlashableMessage {
     /// The request to the guard cluster. Its payload is the signing root.
-    #[must_use]
     pub fn intent(&self) -> Intent {
         Intent::Ethereum(self.intent)
     }
 
     /// The same intent with the types of this chain.
-    #[must_use]
     pub fn ethereum_intent(&self) -> EthereumIntent {
         self.intent
     }
 
     /// What the key signs after the approval.
-    #[must_use]
     pub fn signing_root(&self) -> &SigningRoot {
         &self.signing_root
     }
@@ -136,12 +132,10 @@ impl SlashableMessage {
 
 impl UnslashableMessage {
     /// Its type, as Web3Signer names it.
-    #[must_use]
     pub fn type_name(&self) -> &'static str {
         self.type_name
     }
 
-    #[must_use]
     pub fn signing_root(&self) -> &SigningRoot {
         &self.signing_root
     }
