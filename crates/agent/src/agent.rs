@@ -4,7 +4,7 @@ use crate::calls::{Caller, serve};
 use crate::config::{AgentConfig, ConfigError};
 use crate::control::{Control, ControlError, Note};
 use crate::fence::{remove_record, write_record};
-use crate::lock::{Lock, LockError};
+use crate::lock::{LockError, take_lock};
 use crate::machine::{Input, Mode};
 use crate::message::{Plan, Target};
 use crate::timeline::Timeline;
@@ -85,14 +85,12 @@ pub struct Agent {
     ended: Ended,
     channels: Channels,
     _certificates: JoinSet<()>,
-    _lock: Lock,
+    _lock: std::fs::File,
 }
 
 impl Agent {
     /// Starts an agent. When this returns, it is a standby, or it is still undoing what a unit has done before.
-    ///
-    /// # Errors
-    /// See [`AgentError`]. Then nothing was started.
+    /// After an error, nothing was started.
     pub async fn start(config: &AgentConfig) -> Result<Self, AgentError> {
         let timeline = config.check()?;
         let (tls, signer) = open_certificate(config)?;
@@ -100,12 +98,13 @@ impl Agent {
         for warning in config.warnings() {
             tracing::warn!("{warning}");
         }
-        let lock = Lock::take(&config.state_dir)?;
+        let lock = take_lock(&config.state_dir)?;
         check_unit(config)?;
         let channels = Channels::new(&config.guards, &tls)?;
         let leader = LeaderClient::new(channels.clone());
         let key = find_key(config, &leader, &signer).await?;
-        let me = Holder { signer, incarnation: Incarnation(random()?) };
+        let mut me = Holder { signer, incarnation: Incarnation([0; 16]) };
+        getrandom::fill(&mut me.incarnation.0).map_err(AgentError::Random)?;
         let attempt = (timeline.renew_every / 2).clamp(ATTEMPT_MIN, ATTEMPT_MAX);
         let guard = GuardClient::new(leader, config.cluster_id, me.incarnation, attempt);
         let caller = Caller {
@@ -141,10 +140,7 @@ impl Agent {
         let _ended = self.notes.send(Note::Input(Input::Stop));
     }
 
-    /// Waits until the agent has ended.
-    ///
-    /// # Errors
-    /// If it did not end normally.
+    /// Waits until the agent has ended. An error means that it did not end normally.
     pub async fn ended(&mut self) -> Result<(), AgentError> {
         (&mut self.ended).await.map_err(|_| AgentError::Vanished)?.map_err(AgentError::Control)
     }
@@ -152,9 +148,6 @@ impl Agent {
 
 /// Makes the checks of a start, and changes nothing. The agent may be running. With `ask_guard`, it also compares the
 /// key with the guard cluster.
-///
-/// # Errors
-/// As [`Agent::start`].
 pub async fn check_start(config: &AgentConfig, ask_guard: bool) -> Result<(), AgentError> {
     config.check()?;
     let (tls, signer) = open_certificate(config)?;
@@ -250,10 +243,4 @@ fn check_unit(config: &AgentConfig) -> Result<(), AgentError> {
         return Err(AgentError::UnitEnabled { unit: target.unit });
     }
     Ok(())
-}
-
-fn random<const N: usize>() -> Result<[u8; N], AgentError> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(AgentError::Random)?;
-    Ok(bytes)
 }

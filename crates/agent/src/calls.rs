@@ -22,7 +22,6 @@ pub(crate) enum Call {
     Release { call: u64, epoch: Epoch, limit: Duration },
 }
 
-/// What every call needs.
 #[derive(Debug, Clone)]
 pub(crate) struct Caller {
     pub(crate) guard: GuardClient,

@@ -33,7 +33,6 @@ pub struct AgentConfig {
     pub cluster_id: ClusterId,
     /// An existing directory for this agent only. It contains just a lock file.
     pub state_dir: PathBuf,
-    /// What active means.
     pub mode: Mode,
     pub tls: TlsFiles,
     #[serde(rename = "guard")]
@@ -43,7 +42,6 @@ pub struct AgentConfig {
     pub process: Option<ProcessConfig>,
     /// The validator, as a systemd unit.
     pub unit: Option<UnitConfig>,
-    /// The operator's commands.
     #[serde(default)]
     pub hooks: HooksConfig,
 }
@@ -121,24 +119,19 @@ pub(crate) fn systemctl() -> PathBuf {
 /// Why a configuration is invalid although each field is valid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// There must be exactly one of these sections.
     #[error("{count} of the sections [process] and [unit] exist: use exactly one")]
     Target { count: usize },
     #[error("{field} has no program: use [\"program\", \"argument\", ...]")]
-    NoProgram { field: &'static str },
-    /// Mode `identity` needs this hook.
+    NoProgram { field: String },
     #[error("mode \"identity\" needs hooks.{field}: without it the validator cannot be made {purpose}")]
     HookMissing { field: &'static str, purpose: &'static str },
-    /// A hook cannot work.
     #[error("{field}: {problem}")]
-    Hook { field: &'static str, problem: String },
+    Hook { field: String, problem: String },
     /// One failed check would move the lease.
     #[error("hooks.{field} is {value}: it needs hooks.check, and at least {min} for two runs of this hook")]
     Health { field: &'static str, value: u64, min: u64 },
-    /// A time limit is out of range.
     #[error("{field} is {value}: use 1 to {LIMIT_MS_MAX}")]
-    Limit { field: &'static str, value: u64 },
-    /// The times contradict each other.
+    Limit { field: String, value: u64 },
     #[error(transparent)]
     Timeline(#[from] TimelineError),
 }
@@ -160,26 +153,22 @@ impl AgentConfig {
             return Err(ConfigError::Target { count });
         }
         if self.process.as_ref().is_some_and(|process| process.command.is_empty()) {
-            return Err(ConfigError::NoProgram { field: "process.command" });
+            return Err(ConfigError::NoProgram { field: "process.command".to_owned() });
         }
         for (hook, config) in self.hooks.all() {
             if config.command.is_empty() {
-                return Err(ConfigError::NoProgram { field: hook.field() });
+                return Err(ConfigError::NoProgram { field: format!("hooks.{hook}.command") });
             }
-            in_range(hook.limit_field(), config.limit_ms)?;
+            in_range(&format!("hooks.{hook}.limit_ms"), config.limit_ms)?;
         }
         in_range("stop_ms", self.stop_ms())?;
         in_range("hooks.check_every_ms", self.check_every_ms())?;
         self.hooks.verify.as_ref().map_or(Ok(()), |hook| in_range("hooks.verify.limit_ms", hook.limit_ms))?;
         self.check_health_limits()?;
         if self.mode == Mode::Identity {
-            for (field, purpose, hook) in
-                [("on_gain", "active", &self.hooks.on_gain), ("on_lose", "passive", &self.hooks.on_lose)]
-            {
-                if hook.is_none() {
-                    return Err(ConfigError::HookMissing { field, purpose });
-                }
-            }
+            let missing = |field, purpose| ConfigError::HookMissing { field, purpose };
+            self.hooks.on_gain.as_ref().ok_or(missing("on_gain", "active"))?;
+            self.hooks.on_lose.as_ref().ok_or(missing("on_lose", "passive"))?;
         }
         Ok(self.lease.timeline(self.demotion())?)
     }
@@ -224,7 +213,6 @@ impl AgentConfig {
         self.hooks.check_every_ms.unwrap_or(2_000)
     }
 
-    /// The longest time for a normal demotion.
     fn demotion(&self) -> Duration {
         let hook = self.hooks.on_lose.as_ref().map_or(0, |hook| hook.limit_ms);
         let stop = if self.mode == Mode::Run { self.stop_ms() } else { 0 };
@@ -287,28 +275,9 @@ impl HooksConfig {
     }
 }
 
-impl Hook {
-    pub(crate) fn field(self) -> &'static str {
-        match self {
-            Self::OnGain => "hooks.on_gain.command",
-            Self::OnLose => "hooks.on_lose.command",
-            Self::OnStandby => "hooks.on_standby.command",
-            Self::Check => "hooks.check.command",
-        }
-    }
-
-    fn limit_field(self) -> &'static str {
-        match self {
-            Self::OnGain => "hooks.on_gain.limit_ms",
-            Self::OnLose => "hooks.on_lose.limit_ms",
-            Self::OnStandby => "hooks.on_standby.limit_ms",
-            Self::Check => "hooks.check.limit_ms",
-        }
-    }
-}
-
-fn in_range(field: &'static str, value: u64) -> Result<(), ConfigError> {
-    if (1..=LIMIT_MS_MAX).contains(&value) { Ok(()) } else { Err(ConfigError::Limit { field, value }) }
+fn in_range(field: &str, value: u64) -> Result<(), ConfigError> {
+    let wrong = || ConfigError::Limit { field: field.to_owned(), value };
+    if (1..=LIMIT_MS_MAX).contains(&value) { Ok(()) } else { Err(wrong()) }
 }
 
 fn key_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<KeyName, D::Error> {
@@ -317,10 +286,8 @@ fn key_name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<KeyName, D::Er
 
 fn cluster_id<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ClusterId, D::Error> {
     let text = String::deserialize(deserializer)?;
-    let mut id = [0; 16];
-    hex::decode_to_slice(&text, &mut id)
-        .map_err(|error| serde::de::Error::custom(format!("{text:?} is not a cluster ID: {error}")))?;
-    Ok(ClusterId(id))
+    let id = hex::FromHex::from_hex(&text).map(ClusterId);
+    id.map_err(|error| serde::de::Error::custom(format!("{text:?} is not a cluster ID: {error}")))
 }
 
 #[cfg(test)]
@@ -394,10 +361,13 @@ mod tests {
             refused("[hooks.on_lose]", "[hooks.on_standby]"),
             ConfigError::HookMissing { field: "on_lose", purpose: "passive" }
         );
-        assert_eq!(refused("[\"lose\"]", "[]"), ConfigError::NoProgram { field: "hooks.on_lose.command" });
+        assert_eq!(
+            refused("[\"lose\"]", "[]"),
+            ConfigError::NoProgram { field: "hooks.on_lose.command".to_owned() }
+        );
         assert_eq!(
             refused("limit_ms = 3000", "limit_ms = 0"),
-            ConfigError::Limit { field: "hooks.on_lose.limit_ms", value: 0 }
+            ConfigError::Limit { field: "hooks.on_lose.limit_ms".to_owned(), value: 0 }
         );
         assert!(matches!(
             refused("limit_ms = 3000", "limit_ms = 6000"),

@@ -6,7 +6,7 @@
 
 use crate::calls::Call;
 use crate::link::Link;
-use crate::machine::{Effect, Hook, Input, Machine, Settings, State};
+use crate::machine::{Effect, Input, Machine, Settings, State};
 use crate::message::{Order, Plan, Report};
 use crate::moment::Moment;
 use interlock_proto::millis;
@@ -22,14 +22,12 @@ const NOT_GONE_MAX: Duration = Duration::from_secs(30);
 /// A message to this thread.
 #[derive(Debug)]
 pub(crate) enum Note {
+    /// For the machine.
     Input(Input),
-    Report {
-        generation: u64,
-        report: Report,
-    },
-    WatchdogEnded {
-        generation: u64,
-    },
+    /// From the watchdog of this generation.
+    Report { generation: u64, report: Report },
+    /// Its pipe is closed.
+    WatchdogEnded { generation: u64 },
     /// This side killed everything, and all processes are gone.
     Cleared,
 }
@@ -40,10 +38,7 @@ pub enum ControlError {
     Watchdog(std::io::Error),
     /// It is unknown whether the processes are gone.
     #[error("the validator may still run, {seconds} s after it was killed: lease not returned")]
-    NotGone {
-        /// How long the agent tried.
-        seconds: u64,
-    },
+    NotGone { seconds: u64 },
 }
 
 /// An order to kill that the watchdog has not confirmed yet.
@@ -62,10 +57,10 @@ pub(crate) struct Control {
     calls: UnboundedSender<Call>,
     notes: Receiver<Note>,
     to_self: Sender<Note>,
+    /// `None` while this side kills the watchdog and its processes.
     link: Option<Link>,
     generation: u64,
     killing: Option<UnconfirmedKill>,
-    taken_over: bool,
     stopping: bool,
     finished: bool,
 }
@@ -90,7 +85,6 @@ impl Control {
             link: Some(link),
             generation: 1,
             killing: None,
-            taken_over: false,
             stopping: false,
             finished: false,
         };
@@ -147,7 +141,11 @@ impl Control {
                 self.step_machine(Input::Unleased);
             }
             Report::Hook { hook, worked, how } => {
-                self.log_hook(hook, worked, &how);
+                if worked {
+                    tracing::debug!("{hook} succeeded");
+                } else {
+                    tracing::warn!("{hook} failed: {how}");
+                }
                 self.step_machine(Input::HookEnded { hook, worked });
             }
             Report::Ended { how } => {
@@ -160,15 +158,6 @@ impl Control {
                 }
                 self.step_machine(Input::Gone { order });
             }
-        }
-    }
-
-    fn log_hook(&self, hook: Hook, worked: bool, how: &str) {
-        let hook = hook.name();
-        if worked {
-            tracing::debug!("{hook} succeeded");
-        } else {
-            tracing::warn!("{hook} failed: {how}");
         }
     }
 
@@ -201,8 +190,7 @@ impl Control {
                 Effect::RunUntil(until) => self.order(&Order::Until(until)),
                 Effect::Start { epoch } => self.order(&Order::Start { epoch: epoch.0 }),
                 Effect::RunHook { hook, limit, epoch, why } => {
-                    let limit_ms = millis(limit);
-                    self.order(&Order::Hook { hook, limit_ms, epoch: epoch.0, why });
+                    self.order(&Order::Hook { hook, limit_ms: millis(limit), epoch: epoch.0, why });
                 }
                 Effect::Terminate { order, limit } => {
                     self.order(&Order::Terminate { order, limit_ms: millis(limit) });
@@ -242,22 +230,17 @@ impl Control {
             tracing::error!("the watchdog does not confirm the deadline");
             self.step_machine(Input::WatchdogLost);
         }
-        let Some(killing) = &self.killing else { return Ok(()) };
-        if now >= killing.takeover_at && !self.taken_over {
+        let Some(UnconfirmedKill { since, takeover_at, .. }) = self.killing else { return Ok(()) };
+        if now >= takeover_at {
             self.take_over();
         }
-        match &self.killing {
-            Some(killing) if self.stopping && now.since(killing.since) > NOT_GONE_MAX => {
-                Err(ControlError::NotGone { seconds: NOT_GONE_MAX.as_secs() })
-            }
-            _ => Ok(()),
-        }
+        let gives_up = self.stopping && now.since(since) > NOT_GONE_MAX;
+        if gives_up { Err(ControlError::NotGone { seconds: NOT_GONE_MAX.as_secs() }) } else { Ok(()) }
     }
 
     fn take_over(&mut self) {
         let Some(link) = self.link.take() else { return };
         tracing::error!("the watchdog does not confirm the kill: killing it and all its processes");
-        self.taken_over = true;
         let notes = self.to_self.clone();
         std::thread::spawn(move || {
             link.end_everything();
@@ -270,7 +253,6 @@ impl Control {
         &mut self,
         start: impl FnOnce(Plan, u64, Sender<Note>) -> std::io::Result<Link>,
     ) -> Result<(), ControlError> {
-        self.taken_over = false;
         self.generation += 1;
         let link = start(self.plan.clone(), self.generation, self.to_self.clone());
         self.link = Some(link.map_err(ControlError::Watchdog)?);
@@ -301,7 +283,6 @@ mod tests {
             link,
             generation: 2,
             killing: None,
-            taken_over: false,
             stopping: false,
             finished: false,
         }
@@ -346,7 +327,6 @@ mod tests {
     fn a_new_watchdog_has_the_next_generation_and_completes_the_open_kill() {
         let mut control = control(None);
         control.step_machine(Input::WatchdogLost);
-        control.taken_over = true;
         control.on_note(Note::Report { generation: 2, report: Report::Gone { order: 1 } }).unwrap();
         assert!(control.machine.is_exposed(), "a watchdog that is being killed confirms nothing");
         let start = |_: Plan, generation: u64, _: Sender<Note>| {
@@ -355,7 +335,7 @@ mod tests {
         };
         control.restart_watchdog(start).unwrap();
         assert!(control.killing.is_none() && !control.machine.is_exposed());
-        assert!(!control.taken_over, "the new watchdog may fail too");
+        assert!(control.link.is_some(), "the new watchdog may fail too");
         control.on_note(Note::WatchdogEnded { generation: 2 }).unwrap();
         assert!(control.killing.is_none());
         control.link.take().unwrap().close();
@@ -381,7 +361,7 @@ mod tests {
         let order = kill_after(&mut control, short).unwrap();
         control.killing.as_mut().unwrap().takeover_at = Moment::NEVER;
         assert_eq!(kill_after(&mut control, short), Some(order), "each new order would delay the takeover");
-        assert!(!control.taken_over);
+        assert!(control.link.is_some());
         control.link.take().unwrap().close();
     }
 }

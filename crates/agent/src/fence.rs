@@ -15,9 +15,7 @@ use serde::de::IgnoredAny;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// How long to try.
 const LIMIT: Duration = Duration::from_secs(30);
-/// Pause between two tries.
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// What a fence without a record reads of `agent.toml`. Mistakes in other settings do not stop it.
@@ -37,10 +35,7 @@ pub struct FencedUnit {
 }
 
 /// Kills the unit that the agent of this service has recorded, and waits until it is down. Returns false if there is no
-/// readable record.
-///
-/// # Errors
-/// If it is unknown after 30 seconds whether the unit is down.
+/// readable record. Fails if it is unknown after 30 seconds whether the unit is down.
 pub fn fence_recorded() -> Result<bool, AgentError> {
     let record = record_path().and_then(|path| std::fs::read(path).ok());
     let Some(target) = record.and_then(|bytes| serde_json::from_slice(&bytes).ok()) else { return Ok(false) };
@@ -51,9 +46,6 @@ pub fn fence_recorded() -> Result<bool, AgentError> {
 
 /// The same for the unit of a configuration. Returns false if there is no unit: a process of `[process]` dies with its
 /// agent.
-///
-/// # Errors
-/// As [`fence_recorded`].
 pub fn fence(config: FenceConfig) -> Result<bool, AgentError> {
     let FenceConfig::Unit { unit: FencedUnit { name, systemctl } } = config else { return Ok(false) };
     kill(&UnitTarget { systemctl, unit: name, comes_up_passive: false, start_permit: None })?;

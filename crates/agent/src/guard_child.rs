@@ -13,17 +13,12 @@ use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
-/// Why a program was not started.
 #[derive(Debug, thiserror::Error)]
 pub enum GuardChildError {
     #[error("no program is given")]
     NoProgram,
-    /// The process that started this has already ended.
     #[error("the watchdog {expected} is no longer the parent of this process")]
-    Orphaned {
-        /// Its process id.
-        expected: u32,
-    },
+    Orphaned { expected: u32 },
     #[error("cannot {action}: {source}")]
     System { action: &'static str, source: io::Error },
     #[error("cannot start {program}: {source}")]
@@ -33,10 +28,7 @@ pub enum GuardChildError {
 /// Replaces this process with `command`, in its own session. It dies with `parent`. Returns only on failure.
 pub fn guard_child(parent: u32, command: &[String]) -> GuardChildError {
     match prepare(parent, command) {
-        Ok(mut program) => {
-            let source = program.exec();
-            GuardChildError::Start { program: command[0].clone(), source }
-        }
+        Ok(mut program) => GuardChildError::Start { program: command[0].clone(), source: program.exec() },
         Err(error) => error,
     }
 }

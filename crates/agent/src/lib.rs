@@ -33,6 +33,6 @@ pub use fence::{FenceConfig, FencedUnit, fence, fence_recorded};
 pub use guard_child::{GuardChildError, guard_child};
 pub use lock::LockError;
 pub use moment::Moment;
-pub use timeline::{LeaseConfig, TTL_MS_MAX, TTL_MS_MIN, Timeline, TimelineError};
+pub use timeline::{LeaseConfig, Timeline, TimelineError};
 pub use verify::verify_hooks;
 pub use watchdog::{UnitError, WatchdogError, run_watchdog};

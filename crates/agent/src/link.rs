@@ -4,15 +4,14 @@
 //! time, it counts as dead.
 
 use crate::control::Note;
-use crate::message::Target;
-use crate::message::{Lines, Order, Plan, Report, line};
+use crate::message::{Order, Plan, Report, Target, line};
 use crate::moment::Moment;
 use crate::processes;
 use crate::watchdog::{SELF, end_unit};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use rustix::io::Errno;
 use rustix::process::{Signal, WaitOptions, getpid, set_child_subreaper, wait};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::sync::mpsc::Sender;
@@ -21,7 +20,6 @@ use std::time::Duration;
 /// Pause between two checks for living processes.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
 
-/// One watchdog process.
 #[derive(Debug)]
 pub(crate) struct Link {
     child: Child,
@@ -33,9 +31,6 @@ pub(crate) struct Link {
 
 impl Link {
     /// Starts a watchdog. `generation` distinguishes its reports from those of earlier ones.
-    ///
-    /// # Errors
-    /// If the program does not start, or cannot receive its plan.
     pub(crate) fn start(plan: Plan, generation: u64, notes: Sender<Note>) -> io::Result<Self> {
         // If the watchdog is killed, its children become children of this process, which can then find them.
         set_child_subreaper(Some(getpid()))?;
@@ -56,10 +51,7 @@ impl Link {
         Ok(link)
     }
 
-    /// Sends an order.
-    ///
-    /// # Errors
-    /// If the pipe is closed or full. The watchdog is then dead or not reading.
+    /// Sends an order. Fails if the pipe is closed or full: the watchdog is then dead or not reading.
     pub(crate) fn send(&mut self, order: &Order) -> io::Result<()> {
         let bytes = line(order);
         let written = self.orders.write(&bytes)?;
@@ -129,20 +121,12 @@ fn none_left() -> bool {
     }
 }
 
-fn read_reports(mut reports: ChildStdout, generation: u64, notes: &Sender<Note>) {
-    let mut lines = Lines::default();
-    let mut bytes = [0; 4096];
-    loop {
-        let found = match reports.read(&mut bytes) {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Ok(0) | Err(_) => break,
-            Ok(count) => lines.take::<Report>(&bytes[..count]),
-        };
-        let Ok(found) = found else { break };
-        for report in found {
-            if notes.send(Note::Report { generation, report }).is_err() {
-                return;
-            }
+/// An unreadable report ends the connection, like the end of the pipe.
+fn read_reports(reports: ChildStdout, generation: u64, notes: &Sender<Note>) {
+    let lines = BufReader::new(reports).lines();
+    for report in lines.map_while(|line| serde_json::from_str(&line.ok()?).ok()) {
+        if notes.send(Note::Report { generation, report }).is_err() {
+            return;
         }
     }
     // The agent may have ended, so there may be no receiver.

@@ -13,7 +13,6 @@ const LOCK_FILE: &str = "agent.lock";
 
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
-    /// Another process has the lock.
     #[error(
         "another agent uses {}, or a process of an earlier agent still runs: find it with `fuser` or `lsof` and stop it", path.display()
     )]
@@ -22,25 +21,18 @@ pub enum LockError {
     System { path: PathBuf, source: io::Error },
 }
 
-/// The lock. This process and all processes that it starts hold it.
-#[derive(Debug)]
-pub(crate) struct Lock {
-    _file: File,
-}
-
-impl Lock {
-    pub(crate) fn take(directory: &Path) -> Result<Self, LockError> {
-        let path = directory.join(LOCK_FILE);
-        let failed = |source: io::Error| LockError::System { path: path.clone(), source };
-        let file = OpenOptions::new().create(true).append(true).open(&path).map_err(failed)?;
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => {}
-            Err(Errno::WOULDBLOCK) => return Err(LockError::Held { path }),
-            Err(error) => return Err(failed(error.into())),
-        }
-        fcntl_setfd(&file, FdFlags::empty()).map_err(|error| failed(error.into()))?;
-        Ok(Self { _file: file })
+/// This process and all processes that it starts hold the lock, until they have closed the returned file.
+pub(crate) fn take_lock(directory: &Path) -> Result<File, LockError> {
+    let path = directory.join(LOCK_FILE);
+    let failed = |source: io::Error| LockError::System { path: path.clone(), source };
+    let file = OpenOptions::new().create(true).append(true).open(&path).map_err(failed)?;
+    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        Ok(()) => {}
+        Err(Errno::WOULDBLOCK) => return Err(LockError::Held { path }),
+        Err(error) => return Err(failed(error.into())),
     }
+    fcntl_setfd(&file, FdFlags::empty()).map_err(|error| failed(error.into()))?;
+    Ok(file)
 }
 
 #[cfg(test)]
@@ -51,13 +43,13 @@ mod tests {
     #[test]
     fn what_an_agent_left_behind_keeps_the_next_one_out() {
         let directory = tempfile::tempdir().unwrap();
-        let lock = Lock::take(directory.path()).unwrap();
+        let lock = take_lock(directory.path()).unwrap();
         let mut left = Command::new("sh").args(["-c", "read -r _"]).stdin(Stdio::piped()).spawn().unwrap();
         drop(lock);
-        assert!(matches!(Lock::take(directory.path()), Err(LockError::Held { .. })));
+        assert!(matches!(take_lock(directory.path()), Err(LockError::Held { .. })));
         drop(left.stdin.take());
         left.wait().unwrap();
-        assert!(Lock::take(directory.path()).is_ok());
-        assert!(matches!(Lock::take(&directory.path().join("gone")), Err(LockError::System { .. })));
+        assert!(take_lock(directory.path()).is_ok());
+        assert!(matches!(take_lock(&directory.path().join("gone")), Err(LockError::System { .. })));
     }
 }

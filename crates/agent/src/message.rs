@@ -12,12 +12,8 @@ use std::path::PathBuf;
 /// Which processes belong to the validator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Target {
-    /// Descendants of the watchdog.
-    Child {
-        /// Program and arguments. The program must stay in the foreground.
-        command: Vec<String>,
-        directory: Option<PathBuf>,
-    },
+    /// Descendants of the watchdog. `command` has program and arguments. The program must stay in the foreground.
+    Child { command: Vec<String>, directory: Option<PathBuf> },
     /// The processes of a unit of the service manager.
     Unit(UnitTarget),
 }
@@ -50,25 +46,18 @@ pub(crate) struct Plan {
 /// From the agent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Order {
+    /// Always the first order.
     Plan(Plan),
     /// Kill everything at this time.
     Until(Moment),
-    Start {
-        epoch: u64,
-    },
-    Hook {
-        hook: Hook,
-        limit_ms: u64,
-        epoch: u64,
-        why: Why,
-    },
-    Terminate {
-        order: u64,
-        limit_ms: u64,
-    },
-    Kill {
-        order: u64,
-    },
+    /// Start the validator.
+    Start { epoch: u64 },
+    /// Run a hook, in place of a running one.
+    Hook { hook: Hook, limit_ms: u64, epoch: u64, why: Why },
+    /// Send SIGTERM, and SIGKILL after the limit.
+    Terminate { order: u64, limit_ms: u64 },
+    /// Kill everything now.
+    Kill { order: u64 },
 }
 
 /// From the watchdog.
@@ -101,12 +90,9 @@ pub(crate) struct Lines {
 }
 
 impl Lines {
-    /// Adds bytes, and returns the messages that are now complete. An invalid message is an error, which ends the
+    /// Adds bytes, and returns the orders that are now complete. An invalid order is an error, which ends the
     /// connection.
-    pub(crate) fn take<T: for<'a> Deserialize<'a>>(
-        &mut self,
-        bytes: &[u8],
-    ) -> Result<Vec<T>, serde_json::Error> {
+    pub(crate) fn take(&mut self, bytes: &[u8]) -> Result<Vec<Order>, serde_json::Error> {
         self.rest.extend_from_slice(bytes);
         let mut messages = Vec::new();
         while let Some(end) = self.rest.iter().position(|byte| *byte == b'\n') {
@@ -128,9 +114,9 @@ mod tests {
         for cut in 0..bytes.len() {
             let mut lines = Lines::default();
             let mut found: Vec<Order> = lines.take(&bytes[..cut]).unwrap();
-            found.extend(lines.take::<Order>(&bytes[cut..]).unwrap());
+            found.extend(lines.take(&bytes[cut..]).unwrap());
             assert_eq!(found, orders);
         }
-        assert!(Lines::default().take::<Order>(b"{}\n").is_err());
+        assert!(Lines::default().take(b"{}\n").is_err());
     }
 }

@@ -5,7 +5,6 @@
 
 use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::time::Duration;
 
 /// A point in time, since the start of this machine.
@@ -24,7 +23,6 @@ impl Moment {
         Self { nanoseconds: seconds.saturating_mul(1_000_000_000).saturating_add(fraction) }
     }
 
-    /// The moment `since_start` after the machine started.
     pub fn after_start(since_start: Duration) -> Self {
         Self { nanoseconds: nanoseconds(since_start) }
     }
@@ -38,16 +36,6 @@ impl Moment {
     /// The time since `earlier`; zero if this moment is before it.
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.nanoseconds.saturating_sub(earlier.nanoseconds))
-    }
-}
-
-impl fmt::Display for Moment {
-    /// Seconds since the machine started.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if *self == Self::NEVER {
-            return f.write_str("never");
-        }
-        write!(f, "{}.{:03}", self.nanoseconds / 1_000_000_000, self.nanoseconds / 1_000_000 % 1_000)
     }
 }
 
@@ -65,6 +53,5 @@ mod tests {
         assert_eq!(Moment::NEVER.plus(Duration::from_secs(1)), Moment::NEVER);
         assert_eq!(early.since(early.plus(Duration::from_secs(1))), Duration::ZERO);
         assert!(late.since(early) > Duration::ZERO, "this machine runs for more than a second");
-        assert_eq!(Moment::after_start(Duration::from_millis(1_250)).to_string(), "1.250");
     }
 }

@@ -3,10 +3,8 @@
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
 use std::io;
 
-/// The current children, including ended ones that were not collected yet.
-///
-/// # Errors
-/// If `/proc` cannot be listed. It is then unknown which processes are alive.
+/// The current children, including ended ones that were not collected yet. After an error, it is unknown which
+/// processes are alive.
 pub(crate) fn children() -> io::Result<Vec<i32>> {
     listed_children().or_else(|_| scan_for_children())
 }

@@ -13,8 +13,8 @@ use serde::Deserialize;
 use std::time::Duration;
 
 /// Shortest lease. With less, a busy machine could not kill in time.
-pub const TTL_MS_MIN: u64 = 1_000;
-pub const TTL_MS_MAX: u64 = 600_000;
+const TTL_MS_MIN: u64 = 1_000;
+const TTL_MS_MAX: u64 = 600_000;
 /// Largest plausible clock rate error.
 const CLOCK_RATE_ERROR_PPM_MAX: u64 = 50_000;
 /// 1/500. The kernel changes the clock rate by at most 500 ppm. The same again covers the quartz or a badly measured
@@ -42,7 +42,7 @@ fn clock_rate_error_ppm() -> u64 {
     CLOCK_RATE_ERROR_PPM
 }
 
-/// The times contradict each other.
+/// The times contradict each other. Each value is as configured, or derived from `ttl_ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum TimelineError {
     #[error("lease.{field} is {value}: use {min} to {max}")]
@@ -51,12 +51,7 @@ pub enum TimelineError {
     #[error(
         "lease.demote_after_ms is {demote_after_ms}: two renewals must fit before it, at renew_every_ms {renew_every_ms} each"
     )]
-    DemotesTooEarly {
-        /// As configured or derived.
-        demote_after_ms: u64,
-        /// As configured or derived.
-        renew_every_ms: u64,
-    },
+    DemotesTooEarly { demote_after_ms: u64, renew_every_ms: u64 },
     /// The lease would end before the demotion is complete.
     #[error(
         "demotion begins at {demote_after_ms} ms and may take {demotion_ms} ms, but SIGKILL follows at {fence_after_ms} ms (ttl_ms {ttl_ms} minus \
@@ -64,11 +59,8 @@ pub enum TimelineError {
     )]
     DemotionDoesNotFit {
         ttl_ms: u64,
-        /// When SIGKILL is sent.
         fence_after_ms: u64,
-        /// As configured or derived.
         kill_margin_ms: u64,
-        /// As configured or derived.
         demote_after_ms: u64,
         /// The limits of `on_lose` and of the normal stop together.
         demotion_ms: u64,
@@ -90,9 +82,6 @@ pub struct Timeline {
 
 impl LeaseConfig {
     /// Calculates the times. `demotion`, the longest time for a normal demotion, must fit.
-    ///
-    /// # Errors
-    /// See [`TimelineError`]. Each error has the values that contradict each other.
     pub fn timeline(&self, demotion: Duration) -> Result<Timeline, TimelineError> {
         let ttl_ms = in_range("ttl_ms", self.ttl_ms, TTL_MS_MIN, TTL_MS_MAX)?;
         let renew_every_ms =
@@ -142,11 +131,7 @@ impl Timeline {
 }
 
 fn in_range(field: &'static str, value: u64, min: u64, max: u64) -> Result<u64, TimelineError> {
-    if (min..=max).contains(&value) {
-        Ok(value)
-    } else {
-        Err(TimelineError::Range { field, value, min, max })
-    }
+    (min..=max).contains(&value).then_some(value).ok_or(TimelineError::Range { field, value, min, max })
 }
 
 #[cfg(test)]

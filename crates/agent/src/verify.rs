@@ -17,19 +17,16 @@ const LOOK_EVERY: Duration = Duration::from_millis(5);
 const READ_BYTES: u64 = 4_096;
 const VERIFY: &str = "hooks.verify.command";
 
-/// Checks the programs of all hooks, and runs `hooks.verify`.
-///
-/// # Errors
-/// With the first hook that cannot work.
+/// Checks the programs of all hooks, and runs `hooks.verify`. The error names the first hook that cannot work.
 pub fn verify_hooks(config: &AgentConfig) -> Result<(), ConfigError> {
-    let hooks = config.hooks.all().map(|(hook, config)| (hook.field(), config));
-    for (field, hook) in hooks.chain(config.hooks.verify.iter().map(|hook| (VERIFY, hook))) {
-        let program = hook.command.first().ok_or(ConfigError::NoProgram { field })?;
+    let hooks = config.hooks.all().map(|(hook, config)| (format!("hooks.{hook}.command"), config));
+    for (field, hook) in hooks.chain(config.hooks.verify.iter().map(|hook| (VERIFY.to_owned(), hook))) {
+        let Some(program) = hook.command.first() else { return Err(ConfigError::NoProgram { field }) };
         check_program(program).map_err(|problem| ConfigError::Hook { field, problem })?;
     }
     let Some(verify) = &config.hooks.verify else { return Ok(()) };
     let problem = run(verify, config).unwrap_or_else(|error| Some(format!("cannot run it: {error}")));
-    problem.map_or(Ok(()), |problem| Err(ConfigError::Hook { field: VERIFY, problem }))
+    problem.map_or(Ok(()), |problem| Err(ConfigError::Hook { field: VERIFY.to_owned(), problem }))
 }
 
 fn check_program(program: &str) -> Result<(), String> {
@@ -59,26 +56,23 @@ fn is_script_with_crlf(path: &Path) -> bool {
 }
 
 /// Returns the problem that the hook has found.
-fn run(hook: &HookConfig, config: &AgentConfig) -> io::Result<Option<String>> {
+fn run(
+    HookConfig { command: words, limit_ms }: &HookConfig,
+    config: &AgentConfig,
+) -> io::Result<Option<String>> {
     let (output, writer) = io::pipe()?;
-    let mut command = Command::new(&hook.command[0]);
-    command
-        .args(&hook.command[1..])
-        .env("INTERLOCK_KEY", config.key.to_string())
-        .env("INTERLOCK_HOOK", "verify");
+    let mut command = Command::new(&words[0]);
+    command.args(&words[1..]).env("INTERLOCK_KEY", config.key.to_string()).env("INTERLOCK_HOOK", "verify");
     command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer).process_group(0);
     let mut child = command.spawn()?;
-    let until = Instant::now() + Duration::from_millis(hook.limit_ms);
+    let until = Instant::now() + Duration::from_millis(*limit_ms);
     let status = loop {
         if let Some(status) = child.try_wait()? {
             break status;
         }
         if Instant::now() >= until {
             processes::signal(i32::try_from(child.id()).map_err(io::Error::other)?, Signal::KILL);
-            return Ok(Some(format!(
-                "no result after {} ms: run it by hand, or increase limit_ms",
-                hook.limit_ms
-            )));
+            return Ok(Some(format!("no result after {limit_ms} ms: run it by hand, or increase limit_ms")));
         }
         std::thread::sleep(LOOK_EVERY);
     };

@@ -6,7 +6,6 @@ use interlock_core::Epoch;
 use std::time::Duration;
 
 impl Machine {
-    /// Makes the validator passive in the normal way.
     pub(super) fn demote(&mut self, now: Moment, why: Why, effects: &mut Vec<Effect>) {
         self.pause_before_gain(now, why);
         let epoch = self.lease.map_or(Epoch(0), |lease| lease.epoch);

@@ -73,7 +73,6 @@ pub struct Machine {
     on_standby_ended: bool,
     /// The number of the call whose answer the machine waits for.
     call: Option<u64>,
-    /// How many calls were made.
     calls: u64,
     /// When the next renewal is due.
     call_at: Moment,
@@ -133,7 +132,6 @@ impl Machine {
         self.state
     }
 
-    /// Whether the validator may be active.
     pub fn is_exposed(&self) -> bool {
         self.exposed
     }
@@ -159,32 +157,19 @@ impl Machine {
 
     /// The next time at which something is due without an input.
     pub fn wake_at(&self) -> Moment {
-        let mut next = Moment::NEVER;
-        let mut consider = |moment: Moment| next = next.min(moment);
-        if let (Some(lease), State::Gaining | State::Active) = (self.lease, self.state) {
-            consider(self.settings.timeline.demote_at(lease.sent));
-        }
-        match (self.state, self.fence_at()) {
-            (State::Fencing { .. }, _) | (_, None) => {}
-            (_, Some(fence_at)) => consider(fence_at),
-        }
-        match self.state {
+        let running = self.lease.filter(|_| matches!(self.state, State::Gaining | State::Active));
+        let demote_at = running.map(|lease| self.settings.timeline.demote_at(lease.sent));
+        let fence_at = self.fence_at().filter(|_| !matches!(self.state, State::Fencing { .. }));
+        let state_ends_at = match self.state {
             State::Demoting { until, .. } | State::Releasing { until } | State::Closing { until, .. } => {
-                consider(until);
+                until
             }
-            State::Active => consider(self.unhealthy_at),
-            _ => {}
-        }
-        if self.may_renew() {
-            consider(self.call_at);
-        }
-        if let Some(start_at) = self.start_due_at() {
-            consider(start_at);
-        }
-        if let Some(check_at) = self.check_due_at() {
-            consider(check_at);
-        }
-        next
+            State::Active => self.unhealthy_at,
+            _ => Moment::NEVER,
+        };
+        let renew_at = self.may_renew().then_some(self.call_at);
+        let due = [demote_at, fence_at, renew_at, self.start_due_at(), self.check_due_at()];
+        due.into_iter().flatten().fold(state_ends_at, Moment::min)
     }
 
     fn do_what_is_due(&mut self, now: Moment, effects: &mut Vec<Effect>) {
@@ -200,7 +185,9 @@ impl Machine {
             }
             (State::Active, _) if now >= self.unhealthy_at => self.demote(now, Why::Unhealthy, effects),
             (State::Demoting { until, why, .. }, _) if now >= until => self.fence(why, effects),
-            (State::Closing { until, killed: false, .. }, _) if now >= until => self.close_hard(effects),
+            (State::Closing { until, killed: false, .. }, _) if now >= until => {
+                self.fence(Why::Stop, effects)
+            }
             (State::Releasing { until }, _) if now >= until => self.stand_by(now, Why::Released, effects),
             _ => {}
         }

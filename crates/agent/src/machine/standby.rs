@@ -159,10 +159,4 @@ impl Machine {
             effects.push(Effect::Finish);
         }
     }
-
-    pub(super) fn close_hard(&mut self, effects: &mut Vec<Effect>) {
-        self.order += 1;
-        effects.push(Effect::Kill { order: self.order });
-        self.state = State::Closing { until: Moment::NEVER, killed: true };
-    }
 }

@@ -78,15 +78,10 @@ pub enum Hook {
     Check,
 }
 
-impl Hook {
-    /// As in the configuration.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::OnGain => "on_gain",
-            Self::OnLose => "on_lose",
-            Self::OnStandby => "on_standby",
-            Self::Check => "check",
-        }
+/// As in the configuration.
+impl fmt::Display for Hook {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(f)
     }
 }
 
@@ -121,23 +116,10 @@ pub enum Why {
     Unhealthy,
 }
 
+/// The name of the variant in snake case. Hooks rely on these names.
 impl fmt::Display for Why {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Started => "started",
-            Self::Silence => "silence",
-            Self::Deadline => "deadline",
-            Self::Lost => "lost",
-            Self::Inactive => "inactive",
-            Self::GainFailed => "gain_failed",
-            Self::Ended => "ended",
-            Self::WatchdogLost => "watchdog_lost",
-            Self::StepDown => "step_down",
-            Self::Stop => "stop",
-            Self::Released => "released",
-            Self::Unleased => "unleased",
-            Self::Unhealthy => "unhealthy",
-        })
+        self.serialize(f)
     }
 }
 
@@ -167,35 +149,20 @@ pub struct Seen {
 /// Something that happened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Input {
+    /// Only time has passed.
     Tick,
-    /// A renewal was acknowledged.
-    Renewed {
-        call: u64,
-        /// The time before the request was sent.
-        sent: Moment,
-        seen: Seen,
-    },
+    /// A renewal was acknowledged. `sent` is the time before its request was sent.
+    Renewed { call: u64, sent: Moment, seen: Seen },
     /// A renewal was not acknowledged, for any reason. It does not extend the lease.
-    NotRenewed {
-        call: u64,
-    },
-    Acquired {
-        call: u64,
-        epoch: Epoch,
-    },
+    NotRenewed { call: u64 },
+    /// The lease was granted.
+    Acquired { call: u64, epoch: Epoch },
     /// The lease was not granted, or the outcome is unknown.
-    NotAcquired {
-        call: u64,
-    },
+    NotAcquired { call: u64 },
     /// The call that gives the lease back has ended, with any outcome.
-    ReleaseEnded {
-        call: u64,
-    },
-    HookEnded {
-        hook: Hook,
-        /// Whether it ended with exit code 0 within its limit.
-        worked: bool,
-    },
+    ReleaseEnded { call: u64 },
+    /// A hook has `worked` if it ended with exit code 0 within its limit.
+    HookEnded { hook: Hook, worked: bool },
     /// The validator runs.
     Started,
     /// The validator was seen active, but the agent did not activate it.
@@ -203,59 +170,35 @@ pub enum Input {
     /// No process of the validator is alive any more, without an order.
     Ended,
     /// No process of the validator or the hooks is alive any more, as ordered.
-    Gone {
-        order: u64,
-    },
+    Gone { order: u64 },
     /// The watchdog process died or does not answer.
     WatchdogLost,
     /// Give the lease back so that another host can take it, and become a standby.
     StepDown,
+    /// Give the lease back, and end the agent.
     Stop,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     /// Renew the lease, and report whether this host could take it.
-    Renew {
-        call: u64,
-        fit: bool,
-    },
-    Acquire {
-        call: u64,
-        /// The epoch that the machine saw.
-        expected: Epoch,
-    },
-    Release {
-        call: u64,
-        epoch: Epoch,
-        limit: Duration,
-    },
+    Renew { call: u64, fit: bool },
+    /// Take the lease, if it still has the epoch that the machine saw.
+    Acquire { call: u64, expected: Epoch },
+    /// Give the lease back.
+    Release { call: u64, epoch: Epoch, limit: Duration },
     /// The watchdog must kill everything at this time, without a further order.
     RunUntil(Moment),
-    /// Start the validator.
-    Start {
-        /// Epoch of the lease that it runs under; zero without one.
-        epoch: Epoch,
-    },
-    /// Run a hook. If another one is running, it is killed first, with all its descendants.
-    RunHook {
-        hook: Hook,
-        limit: Duration,
-        /// Epoch of the lease; zero without one.
-        epoch: Epoch,
-        /// The hook gets this as `INTERLOCK_REASON`.
-        why: Why,
-    },
+    /// Start the validator under the lease of this epoch; zero without a lease.
+    Start { epoch: Epoch },
+    /// Run a hook. If another one is running, it is killed first, with all its descendants. `epoch` is zero without a
+    /// lease. The hook gets `why` as `INTERLOCK_REASON`.
+    RunHook { hook: Hook, limit: Duration, epoch: Epoch, why: Why },
     /// Stop everything: kill hooks immediately, and send the validator SIGTERM, then SIGKILL after the limit.
-    Terminate {
-        order: u64,
-        /// From SIGTERM to SIGKILL.
-        limit: Duration,
-    },
+    Terminate { order: u64, limit: Duration },
     /// Kill everything immediately, and confirm that it is gone.
-    Kill {
-        order: u64,
-    },
+    Kill { order: u64 },
+    /// End the agent.
     Finish,
 }
 
@@ -272,31 +215,21 @@ pub enum Step {
 pub enum State {
     /// The validator is passive, and the agent watches the lease.
     Standby,
+    /// The agent has asked for the free lease.
     Acquiring,
     /// The agent has the lease, and `on_gain` is running.
     Gaining,
+    /// The validator may vote.
     Active,
-    /// The validator is being made passive in the normal way.
-    Demoting {
-        step: Step,
-        /// Then it is killed.
-        until: Moment,
-        why: Why,
-    },
+    /// The validator is being made passive in the normal way. At `until`, it is killed.
+    Demoting { step: Step, until: Moment, why: Why },
     /// An order to kill everything was sent. The machine waits for the confirmation.
-    Fencing {
-        why: Why,
-    },
-    Releasing {
-        /// After this time, the lease is left to expire.
-        until: Moment,
-    },
-    /// The passive validator is being stopped, because the agent ends.
-    Closing {
-        /// Then it is killed.
-        until: Moment,
-        killed: bool,
-    },
+    Fencing { why: Why },
+    /// The lease is being given back. After `until`, it is left to expire.
+    Releasing { until: Moment },
+    /// The passive validator is being stopped, because the agent ends. At `until`, it is killed.
+    Closing { until: Moment, killed: bool },
+    /// The agent may exit.
     Finished,
 }
 

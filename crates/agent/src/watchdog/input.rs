@@ -9,7 +9,6 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::time::Duration;
 
-/// Orders as they arrive.
 #[derive(Default)]
 pub(super) struct Input {
     lines: Lines,

@@ -48,20 +48,17 @@ const CHECK_FOUND_ACTIVE: i32 = 110;
 
 #[derive(Debug, thiserror::Error)]
 pub enum WatchdogError {
-    /// The system refused a necessary call.
     #[error("the watchdog cannot {action}: {source}")]
     System { action: &'static str, source: io::Error },
-    /// The agent sent an invalid order.
     #[error("unknown command for the watchdog: {0}")]
     Order(#[from] serde_json::Error),
 }
 
-/// A program that was started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Running {
+struct RunningHook {
     id: i32,
-    /// The hook and its deadline; `None` for the validator.
-    hook: Option<(Hook, Moment)>,
+    hook: Hook,
+    until: Moment,
 }
 
 /// A running stop or kill of everything.
@@ -78,8 +75,9 @@ struct Watchdog {
     plan: Plan,
     unit: Option<Unit>,
     until: Moment,
-    child: Option<Running>,
-    hook: Option<Running>,
+    /// Process ID of the validator.
+    child: Option<i32>,
+    hook: Option<RunningHook>,
     /// Since when the descendants of the last hook are being killed.
     clearing_since: Option<Moment>,
     /// How the last hook ended. Its report waits for the end of its descendants.
@@ -94,9 +92,7 @@ struct Watchdog {
 }
 
 /// Runs the watchdog: it reads orders from stdin and reports to stdout, until stdin closes and all processes are gone.
-///
-/// # Errors
-/// See [`WatchdogError`]. All started processes die with this process.
+/// After an error, all started processes die with this process.
 pub fn run_watchdog() -> Result<(), WatchdogError> {
     let refused = |action| move |source: Errno| WatchdogError::System { action, source: source.into() };
     rustix::process::set_child_subreaper(Some(rustix::process::getpid()))
@@ -158,7 +154,7 @@ impl Watchdog {
         if self.clearing_since.is_some_and(|since| now.since(since) < KILLING_IS_SHORT) {
             return TURN_KILLING;
         }
-        let hook = self.hook.and_then(|running| running.hook).map_or(Moment::NEVER, |(_, until)| until);
+        let hook = self.hook.map_or(Moment::NEVER, |hook| hook.until);
         // The last check has already processed a past deadline, so there is no need to wake up for it.
         let deadline = if now >= self.until { Moment::NEVER } else { self.until };
         let next = deadline.min(hook);
@@ -201,7 +197,7 @@ impl Watchdog {
         let variables = self.variables(epoch, None);
         match spawn::guarded(command, directory.as_deref(), &variables) {
             Ok(id) => {
-                self.child = Some(Running { id, hook: None });
+                self.child = Some(id);
                 report(&Report::Started);
             }
             Err(error) => self.end(None, &format!("cannot start: {error}"), Moment::now()),
@@ -213,7 +209,7 @@ impl Watchdog {
             return report(&Report::Hook { hook, worked: false, how: "no such hook".to_owned() });
         };
         match spawn::guarded(command, None, &self.variables(epoch, Some((hook, why)))) {
-            Ok(id) => self.hook = Some(Running { id, hook: Some((hook, until)) }),
+            Ok(id) => self.hook = Some(RunningHook { id, hook, until }),
             Err(error) => report(&Report::Hook { hook, worked: false, how: error.to_string() }),
         }
     }
@@ -226,7 +222,7 @@ impl Watchdog {
             ("INTERLOCK_CLUSTER", self.plan.cluster.clone()),
         ];
         if let Some((hook, why)) = hook {
-            variables.push(("INTERLOCK_HOOK", hook.name().to_owned()));
+            variables.push(("INTERLOCK_HOOK", hook.to_string()));
             variables.push(("INTERLOCK_REASON", why.to_string()));
         }
         variables
@@ -244,7 +240,7 @@ impl Watchdog {
     /// outlives SIGKILL, both hooks fail, so that the agent does not wait with the lease forever.
     fn clear_hook(&mut self, now: Moment) -> Result<(), WatchdogError> {
         let Some(since) = self.clearing_since else { return Ok(()) };
-        let is_clear = self.kill_children(self.child.map(|validator| validator.id))? == 0;
+        let is_clear = self.kill_children(self.child)? == 0;
         if !is_clear && now.since(since) < KILLING_IS_SHORT {
             return Ok(());
         }
@@ -285,7 +281,7 @@ impl Watchdog {
     fn ask_to_end(&mut self) {
         self.kill_hook();
         if let Some(child) = self.child {
-            processes::signal(child.id, Signal::TERM);
+            processes::signal(child, Signal::TERM);
         }
         if let Some(unit) = &mut self.unit {
             unit.stop();
@@ -309,9 +305,7 @@ impl Watchdog {
         if now >= self.until && !self.spent && (self.ending.is_some() || self.has_something()) {
             self.end(None, "the deadline passed", now);
         }
-        if let Some((hook, until)) = self.hook.and_then(|running| running.hook)
-            && now >= until
-        {
+        if let Some(RunningHook { hook, .. }) = self.hook.filter(|hook| now >= hook.until) {
             self.kill_hook();
             report(&Report::Hook { hook, worked: false, how: "timeout".to_owned() });
         }
@@ -345,8 +339,8 @@ impl Watchdog {
 
     /// Kills all current descendants. New ones are found in the next turn.
     fn kill(&mut self) -> Result<(), WatchdogError> {
-        for running in [self.child, self.hook].into_iter().flatten() {
-            processes::signal(running.id, Signal::KILL);
+        for id in [self.child, self.hook.map(|hook| hook.id)].into_iter().flatten() {
+            processes::signal(id, Signal::KILL);
         }
         if let Some(unit) = &mut self.unit {
             unit.kill();
@@ -385,14 +379,11 @@ impl Watchdog {
         if let Some(unit) = &mut self.unit {
             unit.collected(id, status.exit_status());
         }
-        if self.child.is_some_and(|child| child.id == id) {
+        if self.child == Some(id) {
             // Its remaining child processes must end too.
             self.end(None, &describe(status), Moment::now());
         }
-        let Some((hook, _)) = self.hook.filter(|hook| hook.id == id).and_then(|hook| hook.hook) else {
-            return;
-        };
-        self.hook = None;
+        let Some(RunningHook { hook, .. }) = self.hook.take_if(|hook| hook.id == id) else { return };
         self.hook_exit = Some((hook, status));
         self.clearing_since = Some(Moment::now());
     }

@@ -24,12 +24,8 @@ pub(super) fn guarded(
     if let Some(directory) = directory {
         program.current_dir(directory);
     }
-    started(program.stdin(Stdio::null()).stdout(stderr()?).stderr(stderr()?))
-}
-
-/// Starts a program without waiting for it. The watchdog collects all ended children itself.
-pub(super) fn started(program: &mut Command) -> io::Result<i32> {
-    let child = program.spawn()?;
+    // The watchdog collects all ended children itself.
+    let child = program.stdin(Stdio::null()).stdout(stderr()?).stderr(stderr()?).spawn()?;
     i32::try_from(child.id()).map_err(io::Error::other)
 }
 

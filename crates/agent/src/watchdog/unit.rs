@@ -38,7 +38,6 @@ enum Verb {
     Kill,
 }
 
-/// The target state of the unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Goal {
     /// The watchdog has not started the unit. It may run only if it starts passive.
@@ -290,7 +289,6 @@ fn is_active(state: &str) -> Option<bool> {
     }
 }
 
-/// The state of a unit cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum UnitError {
     #[error("cannot run {program}: {source}")]
@@ -299,14 +297,8 @@ pub enum UnitError {
         "cannot write {path} for `interlock agent fence`: {source}; make its directory writable for the agent"
     )]
     Record { path: String, source: io::Error },
-    /// The answer is not a state.
     #[error("{program} did not report the state of unit {unit}, but {answer:?}")]
-    Answer {
-        program: String,
-        unit: String,
-        /// What it printed.
-        answer: String,
-    },
+    Answer { program: String, unit: String, answer: String },
 }
 
 /// Reads a property of a unit. It waits for the answer, so the watchdog must not call it.

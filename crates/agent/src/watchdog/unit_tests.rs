@@ -261,7 +261,7 @@ fn only_a_passive_unit_without_a_deadline_outlives_its_agent() {
         assert!(watchdog.has_something(), "a unit may run without a start by this watchdog");
         watchdog.orphan();
         let is_killed_now = watchdog.ending.map(|ending| ending.kill_at <= Moment::now());
-        assert_eq!(is_killed_now, (!stays).then_some(true), "{passive} {until}");
+        assert_eq!(is_killed_now, (!stays).then_some(true), "{passive} {until:?}");
     }
 }
 
@@ -279,7 +279,7 @@ fn a_stop_from_outside_is_an_end_and_so_is_a_restart_under_a_deadline() {
             reply(&directory, watchdog.unit.as_mut().unwrap(), &state(name, run));
             assert_eq!(watchdog.look_at_unit(now), name == "failed");
         }
-        assert_eq!(watchdog.ending.map(|ending| ending.kill_at), ends.then_some(now), "{until} {name}");
+        assert_eq!(watchdog.ending.map(|ending| ending.kill_at), ends.then_some(now), "{until:?} {name}");
     }
 }
 

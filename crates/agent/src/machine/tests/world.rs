@@ -201,7 +201,7 @@ impl World {
                 return;
             }
             self.now_ms = at;
-            self.log.push(format!("{at} {event:?} {:?} {:?}", self.machine.state(), self.holder));
+            self.log.push(format!("{at:?} {event:?} {:?} {:?}", self.machine.state(), self.holder));
             self.happen(event);
             self.judge();
         }
