@@ -48,20 +48,12 @@ pub enum OperatorError {
         "{holder} holds the identity lease and may still run. The lease expires in {left_ms} ms if {holder} does not renew it. Before that, only \
             a release by {holder} or --fenced can move it; --force cannot"
     )]
-    NotRunOut {
-        holder: String,
-        /// The remaining wait, in ms.
-        left_ms: u64,
-    },
+    NotRunOut { holder: String, left_ms: u64 },
     /// The role of the certificate does not allow this.
     #[error("not permitted: {message}")]
     NotAuthorised { message: String },
     #[error("{message}")]
-    MembersRefused {
-        /// Why, for programs.
-        refusal: MembersRefusal,
-        message: String,
-    },
+    MembersRefused { refusal: MembersRefusal, message: String },
     #[error("{message}")]
     Invalid { message: String },
 }
@@ -136,26 +128,19 @@ impl OperatorClient {
     }
 
     async fn read_keys(&self, read_more: impl Fn() -> bool) -> Result<v1::ListKeysResponse, OperatorError> {
-        let mut all = self.page_of_keys(None).await?;
+        let mut all = self.keys_after(None).await?;
         while all.more && read_more() {
-            let last = all.keys.last().map(|key| key.key_id.clone());
-            let page = self.page_of_keys(last).await?;
+            let page = self.keys_after(all.keys.last()).await?;
             all.more = page.more && !page.keys.is_empty();
             all.keys.extend(page.keys);
         }
         Ok(all)
     }
 
-    async fn page_of_keys(
-        &self,
-        after_key_id: Option<Vec<u8>>,
-    ) -> Result<v1::ListKeysResponse, OperatorError> {
-        let limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
-        let call = |channel| {
-            let request = v1::ListKeysRequest { after_key_id: after_key_id.clone() };
-            async move { Rpc::new(channel).list_keys(request).await }
-        };
-        read_of(self.leader.call(limits, call).await)
+    async fn keys_after(&self, last: Option<&v1::Key>) -> Result<v1::ListKeysResponse, OperatorError> {
+        let request = v1::ListKeysRequest { after_key_id: last.map(|key| key.key_id.clone()) };
+        let call = |channel| async { Rpc::new(channel).list_keys(request.clone()).await };
+        read_of(self.leader.call(self.limits(ATTEMPT_TIMEOUT, Repeat::Always), call).await)
     }
 
     /// One key, read linearizably.
@@ -163,8 +148,7 @@ impl OperatorClient {
         let limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
         let request = key.to_wire();
         let call = |channel| async { Rpc::new(channel).show_key(request.clone()).await };
-        let outcome = self.leader.call(limits, call).await;
-        read_of(outcome)
+        read_of(self.leader.call(limits, call).await)
     }
 
     /// Explains whether a key would get an approval now, read linearizably. Changes nothing.
@@ -205,13 +189,7 @@ impl OperatorClient {
         let limits = self.members_limits();
         let request = v1::ChangeMembersRequest { goal: Some(goal.clone()) };
         let call = |channel| async { MembershipClient::new(channel).change_members(request.clone()).await };
-        let outcome = self.leader.call(limits, call).await;
-        let outcome = match outcome {
-            // Ignore earlier attempts: the refusal is about the current state.
-            CallOutcome::Rejected { status, .. } => CallOutcome::Rejected { status, after_unknown: false },
-            other => other,
-        };
-        answered(outcome).map(|(response, _)| response)
+        latest_answer(self.leader.call(limits, call).await)
     }
 
     /// The status of each configured node. All nodes are asked at the same time. The next call goes to the leader.
@@ -266,7 +244,7 @@ impl OperatorClient {
     }
 }
 
-fn state_request(key: KeyId, expected_version: u64, reason: &str) -> v1::FreezeKeyRequest {
+pub(crate) fn state_request(key: KeyId, expected_version: u64, reason: &str) -> v1::FreezeKeyRequest {
     v1::FreezeKeyRequest { key_id: key.0.to_vec(), expected_version, reason: reason.to_owned() }
 }
 
@@ -288,11 +266,8 @@ async fn status_of(
     let channel = channels
         .channel(node_id)
         .ok_or_else(|| OperatorError::Invalid { message: format!("node {node_id} is not configured") })?;
-    let call = async move {
-        let mut rpc = Rpc::new(channel).max_decoding_message_size(STATUS_BYTES_MAX);
-        rpc.node_status(request).await
-    };
-    within(STATUS_TIMEOUT, call).await.map_err(|status| read_failure(node_id, &status))
+    let mut rpc = Rpc::new(channel).max_decoding_message_size(STATUS_BYTES_MAX);
+    within(STATUS_TIMEOUT, rpc.node_status(request)).await.map_err(|status| read_failure(node_id, &status))
 }
 
 /// The error of a failed read. A read never changes anything, so its outcome is certain.
@@ -328,12 +303,9 @@ pub(crate) fn answered<T>(outcome: CallOutcome<T>) -> Result<(T, bool), Operator
         CallOutcome::Answered { answer, after_unknown } => Ok((answer, after_unknown)),
         CallOutcome::NotCommitted { message } => Err(OperatorError::Unavailable { message }),
         CallOutcome::Unknown { message } => Err(OperatorError::Unknown { message }),
-        CallOutcome::Rejected { status, after_unknown: true } => {
-            Err(OperatorError::Unknown { message: status_text(&status) })
-        }
-        CallOutcome::Rejected { status, after_unknown: false } => {
-            let unknown = || OperatorError::Unknown { message: status_text(&status) };
-            Err(rejection_of(&status).unwrap_or_else(unknown))
+        CallOutcome::Rejected { status, after_unknown } => {
+            let certain = rejection_of(&status).filter(|_| !after_unknown);
+            Err(certain.unwrap_or_else(|| OperatorError::Unknown { message: status_text(&status) }))
         }
     }
 }
@@ -342,11 +314,16 @@ pub(crate) fn answered<T>(outcome: CallOutcome<T>) -> Result<(T, bool), Operator
 pub(crate) fn read_of<T>(outcome: CallOutcome<T>) -> Result<T, OperatorError> {
     match outcome {
         CallOutcome::Unknown { message } => Err(OperatorError::Unavailable { message }),
-        CallOutcome::Rejected { status, .. } => {
-            answered(CallOutcome::Rejected { status, after_unknown: false }).map(|(answer, _)| answer)
-        }
-        other => answered(other).map(|(answer, _)| answer),
+        other => latest_answer(other),
     }
+}
+
+/// Returns the answer, and ignores earlier attempts: a refusal of this call is about the current state.
+pub(crate) fn latest_answer<T>(mut outcome: CallOutcome<T>) -> Result<T, OperatorError> {
+    if let CallOutcome::Rejected { after_unknown, .. } = &mut outcome {
+        *after_unknown = false;
+    }
+    answered(outcome).map(|(answer, _)| answer)
 }
 
 pub(crate) fn change_of(outcome: CallOutcome<v1::ChangeResponse>) -> Result<Change, OperatorError> {

@@ -3,8 +3,10 @@
 //! A failover that names the lease epoch can be repeated after an unknown outcome: it is applied once, and a second
 //! copy is refused because the epoch has changed. A failover without an epoch is not repeated.
 
-use crate::leader::{CallLimits, CallOutcome, Repeat};
-use crate::operator::{OperatorClient, OperatorError, STATUS_TIMEOUT, answered, denied_of, no_outcome};
+use crate::leader::{CallLimits, Repeat};
+use crate::operator::{
+    OperatorClient, OperatorError, STATUS_TIMEOUT, answered, denied_of, latest_answer, no_outcome,
+};
 use interlock_core::{Epoch, Holder, Rule};
 use interlock_proto::v1::membership_client::MembershipClient;
 use interlock_proto::v1::operator_client::OperatorClient as Rpc;
@@ -45,11 +47,8 @@ pub struct Events {
 }
 
 impl Events {
-    /// The next event; `None` when there are no more.
-    ///
-    /// # Errors
-    /// [`OperatorError::Unavailable`] if the node stops sending. Then continue with another node, from the last event
-    /// on.
+    /// The next event; `None` when there are no more. If the node stops sending, the error is
+    /// [`OperatorError::Unavailable`]. Then continue with another node, from the last event on.
     pub async fn next(&mut self) -> Result<Option<v1::Event>, OperatorError> {
         self.stream.message().await.map_err(|status| OperatorError::Unavailable {
             message: format!("guard node {}: {}", self.node_id, crate::channels::status_text(&status)),
@@ -58,21 +57,14 @@ impl Events {
 }
 
 impl OperatorClient {
-    /// Moves a lease.
-    ///
-    /// # Errors
-    /// See [`OperatorError`]. If an attempt had an unknown outcome and the next one is refused because the lease has
-    /// moved, the result is `Unknown`: the first attempt may have moved it.
+    /// Moves a lease. If an attempt had an unknown outcome and the next one is refused because the lease has moved,
+    /// the result is `Unknown`: the first attempt may have moved it.
     pub async fn failover(&self, request: v1::FailoverRequest) -> Result<Moved, OperatorError> {
-        let repeat = match request.expected_epoch {
-            Some(_) => Repeat::Always,
-            None => Repeat::IfNotCommitted,
-        };
+        let repeat = if request.expected_epoch.is_some() { Repeat::Always } else { Repeat::IfNotCommitted };
         let deadline = Instant::now() + self.patience.max(FAILOVER_PATIENCE);
         let limits = CallLimits { deadline, attempt_timeout: FAILOVER_TIMEOUT, repeat };
         let call = |channel| async { Rpc::new(channel).failover(request.clone()).await };
-        let outcome = self.leader.call(limits, call).await;
-        let (response, after_unknown) = answered(outcome)?;
+        let (response, after_unknown) = answered(self.leader.call(limits, call).await)?;
         match &response.outcome {
             Some(failover_response::Outcome::Lease(lease)) => moved(&response, lease)
                 .map_err(|error| OperatorError::Unknown { message: format!("malformed answer: {error}") }),
@@ -80,25 +72,20 @@ impl OperatorClient {
                 let holder = holder.as_ref().map_or("its holder", |holder| holder.signer.as_str()).to_owned();
                 Err(OperatorError::NotRunOut { holder, left_ms: *left_ms })
             }
-            Some(failover_response::Outcome::Denied(denied)) => {
-                if after_unknown && denied.rule == Rule::EpochExpected.number() {
-                    let message = format!(
-                        "one attempt had an unknown outcome, and the lease moved since: {}",
-                        denied.message
-                    );
-                    return Err(OperatorError::Unknown { message });
-                }
-                Err(denied_of(denied.clone(), after_unknown))
+            Some(failover_response::Outcome::Denied(v1::Denied { rule, message, .. }))
+                if after_unknown && *rule == Rule::EpochExpected.number() =>
+            {
+                let message =
+                    format!("one attempt had an unknown outcome, and the lease moved since: {message}");
+                Err(OperatorError::Unknown { message })
             }
+            Some(failover_response::Outcome::Denied(denied)) => Err(denied_of(denied.clone(), after_unknown)),
             None => Err(no_outcome()),
         }
     }
 
     /// Makes another voter the leader: `to`, or the most up-to-date one. Returns the new leader, and whether it already
-    /// was the leader.
-    ///
-    /// # Errors
-    /// See [`OperatorError`]. No approval is lost, whichever node is the leader.
+    /// was the leader. No approval is lost, whichever node is the leader.
     pub async fn transfer_leader(&self, to: Option<u64>) -> Result<(u64, bool), OperatorError> {
         // During a transfer, the old leader does not answer for some time. The new leader answers that it already is
         // the leader.
@@ -106,12 +93,7 @@ impl OperatorClient {
         let limits = CallLimits { attempt_timeout: TRANSFER_TIMEOUT, repeat, ..self.members_limits() };
         let request = v1::TransferLeaderRequest { to };
         let call = |channel| async move { MembershipClient::new(channel).transfer_leader(request).await };
-        let outcome = match self.leader.call(limits, call).await {
-            // Ignore earlier attempts: the refusal is about the current leader.
-            CallOutcome::Rejected { status, .. } => CallOutcome::Rejected { status, after_unknown: false },
-            other => other,
-        };
-        let (response, _) = answered(outcome)?;
+        let response = latest_answer(self.leader.call(limits, call).await)?;
         Ok((response.leader, response.already))
     }
 

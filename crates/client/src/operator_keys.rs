@@ -5,7 +5,7 @@
 use crate::leader::{CallLimits, CallOutcome, Repeat};
 use crate::operator::{
     ATTEMPT_TIMEOUT, Change, OperatorClient, OperatorError, answered, change_of, denied_of, no_outcome,
-    read_of,
+    read_of, state_request,
 };
 use interlock_core::KeyId;
 use interlock_proto::v1::operator_client::OperatorClient as Rpc;
@@ -57,15 +57,13 @@ impl OperatorClient {
 
     /// Stops a key permanently.
     pub async fn retire(&self, key: KeyId, version: u64, reason: &str) -> Result<Change, OperatorError> {
-        let (key_id, reason) = (key.0.to_vec(), reason.to_owned());
-        let request = v1::FreezeKeyRequest { key_id, expected_version: version, reason };
+        let request = state_request(key, version, reason);
         self.change(request, |mut rpc, request| async move { rpc.retire_key(request).await }).await
     }
 
     /// Removes a key that never had an approval.
     pub async fn remove(&self, key: KeyId, version: u64, reason: &str) -> Result<Change, OperatorError> {
-        let (key_id, reason) = (key.0.to_vec(), reason.to_owned());
-        let request = v1::FreezeKeyRequest { key_id, expected_version: version, reason };
+        let request = state_request(key, version, reason);
         self.change(request, |mut rpc, request| async move { rpc.remove_key(request).await }).await
     }
 

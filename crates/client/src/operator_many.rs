@@ -1,7 +1,7 @@
 //! Operators' changes to many keys at once. Each key has its own outcome.
 //!
 //! Every change names the record version that the operator saw, or has no effect if it is repeated. So keys with an
-//! unknown outcome are simply requested again.
+//! unknown outcome are simply requested again. A whole call fails only if some keys have no outcome.
 
 use crate::leader::{CallOutcome, Repeat};
 use crate::operator::{Change, OperatorClient, OperatorError, answered, change_of, no_outcome, read_of};
@@ -92,9 +92,6 @@ impl OperatorClient {
     }
 
     /// Adds shared keys, which all their signers use at the same time.
-    ///
-    /// # Errors
-    /// If some keys have no outcome. See [`OperatorError`].
     pub async fn add_shared_keys(&self, mut keys: Vec<v1::AddKeyRequest>) -> Result<Changes, OperatorError> {
         self.note_removals(&mut keys).await?;
         let call = |mut rpc: Rpc<Channel>, keys| async move {
@@ -104,9 +101,6 @@ impl OperatorClient {
     }
 
     /// Raises the records of keys to what they may have signed elsewhere.
-    ///
-    /// # Errors
-    /// Like [`Self::add_shared_keys`].
     pub async fn import_claims(&self, claims: Vec<v1::ImportClaimRequest>) -> Result<Changes, OperatorError> {
         let call = |mut rpc: Rpc<Channel>, claims| async move {
             rpc.import_claims(v1::ImportClaimsRequest { claims }).await
@@ -115,9 +109,6 @@ impl OperatorClient {
     }
 
     /// Lifts the quarantines of keys.
-    ///
-    /// # Errors
-    /// Like [`Self::add_shared_keys`].
     pub async fn lift_quarantines(
         &self,
         keys: Vec<v1::LiftQuarantineRequest>,
@@ -129,9 +120,6 @@ impl OperatorClient {
     }
 
     /// Freezes keys.
-    ///
-    /// # Errors
-    /// Like [`Self::add_shared_keys`].
     pub async fn freeze_keys(&self, keys: Vec<v1::FreezeKeyRequest>) -> Result<Changes, OperatorError> {
         let call = |mut rpc: Rpc<Channel>, keys| async move {
             rpc.freeze_keys(v1::FreezeKeysRequest { keys }).await
@@ -140,9 +128,6 @@ impl OperatorClient {
     }
 
     /// Lets frozen keys sign again.
-    ///
-    /// # Errors
-    /// Like [`Self::add_shared_keys`].
     pub async fn unfreeze_keys(&self, keys: Vec<v1::FreezeKeyRequest>) -> Result<Changes, OperatorError> {
         let call = |mut rpc: Rpc<Channel>, keys| async move {
             rpc.unfreeze_keys(v1::FreezeKeysRequest { keys }).await

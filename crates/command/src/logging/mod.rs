@@ -34,7 +34,6 @@ pub fn start(format: LogFormat) {
     registry().with(lines(format)).init();
 }
 
-/// Writes the log lines, without repeats.
 fn lines<S>(format: LogFormat) -> impl Layer<S>
 where
     S: Subscriber + for<'span> LookupSpan<'span>,
@@ -60,7 +59,6 @@ fn colours() -> bool {
     std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none()
 }
 
-/// The process that exports traces.
 pub struct Process<'a> {
     /// The kind of process, such as `interlock-signer`.
     pub service: &'static str,

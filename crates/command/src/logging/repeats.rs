@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 use std::fmt::{self, Write as _};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
@@ -35,13 +35,6 @@ struct LoggedLine {
     before: u64,
 }
 
-/// What a summary says about a line.
-#[derive(Debug, PartialEq, Eq)]
-enum Summary {
-    Repeats(u64),
-    Over(u64),
-}
-
 /// The lines of the last interval.
 #[derive(Debug, Default)]
 struct Lines(HashMap<String, LoggedLine>);
@@ -60,82 +53,61 @@ impl Lines {
     }
 
     /// Returns the summaries of all intervals that have ended.
-    fn due(&mut self, now: Instant) -> Vec<(Level, String, Summary)> {
+    fn due(&mut self, now: Instant) -> Vec<(Level, String)> {
         let mut due = Vec::new();
+        let seconds = INTERVAL.as_secs();
         self.0.retain(|line, seen| {
             if seen.until > now {
                 return true;
             }
             let summary = match (seen.repeats, seen.before) {
                 (0, 0) => return false,
-                (0, before) => Summary::Over(before),
-                (repeats, _) => Summary::Repeats(repeats),
+                (0, before) => format!("not repeated for {seconds} s, after {before} repeats"),
+                (repeats, _) => format!("repeated {repeats} times within {seconds} s"),
             };
-            let goes_on = matches!(summary, Summary::Repeats(_));
-            due.push((seen.level, line.clone(), summary));
-            (seen.until, seen.before, seen.repeats) = (now + INTERVAL, seen.before + seen.repeats, 0);
-            goes_on
+            let quoted = &line[..line.floor_char_boundary(QUOTED_MAX)];
+            let cut = if quoted.len() < line.len() { " …" } else { "" };
+            due.push((seen.level, format!("{summary}: {quoted}{cut}")));
+            let repeats = std::mem::take(&mut seen.repeats);
+            seen.before += repeats;
+            seen.until = now + INTERVAL;
+            repeats > 0
         });
         due
-    }
-
-    fn next_due(&self) -> Option<Instant> {
-        self.0.values().map(|seen| seen.until).min()
     }
 }
 
 /// Shared by the layer and the thread that writes summaries.
 #[derive(Debug, Default)]
-struct Shared {
-    lines: Mutex<Lines>,
-    /// Wakes the thread when a new line is remembered.
-    line_added: Condvar,
-}
+struct Shared(Mutex<Lines>);
 
 impl Shared {
     fn lines(&self) -> MutexGuard<'_, Lines> {
         // A panic cannot leave the table inconsistent, because each statement keeps it consistent.
-        self.lines.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes summaries until the process ends.
     fn summarise(&self) {
-        let mut lines = self.lines();
         loop {
-            lines = match lines.next_due() {
-                None => self.line_added.wait(lines).unwrap_or_else(PoisonError::into_inner),
-                Some(due) => {
-                    let pause = due.saturating_duration_since(Instant::now());
-                    self.line_added.wait_timeout(lines, pause).unwrap_or_else(PoisonError::into_inner).0
-                }
-            };
-            let due = lines.due(Instant::now());
-            if !due.is_empty() {
-                drop(lines);
-                due.into_iter().for_each(log_summary);
-                lines = self.lines();
-            }
+            // All intervals have the same length, so no line that is added during this pause is due before its end.
+            let now = Instant::now();
+            let next_due = self.lines().0.values().map(|seen| seen.until).min();
+            std::thread::sleep(next_due.map_or(INTERVAL, |due| due.saturating_duration_since(now)));
+            // Without the lock: the summaries pass through the layer too.
+            let due = self.lines().due(Instant::now());
+            due.into_iter().for_each(log_summary);
         }
     }
 }
 
-fn log_summary((level, line, summary): (Level, String, Summary)) {
-    let quoted = &line[..line.floor_char_boundary(QUOTED_MAX)];
-    let cut = if quoted.len() < line.len() { " …" } else { "" };
-    let seconds = INTERVAL.as_secs();
-    let text = match summary {
-        Summary::Repeats(repeats) => format!("repeated {repeats} times within {seconds} s: {quoted}{cut}"),
-        Summary::Over(repeats) => {
-            format!("not repeated for {seconds} s, after {repeats} repeats: {quoted}{cut}")
-        }
-    };
+fn log_summary((level, text): (Level, String)) {
     match level {
         Level::ERROR => tracing::error!(target: SUMMARIES, "{text}"),
         _ => tracing::warn!(target: SUMMARIES, "{text}"),
     }
 }
 
-/// A layer that writes lines without their repeats.
 pub(crate) struct WithoutRepeats<L> {
     lines: L,
     shared: Arc<Shared>,
@@ -163,11 +135,7 @@ impl<L> WithoutRepeats<L> {
             // The same text in another span is about something else, so it is not a repeat.
             let _writing_to_memory = write!(line.0, " in {}", span.into_u64());
         }
-        let is_new = self.shared.lines().is_new(*metadata.level(), line.0, Instant::now());
-        if is_new {
-            self.shared.line_added.notify_one();
-        }
-        is_new
+        self.shared.lines().is_new(*metadata.level(), line.0, Instant::now())
     }
 }
 

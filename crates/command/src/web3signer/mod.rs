@@ -37,9 +37,7 @@ pub async fn run(args: &Web3signerArgs) -> Result<(), CommandError> {
     crate::shutdown::survive_hangup().map_err(CommandError::Signals)?;
     let options = Options::read(&args.options)?;
     if options.is_on("--version")? {
-        return output::show(OutputFormat::Table, &env!("CARGO_PKG_VERSION"), |version| {
-            format!("interlock {version}, in place of Web3Signer\n")
-        });
+        return output::data(concat!("interlock ", env!("CARGO_PKG_VERSION"), ", in place of Web3Signer\n"));
     }
     let (path, config) = configuration(&options)?;
     for note in &options.notes {

@@ -10,10 +10,8 @@ pub(super) struct KnownOption {
     pub(super) is_list: bool,
 }
 
-/// What Interlock does with an option.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Support {
-    /// Interlock uses it.
     Taken,
     /// It has no effect. The operator gets this note about it once.
     Idle(&'static str),
@@ -146,10 +144,3 @@ pub(super) const FAMILIES: &[(&str, Support)] = &[
     ("--Xenclave-signer-", Idle(ENCLAVES)),
     ("--Xnetwork-", Idle("each request names its fork")),
 ];
-
-impl KnownOption {
-    /// Whether the option has this name.
-    pub(super) fn is_named(&self, name: &str) -> bool {
-        self.names.contains(&name)
-    }
-}

@@ -30,7 +30,6 @@ enum Source {
     File,
 }
 
-/// The options that Interlock uses, with their values.
 #[derive(Debug, Default)]
 pub(crate) struct Options {
     values: BTreeMap<&'static str, (Source, String)>,
@@ -61,10 +60,8 @@ impl Options {
         for (table, prefix) in [(GLOBAL, "WEB3SIGNER_"), (ETH2, "WEB3SIGNER_ETH2_")] {
             // Only the command line names the configuration file.
             for known in table.iter().filter(|known| known.names != ["--config-file"]) {
-                let name = |name: &str| {
-                    format!("{prefix}{}", name.trim_start_matches('-').replace('-', "_").to_uppercase())
-                };
-                let given = known.names.iter().find_map(|name_here| variable(&name(name_here)));
+                let upper = |name: &str| name.trim_start_matches('-').replace('-', "_").to_uppercase();
+                let given = known.names.iter().find_map(|name| variable(&format!("{prefix}{}", upper(name))));
                 if let Some(value) = given.filter(|value| !value.is_empty()) {
                     options.take(Source::Environment, table, known.names[0], value)?;
                 }
@@ -81,13 +78,11 @@ impl Options {
                 options.take(Source::File, table, &format!("--{name}"), value)?;
             }
         }
-        match options.is_on_or("--slashing-protection-enabled", true)? {
-            true => Ok(options),
-            false => Err(wrong(
-                "--slashing-protection-enabled=false",
-                "Interlock never signs without slashing protection: remove the option",
-            )),
+        if !options.is_on_or("--slashing-protection-enabled", true)? {
+            let problem = "Interlock never signs without slashing protection: remove the option";
+            return Err(wrong("--slashing-protection-enabled=false", problem));
         }
+        Ok(options)
     }
 
     fn take_line(&mut self, arguments: &[String]) -> Result<(), CommandError> {
@@ -108,7 +103,7 @@ impl Options {
                 None => (argument.as_str(), None),
             };
             let table = if OWN.contains(&name) { GLOBAL } else { table };
-            let is_list = table.iter().any(|known| known.is_list && known.is_named(name));
+            let is_list = table.iter().any(|known| known.is_list && known.names.contains(&name));
             // An option without a value is a switch. An option for several values may have them one after the other.
             while value.is_none() || is_list {
                 let Some(next) = rest.next_if(|next| !next.starts_with('-') && *next != "eth2") else {
@@ -128,25 +123,21 @@ impl Options {
         name: &str,
         value: String,
     ) -> Result<(), CommandError> {
-        let known = table.iter().find(|known| known.is_named(name));
-        let family =
-            || FAMILIES.iter().find(|(family, _)| name.starts_with(family)).map(|(_, support)| *support);
-        match (known.map(|known| known.support).or_else(family), known) {
-            (Some(Support::Taken), Some(known)) => self.set(source, known, value)?,
-            (Some(Support::Taken), None) => {}
-            (Some(Support::Refused(why)), _) if !value.eq_ignore_ascii_case("false") => {
-                return Err(wrong(name, why));
-            }
-            (Some(Support::Refused(_)), _) => {}
-            (Some(Support::Idle(why)), _) => {
+        let known = table.iter().find(|known| known.names.contains(&name));
+        let family = FAMILIES.iter().find(|(family, _)| name.starts_with(family));
+        let support = known.map(|known| known.support).or(family.map(|(_, support)| *support));
+        match support.ok_or_else(|| wrong(name, "Web3Signer has no such option here"))? {
+            Support::Taken => known.map_or(Ok(()), |known| self.set(source, known, value)),
+            Support::Refused(_) if value.eq_ignore_ascii_case("false") => Ok(()),
+            Support::Refused(why) => Err(wrong(name, why)),
+            Support::Idle(why) => {
                 let note = format!("{name} has no effect: {why}");
                 if !self.notes.contains(&note) {
                     self.notes.push(note);
                 }
+                Ok(())
             }
-            (None, _) => return Err(wrong(name, "Web3Signer has no such option here")),
         }
-        Ok(())
     }
 
     fn set(&mut self, source: Source, known: &KnownOption, value: String) -> Result<(), CommandError> {
@@ -165,7 +156,6 @@ impl Options {
         Ok(())
     }
 
-    /// The value of an option that Interlock uses.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
         self.values.get(name).map(|(_, value)| value.as_str())
     }
