@@ -1,9 +1,9 @@
 //! The commands. The arguments of each command are in its own module.
 
-use crate::agent::args::AgentCommand;
+use crate::agent::AgentCommand;
 use crate::audit::args::AuditCommand;
 use crate::automation::AutomationCommand;
-use crate::backup::args::BackupCommand;
+use crate::backup::BackupCommand;
 use crate::cluster::args::ClusterCommand;
 use crate::config_check::ConfigCommand;
 use crate::demo::DemoArgs;
@@ -15,10 +15,10 @@ use crate::failover::FailoverArgs;
 use crate::key::args::KeyCommand;
 use crate::key_file::KeyFileCommand;
 use crate::manual::{CompletionsArgs, ManArgs};
-use crate::node::args::NodeCommand;
+use crate::node::NodeCommand;
 use crate::pki::args::PkiCommand;
 use crate::plan::PlanArgs;
-use crate::restore::args::RestoreArgs;
+use crate::restore::RestoreArgs;
 use crate::setup::args::SetupArgs;
 use crate::status::StatusArgs;
 use crate::tools::bench_args::BenchCommand;

@@ -1,13 +1,12 @@
-//! `interlock automation`: pauses and resumes automatic failover, and shows whether it is paused.
+//! `interlock automation`: pauses and resumes automatic failover.
 
 use crate::error::CliError;
 use crate::key::change::ChangeView;
-use crate::operator::{OperatorArgs, connect, key_name, read_key_and_automation, reason};
+use crate::operator::{OperatorArgs, connect, key_name, read_key_and_pause, reason};
 use crate::output::{self, OutputFormat};
 use clap::{ArgGroup, Args, Subcommand};
 use interlock_proto::v1;
 use interlock_proto::v1::set_automation_request::{Change, Subject};
-use serde::Serialize;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum AutomationCommand {
@@ -35,22 +34,7 @@ pub(crate) struct AutomationArgs {
     pub(crate) output: OutputFormat,
 }
 
-/// How many paused keys a message names.
 const KEYS_NAMED: usize = 10;
-
-/// Automatic failover of all keys. Programs rely on the JSON names.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct AutomationView {
-    /// Why it is paused. Null: it is not paused.
-    pub(crate) paused: Option<String>,
-}
-
-impl AutomationView {
-    /// `None`: the node did not report it.
-    pub(crate) fn read(wire: Option<&v1::Automation>) -> Option<Self> {
-        wire.map(|automation| Self { paused: automation.paused.clone() })
-    }
-}
 
 /// Automatic failover of one key, as text: a pause of all keys and a pause of this key both count.
 pub(crate) fn text(all: Option<&str>, own: Option<&str>) -> String {
@@ -75,21 +59,15 @@ async fn set(args: &AutomationArgs, resumed_or_paused: Change, done: &str) -> Re
     // `other_pause` is a pause that remains after this change.
     let (subject, expected_version, whom, other_pause) = match &args.name {
         Some(name) => {
-            let (key, all) = read_key_and_automation(&client, name).await?;
-            let all = all.and_then(|all| all.paused).map(|why| format!("for all keys ({why})"));
-            (Subject::KeyId(key.key_id), key.version, name.clone(), all)
+            let (key, all) = read_key_and_pause(&client, name).await?;
+            let all = all.map(|why| format!("for all keys ({why})"));
+            (Subject::KeyId(key.key_id), key.version, name.as_str(), all)
         }
         None => {
-            let missing =
-                || CliError::Answer { problem: "it lacks the state of automatic failover".to_owned() };
-            let answer = client.list_keys().await?;
-            let automation = answer.automation.ok_or_else(missing)?;
-            (
-                Subject::All(v1::Nothing {}),
-                automation.version,
-                "all keys".to_owned(),
-                individually_paused(&answer.keys),
-            )
+            let v1::ListKeysResponse { automation, keys, .. } = client.list_keys().await?;
+            let all =
+                automation.ok_or_else(|| CliError::answer("it lacks the state of automatic failover"))?;
+            (Subject::All(v1::Nothing {}), all.version, "all keys", individually_paused(&keys))
         }
     };
     let request = v1::SetAutomationRequest {

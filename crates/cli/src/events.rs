@@ -4,7 +4,7 @@
 //! after the last event.
 
 use crate::audit::{find_key, time_of};
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::operator::{OperatorArgs, connect};
 use crate::output::{self, OutputFormat};
 use clap::Args;
@@ -36,7 +36,6 @@ pub(crate) struct EventsArgs {
 
 /// With `--follow`: how long to look for another node after a connection is lost. Longer than a restart takes.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
-/// Pause between two attempts to connect.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(300);
 
 /// An event in JSON. Programs rely on the names.
@@ -63,25 +62,26 @@ struct EventView<'a> {
 pub(crate) async fn run(args: &EventsArgs) -> Result<(), CliError> {
     let client = connect(&args.operator)?;
     let key = find_key(&client, args.key.as_deref()).await?.map(|key| key.0.to_vec());
-    let request = v1::EventsRequest { since_log_index: args.since_index, key_id: key, follow: args.follow };
-    let mut shown = ShownEvents { format: args.output, last: None };
+    let mut request =
+        v1::EventsRequest { since_log_index: args.since_index, key_id: key, follow: args.follow };
+    let mut last = None;
     let mut since = None::<Instant>;
     loop {
-        let before = shown.last;
-        let ended = shown.show_events(&client, args.node, &request).await;
-        let lost = match ended {
+        let before = last;
+        let lost = match show_events(&client, args, &request, &mut last).await {
             Ok(()) if !args.follow => return Ok(()),
             Ok(()) => "the node closed the stream".to_owned(),
             Err(CliError::Operator(OperatorError::Unavailable { message })) if args.follow => message,
             Err(error) => return Err(error),
         };
-        if shown.last != before {
+        if last != before {
             since = None;
+            request.since_log_index = last.map(|(log_index, _)| log_index);
         }
-        let since = *since.get_or_insert_with(Instant::now);
-        if since.elapsed() >= RECONNECT_TIMEOUT {
-            let after = shown.last.map_or(0, |(log_index, _)| log_index);
-            return Err(CliError::EventsLost { after, problem: lost });
+        if since.get_or_insert_with(Instant::now).elapsed() >= RECONNECT_TIMEOUT {
+            let after = last.map_or(0, |(log_index, _)| log_index);
+            let problem = format!("no guard node sends events after log index {after}: {lost}");
+            return Err(CliError::new(&codes::EVENTS_LOST, problem));
         }
         tokio::time::sleep(RECONNECT_PAUSE).await;
     }
@@ -94,46 +94,36 @@ async fn leader(client: &OperatorClient) -> Option<u64> {
     newest.and_then(|status| status.leader)
 }
 
-/// The events that were shown so far.
-struct ShownEvents {
-    format: OutputFormat,
-    last: Option<(u64, u32)>,
-}
-
-impl ShownEvents {
-    /// Shows the events of one node, from the last event that was shown.
-    async fn show_events(
-        &mut self,
-        client: &OperatorClient,
-        node: Option<u64>,
-        request: &v1::EventsRequest,
-    ) -> Result<(), CliError> {
-        let since_log_index = self.last.map(|(log_index, _)| log_index).or(request.since_log_index);
-        let request = v1::EventsRequest { since_log_index, ..request.clone() };
-        let mut events = match node {
-            Some(_) => client.events(node, &request).await?,
-            // Ask the leader first: only it has the alarms of the failure detector. Every node has the other events.
-            None => match client.events(leader(client).await, &request).await {
-                Err(OperatorError::Unavailable { .. } | OperatorError::Invalid { .. }) => {
-                    client.events(None, &request).await?
-                }
-                asked => asked?,
-            },
-        };
-        output::note(&format!("from node {}", events.node_id));
-        while let Some(event) = events.next().await? {
-            let place = (event.log_index, event.item);
-            // Gaps and alarms have no log position of their own.
-            if !matches!(event.kind(), EventKind::Gap | EventKind::Alarm | EventKind::AlarmOver) {
-                if self.last.is_some_and(|last| place <= last) {
-                    continue;
-                }
-                self.last = Some(place);
+/// Shows the events of one node. `last` is the log position of the last event that was shown.
+async fn show_events(
+    client: &OperatorClient,
+    args: &EventsArgs,
+    request: &v1::EventsRequest,
+    last: &mut Option<(u64, u32)>,
+) -> Result<(), CliError> {
+    let mut events = match args.node {
+        Some(_) => client.events(args.node, request).await?,
+        // Ask the leader first: only it has the alarms of the failure detector. Every node has the other events.
+        None => match client.events(leader(client).await, request).await {
+            Err(OperatorError::Unavailable { .. } | OperatorError::Invalid { .. }) => {
+                client.events(None, request).await?
             }
-            output::show(self.format, &EventView::read(&event), |_| line_of(&event))?;
+            asked => asked?,
+        },
+    };
+    output::note(&format!("from node {}", events.node_id));
+    while let Some(event) = events.next().await? {
+        let place = (event.log_index, event.item);
+        // Gaps and alarms have no log position of their own.
+        if !matches!(event.kind(), EventKind::Gap | EventKind::Alarm | EventKind::AlarmOver) {
+            if last.is_some_and(|last| place <= last) {
+                continue;
+            }
+            *last = Some(place);
         }
-        Ok(())
+        output::show(args.output, &EventView::read(&event), |_| line_of(&event))?;
     }
+    Ok(())
 }
 
 fn kind_name(kind: EventKind) -> &'static str {
@@ -176,8 +166,7 @@ impl<'a> EventView<'a> {
 
 /// One line for people.
 fn line_of(event: &v1::Event) -> String {
-    let at = event.applied_at_ms.or(event.ended_at_ms).or(event.raised_at_ms);
-    let at = at.map_or_else(|| "-".to_owned(), time_of);
+    let at = output::cell(event.applied_at_ms.or(event.ended_at_ms).or(event.raised_at_ms).map(time_of));
     let key = if event.key_name.is_empty() { "-" } else { &event.key_name };
     let place = format!("{}.{}", event.log_index, event.item);
     let raised = event.raised_at_ms.filter(|_| event.kind() == EventKind::AlarmOver);

@@ -1,12 +1,12 @@
 //! `interlock failover`: an operator moves a lease.
 
-use crate::error::CliError;
-use crate::operator::{OperatorArgs, argument, connect, key_name, read_key, reason};
+use crate::error::{CliError, codes};
+use crate::operator::{OperatorArgs, argument, check_signers, connect, key_name, read_key, reason};
 use crate::output::{self, OutputFormat};
 use clap::Args;
 use interlock_client::Moved;
+use interlock_proto::v1;
 use interlock_proto::v1::DrainOutcome;
-use interlock_proto::{Identity, Role, v1};
 use serde::Serialize;
 
 #[derive(Debug, Args)]
@@ -52,16 +52,11 @@ struct FailoverView {
     drain_ms: Option<u64>,
     grant_ms: Option<u64>,
     already: bool,
-    /// The same as `drain`, for people.
-    #[serde(skip)]
-    drain_text: String,
 }
 
 pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
-    if let Some(to) = &args.to {
-        argument("--to", to, Identity::new(to, Role::Signer))?;
-    }
+    check_signers("--to", args.to.as_slice())?;
     if let Some(how) = &args.fenced {
         argument("--fenced", how, interlock_core::Reason::parse(how))?;
     }
@@ -81,25 +76,27 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
         fencing_attestation: args.fenced.clone(),
     };
     let moved = client.failover(request).await?;
-    output::show(args.output, &FailoverView::read(&key, &moved)?, render)
+    output::show(args.output, &FailoverView::read(&key, &moved)?, |view| render(view, &moved))
 }
 
 /// Checks that `expected` still holds the lease. The request names a lease epoch and no signer, so without this check
 /// it could move the lease away from another holder.
 fn check_holder(name: &str, key: &v1::Key, expected: &str) -> Result<(), CliError> {
-    let holder =
-        key.lease.as_ref().and_then(|lease| lease.holder.as_ref()).map(|holder| holder.signer.as_str());
+    let holder = holder_of(key).map(|holder| holder.signer.as_str());
     if holder == Some(expected) {
         return Ok(());
     }
-    let holder = holder.unwrap_or("no signer").to_owned();
-    Err(CliError::OtherHolder { name: name.to_owned(), holder, expected: expected.to_owned() })
+    let problem = format!("{} holds the lease of {name}, not {expected}", holder.unwrap_or("no signer"));
+    Err(CliError::new(&codes::NOT_POSSIBLE, problem))
+}
+
+pub(crate) fn holder_of(key: &v1::Key) -> Option<&v1::Holder> {
+    key.lease.as_ref()?.holder.as_ref()
 }
 
 /// The lease epoch that the operator saw. The request is valid for this epoch only.
 pub(crate) fn epoch_of(key: &v1::Key) -> Result<u64, CliError> {
-    let lease = key.lease.as_ref();
-    lease.map(|lease| lease.epoch).ok_or(CliError::Answer { problem: "the key has no lease".to_owned() })
+    key.lease.as_ref().map(|lease| lease.epoch).ok_or_else(|| CliError::answer("the key has no lease"))
 }
 
 /// The name of the outcome in JSON.
@@ -115,9 +112,9 @@ pub(crate) fn drain_name(drain: DrainOutcome) -> &'static str {
 }
 
 /// What the previous holder did, as text for people.
-pub(crate) fn drain_text(drain: DrainOutcome, ms: Option<u64>) -> String {
-    let ms = ms.unwrap_or(0);
-    match drain {
+pub(crate) fn drain_text(moved: &Moved) -> String {
+    let ms = moved.drain_ms.unwrap_or(0);
+    match moved.drain {
         DrainOutcome::Unspecified => "sent an answer that this release does not know".to_owned(),
         DrainOutcome::NotAsked => "was not drained".to_owned(),
         DrainOutcome::Finished => format!("finished its height in {ms} ms"),
@@ -143,18 +140,17 @@ impl FailoverView {
             drain_ms: moved.drain_ms,
             grant_ms: moved.grant_ms,
             already: moved.already,
-            drain_text: drain_text(moved.drain, moved.drain_ms),
         })
     }
 }
 
-fn render(view: &FailoverView) -> String {
+fn render(view: &FailoverView, moved: &Moved) -> String {
     let mut text =
         format!("{} now has the lease of {} (lease epoch {})\n", view.holder, view.key, view.epoch);
     if view.already {
         text += "nothing changed: it already had the lease\n";
     } else if let Some(previous) = &view.previous {
-        text += &format!("the old holder, {previous}, {}\n", view.drain_text);
+        text += &format!("the old holder, {previous}, {}\n", drain_text(moved));
     }
     if let Some(ms) = view.grant_ms {
         text += &format!("lease granted in {ms} ms\n");

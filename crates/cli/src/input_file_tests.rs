@@ -1,9 +1,9 @@
 //! The promise for the files of operators: a file as people save or edit it gives the result of the clean file, or an
 //! error that names the cause.
 
-use crate::backup::args::FloorFlags;
 use crate::error::CliError;
 use crate::operator::OperatorConfig;
+use crate::restore::FloorFlags;
 use crate::setup::tests::configurations_from;
 use crate::signing_history::read_interchange;
 use interlock_command::config::ConfigFile;

@@ -46,7 +46,7 @@ use args::{BUILD, Cli, Command};
 use config_check::ConfigCommand;
 use error::CliError;
 use interlock_command::{signer, web3signer};
-use node::args::NodeCommand;
+use node::NodeCommand;
 use std::process::ExitCode;
 use tokio::runtime::{Builder, Runtime};
 

@@ -4,6 +4,7 @@
 //! writes the state that signing depends on.
 
 use std::fs::{DirBuilder, File, OpenOptions};
+use std::io::ErrorKind::{AlreadyExists, PermissionDenied, Unsupported};
 use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
@@ -46,19 +47,14 @@ pub(crate) fn create_all(directory: &Path, files: &[NewFile<'_>]) -> Result<(), 
 /// All files must be in `directory`.
 pub(crate) fn replace_all(directory: &Path, files: &[NewFile<'_>]) -> Result<(), NewFileError> {
     let failed = |path: &Path, source| NewFileError::Write { path: path.to_owned(), source };
-    let drafts: Vec<PathBuf> = files.iter().map(|file| draft_of(&file.path)).collect();
-    let written = drafts
-        .iter()
-        .zip(files)
-        .try_for_each(|(draft, file)| write_draft(draft, file).map_err(|source| failed(&file.path, source)));
-    let placed = written.and_then(|()| {
-        drafts.iter().zip(files).try_for_each(|(draft, file)| {
-            std::fs::rename(draft, &file.path).map_err(|source| failed(&file.path, source))
-        })
-    });
-    for draft in &drafts {
+    let write =
+        |file: &NewFile<'_>| write_draft(&draft_of(&file.path), file).map_err(|it| failed(&file.path, it));
+    let rename = |path: &PathBuf| std::fs::rename(draft_of(path), path).map_err(|it| failed(path, it));
+    let written = files.iter().try_for_each(write);
+    let placed = written.and_then(|()| files.iter().try_for_each(|file| rename(&file.path)));
+    for file in files {
         // Renamed drafts no longer exist.
-        let _best_effort = std::fs::remove_file(draft);
+        let _best_effort = std::fs::remove_file(draft_of(&file.path));
     }
     placed?;
     sync_directory(directory).map_err(|source| failed(directory, source))
@@ -97,22 +93,16 @@ fn create(file: &NewFile<'_>) -> Result<(), NewFileError> {
         match std::fs::hard_link(&draft, &file.path) {
             // USB sticks often have a file system without hard links. There, other programs can see the file half
             // written.
-            Err(error)
-                if matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::Unsupported) =>
-            {
+            Err(error) if matches!(error.kind(), PermissionDenied | Unsupported) => {
                 write_draft(&file.path, file)
             }
             linked => linked,
         }
     });
     let _best_effort = std::fs::remove_file(&draft);
-    result.map_err(|source| {
-        let path = file.path.clone();
-        if source.kind() == io::ErrorKind::AlreadyExists {
-            NewFileError::Exists { path }
-        } else {
-            NewFileError::Write { path, source }
-        }
+    result.map_err(|source| match source.kind() {
+        AlreadyExists => NewFileError::Exists { path: file.path.clone() },
+        _ => NewFileError::Write { path: file.path.clone(), source },
     })
 }
 

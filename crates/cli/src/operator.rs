@@ -1,13 +1,13 @@
 //! Connects the commands of operators to the guard cluster: configuration, client and checks of arguments.
 
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use clap::Args;
 use interlock_client::{Channels, GuardEndpoint, KeySelector, OperatorClient, OperatorError, TlsFiles};
 use interlock_command::config::location::ConfigKind;
 use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_command::error::CommandError;
 use interlock_core::KeyName;
-use interlock_proto::{Role, v1};
+use interlock_proto::{Identity, Role, v1};
 use serde::Deserialize;
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -67,22 +67,22 @@ pub(crate) fn key_name(text: &str) -> Result<String, Infallible> {
 
 /// Reads one key by name.
 pub(crate) async fn read_key(client: &OperatorClient, name: &str) -> Result<v1::Key, CliError> {
-    Ok(read_key_and_automation(client, name).await?.0)
+    Ok(read_key_and_pause(client, name).await?.0)
 }
 
-/// Reads one key by name, and whether automatic failover is paused for all keys. `None`: the node does not report it.
-pub(crate) async fn read_key_and_automation(
+/// Reads one key by name, and why automatic failover is paused for all keys, if the node reports such a pause.
+pub(crate) async fn read_key_and_pause(
     client: &OperatorClient,
     name: &str,
-) -> Result<(v1::Key, Option<v1::Automation>), CliError> {
+) -> Result<(v1::Key, Option<String>), CliError> {
     argument("NAME", name, KeyName::parse(name))?;
     let answer = client.show_key(&KeySelector::Name(name.to_owned())).await.map_err(|error| match error {
         // The name is well formed, so the only remaining cause is that no key has this name.
-        OperatorError::Invalid { message } => CliError::NoSuchKey { message },
+        OperatorError::Invalid { message } => CliError::new(&codes::NO_SUCH_KEY, message),
         other => CliError::Operator(other),
     })?;
-    let key = answer.key.ok_or(CliError::Answer { problem: "it contains no key".to_owned() })?;
-    Ok((key, answer.automation))
+    let key = answer.key.ok_or_else(|| CliError::answer("it contains no key"))?;
+    Ok((key, answer.automation.and_then(|automation| automation.paused)))
 }
 
 /// Returns the parsed argument, or an error that names the argument.
@@ -97,6 +97,11 @@ pub fn argument<T, E: std::fmt::Display>(
 /// An error about the value of an argument.
 pub(crate) fn wrong_argument(argument: &'static str, value: &str, problem: impl Into<String>) -> CliError {
     CommandError::Argument { argument, value: value.to_owned(), problem: problem.into() }.into()
+}
+
+/// Checks the names of signers in an option.
+pub(crate) fn check_signers(option: &'static str, names: &[String]) -> Result<(), CliError> {
+    names.iter().try_for_each(|name| argument(option, name, Identity::new(name, Role::Signer)).map(drop))
 }
 
 /// Checks a reason for the audit trail.

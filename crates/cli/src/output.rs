@@ -20,3 +20,8 @@ pub fn show<T: Serialize>(
 ) -> Result<(), CliError> {
     Ok(output::show(format, value, table)?)
 }
+
+/// A cell of a table. An unknown value is a dash, never zero.
+pub(crate) fn cell(value: Option<impl ToString>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}

@@ -1,24 +1,77 @@
 //! `interlock agent`: runs the identity-lease agent, its watchdog, and the programs that the watchdog starts.
 
-pub(crate) mod args;
-
 use crate::error::CliError;
 use crate::error::start::at_start;
-use crate::output;
-use args::{AgentCheckArgs, AgentCommand, AgentFenceArgs, AgentStartArgs, GuardChildArgs};
-use interlock_agent::{Agent, AgentConfig, AgentError, ConfigError, FenceConfig, Timeline};
+use crate::output::{self, OutputFormat};
+use clap::{Args, Subcommand};
+use interlock_agent::{Agent, AgentConfig, AgentError, ConfigError, FenceConfig, Timeline, guard_child};
 use interlock_command::config::location::ConfigKind;
 use interlock_command::config::{ConfigFile, check_identity, guard_list, require_tls};
 use interlock_command::error::CommandError;
 use interlock_command::error::codes::Exit;
-use interlock_command::logging;
+use interlock_command::logging::{self, LogFormat};
 use interlock_command::shutdown::{survive_hangup, wait_for_shutdown};
 use interlock_proto::{Role, millis};
 use serde::Serialize;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum AgentCommand {
+    /// Run the agent until it is stopped: it holds the identity lease of the key, or waits for it
+    Start(AgentStartArgs),
+    /// Check a configuration and show the resulting times
+    Check(AgentCheckArgs),
+    /// Kill the validator's unit after its agent was killed: for ExecStopPost of the agent's service
+    Fence(AgentFenceArgs),
+    /// What the agent starts itself: holds the deadline, and kills
+    #[command(hide = true)]
+    Watchdog,
+    /// What the watchdog starts itself: binds a program's life to its own
+    #[command(hide = true)]
+    GuardChild(GuardChildArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AgentStartArgs {
+    /// The agent's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/agent.toml]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// Log format; RUST_LOG selects the lines
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
+    pub(crate) log_format: LogFormat,
+    /// Stop when stdin closes, so that this process does not outlive its parent
+    #[arg(long, hide = true)]
+    pub(crate) end_with_stdin: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AgentCheckArgs {
+    /// The agent's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/agent.toml]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct AgentFenceArgs {
+    /// The agent's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/agent.toml]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct GuardChildArgs {
+    /// Process id of the watchdog
+    #[arg(long)]
+    pub(crate) parent: u32,
+    /// Program and arguments
+    #[arg(last = true, required = true)]
+    pub(crate) command: Vec<String>,
+}
 
 pub(crate) async fn run(command: &AgentCommand) -> Result<(), CliError> {
     match command {
@@ -26,7 +79,7 @@ pub(crate) async fn run(command: &AgentCommand) -> Result<(), CliError> {
         AgentCommand::Check(args) => check(args),
         AgentCommand::Fence(args) => fence(args),
         AgentCommand::Watchdog => watchdog(),
-        AgentCommand::GuardChild(args) => guard_child(args),
+        AgentCommand::GuardChild(args) => Err(guard_child(args.parent, &args.command).into()),
     }
 }
 
@@ -78,15 +131,14 @@ fn check(args: &AgentCheckArgs) -> Result<(), CliError> {
     for warning in config.warnings() {
         output::note(&format!("warning: {warning}"));
     }
-    let Timeline { renew_every, demote_after, fence_after, kill_margin, ttl } = timeline;
     let view = TimelineView {
         key: config.key.to_string(),
         key_name: config.key.to_string(),
-        renew_every_ms: millis(renew_every),
-        demote_after_ms: millis(demote_after),
-        fence_after_ms: millis(fence_after),
-        kill_margin_ms: millis(kill_margin),
-        ttl_ms: millis(ttl),
+        renew_every_ms: millis(timeline.renew_every),
+        demote_after_ms: millis(timeline.demote_after),
+        fence_after_ms: millis(timeline.fence_after),
+        kill_margin_ms: millis(timeline.kill_margin),
+        ttl_ms: millis(timeline.ttl),
     };
     output::show(args.output, &view, render)
 }
@@ -133,10 +185,6 @@ fn watchdog() -> Result<(), CliError> {
     let _ignored: Vec<_> =
         ignored.into_iter().map(signal).collect::<io::Result<_>>().map_err(CommandError::Signals)?;
     Ok(interlock_agent::run_watchdog()?)
-}
-
-fn guard_child(args: &GuardChildArgs) -> Result<(), CliError> {
-    Err(interlock_agent::guard_child(args.parent, &args.command).into())
 }
 
 pub(crate) fn read(path: &Path) -> Result<(AgentConfig, Timeline), CliError> {

@@ -1,18 +1,17 @@
 //! `interlock backup`, and code that restore and recovery share.
 
-pub(crate) mod args;
 mod roster;
 mod series;
 
 use crate::audit::time_of;
 use crate::error::CliError;
 use crate::key::view::KeyView;
-use crate::operator::connect;
-use crate::operator::wrong_argument;
-use crate::restore::Origin;
-use crate::{node, output};
-use args::{BackupCommand, BackupRestoreArgs, BackupSaveArgs, BackupVerifyArgs};
-use interlock_core::{ClusterId, KeyId, KeyRecord, State};
+use crate::node;
+use crate::operator::{OperatorArgs, connect, wrong_argument};
+use crate::output::{self, OutputFormat};
+use crate::restore::{FloorFlags, Origin};
+use clap::{Args, Subcommand};
+use interlock_core::{ClusterId, KeyRecord};
 use interlock_disk::RealDisk;
 use interlock_node::{Backup, BackupLabel, Restored, write_backup};
 use roster::RosterView;
@@ -20,6 +19,57 @@ use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use time::OffsetDateTime;
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum BackupCommand {
+    /// Save the state of the running guard cluster to a file
+    Save(BackupSaveArgs),
+    /// Check a backup and show its contents
+    Verify(BackupVerifyArgs),
+    /// Create the first node of a new cluster from a backup; prints the new cluster ID
+    Restore(BackupRestoreArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupSaveArgs {
+    #[command(flatten)]
+    pub(crate) operator: OperatorArgs,
+    /// File to write; must not exist
+    #[arg(long, value_name = "FILE", required_unless_present = "dir")]
+    pub(crate) out: Option<PathBuf>,
+    /// Directory for a file with the date in its name
+    #[arg(long, value_name = "DIR", conflicts_with = "out")]
+    pub(crate) dir: Option<PathBuf>,
+    /// Number of backups to keep in --dir; older ones are removed after the new one is verified
+    #[arg(long, value_name = "N", requires = "dir", conflicts_with = "out")]
+    pub(crate) keep: Option<NonZeroUsize>,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupVerifyArgs {
+    /// The backup
+    pub(crate) file: PathBuf,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupRestoreArgs {
+    /// The backup
+    pub(crate) file: PathBuf,
+    /// node.toml of the new cluster's first node, with a new data_dir
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+    /// Reason, for the quarantine and the audit trail
+    #[arg(long)]
+    pub(crate) reason: String,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+    #[command(flatten)]
+    pub(crate) floors: FloorFlags,
+}
 
 pub(crate) async fn run(command: &BackupCommand) -> Result<(), CliError> {
     match command {
@@ -81,11 +131,8 @@ fn render(view: &BackupView) -> String {
         ("saved by", format!("{}, node {}, Interlock {}", view.saved_by, view.node_id, view.program)),
         ("saved at", format!("{}, by that node's clock", date(view.saved_at_unix_seconds))),
     ];
-    lines
-        .into_iter()
-        .chain(view.roster.lines())
-        .map(|(name, value)| format!("{name:<12}  {value}\n"))
-        .collect()
+    let lines = lines.into_iter().chain(view.roster.lines());
+    lines.map(|(name, value)| format!("{name:<12}  {value}\n")).collect()
 }
 
 /// A time in UTC, such as `2026-11-24 05:38:07 UTC`.
@@ -140,13 +187,13 @@ async fn restore_backup(args: &BackupRestoreArgs) -> Result<(), CliError> {
         return Err(CliError::FloorsMissing);
     }
     let restored = origin.restore(&config, &args.floors, &args.reason).await?;
-    output::show(args.output, &RestoredView::of(&restored)?, |view| format!("{}\n", view.cluster_id))
+    output::show(args.output, &RestoredView::of(&restored)?, RestoredView::render)
 }
 
 /// The new cluster. Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
 pub(crate) struct RestoredView {
-    pub(crate) cluster_id: String,
+    cluster_id: String,
     /// ID of the old cluster.
     continues: String,
     keys: Vec<RestoredKeyView>,
@@ -163,11 +210,9 @@ struct RestoredKeyView {
 impl RestoredView {
     pub(crate) fn of(restored: &Restored) -> Result<Self, CliError> {
         let view = |(key, record)| {
-            let reach_height_before = reach_height_in(&restored.before, key);
-            Ok(RestoredKeyView {
-                reach_height_before,
-                key: KeyView::read(&interlock_proto::key_to_wire(key, record))?,
-            })
+            let reach_height_before = restored.before.key(key).map_or(0, KeyRecord::reach_height);
+            let key = KeyView::read(&interlock_proto::key_to_wire(key, record))?;
+            Ok(RestoredKeyView { reach_height_before, key })
         };
         Ok(Self {
             cluster_id: restored.cluster.to_string(),
@@ -175,10 +220,11 @@ impl RestoredView {
             keys: restored.after.keys().map(view).collect::<Result<_, CliError>>()?,
         })
     }
-}
 
-fn reach_height_in(state: &State, key: KeyId) -> u64 {
-    state.key(key).map_or(0, KeyRecord::reach_height)
+    /// People get only the ID of the new cluster.
+    pub(crate) fn render(&self) -> String {
+        format!("{}\n", self.cluster_id)
+    }
 }
 
 #[cfg(test)]

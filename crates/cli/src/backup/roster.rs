@@ -44,29 +44,29 @@ impl RosterView {
         }
     }
 
-    /// The name and the value of each line.
-    pub(super) fn lines(&self) -> Vec<(&'static str, String)> {
+    pub(super) fn lines(&self) -> Vec<Line> {
         let member = |MemberView { node_id, peer_address, client_address, voter }: &MemberView| {
             let role = if *voter { "voter" } else { "learner" };
             format!("node {node_id}, {role}, peers {peer_address}, clients {client_address}")
         };
-        let mut lines = section("members", self.members.as_deref(), member);
-        lines.extend(section("revoked", self.revocations.as_deref(), |entry| {
-            format!("serial {}", entry.serial)
-        }));
-        lines
+        let revocation = |entry: &RevocationView| format!("serial {}", entry.serial);
+        let members = section("members", self.members.as_deref(), member);
+        members.chain(section("revoked", self.revocations.as_deref(), revocation)).collect()
     }
 }
+
+/// A name and its value.
+type Line = (&'static str, String);
 
 fn section<T>(
     name: &'static str,
     entries: Option<&[T]>,
-    text: impl Fn(&T) -> String,
-) -> Vec<(&'static str, String)> {
+    text: fn(&T) -> String,
+) -> impl Iterator<Item = Line> {
     let values = match entries {
         None => vec!["unknown: an older release saved this backup".to_owned()],
         Some([]) => vec!["none".to_owned()],
         Some(entries) => entries.iter().map(text).collect(),
     };
-    std::iter::once(name).chain(std::iter::repeat("")).zip(values).collect()
+    std::iter::once(name).chain(std::iter::repeat("")).zip(values)
 }

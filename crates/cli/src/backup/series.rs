@@ -15,7 +15,6 @@ const SUFFIX: &str = ".backup";
 /// The date in a name, with `0` for each digit.
 const DATE_SHAPE: &str = "0000-00-00T000000Z";
 
-/// What happened to the older backups.
 #[derive(Debug, Default)]
 pub(crate) struct Pruned {
     /// Oldest first.
@@ -31,10 +30,7 @@ pub(crate) fn name(now: OffsetDateTime) -> String {
 }
 
 /// Removes the oldest backups of the cluster from the directory of `new`, until `keep` are left. The caller has
-/// verified `new`.
-///
-/// # Errors
-/// If the directory cannot be read or changed. The error comes with its path.
+/// verified `new`. An error comes with the path that cannot be read or changed.
 pub(crate) fn prune(
     disk: &dyn Disk,
     new: &Path,

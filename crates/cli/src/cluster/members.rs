@@ -1,12 +1,10 @@
 //! `interlock cluster members|add|remove|replace|set-address`: shows and changes the members, one committed step at a
 //! time.
 
-use crate::cluster::args::{
-    AddressArgs, ChangeArgs, ClusterAddArgs, ClusterMembersArgs, ClusterRemoveArgs, ClusterReplaceArgs,
-};
-use crate::error::CliError;
+use crate::cluster::args::{AddressArgs, ChangeArgs, ClusterMembersArgs};
+use crate::error::{CliError, codes};
 use crate::operator::connect;
-use crate::output::{self, table};
+use crate::output::{self, cell, table};
 use interlock_client::{OperatorClient, OperatorError};
 use interlock_proto::v1;
 use interlock_proto::v1::change_members_request::Goal;
@@ -49,30 +47,13 @@ pub(crate) async fn show(args: &ClusterMembersArgs) -> Result<(), CliError> {
     output::show(args.output, &view, render)
 }
 
-pub(crate) async fn add(args: &ClusterAddArgs) -> Result<(), CliError> {
-    change(Goal::Add(new_member(args.id, &args.addresses)), args.id, &args.change).await
-}
-
-pub(crate) async fn remove(args: &ClusterRemoveArgs) -> Result<(), CliError> {
-    change(Goal::Remove(args.id), args.id, &args.change).await
-}
-
-pub(crate) async fn replace(args: &ClusterReplaceArgs) -> Result<(), CliError> {
-    let with = Some(new_member(args.new_id, &args.addresses));
-    let goal = Goal::Replace(v1::Replacement { old_node_id: args.old_id, with });
-    change(goal, args.new_id, &args.change).await
-}
-
-pub(crate) async fn set_address(args: &ClusterAddArgs) -> Result<(), CliError> {
-    change(Goal::SetAddress(new_member(args.id, &args.addresses)), args.id, &args.change).await
-}
-
-fn new_member(node_id: u64, addresses: &AddressArgs) -> v1::NewMember {
+pub(super) fn new_member(node_id: u64, addresses: &AddressArgs) -> v1::NewMember {
     let AddressArgs { peer_address, client_address } = addresses;
     v1::NewMember { node_id, peer_address: peer_address.clone(), client_address: client_address.clone() }
 }
 
-async fn change(goal: Goal, node_id: u64, args: &ChangeArgs) -> Result<(), CliError> {
+/// `node_id` is the node that may have to catch up.
+pub(super) async fn change(goal: Goal, node_id: u64, args: &ChangeArgs) -> Result<(), CliError> {
     let client = connect(&args.operator)?;
     let mut has_committed = false;
     let changed = async {
@@ -97,15 +78,15 @@ fn after_commit(error: CliError) -> CliError {
         OperatorError::Unavailable { message } => format!("guard cluster unavailable: {message}"),
         other => other.to_string(),
     };
-    CliError::ChangeUnfinished { cause }
+    let problem = format!("the steps above are committed, but the command could not finish: {cause}");
+    CliError::new(&codes::CHANGE_UNFINISHED, problem)
 }
 
 /// Says what the leader could not check before a step.
 fn unchecked_warning(check: Option<&v1::LinkCheck>) -> Option<String> {
     let Some(check) = check else {
-        return Some(
-            "not checked: the leader runs an older release, which tries no addresses or links".to_owned(),
-        );
+        let warning = "not checked: the leader runs an older release, which tries no addresses or links";
+        return Some(warning.to_owned());
     };
     let ids: Vec<String> = check.unchecked_node_ids.iter().map(ToString::to_string).collect();
     let ids = ids.join(", ");
@@ -143,19 +124,23 @@ async fn steps(
             output::note(text);
             continue;
         }
-        let behind = response.behind_entries;
+        let behind = behind_text(response.behind_entries);
         if Instant::now() >= deadline {
-            return Err(CliError::NotCaughtUp { node_id, behind, seconds: args.timeout });
+            let seconds = args.timeout;
+            let problem = format!(
+                "node {node_id} did not catch up within {seconds} s ({behind}) and is still a learner"
+            );
+            return Err(CliError::new(&codes::NOT_CAUGHT_UP, problem));
         }
         if last_noted.is_none_or(|last_noted| last_noted.elapsed() >= NOTE_EVERY) {
-            output::note(&format!("{text}: {}", behind_text(behind)));
+            output::note(&format!("{text}: {behind}"));
             last_noted = Some(Instant::now());
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }
 
-pub(crate) fn behind_text(behind: u64) -> String {
+fn behind_text(behind: u64) -> String {
     match behind {
         u64::MAX => {
             "no answer: check that it runs, and that the other nodes reach its peer address".to_owned()
@@ -220,15 +205,14 @@ fn read(response: v1::MembersResponse) -> Result<MembersView, CliError> {
 }
 
 fn render(view: &MembersView) -> String {
-    let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
     let rows = view.members.iter().map(|member| {
         [
             member.id.to_string(),
             member.role.to_owned(),
             member.peer_address.clone(),
             member.client_address.clone(),
-            number(member.silent_ms),
-            number(member.behind_entries),
+            cell(member.silent_ms),
+            cell(member.behind_entries),
         ]
     });
     table(["NODE", "ROLE", "PEERS", "CLIENTS", "SILENT MS", "BEHIND"], rows)

@@ -1,14 +1,16 @@
 //! `interlock cluster`: runs its commands, and moves the leadership to another node.
 
 pub(crate) mod args;
-pub(crate) mod members;
+mod members;
 mod raise_rules;
 pub(crate) mod status;
 
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::operator::connect;
 use crate::output;
-use args::{ClusterCommand, ClusterTransferArgs};
+use args::{ClusterAddArgs, ClusterCommand, ClusterTransferArgs};
+use interlock_proto::v1::{self, change_members_request::Goal};
+use members::new_member;
 use serde::Serialize;
 
 #[derive(Debug, PartialEq, Eq, Serialize)]
@@ -22,10 +24,18 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<(), CliError> {
     match command {
         ClusterCommand::Status(args) => status::status(args).await,
         ClusterCommand::Members(args) => members::show(args).await,
-        ClusterCommand::Add(args) => members::add(args).await,
-        ClusterCommand::Remove(args) => members::remove(args).await,
-        ClusterCommand::Replace(args) => members::replace(args).await,
-        ClusterCommand::SetAddress(args) => members::set_address(args).await,
+        ClusterCommand::Add(ClusterAddArgs { id, addresses, change }) => {
+            members::change(Goal::Add(new_member(*id, addresses)), *id, change).await
+        }
+        ClusterCommand::Remove(args) => members::change(Goal::Remove(args.id), args.id, &args.change).await,
+        ClusterCommand::Replace(args) => {
+            let with = Some(new_member(args.new_id, &args.addresses));
+            let goal = Goal::Replace(v1::Replacement { old_node_id: args.old_id, with });
+            members::change(goal, args.new_id, &args.change).await
+        }
+        ClusterCommand::SetAddress(ClusterAddArgs { id, addresses, change }) => {
+            members::change(Goal::SetAddress(new_member(*id, addresses)), *id, change).await
+        }
         ClusterCommand::RaiseRules(args) => raise_rules::raise(args).await,
         ClusterCommand::TransferLeader(args) => transfer_leader(args).await,
     }
@@ -33,21 +43,17 @@ pub(crate) async fn run(command: &ClusterCommand) -> Result<(), CliError> {
 
 async fn transfer_leader(args: &ClusterTransferArgs) -> Result<(), CliError> {
     let (leader, already) = connect(&args.operator)?.transfer_leader(args.to).await?;
-    output::show(args.output, &transferred(args.to, leader, already)?, |view| {
-        format!(
-            "node {} {}\n",
-            view.leader,
-            if view.already { "was the leader already" } else { "is the leader now" }
-        )
-    })
+    let what = if already { "was the leader already" } else { "is the leader now" };
+    output::show(args.output, &transferred(args.to, leader, already)?, |_| format!("node {leader} {what}\n"))
 }
 
 /// If the requested node does not answer, the voters elect another one. The command then fails.
 fn transferred(to: Option<u64>, leader: u64, already: bool) -> Result<TransferView, CliError> {
-    match to {
-        Some(to) if to != leader => Err(CliError::OtherLeader { to, leader }),
-        _ => Ok(TransferView { leader, already }),
+    if let Some(to) = to.filter(|to| *to != leader) {
+        let problem = format!("node {to} did not become the leader: node {leader} leads");
+        return Err(CliError::new(&codes::OTHER_LEADER, problem));
     }
+    Ok(TransferView { leader, already })
 }
 
 #[cfg(test)]

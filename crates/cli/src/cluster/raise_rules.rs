@@ -7,6 +7,7 @@ use crate::output;
 use interlock_client::{OperatorClient, OperatorError, Rules};
 use serde::Serialize;
 use std::time::{Duration, Instant};
+use tokio::time::sleep;
 
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -17,16 +18,10 @@ struct RulesView {
 }
 
 /// Raises the version by one step. New guard nodes start one after the other, and every voter must answer.
-async fn raise_with_retries(
-    operator: &OperatorClient,
-    until: Instant,
-    newest: bool,
-) -> Result<Rules, OperatorError> {
+async fn raise_once(client: &OperatorClient, until: Instant, newest: bool) -> Result<Rules, OperatorError> {
     loop {
-        match operator.raise_rules().await {
-            Err(error) if Instant::now() < until && may_repeat(&error, newest) => {
-                tokio::time::sleep(PAUSE).await;
-            }
+        match client.raise_rules().await {
+            Err(error) if Instant::now() < until && may_repeat(&error, newest) => sleep(PAUSE).await,
             other => return other,
         }
     }
@@ -35,7 +30,7 @@ async fn raise_with_retries(
 pub(crate) async fn raise(args: &ClusterRaiseRulesArgs) -> Result<(), CliError> {
     let operator = connect(&args.operator)?;
     let until = Instant::now() + Duration::from_secs(args.wait);
-    let mut rules = raise_with_retries(&operator, until, args.newest).await?;
+    let mut rules = raise_once(&operator, until, args.newest).await?;
     let mut already = rules.already;
     let mut is_done = !args.newest;
     while !is_done {
@@ -43,18 +38,15 @@ pub(crate) async fn raise(args: &ClusterRaiseRulesArgs) -> Result<(), CliError> 
         if !rules.already {
             output::note(&format!("raised the rule version to {}", rules.version));
         }
-        let next = raise_with_retries(&operator, until, args.newest).await?;
+        let next = raise_once(&operator, until, args.newest).await?;
         already &= next.already;
         // If another operator raised the version at the same moment, `already` does not mean the newest version.
         is_done = next.version == rules.version;
         rules = next;
     }
+    let what = if already { "was already in force: no voter knows a later version" } else { "is in force" };
     let view = RulesView { rules: rules.version, already };
-    output::show(args.output, &view, |view| {
-        let what =
-            if view.already { "was already in force: no voter knows a later version" } else { "is in force" };
-        format!("rule version {} {what}\n", view.rules)
-    })
+    output::show(args.output, &view, |view| format!("rule version {} {what}\n", view.rules))
 }
 
 /// After an unknown outcome, a second request could raise a second version, and no version can be taken back.

@@ -24,11 +24,13 @@ pub(super) struct Finding {
     pub(super) page: Option<String>,
 }
 
+/// The name of a part or of a check.
+type Name = &'static str;
+
 const GOOD: &str = "good";
 const WARNING: &str = "warning";
 const WRONG: &str = "WRONG";
 
-/// The pages about the checks of a signer.
 const SIGNER_PAGES: [(&str, &str); 17] = [
     ("certificate", "InterlockCertificateExpires"),
     ("chain-id", "docs/operating/cometbft.md"),
@@ -50,12 +52,7 @@ const SIGNER_PAGES: [(&str, &str); 17] = [
 ];
 
 impl Finding {
-    pub(super) fn good(
-        part: &'static str,
-        check: &'static str,
-        about: impl ToString,
-        message: impl ToString,
-    ) -> Self {
+    pub(super) fn good(part: Name, check: Name, about: impl ToString, message: impl ToString) -> Self {
         let (about, message) = (about.to_string(), message.to_string());
         Self { result: GOOD, part, check, about, message, fix: String::new(), page: None }
     }
@@ -69,25 +66,24 @@ impl Finding {
         Self { result: WRONG, ..self.warning(fix, page) }
     }
 
-    /// An error that a start or a command would report.
-    pub(super) fn error(
-        part: &'static str,
-        check: &'static str,
-        about: impl ToString,
-        error: &CliError,
-    ) -> Self {
-        Self::good(part, check, about, error).wrong(&error.hint(), &error.code().to_string())
+    /// The result of a step that a start or a command would take too.
+    pub(super) fn of(part: Name, check: Name, about: impl ToString, step: Result<String, CliError>) -> Self {
+        match step {
+            Ok(message) => Self::good(part, check, about, message),
+            Err(error) => {
+                Self::good(part, check, about, &error).wrong(&error.hint(), &error.code().to_string())
+            }
+        }
     }
 
     /// A problem of the cluster, as `interlock status` shows it. It is only a warning: scripts check a machine before
     /// they start the signer that would end the problem.
-    pub(super) fn of_problem(part: &'static str, found: Problem) -> Self {
+    pub(super) fn of_problem(part: Name, found: Problem) -> Self {
         let (fix, page) = ("follow its page".to_owned(), Some(found.page));
         Self { result: WARNING, part, check: "health", about: found.about, message: found.problem, fix, page }
     }
 
-    /// A finding of the signer's own doctor.
-    pub(super) fn of_signer(part: &'static str, found: interlock_signer::Finding) -> Self {
+    pub(super) fn of_signer(part: Name, found: interlock_signer::Finding) -> Self {
         let interlock_signer::Finding { severity, check, about, message, fix } = found;
         let finding = Self::good(part, check, about, message);
         let page = SIGNER_PAGES.iter().find(|(name, _)| *name == check);

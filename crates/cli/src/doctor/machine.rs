@@ -4,8 +4,6 @@ use super::DoctorArgs;
 use crate::error::CliError;
 use crate::operator::wrong_argument;
 use interlock_command::config::location::ConfigKind;
-use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 const PROGRAM: &str = "interlock";
@@ -51,11 +49,9 @@ pub(super) fn parts(args: &DoctorArgs) -> Result<Vec<Part>, CliError> {
         }
     }
     if parts.is_empty() {
-        return Err(wrong_argument(
-            "--node, --signer, --agent, --operator",
-            "",
-            "no process of Interlock runs here, and no configuration is in a usual place; name the file",
-        ));
+        let problem =
+            "no process of Interlock runs here, and no configuration is in a usual place; name the file";
+        return Err(wrong_argument("--node, --signer, --agent, --operator", "", problem));
     }
     Ok(parts)
 }
@@ -93,7 +89,7 @@ fn file_of(kind: ConfigKind, named: Option<PathBuf>, directory: Option<&Path>) -
 /// Splits the command line or the environment of a process.
 fn words(bytes: &[u8]) -> Vec<String> {
     let words = bytes.split(|byte| *byte == 0).filter(|word| !word.is_empty());
-    words.map(|word| OsStr::from_bytes(word).to_string_lossy().into_owned()).collect()
+    words.map(|word| String::from_utf8_lossy(word).into_owned()).collect()
 }
 
 /// The kind of service, its configuration file if one is named, and the options of `interlock web3signer`.
@@ -112,9 +108,8 @@ fn parse_service(words: &[String]) -> Option<Service> {
         (PROGRAM, ["node", "start", ..]) => ConfigKind::Node,
         (PROGRAM, ["signer", "start", ..]) | (SIGNER_PROGRAM, ["start", ..]) => ConfigKind::Signer,
         (PROGRAM, ["agent", "start", ..]) => ConfigKind::Agent,
-        (PROGRAM | SIGNER_PROGRAM, ["web3signer", options @ ..]) => {
-            let options = options.iter().map(|word| (*word).to_owned()).collect();
-            return Some((ConfigKind::Signer, value("--interlock-config"), Some(options)));
+        (PROGRAM | SIGNER_PROGRAM, ["web3signer", ..]) => {
+            return Some((ConfigKind::Signer, value("--interlock-config"), Some(rest[1..].to_vec())));
         }
         _ => return None,
     };

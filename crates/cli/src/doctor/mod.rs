@@ -11,7 +11,6 @@ use crate::output::{self, OutputFormat};
 use clap::Args;
 use finding::Finding;
 use interlock_command::error::CommandError;
-use std::fmt::Write as _;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -44,9 +43,8 @@ pub(crate) struct DoctorArgs {
 }
 
 pub(crate) async fn run(args: &DoctorArgs) -> Result<(), CliError> {
-    let parts = machine::parts(args)?;
     let mut findings = Vec::new();
-    for part in &parts {
+    for part in &machine::parts(args)? {
         findings.extend(parts::check(part, args).await);
     }
     let wrong = findings.iter().filter(|finding| finding.is_wrong()).count();
@@ -62,10 +60,8 @@ fn render(findings: &[Finding]) -> String {
     let mut text = output::table(["RESULT", "PART", "CHECK", "ABOUT", "FOUND"], findings.iter().map(row));
     for finding in findings.iter().filter(|finding| !finding.fix.is_empty()) {
         let Finding { part, check, about, fix, page, .. } = finding;
-        let _writing_to_memory = write!(text, "\n{part}, {check} {about}: {fix}\n");
-        if let Some(page) = page {
-            let _writing_to_memory = writeln!(text, "page: {page}");
-        }
+        text += &format!("\n{part}, {check} {about}: {fix}\n");
+        text.extend(page.iter().map(|page| format!("page: {page}\n")));
     }
     text
 }

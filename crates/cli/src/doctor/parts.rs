@@ -4,6 +4,7 @@ use super::DoctorArgs;
 use super::finding::Finding;
 use super::machine::{Part, Process};
 use crate::cluster::status;
+use crate::error::CliError;
 use crate::operator::{self, OperatorArgs};
 use crate::{agent, node};
 use interlock_client::TlsFiles;
@@ -16,71 +17,59 @@ use interlock_tls::{Urgency, unix_seconds};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
 use std::time::{Duration, SystemTime};
 
+const NODE: &str = "node";
+const SIGNER: &str = "signer";
+const AGENT: &str = "agent";
+const OPERATOR: &str = "operator";
 const CONFIGURATION: &str = "configuration";
-const CERTIFICATE: &str = "certificate";
-const DATA: &str = "data";
 const PROCESS: &str = "process";
 const PORT: &str = "port";
 const HEALTH: &str = "health";
-const GUARD: &str = "guard";
-const RPC: &str = "rpc-address";
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(3);
 const HEALTH_BYTES_MAX: usize = 64 * 1024;
 
+/// If the configuration of a part cannot be read, that is its only finding.
 pub(super) async fn check(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
-    match part.kind {
-        ConfigKind::Node => check_node(part).await,
-        ConfigKind::Signer => check_signer(part, args).await,
-        ConfigKind::Agent => check_agent(part, args).await,
-        ConfigKind::Operator => check_operator(part, args).await,
-    }
+    let (name, findings) = match part.kind {
+        ConfigKind::Node => (NODE, check_node(part).await),
+        ConfigKind::Signer => (SIGNER, check_signer(part, args).await),
+        ConfigKind::Agent => (AGENT, check_agent(part, args).await),
+        ConfigKind::Operator => (OPERATOR, check_operator(part, args).await),
+    };
+    findings.unwrap_or_else(|error| vec![Finding::of(name, CONFIGURATION, part.file.display(), Err(error))])
 }
 
-async fn check_node(part: &Part) -> Vec<Finding> {
-    const NODE: &str = "node";
-    let (file, about) = (&part.file, part.file.display());
-    let read = node::check(file).and_then(|summary| Ok((summary, node::read(file)?.1)));
-    let (summary, config) = match read {
-        Ok(read) => read,
-        Err(error) => return vec![Finding::error(NODE, CONFIGURATION, about, &error)],
-    };
-    let mut findings = vec![Finding::good(NODE, CONFIGURATION, about, summary)];
+async fn check_node(part: &Part) -> Result<Vec<Finding>, CliError> {
+    let mut findings =
+        vec![Finding::good(NODE, CONFIGURATION, part.file.display(), node::check(&part.file)?)];
+    let (_, config) = node::read(&part.file)?;
     findings.extend(expiries(NODE, &config.tls));
-    let data = config.data_dir.display();
-    findings.push(match interlock_node::check_data(&config) {
-        Ok(()) => Finding::good(NODE, DATA, data, "it belongs to this node"),
-        Err(error) => Finding::error(NODE, DATA, data, &error.into()),
-    });
+    let data = interlock_node::check_data(&config).map(|()| "it belongs to this node".to_owned());
+    findings.push(Finding::of(NODE, "data", config.data_dir.display(), data.map_err(CliError::from)));
     let listen = &config.listen;
     let ports = [Some(listen.peers), Some(listen.clients), listen.http, listen.https];
     findings.extend(check_process(NODE, part.process.as_ref(), &ports, listen.http).await);
-    findings
+    Ok(findings)
 }
 
-async fn check_signer(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
-    const SIGNER: &str = "signer";
+async fn check_signer(part: &Part, args: &DoctorArgs) -> Result<Vec<Finding>, CliError> {
     let about = part.file.display();
     let options = part.process.as_ref().and_then(|process| process.web3signer.as_ref());
-    let read = match options {
+    let config = match options {
         Some(options) => {
             // Paths in the options start in the working directory of the process.
             let directory = part.process.as_ref().and_then(|process| process.directory.as_ref());
             let _readable_only_for_its_user = directory.map(std::env::set_current_dir);
-            web3signer::configuration_of(options)
+            web3signer::configuration_of(options)?
         }
-        None => signer::read_unchecked(&part.file).map(|(_, config)| config),
-    };
-    let config = match read {
-        Ok(config) => config,
-        Err(error) => return vec![Finding::error(SIGNER, CONFIGURATION, about, &error.into())],
+        None => signer::read_unchecked(&part.file)?.1,
     };
     if config.keys.is_empty() && config.ethereum.is_none() {
         let found = "it has no keys: it is for `interlock web3signer`, which does not run here";
         let fix = "start `interlock web3signer`, then run the doctor again; for another signer, add [[key]] or [ethereum]";
-        return vec![
-            Finding::good(SIGNER, CONFIGURATION, about, found).warning(fix, "docs/operating/ethereum.md"),
-        ];
+        let finding = Finding::good(SIGNER, CONFIGURATION, about, found);
+        return Ok(vec![finding.warning(fix, "docs/operating/ethereum.md")]);
     }
     let surroundings = Surroundings {
         node_homes: args.comet_home.clone(),
@@ -92,49 +81,40 @@ async fn check_signer(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
         examined.into_iter().map(|found| Finding::of_signer(SIGNER, found)).collect();
     // If a check has failed, this one would only repeat it.
     if options.is_none() && !findings.iter().any(Finding::is_wrong) {
-        findings.push(match signer::check(&part.file) {
-            Ok(summary) => Finding::good(SIGNER, CONFIGURATION, about, summary),
-            Err(error) => Finding::error(SIGNER, CONFIGURATION, about, &error.into()),
-        });
+        let summary = signer::check(&part.file).map_err(CliError::from);
+        findings.push(Finding::of(SIGNER, CONFIGURATION, about, summary));
     }
     findings.extend(config.keys.iter().flat_map(|key| &key.nodes).filter_map(|node| {
         let problem = CometNode::at(node.rpc_address.as_deref()?).err()?;
         let fix = "correct rpc_address; without it, the signer does not know whether this node has caught up";
-        Some(Finding::good(SIGNER, RPC, &node.name, problem).warning(fix, "docs/operating/configuration.md"))
+        let finding = Finding::good(SIGNER, "rpc-address", &node.name, problem);
+        Some(finding.warning(fix, "docs/operating/configuration.md"))
     }));
     let ports = [config.listen.http, config.ethereum.as_ref().map(|ethereum| ethereum.listen)];
     findings.extend(check_process(SIGNER, part.process.as_ref(), &ports, config.listen.http).await);
-    findings
+    Ok(findings)
 }
 
-async fn check_agent(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
-    const AGENT: &str = "agent";
+async fn check_agent(part: &Part, args: &DoctorArgs) -> Result<Vec<Finding>, CliError> {
     let about = part.file.display();
+    let page = "docs/operating/identity-lease.md";
     // The checks run programs that the file names, and any user can start a process that looks like an agent.
     if args.agent.is_empty() && part.process.as_ref().is_some_and(|process| !is_trusted(process.id)) {
         let skipped = Finding::good(AGENT, CONFIGURATION, about, "not checked: another user runs this agent");
-        return vec![
-            skipped
-                .warning("if you trust the file, name it with --agent", "docs/operating/identity-lease.md"),
-        ];
+        return Ok(vec![skipped.warning("if you trust the file, name it with --agent", page)]);
     }
-    let config = match agent::read(&part.file) {
-        Ok((config, _)) => config,
-        Err(error) => return vec![Finding::error(AGENT, CONFIGURATION, about, &error)],
-    };
+    let (config, _) = agent::read(&part.file)?;
     let asked = if args.offline { "" } else { ", as in the guard cluster" };
-    let mut findings = vec![match interlock_agent::check_start(&config, !args.offline).await {
-        Ok(()) => Finding::good(AGENT, CONFIGURATION, about, format!("key {}{asked}", config.key)),
-        Err(error) => Finding::error(AGENT, CONFIGURATION, about, &error.into()),
-    }];
-    findings.extend(config.warnings().into_iter().map(|warning| {
+    let started = interlock_agent::check_start(&config, !args.offline).await.map_err(CliError::from);
+    let summary = started.map(|()| format!("key {}{asked}", config.key));
+    let mut findings = vec![Finding::of(AGENT, CONFIGURATION, &about, summary)];
+    for warning in config.warnings() {
         let fix = "compare the file with the example of your chain in deploy/agent";
-        Finding::good(AGENT, "hooks", part.file.display(), warning)
-            .warning(fix, "docs/operating/identity-lease.md")
-    }));
+        findings.push(Finding::good(AGENT, "hooks", &about, warning).warning(fix, page));
+    }
     findings.extend(expiries(AGENT, &config.tls));
     findings.extend(check_process(AGENT, part.process.as_ref(), &[], None).await);
-    findings
+    Ok(findings)
 }
 
 /// Whether root or this user started the process.
@@ -146,34 +126,26 @@ fn is_trusted(process: u32) -> bool {
     user(&process.to_string()).is_some_and(|id| id == "0" || Some(id) == user("self"))
 }
 
-async fn check_operator(part: &Part, args: &DoctorArgs) -> Vec<Finding> {
-    const OPERATOR: &str = "operator";
+async fn check_operator(part: &Part, args: &DoctorArgs) -> Result<Vec<Finding>, CliError> {
     let about = part.file.display();
     let named = OperatorArgs { config: Some(part.file.clone()) };
-    let read =
-        operator::check(&part.file).and_then(|summary| Ok((summary, operator::operator_config(&named)?.1)));
-    let (summary, config) = match read {
-        Ok(read) => read,
-        Err(error) => return vec![Finding::error(OPERATOR, CONFIGURATION, about, &error)],
-    };
-    let mut findings = vec![Finding::good(OPERATOR, CONFIGURATION, &about, summary)];
-    findings.extend(expiries(OPERATOR, &config.tls));
+    let mut findings = vec![Finding::good(OPERATOR, CONFIGURATION, &about, operator::check(&part.file)?)];
+    findings.extend(expiries(OPERATOR, &operator::operator_config(&named)?.1.tls));
     if !args.offline {
-        let asked = async {
-            let cluster =
-                status::ask(&operator::connect(&named)?, Duration::ZERO, status::Detail::Few).await?;
-            cluster.confirm().map(|()| cluster)
-        };
-        match asked.await {
+        match confirmed_cluster(&named).await {
             Ok(cluster) => {
-                findings.push(Finding::good(OPERATOR, GUARD, about, cluster.summary()));
-                findings
-                    .extend(cluster.problems.into_iter().map(|found| Finding::of_problem(OPERATOR, found)));
+                findings.push(Finding::good(OPERATOR, "guard", about, cluster.summary()));
+                findings.extend(cluster.problems.into_iter().map(|it| Finding::of_problem(OPERATOR, it)));
             }
-            Err(error) => findings.push(Finding::error(OPERATOR, GUARD, about, &error)),
+            Err(error) => findings.push(Finding::of(OPERATOR, "guard", about, Err(error))),
         }
     }
-    findings
+    Ok(findings)
+}
+
+async fn confirmed_cluster(operator: &OperatorArgs) -> Result<status::ClusterView, CliError> {
+    let cluster = status::ask(&operator::connect(operator)?, Duration::ZERO, status::Detail::Few).await?;
+    cluster.confirm().map(|()| cluster)
 }
 
 /// Certificates that must be renewed.
@@ -184,13 +156,10 @@ fn expiries(part: &'static str, tls: &TlsFiles) -> Vec<Finding> {
     let fix = "run `interlock pki renew` on the machine of the CA, and copy the new files here; no restart is necessary";
     let expiries = material.status().expiries.into_iter();
     let finding = expiries.filter_map(|expiry| {
-        let found = Finding::good(part, CERTIFICATE, tls.cert.display(), expiry.warning(now)?);
+        let found = Finding::good(part, "certificate", tls.cert.display(), expiry.warning(now)?);
         let page = "InterlockCertificateExpires";
-        Some(if expiry.urgency(now)? == Urgency::Soon {
-            found.warning(fix, page)
-        } else {
-            found.wrong(fix, page)
-        })
+        let has_time = expiry.urgency(now)? == Urgency::Soon;
+        Some(if has_time { found.warning(fix, page) } else { found.wrong(fix, page) })
     });
     finding.collect()
 }

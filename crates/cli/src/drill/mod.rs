@@ -4,21 +4,19 @@
 
 mod watch;
 
-use crate::error::CliError;
-use crate::failover::{drain_name, drain_text, epoch_of};
-use crate::operator::{OperatorArgs, argument, connect, key_name, read_key, reason};
-use crate::output::{self, OutputFormat, table};
+use crate::error::{CliError, codes};
+use crate::failover::{drain_name, drain_text, epoch_of, holder_of};
+use crate::operator::{OperatorArgs, check_signers, connect, key_name, read_key, reason};
+use crate::output::{self, OutputFormat, cell, table};
 use clap::Args;
 use interlock_client::{Moved, OperatorClient, OperatorError};
-use interlock_proto::v1::DrainOutcome;
-use interlock_proto::{Identity, Role, v1};
+use interlock_proto::v1::{self, DrainOutcome};
 use serde::Serialize;
 use std::time::{Duration, Instant};
 use watch::{Timing, Watcher};
 
 /// How long to retry the failover back: the first signer must learn of the new height before it can take the lease.
 const BACK_PATIENCE: Duration = Duration::from_secs(10);
-/// Pause between two attempts to move the lease back.
 const BACK_PAUSE: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
@@ -53,7 +51,6 @@ struct DrillView {
     ok: bool,
 }
 
-/// One of the two failovers.
 #[derive(Debug, Serialize)]
 struct OneFailoverView {
     from: String,
@@ -62,11 +59,8 @@ struct OneFailoverView {
     drain: &'static str,
     drain_ms: Option<u64>,
     grant_ms: Option<u64>,
-    /// From the grant to the first approval of the new holder, by the clock of one guard node; null: none was seen.
-    first_approval_ms: Option<u64>,
-    /// Newest height approved before the grant, and first one after it; null: none was seen.
-    last_height: Option<u64>,
-    first_height: Option<u64>,
+    #[serde(flatten)]
+    seen: Timing,
     /// Heights between the two; null while one of them is not known.
     heights_missed: Option<u64>,
     #[serde(skip)]
@@ -75,18 +69,17 @@ struct OneFailoverView {
 
 pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
-    if let Some(to) = &args.to {
-        argument("--to", to, Identity::new(to, Role::Signer))?;
-    }
+    check_signers("--to", args.to.as_slice())?;
     let client = connect(&args.operator)?;
     client.seek_leader().await;
     let key = read_key(&client, &args.name).await?;
-    let home = first_holder(&key)?;
+    let Some(v1::Holder { signer: home, .. }) = holder_of(&key) else {
+        let message = format!("no signer holds the lease of {}, so the drill cannot start", key.name);
+        return Err(OperatorError::Invalid { message }.into());
+    };
     let drill = Drill { args, client: &client, key: &key };
-    let there = drill.fail_over_once(&home, args.to.clone(), epoch_of(&key)?).await?;
-    let (standby, epoch) = (there.to.clone(), there.epoch);
-    let back = drill.fail_back(&standby, &home, epoch).await;
-    let (back, lost) = match back {
+    let there = drill.fail_over_once(home, args.to.clone(), epoch_of(&key)?).await?;
+    let (back, lost) = match drill.fail_back(&there.to, home, there.epoch).await {
         Ok(back) => (Some(back), None),
         Err(error) => (None, Some(drill.describe_holder(&error).await)),
     };
@@ -95,21 +88,13 @@ pub(crate) async fn run(args: &DrillArgs) -> Result<(), CliError> {
     let (key_name, ok) = (args.name.clone(), problems.is_empty());
     let view = DrillView { key: args.name.clone(), key_name, key_id, there, back, ok };
     output::show(args.output, &view, render)?;
-    if problems.is_empty() { Ok(()) } else { Err(CliError::Drill { problem: problems.join("; ") }) }
+    let failed = || CliError::new(&codes::DRILL_FAILED, format!("the drill failed: {}", problems.join("; ")));
+    if ok { Ok(()) } else { Err(failed()) }
 }
 
 /// All that went wrong. `lost` says why the lease did not come back.
 fn problems_of(lost: Option<String>, there: &OneFailoverView, back: Option<&OneFailoverView>) -> Vec<String> {
     [lost, there.problem.clone(), back.and_then(|back| back.problem.clone())].into_iter().flatten().collect()
-}
-
-/// The signer that holds the lease before the drill.
-fn first_holder(key: &v1::Key) -> Result<String, CliError> {
-    let holder = key.lease.as_ref().and_then(|lease| lease.holder.as_ref());
-    holder.map(|holder| holder.signer.clone()).ok_or_else(|| {
-        let message = format!("no signer holds the lease of {}, so the drill cannot start", key.name);
-        CliError::Operator(OperatorError::Invalid { message })
-    })
 }
 
 struct Drill<'a> {
@@ -141,7 +126,7 @@ impl Drill<'_> {
             moved.holder.signer,
             self.args.name,
             moved.epoch,
-            drain_text(moved.drain, moved.drain_ms)
+            drain_text(&moved)
         ));
         let patience = Duration::from_secs(self.args.wait);
         let seen = watcher.first_approval(&moved.holder, moved.epoch, patience).await;
@@ -166,11 +151,9 @@ impl Drill<'_> {
     async fn describe_holder(&self, why: &CliError) -> String {
         let name = &self.args.name;
         let holder = match read_key(self.client, name).await.map(|key| key.lease.unwrap_or_default()) {
-            Ok(v1::Lease { holder: Some(holder), epoch }) => {
-                format!("{} holds the lease of {name} (lease epoch {epoch})", holder.signer)
-            }
-            Ok(v1::Lease { holder: None, epoch }) => {
-                format!("no signer holds the lease of {name} (lease epoch {epoch})")
+            Ok(v1::Lease { holder, epoch }) => {
+                let signer = holder.as_ref().map_or("no signer", |holder| &holder.signer);
+                format!("{signer} holds the lease of {name} (lease epoch {epoch})")
             }
             Err(error) => format!("the holder of {name} is unknown ({error})"),
         };
@@ -180,24 +163,20 @@ impl Drill<'_> {
 
 impl OneFailoverView {
     fn read(from: &str, moved: &Moved, seen: Result<Timing, String>, waited: bool) -> Self {
-        let (seen, unread) = match seen {
-            Ok(seen) => (seen, None),
-            Err(error) => (Timing::default(), Some(error)),
-        };
+        let unread = seen.as_ref().err();
+        let seen = seen.clone().unwrap_or_default();
         let to = moved.holder.signer.to_string();
-        let missed = match (seen.last_height, seen.first_height) {
-            (Some(last), Some(first)) => Some(first.saturating_sub(last.saturating_add(1))),
-            _ => None,
-        };
+        let heights = seen.last_height.zip(seen.first_height);
+        let missed = heights.map(|(last, first)| first.saturating_sub(last.saturating_add(1)));
         let problem = if let Some(error) = unread {
             Some(format!("no data about {to}: {error}"))
         } else if waited && seen.first_approval_ms.is_none() {
             Some(format!("{to} got the lease, but no approval within --wait"))
-        } else if missed.is_some_and(|missed| missed > 0) {
-            Some(format!("{} heights were missed before {to} signed", missed.unwrap_or(0)))
+        } else if let Some(missed @ 1..) = missed {
+            Some(format!("{missed} heights were missed before {to} signed"))
         } else {
             let finished = matches!(moved.drain, DrainOutcome::Finished | DrainOutcome::GaveBack);
-            (!finished).then(|| format!("{from} {}", drain_text(moved.drain, moved.drain_ms)))
+            (!finished).then(|| format!("{from} {}", drain_text(moved)))
         };
         Self {
             from: from.to_owned(),
@@ -206,9 +185,7 @@ impl OneFailoverView {
             drain: drain_name(moved.drain),
             drain_ms: moved.drain_ms,
             grant_ms: moved.grant_ms,
-            first_approval_ms: seen.first_approval_ms,
-            last_height: seen.last_height,
-            first_height: seen.first_height,
+            seen,
             heights_missed: missed,
             problem,
         }
@@ -216,18 +193,17 @@ impl OneFailoverView {
 }
 
 fn render(view: &DrillView) -> String {
-    let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
     let rows = [Some(&view.there), view.back.as_ref()].into_iter().flatten().map(|failover| {
         [
             failover.from.clone(),
             failover.to.clone(),
             failover.epoch.to_string(),
-            format!("{} {}", failover.drain, number(failover.drain_ms)),
-            number(failover.grant_ms),
-            number(failover.first_approval_ms),
-            number(failover.last_height),
-            number(failover.first_height),
-            number(failover.heights_missed),
+            format!("{} {}", failover.drain, cell(failover.drain_ms)),
+            cell(failover.grant_ms),
+            cell(failover.seen.first_approval_ms),
+            cell(failover.seen.last_height),
+            cell(failover.seen.first_height),
+            cell(failover.heights_missed),
         ]
     });
     let head = ["FROM", "TO", "EPOCH", "DRAIN MS", "GRANT MS", "APPROVAL MS", "LAST", "FIRST", "MISSED"];

@@ -6,6 +6,7 @@ use interlock_client::OperatorClient;
 use interlock_core::{Action, Epoch, Holder, Verdict};
 use interlock_node::{StoredRecord, stored_record_from_wire};
 use interlock_proto::v1;
+use serde::Serialize;
 use std::time::{Duration, Instant};
 
 /// Records asked for at once.
@@ -13,42 +14,34 @@ const PAGE_RECORDS: u32 = 1000;
 /// Pause between two reads at the end of the trail.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// What the audit trail shows about one failover.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+/// What the audit trail shows about one failover. `None`: it was not seen. Programs rely on the JSON names.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct Timing {
-    /// Newest height that was approved before the grant; `None`: none was.
-    pub(crate) last_height: Option<u64>,
-    /// Height of the first approval, or of the first reserved window, after the grant; `None`: none was seen.
-    pub(crate) first_height: Option<u64>,
-    /// Time from the grant until then, in ms, by the clock of the guard node.
+    /// From the grant to the first approval of the new holder, by the clock of one guard node.
     pub(crate) first_approval_ms: Option<u64>,
+    /// Newest height that was approved before the grant.
+    pub(crate) last_height: Option<u64>,
+    /// Height of the first approval, or of the first reserved window, after the grant.
+    pub(crate) first_height: Option<u64>,
 }
 
 /// Reads the audit trail of one node, from an entry before the failover.
 pub(crate) struct Watcher<'a> {
     client: &'a OperatorClient,
-    key_id: Vec<u8>,
+    key: &'a v1::Key,
     node_id: u64,
     from_log_index: u64,
-    last_height: Option<u64>,
 }
 
 impl<'a> Watcher<'a> {
     /// Remembers the newest entry of the trail. The search starts there.
-    pub(crate) async fn begin(client: &'a OperatorClient, key: &v1::Key) -> Result<Self, CliError> {
+    pub(crate) async fn begin(client: &'a OperatorClient, key: &'a v1::Key) -> Result<Self, CliError> {
         let reports = client.node_status().await;
         let best = reports.into_iter().filter_map(|report| Some((report.node_id, report.status.ok()?)));
         let newest = best.max_by_key(|(_, status)| (status.role == "leader", status.applied_index));
-        let (node_id, status) = newest.ok_or_else(|| CliError::Answer {
-            problem: "no guard node reports the approvals of the key".to_owned(),
-        })?;
-        Ok(Self {
-            client,
-            key_id: key.key_id.clone(),
-            node_id,
-            from_log_index: status.applied_index,
-            last_height: key.approved.map(|approved| approved.height),
-        })
+        let silent = || CliError::answer("no guard node reports the approvals of the key");
+        let (node_id, status) = newest.ok_or_else(silent)?;
+        Ok(Self { client, key, node_id, from_log_index: status.applied_index })
     }
 
     /// Waits until the new holder has an approval under its lease, but not longer than `patience`.
@@ -60,12 +53,12 @@ impl<'a> Watcher<'a> {
     ) -> Result<Timing, String> {
         let deadline = Instant::now() + patience;
         let mut trail = Trail { holder, epoch, granted_at_ms: None, granted: false, seen: Timing::default() };
-        trail.seen.last_height = self.last_height;
+        trail.seen.last_height = self.key.approved.map(|approved| approved.height);
         let mut request = v1::AuditPageRequest {
             from_log_index: self.from_log_index,
             from_item: 0,
             count: PAGE_RECORDS,
-            key_id: Some(self.key_id.clone()),
+            key_id: Some(self.key.key_id.clone()),
         };
         loop {
             let page = self.client.audit_page(Some(self.node_id), &request).await;

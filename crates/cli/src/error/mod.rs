@@ -3,6 +3,8 @@
 pub(crate) mod classify;
 pub(crate) mod start;
 
+pub(crate) use interlock_command::error::codes;
+
 use crate::demo::DemoError;
 use crate::pki::PkiError;
 use classify::{
@@ -10,10 +12,10 @@ use classify::{
     stop_code,
 };
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
-use interlock_client::{KeyState, OperatorError};
+use interlock_client::OperatorError;
 use interlock_command::config::ConfigError;
 use interlock_command::error::classify::{key_code, signer_code};
-use interlock_command::error::codes::{self, Code};
+use interlock_command::error::codes::Code;
 use interlock_command::error::{CommandError, Failure};
 use interlock_node::{BackupError, FormatError, RestoreError, RevocationError, StopError};
 use interlock_proto::ConversionError;
@@ -23,9 +25,11 @@ use std::path::{Path, PathBuf};
 /// An error of a crate that only `interlock-chaos` uses.
 type ToolError = Box<dyn std::error::Error + Send + Sync>;
 
-/// Why a command failed.
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
+    /// A failure that only one place reports, and that has no other error as its cause.
+    #[error("{message}")]
+    Plain { code: &'static Code, message: String },
     #[error(transparent)]
     Command(#[from] CommandError),
     #[error(transparent)]
@@ -44,10 +48,6 @@ pub enum CliError {
     Shares(SharesError),
     #[error(transparent)]
     SplitKey(SplitKeyError),
-    #[error("in {missing} set(s), a signer did not answer, as listed above")]
-    CosignersMissing { missing: usize },
-    #[error("{wrong} set(s) of shares failed the check, as listed above")]
-    SharesWrong { wrong: usize },
     #[error("--public-key: {0}")]
     PublicKey(String),
     #[error("not confirmed: {about}")]
@@ -78,44 +78,8 @@ pub enum CliError {
     Operator(#[from] OperatorError),
     #[error(transparent)]
     Revocations(#[from] RevocationError),
-    #[error("{message}")]
-    NoSuchKey { message: String },
-    #[error("{problem}")]
-    Unconfirmed { problem: String },
-    #[error("{problem}")]
-    SplitCluster { problem: String },
     #[error("the test message did not reach the webhook: {0}")]
     WebhookTest(#[source] interlock_node::TestWebhookError),
-    #[error("node {to} did not become the leader: node {leader} leads")]
-    OtherLeader { to: u64, leader: u64 },
-    #[error("{holder} holds the lease of {name}, not {expected}")]
-    OtherHolder { name: String, holder: String, expected: String },
-    #[error(
-        "key {name} is {state}: the file would miss later signatures, and another signer could sign twice; freeze the key first"
-    )]
-    StillInUse { name: String, state: KeyState },
-    #[error(
-        "{holder} holds the lease of {name} and may be signing. You cannot undo `retire`. If this is the right key, freeze it first"
-    )]
-    StillHeld { name: String, holder: String },
-    #[error("cluster ID missing: give --cluster-id; `interlock cluster members` shows it")]
-    JoinsNothing,
-    #[error(
-        "node {node_id} did not catch up within {seconds} s ({}) and is still a learner",
-        crate::cluster::members::behind_text(*behind)
-    )]
-    NotCaughtUp { node_id: u64, behind: u64, seconds: u64 },
-    #[error("the steps above are committed, but the command could not finish: {cause}")]
-    ChangeUnfinished { cause: String },
-    #[error(
-        "the clock of this machine is {minutes} minutes ahead of the guard nodes, so the keys would not sign for {minutes} minutes: correct the clock"
-    )]
-    ClockAhead { minutes: u64 },
-    #[error(
-        "{in_use} of {keys} keys are not frozen: the file would miss later signatures, and another signer could sign twice; run `interlock key \
-            freeze-all` first"
-    )]
-    SomeInUse { in_use: usize, keys: usize },
     #[error("unreadable answer from the guard node: {problem}")]
     Answer { problem: String },
     #[error("cannot format the node: {0}")]
@@ -161,10 +125,6 @@ pub enum CliError {
     ReportIncomplete { missing: String },
     #[error("{problems} problem(s), as listed above")]
     NotWell { problems: usize },
-    #[error("the drill failed: {problem}")]
-    Drill { problem: String },
-    #[error("no guard node sends events after log index {after}: {problem}")]
-    EventsLost { after: u64, problem: String },
 }
 
 impl From<RestoreError> for CliError {
@@ -205,11 +165,20 @@ impl From<AgentError> for CliError {
 
 impl From<ConversionError> for CliError {
     fn from(error: ConversionError) -> Self {
-        Self::Answer { problem: error.to_string() }
+        Self::answer(error)
     }
 }
 
 impl CliError {
+    pub(crate) fn new(code: &'static Code, message: impl Into<String>) -> Self {
+        Self::Plain { code, message: message.into() }
+    }
+
+    /// The answer of a guard node is unreadable.
+    pub(crate) fn answer(problem: impl ToString) -> Self {
+        Self::Answer { problem: problem.to_string() }
+    }
+
     pub(crate) fn backup(path: &Path, error: BackupError) -> Self {
         Self::Backup { path: path.to_owned(), error: Box::new(error) }
     }
@@ -218,6 +187,7 @@ impl CliError {
 impl Failure for CliError {
     fn code(&self) -> &'static Code {
         match self {
+            Self::Plain { code, .. } => code,
             Self::Command(error) => error.code(),
             Self::Pki(error) => error.code(),
             Self::ClaimMissing { .. } => &codes::CLAIM_MISSING,
@@ -227,31 +197,17 @@ impl Failure for CliError {
             Self::SplitKey(SplitKeyError::Start(error)) => signer_code(error),
             Self::SplitKey(SplitKeyError::Dealing(error)) => dealing_code(error),
             Self::SplitKey(SplitKeyError::NoKey(_) | SplitKeyError::Whole(_)) => &codes::BAD_ARGUMENT,
-            Self::CosignersMissing { .. } => &codes::COSIGNERS_MISSING,
-            Self::SharesWrong { .. } => &codes::SHARES_DO_NOT_FIT,
             Self::PublicKey(_) => &codes::BAD_ARGUMENT,
             Self::NotConfirmed { .. } => &codes::NOT_CONFIRMED,
             Self::FloorsMissing | Self::Uncovered { .. } => &codes::FLOORS_MISSING,
             Self::ChainHead { .. } => &codes::CHAIN_HEAD_UNKNOWN,
             Self::StillSigns { .. } => &codes::KEY_STILL_SIGNS,
             Self::NoValidator { .. } => &codes::NO_VALIDATOR,
-            Self::OtherHolder { .. }
-            | Self::StillInUse { .. }
-            | Self::SomeInUse { .. }
-            | Self::StillHeld { .. }
-            | Self::ClockAhead { .. } => &codes::NOT_POSSIBLE,
             Self::Backup { error, .. } => backup_code(error),
             Self::Restore(error) => restore_code(error),
             Self::Revocations(error) => classify::revocation_code(error),
             Self::Operator(error) => operator_code(error),
-            Self::Unconfirmed { .. } => &codes::UNCONFIRMED,
-            Self::SplitCluster { .. } => &codes::SPLIT_CLUSTER,
             Self::WebhookTest(_) => &codes::WEBHOOK_TEST,
-            Self::OtherLeader { .. } => &codes::OTHER_LEADER,
-            Self::NoSuchKey { .. } => &codes::NO_SUCH_KEY,
-            Self::JoinsNothing => &codes::BAD_ARGUMENT,
-            Self::NotCaughtUp { .. } => &codes::NOT_CAUGHT_UP,
-            Self::ChangeUnfinished { .. } => &codes::CHANGE_UNFINISHED,
             Self::Answer { .. } => &codes::ANSWER_UNREADABLE,
             Self::Format(error) => format_code(error),
             Self::Node(error) => node_code(error),
@@ -271,8 +227,6 @@ impl Failure for CliError {
             Self::AuditUnreadable { .. } => &codes::AUDIT_UNREADABLE,
             Self::ReportIncomplete { .. } => &codes::REPORT_INCOMPLETE,
             Self::NotWell { .. } => &codes::NOT_WELL,
-            Self::Drill { .. } => &codes::DRILL_FAILED,
-            Self::EventsLost { .. } => &codes::EVENTS_LOST,
         }
     }
 

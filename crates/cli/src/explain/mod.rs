@@ -68,19 +68,16 @@ fn find(asked: &str) -> Option<Page> {
 }
 
 fn all() -> Vec<Page> {
-    let of = |kind: &'static str, pages: &[(&str, &str)]| {
-        let page = |(name, text): &(&str, &str)| {
-            let head = text.lines().next().unwrap_or_default().trim_start_matches("# ");
-            let title = head.strip_prefix(name).map_or(head, |rest| rest.trim_start_matches(':').trim());
-            let title = if title.is_empty() { first_sentence(text) } else { title };
-            Page { name: (*name).to_owned(), kind, title: title.to_owned(), text: Some((*text).to_owned()) }
-        };
-        pages.iter().map(page).collect::<Vec<_>>()
-    };
-    let mut all = of("error", pages::ERRORS);
-    all.extend(of("alert", pages::ALERTS));
-    all.extend(rules(pages::RULES));
-    all
+    let errors = pages::ERRORS.iter().map(|(name, text)| page("error", name, text));
+    let alerts = pages::ALERTS.iter().map(|(name, text)| page("alert", name, text));
+    errors.chain(alerts).chain(pages::RULES.trim_end().split("\n#").filter_map(rule)).collect()
+}
+
+fn page(kind: &'static str, name: &str, text: &str) -> Page {
+    let head = text.lines().next().unwrap_or_default().trim_start_matches("# ");
+    let title = head.strip_prefix(name).map_or(head, |rest| rest.trim_start_matches(':').trim());
+    let title = if title.is_empty() { first_sentence(text) } else { title };
+    Page { name: name.to_owned(), kind, title: title.to_owned(), text: Some(text.to_owned()) }
 }
 
 /// The title of an alert: its heading is only its name, so this is the first sentence of the page.
@@ -89,35 +86,12 @@ fn first_sentence(text: &str) -> &str {
     prose.split_inclusive(". ").next().unwrap_or_default().trim()
 }
 
-/// Each section about one rule, such as `### R11 NoConflict`.
-fn rules(text: &str) -> Vec<Page> {
-    let mut found: Vec<Page> = Vec::new();
-    let mut inside = false;
-    for line in text.lines() {
-        if line.starts_with('#') {
-            let rule = line.strip_prefix("### ").filter(|head| number(head).is_some());
-            inside = rule.is_some();
-            if let Some(head) = rule {
-                let name = format!("R{}", number(head).unwrap_or_default());
-                found.push(Page {
-                    name,
-                    kind: "rule",
-                    title: head.to_owned(),
-                    text: Some(format!("# {head}\n")),
-                });
-                continue;
-            }
-        }
-        if let (true, Some(Page { text: Some(text), .. })) = (inside, found.last_mut()) {
-            text.push_str(line);
-            text.push('\n');
-        }
-    }
-    found
-}
-
-fn number(head: &str) -> Option<u32> {
-    head.strip_prefix('R')?.split(' ').next()?.parse().ok()
+/// The page of a section about one rule, such as `### R11 NoConflict`. The section lacks its first `#`.
+fn rule(section: &str) -> Option<Page> {
+    let section = section.strip_prefix("## ")?;
+    let title = section.lines().next()?.to_owned();
+    let number: u32 = title.strip_prefix('R')?.split(' ').next()?.parse().ok()?;
+    Some(Page { name: format!("R{number}"), kind: "rule", title, text: Some(format!("# {section}\n")) })
 }
 
 fn render_list(list: &[Page]) -> String {

@@ -64,19 +64,15 @@ impl Text {
             return;
         }
         let mut line = first;
-        let mut is_empty = true;
-        for word in block.split_whitespace() {
+        for (at, word) in block.split_whitespace().enumerate() {
             // Remove the stars of emphasis, but not those inside code.
             let word = if word.contains('`') { word } else { word.trim_matches('*') };
-            if !is_empty && line.chars().count() + 1 + word.chars().count() > WIDTH {
+            if at > 0 && line.chars().count() + 1 + word.chars().count() > WIDTH {
                 self.verbatim(&std::mem::replace(&mut line, " ".repeat(hanging)));
-                is_empty = true;
-            }
-            if !is_empty {
+            } else if at > 0 {
                 line.push(' ');
             }
             line.push_str(word);
-            is_empty = false;
         }
         self.verbatim(&line);
     }

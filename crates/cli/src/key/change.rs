@@ -1,40 +1,42 @@
 //! Changes that operators make to a key. Each command first reads the key, and sends the version that it read. So a
 //! command that is based on an older record changes nothing.
 
-use crate::error::CliError;
-use crate::failover::epoch_of;
+use crate::error::{CliError, codes};
+use crate::failover::{epoch_of, holder_of};
 use crate::key::args::{KeyPolicyArgs, KeyReasonArgs, KeyRetireArgs, KeySignersArgs, OnOff, PolicyFlags};
 use crate::key::signer_names::unknown_signers;
-use crate::operator::{argument, connect, read_key, reason, wrong_argument};
+use crate::operator::{check_signers, connect, read_key, reason, wrong_argument};
 use crate::output::{self, OutputFormat};
 use interlock_client::{Change, KeyState, OperatorClient, frozen_reason};
 use interlock_core::Epoch;
-use interlock_proto::{Identity, Role, key_id, v1};
+use interlock_proto::{key_id, v1};
 use serde::Serialize;
 
+impl KeyReasonArgs {
+    /// Checks the reason, connects, and reads the key.
+    async fn read(&self) -> Result<(OperatorClient, v1::Key), CliError> {
+        reason(&self.reason)?;
+        let client = connect(&self.operator)?;
+        read_key(&client, &self.name).await.map(|key| (client, key))
+    }
+}
+
 pub(crate) async fn freeze(args: &KeyReasonArgs) -> Result<(), CliError> {
-    reason(&args.reason)?;
-    let client = connect(&args.operator)?;
-    let key = read_key(&client, &args.name).await?;
+    let (client, key) = args.read().await?;
+    // Send nothing for a frozen key. A second reason would replace the first. Then an operator who solves the second
+    // problem would unfreeze the key, although the first problem remains.
     if let Some(reason) = frozen_reason(&key) {
-        return frozen_already(args.output, &key, reason);
+        let epoch = Epoch(epoch_of(&key)?);
+        let change = Change { key: key_id(&key.key_id)?, already: true, epoch, version: key.version };
+        let state = format!("already frozen, with the reason: {reason}");
+        return changed(args.output, &key.name, &state, &change);
     }
     let change = client.freeze(key_id(&key.key_id)?, key.version, &args.reason).await?;
     changed(args.output, &args.name, "frozen", &change)
 }
 
-/// Reports that the key is frozen already, and sends nothing. A second reason would replace the first. Then an operator
-/// who solves the second problem would unfreeze the key, although the first problem remains.
-fn frozen_already(format: OutputFormat, key: &v1::Key, reason: &str) -> Result<(), CliError> {
-    let epoch = Epoch(epoch_of(key)?);
-    let change = Change { key: key_id(&key.key_id)?, already: true, epoch, version: key.version };
-    changed(format, &key.name, &format!("already frozen, with the reason: {reason}"), &change)
-}
-
 pub(crate) async fn unfreeze(args: &KeyReasonArgs) -> Result<(), CliError> {
-    reason(&args.reason)?;
-    let client = connect(&args.operator)?;
-    let key = read_key(&client, &args.name).await?;
+    let (client, key) = args.read().await?;
     let change = client.unfreeze(key_id(&key.key_id)?, key.version, &args.reason).await?;
     note_halted_chain(&key);
     changed(args.output, &args.name, &state_after(&client, &args.name).await, &change)
@@ -52,11 +54,9 @@ pub(crate) fn note_halted_chain(key: &v1::Key) {
 
 /// Reads the key after a successful change. If this fails, the change is still valid, so it is not an error.
 pub(crate) async fn read_after(client: &OperatorClient, name: &str) -> Option<v1::Key> {
-    let read = read_key(client, name).await;
-    read.inspect_err(|error| {
-        output::note(&format!("the change succeeded, but the key cannot be read now: {error}"))
-    })
-    .ok()
+    let note =
+        |error| output::note(&format!("the change succeeded, but the key cannot be read now: {error}"));
+    read_key(client, name).await.map_err(note).ok()
 }
 
 /// The state of the key after a change, in one word.
@@ -65,12 +65,13 @@ pub(crate) async fn state_after(client: &OperatorClient, name: &str) -> String {
 }
 
 pub(crate) async fn retire(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs) -> Result<(), CliError> {
-    reason(&args.reason)?;
-    let client = connect(&args.operator)?;
-    let key = read_key(&client, &args.name).await?;
+    let (client, key) = args.read().await?;
     if let Some(holder) = signing_holder(&key) {
-        let (name, holder) = (key.name.clone(), holder.signer.clone());
-        return Err(CliError::StillHeld { name, holder });
+        let problem = format!(
+            "{} holds the lease of {} and may be signing. You cannot undo `retire`. If this is the right key, freeze it first",
+            holder.signer, key.name
+        );
+        return Err(CliError::new(&codes::NOT_POSSIBLE, problem));
     }
     if KeyState::from(&key) != KeyState::Retired {
         confirm.confirm(&format!(
@@ -84,13 +85,11 @@ pub(crate) async fn retire(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs)
 
 /// The holder of the lease, if it may sign now.
 fn signing_holder(key: &v1::Key) -> Option<&v1::Holder> {
-    key.lease.as_ref()?.holder.as_ref().filter(|_| KeyState::from(key).signs_now())
+    holder_of(key).filter(|_| KeyState::from(key).signs_now())
 }
 
 pub(crate) async fn remove(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs) -> Result<(), CliError> {
-    reason(&args.reason)?;
-    let client = connect(&args.operator)?;
-    let key = read_key(&client, &args.name).await?;
+    let (client, key) = args.read().await?;
     confirm.confirm(&format!(
         "Remove key {}: the guard cluster deletes its signing history. If you add the key again, you must give this history.",
         args.name
@@ -103,9 +102,8 @@ pub(crate) async fn remove(KeyRetireArgs { key: args, confirm }: &KeyRetireArgs)
 pub(crate) async fn policy(args: &KeyPolicyArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
     if args.policy == PolicyFlags::default() {
-        let (argument, value) = ("key policy", args.name.clone());
-        let problem = "give --max-jump, --lock-rule, --window-heights, --lease-ttl or --shared".to_owned();
-        return Err(wrong_argument(argument, &value, problem));
+        let problem = "give --max-jump, --lock-rule, --window-heights, --lease-ttl or --shared";
+        return Err(wrong_argument("key policy", &args.name, problem));
     }
     let client = connect(&args.operator)?;
     let key = read_key(&client, &args.name).await?;
@@ -149,11 +147,9 @@ fn lease_after(shared: bool, given: Option<u32>, before: Option<u32>) -> Result<
 
 pub(crate) async fn signers(args: &KeySignersArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
-    for (flag, signers) in [("--signer", &args.signers), ("--add", &args.add), ("--remove", &args.remove)] {
-        for signer in signers {
-            argument(flag, signer, Identity::new(signer, Role::Signer))?;
-        }
-    }
+    check_signers("--signer", &args.signers)?;
+    check_signers("--add", &args.add)?;
+    check_signers("--remove", &args.remove)?;
     let client = connect(&args.operator)?;
     let key = read_key(&client, &args.name).await?;
     let signers = if args.signers.is_empty() {
@@ -198,16 +194,21 @@ fn with_changes(
         };
         signers.remove(at);
     }
-    for signer in add {
-        if !signers.contains(signer) {
-            signers.push(signer.clone());
-        }
-    }
+    add_missing(&mut signers, add);
     if signers.is_empty() {
         let problem = "it is the only signer of this key; add another signer first".to_owned();
         return Err(wrong_argument("--remove", &remove.join(", "), problem));
     }
     Ok(signers)
+}
+
+/// New signers come last, with the lowest priority.
+pub(crate) fn add_missing(signers: &mut Vec<String>, add: &[String]) {
+    for signer in add {
+        if !signers.contains(signer) {
+            signers.push(signer.clone());
+        }
+    }
 }
 
 /// The result of a change, for programs. People read the note. The JSON names must not change.
@@ -230,13 +231,8 @@ impl<'a> ChangeView<'a> {
     }
 }
 
-pub(crate) fn changed(
-    format: OutputFormat,
-    name: &str,
-    state: &str,
-    change: &Change,
-) -> Result<(), CliError> {
-    output::note(&format!("{name} is {state} (version {})", change.version));
+pub(crate) fn changed(format: OutputFormat, name: &str, what: &str, change: &Change) -> Result<(), CliError> {
+    output::note(&format!("{name} is {what} (version {})", change.version));
     output::show(format, &ChangeView::of(Some(name), change), |_| String::new())
 }
 

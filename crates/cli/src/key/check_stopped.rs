@@ -75,24 +75,20 @@ pub(crate) async fn check_stopped(args: &KeyCheckStoppedArgs) -> Result<(), CliE
     }
     let Head { chain_id, height: before } = status.head;
     output::note(&format!("{chain_id} is at height {before}; waiting for new blocks"));
-    if !wait_for_height(&node, before + IN_FLIGHT_BLOCKS + BLOCKS, Duration::from_secs(args.wait))
-        .await
-        .map_err(unclear)?
-    {
+    let wait = Duration::from_secs(args.wait);
+    if !wait_for_height(&node, before + IN_FLIGHT_BLOCKS + BLOCKS, wait).await.map_err(unclear)? {
         let voting_power = voting_power(&node, before, address).await.map_err(unclear)?;
         return Err(unclear(no_blocks_text(args.wait, voting_power)));
     }
-    let heights =
-        check_absent(&node, &chain_id, address, BLOCKS).await.map_err(|presence| match presence {
-            Presence::Signed { height } => CliError::StillSigns {
-                name: "the validator".to_owned(),
-                height,
-                address: address.to_string(),
-            },
-            Presence::NoValidator { height } => CliError::NoValidator { name: address.to_string(), height },
-            Presence::OtherChain { chain_id } => unclear(format!("it belongs to chain {chain_id} now")),
-            Presence::Unclear { problem } => unclear(problem),
-        })?;
+    let absent = check_absent(&node, &chain_id, address, BLOCKS).await;
+    let heights = absent.map_err(|presence| match presence {
+        Presence::Signed { height } => {
+            CliError::StillSigns { name: "the validator".to_owned(), height, address: address.to_string() }
+        }
+        Presence::NoValidator { height } => CliError::NoValidator { name: address.to_string(), height },
+        Presence::OtherChain { chain_id } => unclear(format!("it belongs to chain {chain_id} now")),
+        Presence::Unclear { problem } => unclear(problem),
+    })?;
     let (first_height, last_height) = (*heights.start(), *heights.end());
     let view =
         StoppedView { stopped: true, address: address.to_string(), chain_id, first_height, last_height };
@@ -116,15 +112,13 @@ fn key_in(path: &Path) -> Result<PublicKey, CliError> {
 /// Waits until the chain has reached a height. False: it took too long.
 async fn wait_for_height(node: &CometNode, height: u64, wait: Duration) -> Result<bool, String> {
     let until = Instant::now() + wait;
-    loop {
-        if node.status().await?.head.height >= height {
-            return Ok(true);
-        }
+    while node.status().await?.head.height < height {
         if Instant::now() >= until {
             return Ok(false);
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
+    Ok(true)
 }
 
 /// The voting power of a validator, and that of all.

@@ -13,9 +13,8 @@ mod signer_names;
 mod transfer;
 pub(crate) mod view;
 
-use crate::automation::AutomationView;
 use crate::error::CliError;
-use crate::operator::{connect, read_key_and_automation};
+use crate::operator::{connect, read_key_and_pause};
 use crate::output;
 use args::{KeyCommand, KeyListArgs, KeyShowArgs};
 use view::{KeyView, render_key, render_keys};
@@ -48,15 +47,13 @@ pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
 async fn list(args: &KeyListArgs) -> Result<(), CliError> {
     let answer = connect(&args.operator)?.list_keys().await?;
     let keys = answer.keys.iter().map(KeyView::read).collect::<Result<Vec<_>, _>>()?;
-    let all = AutomationView::read(answer.automation.as_ref()).and_then(|automation| automation.paused);
-    if let Some(why) = &all {
+    if let Some(why) = answer.automation.and_then(|automation| automation.paused) {
         output::note(&format!("automatic failover is paused for all keys: {why}"));
     }
     output::show(args.output, &keys, |keys| render_keys(keys))
 }
 
 async fn show(args: &KeyShowArgs) -> Result<(), CliError> {
-    let (key, automation) = read_key_and_automation(&connect(&args.operator)?, &args.name).await?;
-    let all = AutomationView::read(automation.as_ref()).and_then(|automation| automation.paused);
+    let (key, all) = read_key_and_pause(&connect(&args.operator)?, &args.name).await?;
     output::show(args.output, &KeyView::read(&key)?.with_automation_of_all(all), render_key)
 }

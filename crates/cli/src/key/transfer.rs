@@ -1,6 +1,6 @@
 //! `interlock key import` and `export`: imports what a key signed elsewhere, and exports what it may have signed here.
 
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::input_file::wrong;
 use crate::key::all::freeze::record_export;
 use crate::key::args::{ExportForm, KeyExportArgs, KeyImportArgs};
@@ -19,7 +19,6 @@ use interlock_messages::tezos;
 use interlock_proto::{claim_to_wire, ethereum_record_from_wire, v1};
 use std::path::{Path, PathBuf};
 
-/// Files from the operator.
 enum HistorySource<'a> {
     States(Vec<StateFile>),
     Tezos(&'a [PathBuf]),
@@ -77,7 +76,6 @@ fn source(args: &KeyImportArgs) -> Result<Option<HistorySource<'_>>, CliError> {
 }
 
 impl HistorySource<'_> {
-    /// What the files say about this key.
     fn claim(self, key: &v1::Key) -> Result<Claim, CliError> {
         match (self, protocol(&key.protocol)?) {
             (Self::States(files), Protocol::Cometbft) => {
@@ -122,7 +120,7 @@ async fn dated_claim(client: &OperatorClient, name: &str) -> Result<String, CliE
     };
     // Key, state and log index come from one answer, so they match.
     let answer = client.explain_key(&request).await?;
-    let key = answer.key.ok_or(CliError::Answer { problem: "it contains no key".to_owned() })?;
+    let key = answer.key.ok_or_else(|| CliError::answer("it contains no key"))?;
     let claim = KeyClaim {
         state: Some(key.state.clone()),
         cluster_id: Some(hex::encode(&answer.cluster_id)),
@@ -132,16 +130,12 @@ async fn dated_claim(client: &OperatorClient, name: &str) -> Result<String, CliE
     Ok(output::json_line(&claim))
 }
 
-fn answer_problem(problem: &impl std::fmt::Display) -> CliError {
-    CliError::Answer { problem: problem.to_string() }
-}
-
 fn root(key: &v1::Key) -> Result<Digest, CliError> {
-    parse_root(&key.chain_id).ok_or_else(|| answer_problem(&"the network has no root of 64 hex digits"))
+    parse_root(&key.chain_id).ok_or_else(|| CliError::answer("the network has no root of 64 hex digits"))
 }
 
 pub(crate) fn public_key(key: &v1::Key) -> Result<PublicKey, CliError> {
-    PublicKey::new(&key.public_key).map_err(|error| answer_problem(&error))
+    PublicKey::new(&key.public_key).map_err(CliError::answer)
 }
 
 pub(crate) async fn export(args: &KeyExportArgs) -> Result<(), CliError> {
@@ -181,7 +175,11 @@ fn check_out_of_use(key: &v1::Key) -> Result<(), CliError> {
     if state.stays_stopped() {
         return Ok(());
     }
-    Err(CliError::StillInUse { name: key.name.clone(), state })
+    let problem = format!(
+        "key {} is {state}: the file would miss later signatures, and another signer could sign twice; freeze the key first",
+        key.name
+    );
+    Err(CliError::new(&codes::NOT_POSSIBLE, problem))
 }
 
 fn interchange(key: &v1::Key) -> Result<String, CliError> {
@@ -192,6 +190,7 @@ fn interchange(key: &v1::Key) -> Result<String, CliError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_command::error::Failure as _;
     use interlock_history::cometbft::read_state_file;
 
     #[test]
@@ -207,10 +206,9 @@ mod tests {
                 assert_eq!(last.map(|last| last.position), height.map(end_of_height));
             }
             for state in ["active", "quarantined", "of-a-newer-release"] {
-                assert!(
-                    matches!(state_file(form, &key(state, 0)), Err(CliError::StillInUse { .. })),
-                    "{state}"
-                );
+                let error = state_file(form, &key(state, 0)).unwrap_err();
+                assert_eq!(error.code(), &codes::NOT_POSSIBLE);
+                assert!(error.to_string().contains("freeze the key first"), "{state}: {error}");
             }
         }
     }

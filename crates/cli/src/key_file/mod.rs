@@ -6,13 +6,13 @@ mod shares;
 mod with_cosigners;
 
 use crate::error::CliError;
+use crate::input_file;
 use crate::new_files::{NewFile, create_all};
 use crate::output::{self, OutputFormat};
 use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clap::{Args, Subcommand};
-use interlock_command::error::CommandError;
 use interlock_signer::{EncryptedKey, Wanted, encrypt_key_file, open_encrypted_key_file};
 use rustix::process::{self, Resource, Rlimit};
 use serde::Serialize;
@@ -79,10 +79,8 @@ pub(crate) async fn run(command: &KeyFileCommand) -> Result<(), CliError> {
 
 /// Creates a file that only its owner can read.
 fn create_secret(path: &Path, text: &str) -> Result<(), PkiError> {
-    Ok(create_all(
-        interlock_disk::directory_of(path),
-        &[NewFile { path: path.to_owned(), mode: 0o600, text }],
-    )?)
+    let file = NewFile { path: path.to_owned(), mode: 0o600, text };
+    Ok(create_all(interlock_disk::directory_of(path), &[file])?)
 }
 
 fn identity(public_key: &str, fingerprint: &str) -> String {
@@ -96,9 +94,8 @@ fn encrypt(args: &EncryptArgs) -> Result<(), CliError> {
     create_secret(out, &text)?;
     // Read the new file from the disk, as a signer does.
     if open_encrypted_key_file(out, passphrase_file).map_err(failed)? != public_key {
-        let problem =
-            "the new file contains another key than the old one: delete it and check this disk".to_owned();
-        return Err(CommandError::InputFile { path: out.clone(), problem }.into());
+        let problem = "the new file contains another key than the old one: delete it and check this disk";
+        return Err(input_file::wrong(out, &problem));
     }
     output::note(&format!("created and verified {}", out.display()));
     output::note(&format!(

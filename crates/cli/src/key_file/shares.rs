@@ -136,18 +136,15 @@ pub(super) fn join(args: &JoinArgs) -> Result<(), CliError> {
 
 /// Creates the directory of each file. If one exists already, nothing is created.
 fn make_directories(out: &Path, files: &[PathBuf]) -> Result<(), CliError> {
-    if let Some(exists) =
-        files.iter().map(|file| directory_of(file)).find(|path| path.symlink_metadata().is_ok())
-    {
-        let problem = "this directory exists already: give another --out".to_owned();
-        return Err(CommandError::InputFile { path: exists.to_owned(), problem }.into());
+    let directories = || files.iter().map(|file| directory_of(file));
+    if let Some(exists) = directories().find(|path| path.symlink_metadata().is_ok()) {
+        return Err(crate::input_file::wrong(exists, &"this directory exists already: give another --out"));
     }
-    let make = |path: &Path| -> Result<(), CliError> {
-        let made = create_directory(path);
-        made.map_err(|source| CommandError::CannotWrite { path: path.to_owned(), source }.into())
-    };
-    make(out)?;
-    files.iter().try_for_each(|file| make(directory_of(file)))
+    for path in std::iter::once(out).chain(directories()) {
+        create_directory(path)
+            .map_err(|source| CommandError::CannotWrite { path: path.to_owned(), source })?;
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! `interlock key-file check-shares`, `reshare` and `create-shares`. An operator runs each on all signers of a split
 //! key at the same time.
 
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::output::{self, OutputFormat};
 use clap::Args;
 use interlock_command::config::location::ConfigKind;
@@ -73,11 +73,13 @@ pub(super) async fn check(args: &SplitKeyArgs) -> Result<(), CliError> {
 /// Shares that do not fit are worse than a signer that does not answer, so their error comes first.
 fn require_valid(sets: &[CheckedSet]) -> Result<(), CliError> {
     let missing = sets.iter().filter(|set| matches!(set.found, Err(TrialError::Missing(_)))).count();
-    match sets.iter().filter(|set| set.found.is_err()).count() {
-        0 => Ok(()),
-        wrong if wrong == missing => Err(CliError::CosignersMissing { missing }),
-        wrong => Err(CliError::SharesWrong { wrong: wrong - missing }),
+    let wrong = sets.iter().filter(|set| set.found.is_err()).count() - missing;
+    if wrong > 0 {
+        let problem = format!("{wrong} set(s) of shares failed the check, as listed above");
+        return Err(CliError::new(&codes::SHARES_DO_NOT_FIT, problem));
     }
+    let problem = format!("in {missing} set(s), a signer did not answer, as listed above");
+    if missing == 0 { Ok(()) } else { Err(CliError::new(&codes::COSIGNERS_MISSING, problem)) }
 }
 
 pub(super) async fn make(args: &NewSharesArgs, wanted: Wanted) -> Result<(), CliError> {
@@ -106,6 +108,7 @@ pub(super) async fn make(args: &NewSharesArgs, wanted: Wanted) -> Result<(), Cli
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_command::error::Failure as _;
 
     #[test]
     fn a_missing_signer_hides_no_wrong_share() {
@@ -113,11 +116,17 @@ mod tests {
         let missing = || set(Err(TrialError::Missing(String::new())));
         require_valid(&[set(Ok(())), set(Ok(()))]).unwrap();
         let error = require_valid(&[set(Ok(())), missing()]).unwrap_err();
-        assert!(matches!(error, CliError::CosignersMissing { missing: 1 }), "{error}");
+        assert!(
+            error.code() == &codes::COSIGNERS_MISSING && error.to_string().starts_with("in 1 set"),
+            "{error}"
+        );
         let (refused, invalid) = (TrialError::Refused(String::new()), TrialError::Invalid(String::new()));
         for wrong in [refused, invalid, TrialError::ThresholdTooHigh] {
             let error = require_valid(&[missing(), set(Ok(())), missing(), set(Err(wrong))]).unwrap_err();
-            assert!(matches!(error, CliError::SharesWrong { wrong: 1 }), "{error}");
+            assert!(
+                error.code() == &codes::SHARES_DO_NOT_FIT && error.to_string().starts_with("1 set"),
+                "{error}"
+            );
         }
     }
 }

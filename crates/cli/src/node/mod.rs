@@ -1,28 +1,78 @@
 //! `interlock node`: formats and runs a guard node.
 
-pub(crate) mod args;
 mod recover;
 
-use crate::error::CliError;
 use crate::error::start::at_start;
-use crate::output;
+use crate::error::{CliError, codes};
+use crate::output::{self, OutputFormat};
 use crate::signing_history::parse_cluster_id;
-use args::{NodeCommand, NodeFormatArgs, NodeStartArgs, NodeTestWebhookArgs};
+use clap::{Args, Subcommand};
 use interlock_command::config::location::ConfigKind;
 use interlock_command::config::{ConfigFile, check_identity, require_tls};
-use interlock_command::error::CommandError;
-use interlock_command::error::Failure as _;
-use interlock_command::logging;
+use interlock_command::error::{CommandError, Failure as _};
+use interlock_command::logging::args::ExportArgs;
+use interlock_command::logging::{self, LogFormat};
 use interlock_command::shutdown::{end_within, survive_hangup, wait_for_shutdown};
-use interlock_core::ClusterId;
 use interlock_node::{NodeConfig, TestWebhookError};
 use interlock_proto::Role;
+use recover::NodeRecoverArgs;
 use serde::Serialize;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// How long a node may take to shut down. systemd kills it three seconds later.
 const END_TIMEOUT: Duration = Duration::from_secs(12);
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum NodeCommand {
+    /// Create an empty data directory, once; prints the cluster ID. With --join, for a node that is added later
+    Format(NodeFormatArgs),
+    /// Run the node until it is stopped
+    Start(NodeStartArgs),
+    /// Create the first node of a new cluster from a survivor, after the loss of a majority; prints the new cluster ID
+    Recover(NodeRecoverArgs),
+    /// Send a test message to the webhook of this node
+    TestWebhook(NodeTestWebhookArgs),
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct NodeFormatArgs {
+    /// The node's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/node.toml]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// ID of the cluster, as `node format` printed it on the first node; without it, a new random ID
+    #[arg(long, value_name = "HEX")]
+    pub(crate) cluster_id: Option<String>,
+    /// For a node that joins a running cluster; needs the cluster ID
+    #[arg(long)]
+    pub(crate) join: bool,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct NodeStartArgs {
+    /// The node's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/node.toml]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    /// Log format; RUST_LOG selects the lines
+    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
+    pub(crate) log_format: LogFormat,
+    #[command(flatten)]
+    pub(crate) export: ExportArgs,
+    /// Stop when stdin closes, so that this process does not outlive its parent
+    #[arg(long, hide = true)]
+    pub(crate) end_with_stdin: bool,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct NodeTestWebhookArgs {
+    /// The node's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/node.toml]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+}
 
 pub(crate) async fn run(command: &NodeCommand) -> Result<(), CliError> {
     match command {
@@ -54,28 +104,22 @@ fn format(args: &NodeFormatArgs) -> Result<(), CliError> {
     {
         return Err(file.wrong(format!("cluster_id is {configured}, --cluster-id is {asked}")).into());
     }
-    let show_formatted = |cluster: ClusterId| {
-        let view = FormattedView {
-            cluster_id: cluster.to_string(),
-            node_id: config.node_id,
-            data_dir: config.data_dir.display().to_string(),
-            joins: args.join,
-        };
-        output::show(args.output, &view, |view| format!("{}\n", view.cluster_id))
-    };
-    if args.join {
-        let cluster = asked.or(configured).ok_or(CliError::JoinsNothing)?;
+    let known = asked.or(configured);
+    let (cluster, next) = if args.join {
+        let missing = "cluster ID missing: give --cluster-id; `interlock cluster members` shows it";
+        let cluster = known.ok_or_else(|| CliError::new(&codes::BAD_ARGUMENT, missing))?;
         interlock_node::format_to_join(&config, cluster)?;
-        output::note(&format!("formatted node {} in {}", config.node_id, config.data_dir.display()));
-        output::note("start it, then add it with `interlock cluster add` or `replace`");
-        return show_formatted(cluster);
-    }
-    let cluster = interlock_node::format(&config, asked.or(configured))?;
-    output::note(&format!("formatted node {} in {}", config.node_id, config.data_dir.display()));
-    if asked.or(configured).is_none() {
-        output::note("format the other members with --cluster-id and the ID below");
-    }
-    show_formatted(cluster)
+        (cluster, Some("start it, then add it with `interlock cluster add` or `replace`"))
+    } else {
+        let next = "format the other members with --cluster-id and the ID below";
+        (interlock_node::format(&config, known)?, known.is_none().then_some(next))
+    };
+    let data_dir = config.data_dir.display().to_string();
+    output::note(&format!("formatted node {} in {data_dir}", config.node_id));
+    next.into_iter().for_each(output::note);
+    let cluster_id = cluster.to_string();
+    let view = FormattedView { cluster_id, node_id: config.node_id, data_dir, joins: args.join };
+    output::show(args.output, &view, |view| format!("{}\n", view.cluster_id))
 }
 
 async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
@@ -87,10 +131,8 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     logging::start_exporting(args.log_format, &args.export, process)?;
     // On the heap, because this future is large.
     let mut node = Box::pin(interlock_node::start(config)).await.map_err(at_start)?;
-    logging::note(
-        args.log_format,
-        &format!("node {node_id} runs: peers on {}, clients on {}", node.peers, node.clients),
-    );
+    let runs = format!("node {node_id} runs: peers on {}, clients on {}", node.peers, node.clients);
+    logging::note(args.log_format, &runs);
     let reason = tokio::select! {
         Err(stopped) = node.stopped() => Err(CliError::NodeStopped(stopped)),
         reason = wait_for_shutdown(args.end_with_stdin) => reason.map_err(|error| CommandError::Signals(error).into()),

@@ -3,10 +3,32 @@
 
 use crate::backup::RestoredView;
 use crate::error::CliError;
-use crate::node::args::NodeRecoverArgs;
-use crate::restore::Origin;
-use crate::{node, output};
+use crate::node;
+use crate::output::{self, OutputFormat};
+use crate::restore::{FloorFlags, Origin};
+use clap::Args;
 use serde::Serialize;
+use std::path::PathBuf;
+
+#[derive(Debug, Args)]
+pub(crate) struct NodeRecoverArgs {
+    /// node.toml of the new cluster's first node, with a new data_dir
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+    /// Data directory of the surviving node, which must be stopped; it is copied, not changed
+    #[arg(long, value_name = "DIR")]
+    pub(crate) from: PathBuf,
+    /// Only show what the directory contains, to compare survivors
+    #[arg(long)]
+    pub(crate) look: bool,
+    /// Reason, for the quarantine and the audit trail
+    #[arg(long, required_unless_present = "look")]
+    pub(crate) reason: Option<String>,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+    #[command(flatten)]
+    pub(crate) floors: FloorFlags,
+}
 
 /// Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
@@ -16,7 +38,6 @@ struct RecoveredView {
     restored: Option<RestoredView>,
 }
 
-/// What the data directory of the surviving node contains.
 #[derive(Debug, Serialize)]
 struct SurvivorView {
     node_id: u64,
@@ -39,16 +60,6 @@ pub(crate) async fn run(args: &NodeRecoverArgs) -> Result<(), CliError> {
         || "empty log".to_owned(),
         |last| format!("log up to entry {} of term {}", last.index, last.leader_id.term),
     );
-    output::note(&format!(
-        "{} contains the data of node {} of cluster {}: {} keys, {last}",
-        args.from.display(),
-        survivor.identity.node_id,
-        survivor.identity.cluster_id,
-        survivor.state.keys().len()
-    ));
-    if let Some(doubt) = &survivor.doubt {
-        output::note(&format!("this data may be wrong; use another node's data if possible: {doubt}"));
-    }
     let found = SurvivorView {
         node_id: survivor.identity.node_id,
         cluster_id: survivor.identity.cluster_id.to_string(),
@@ -57,17 +68,19 @@ pub(crate) async fn run(args: &NodeRecoverArgs) -> Result<(), CliError> {
         last_log_index: survivor.last.map(|last| last.index),
         doubt: survivor.doubt.clone(),
     };
-    if args.look {
-        return show(args, RecoveredView { survivor: found, restored: None });
+    let SurvivorView { node_id, cluster_id, keys, .. } = &found;
+    let from = args.from.display();
+    output::note(&format!(
+        "{from} contains the data of node {node_id} of cluster {cluster_id}: {keys} keys, {last}"
+    ));
+    if let Some(doubt) = &found.doubt {
+        output::note(&format!("this data may be wrong; use another node's data if possible: {doubt}"));
     }
-    let reason = args.reason.as_deref().unwrap_or_default();
-    let restored = Origin::survivor(survivor, &args.from).restore(&config, &args.floors, reason).await?;
-    show(args, RecoveredView { survivor: found, restored: Some(RestoredView::of(&restored)?) })
-}
-
-/// Shows the result. People get only the ID of the new cluster.
-fn show(args: &NodeRecoverArgs, view: RecoveredView) -> Result<(), CliError> {
-    output::show(args.output, &view, |view| {
-        view.restored.as_ref().map_or_else(String::new, |restored| format!("{}\n", restored.cluster_id))
-    })
+    let mut view = RecoveredView { survivor: found, restored: None };
+    if !args.look {
+        let reason = args.reason.as_deref().unwrap_or_default();
+        let restored = Origin::survivor(survivor, &args.from).restore(&config, &args.floors, reason).await?;
+        view.restored = Some(RestoredView::of(&restored)?);
+    }
+    output::show(args.output, &view, |view| view.restored.iter().map(RestoredView::render).collect())
 }

@@ -31,7 +31,7 @@ pub(crate) struct PkiInitArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct PkiOwnerArgs {
+pub(crate) struct PkiIssueArgs {
     /// Directory of the CA
     #[arg(long, value_name = "PKI")]
     pub(crate) dir: PathBuf,
@@ -41,12 +41,6 @@ pub(crate) struct PkiOwnerArgs {
     /// Name of the owner; for a node, its ID
     #[arg(long)]
     pub(crate) name: String,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct PkiIssueArgs {
-    #[command(flatten)]
-    pub(crate) owner: PkiOwnerArgs,
     /// How long the certificate is valid
     #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u32).range(1..=3650))]
     pub(crate) valid_days: u32,

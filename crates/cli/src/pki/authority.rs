@@ -107,12 +107,10 @@ pub(crate) fn read_file(path: &Path) -> Result<String, PkiError> {
 
 fn write_pair(directory: &Path, stem: &str, certificate: &str, key: &str) -> Result<PathBuf, PkiError> {
     let certificate_path = directory.join(format!("{stem}.pem"));
+    let key = NewFile { path: directory.join(format!("{stem}.key")), mode: 0o600, text: key };
     create_all(
         directory,
-        &[
-            NewFile { path: directory.join(format!("{stem}.key")), mode: 0o600, text: key },
-            NewFile { path: certificate_path.clone(), mode: 0o644, text: certificate },
-        ],
+        &[key, NewFile { path: certificate_path.clone(), mode: 0o644, text: certificate }],
     )?;
     Ok(certificate_path)
 }

@@ -1,10 +1,8 @@
 //! `interlock pki`: certificates for the guard nodes, signers and people of a cluster.
 
-mod answer;
 pub(crate) mod args;
 mod authority;
 mod renew;
-mod renew_all;
 mod show;
 
 pub(crate) use authority::{create_authority, file_stem, issue_certificate, read_file};
@@ -12,9 +10,10 @@ pub(crate) use authority::{create_authority, file_stem, issue_certificate, read_
 use crate::error::CliError;
 use crate::new_files::NewFileError;
 use crate::output;
-use args::{PkiCommand, PkiInitArgs, PkiIssueArgs, PkiOwnerArgs};
+use args::{PkiCommand, PkiInitArgs, PkiIssueArgs};
 use interlock_command::error::codes::{self, Code};
 use interlock_proto::{Identity, IdentityError, Role};
+use serde::Serialize;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -70,11 +69,49 @@ impl PkiError {
     }
 }
 
+/// The JSON answer about the certificate of a CA or an owner, as it is on the disk now. People read the notes on stderr
+/// instead. Programs rely on the JSON names. It contains the path of the private key, but never the key.
+#[derive(Debug, Serialize)]
+struct MadeView {
+    /// Whether the certificate is new. False if a renewal was not due.
+    made: bool,
+    certificate: String,
+    key: String,
+    /// `<name>.<role>.interlock`; null for a CA.
+    owner: Option<String>,
+    serial: String,
+    fingerprint: String,
+    /// Seconds since 1970.
+    expires_at: i64,
+    /// Path of the previous certificate, which is still valid.
+    replaced: Option<String>,
+    /// Where the certificate and its key belong. Only with `--all`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    copy_to: Option<String>,
+}
+
+impl MadeView {
+    fn read(path: &Path) -> Result<Self, CliError> {
+        let facts = renew::first_facts(path)?;
+        Ok(Self {
+            made: true,
+            certificate: path.display().to_string(),
+            key: path.with_extension("key").display().to_string(),
+            owner: facts.owner.ok().map(|owner| owner.dns_name()),
+            serial: facts.serial,
+            fingerprint: facts.fingerprint,
+            expires_at: facts.until_unix_seconds,
+            replaced: None,
+            copy_to: None,
+        })
+    }
+}
+
 pub(crate) fn run(command: &PkiCommand) -> Result<(), CliError> {
     match command {
         PkiCommand::Init(args) => init(args),
         PkiCommand::Issue(args) => issue(args),
-        PkiCommand::Renew(args) if args.all => renew_all::renew_all(args),
+        PkiCommand::Renew(args) if args.all => renew::renew_all(args),
         PkiCommand::Renew(args) => renew::renew(args),
         PkiCommand::Revoke(args) => renew::revoke(args),
         PkiCommand::Show(args) => show::show(args),
@@ -87,15 +124,14 @@ fn init(args: &PkiInitArgs) -> Result<(), CliError> {
         "created {}; keep ca.key offline: it can create operator certificates",
         certificate.display()
     ));
-    answer::print_certificate(args.output, &certificate, true, None)
+    output::show(args.output, &MadeView::read(&certificate)?, |_| String::new())
 }
 
 fn issue(args: &PkiIssueArgs) -> Result<(), CliError> {
-    let PkiOwnerArgs { dir, role, name } = &args.owner;
-    let identity = parse_identity(role, name)?;
-    let certificate = issue_certificate(dir, &identity, args.valid_days)?;
+    let identity = parse_identity(&args.role, &args.name)?;
+    let certificate = issue_certificate(&args.dir, &identity, args.valid_days)?;
     output::note(&format!("created {} for {}", certificate.display(), identity.dns_name()));
-    answer::print_certificate(args.output, &certificate, true, None)
+    output::show(args.output, &MadeView::read(&certificate)?, |_| String::new())
 }
 
 pub(crate) fn parse_identity(role: &str, name: &str) -> Result<Identity, PkiError> {

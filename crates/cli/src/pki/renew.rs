@@ -6,14 +6,14 @@
 use crate::error::CliError;
 use crate::new_files::{NewFile, replace_all};
 use crate::output;
-use crate::pki::answer::{self, RevokedView};
 use crate::pki::args::{PkiRenewArgs, PkiRevokeArgs};
 use crate::pki::authority::{make_certificate, read_authority, read_file};
 use crate::pki::show::{all_of, certificates_of, revoked_of};
-use crate::pki::{DAY_SECONDS, PkiError, file_stem, parse_identity};
-use interlock_proto::Identity;
+use crate::pki::{DAY_SECONDS, MadeView, PkiError, file_stem, parse_identity};
+use interlock_proto::{Identity, Role};
 use interlock_tls::{CertificateFacts, RevokedSerial, certificates_in, facts_of, is_issued_by, revoked_in};
 use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, SerialNumber};
+use serde::Serialize;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use time::{Duration, OffsetDateTime};
@@ -24,29 +24,70 @@ const LIST_DAYS: i64 = 3650;
 const LIST_BEGIN: &str = "-----BEGIN X509 CRL-----";
 const LIST_END: &str = "-----END X509 CRL-----";
 
-/// The certificate of an owner after a renewal.
-pub(crate) struct Renewed {
-    pub(crate) path: PathBuf,
-    /// Where the old certificate is now. `None`: the renewal was not due, so nothing changed.
-    pub(crate) kept: Option<PathBuf>,
+/// The result of a revocation. Programs rely on the JSON names.
+#[derive(Debug, Serialize)]
+struct RevokedView {
+    revoked: Vec<String>,
+    /// Serial numbers that were already on the list.
+    already: Vec<String>,
+    /// The file with the list. Copy it to every machine.
+    list: String,
 }
 
 pub(crate) fn renew(args: &PkiRenewArgs) -> Result<(), CliError> {
     let (role, name) = (args.role.as_deref().unwrap_or_default(), args.name.as_deref().unwrap_or_default());
     let identity = parse_identity(role, name)?;
-    let Renewed { path, kept } = renew_one(args, &identity)?;
-    if let Some(kept) = &kept {
+    let view = renew_one(args, &identity)?;
+    if let Some(kept) = &view.replaced {
         output::note(&format!(
             "created {} for {}; install it with its key in place of the old files; no restart is necessary",
-            path.display(),
+            view.certificate,
             identity.dns_name()
         ));
-        output::note(&format!("the old certificate is still valid; it is now {}", kept.display()));
+        output::note(&format!("the old certificate is still valid; it is now {kept}"));
     }
-    answer::print_certificate(args.output, &path, kept.is_some(), kept.as_deref())
+    output::show(args.output, &view, |_| String::new())
 }
 
-pub(crate) fn renew_one(args: &PkiRenewArgs, identity: &Identity) -> Result<Renewed, CliError> {
+/// Renews every certificate in the directory, and shows where each one belongs.
+pub(crate) fn renew_all(args: &PkiRenewArgs) -> Result<(), CliError> {
+    let mut views = Vec::new();
+    // After a renewal, the old certificate has another file name. Only the current one counts.
+    let mut owners = BTreeSet::new();
+    for (path, facts) in all_in(&args.dir)? {
+        let Ok(owner) = facts.owner else { continue };
+        let stem = file_stem(&owner);
+        if path.file_stem().is_none_or(|name| *name != *stem) || !owners.insert(stem) {
+            continue;
+        }
+        // A revoked owner must not get a new certificate by accident.
+        if is_revoked(&args.dir, &facts.serial)? {
+            output::note(&format!("{} is revoked: not renewed", path.display()));
+            continue;
+        }
+        views.push(MadeView { copy_to: Some(place_of(&owner)), ..renew_one(args, &owner)? });
+    }
+    let made = || views.iter().filter(|view| view.made);
+    let count = made().count();
+    output::note(&format!(
+        "renewed {count} certificate(s); the old ones are still valid; no restart is necessary"
+    ));
+    let row =
+        |view: &MadeView| [view.certificate.clone(), view.key.clone(), output::cell(view.copy_to.as_ref())];
+    let head = ["NEW CERTIFICATE", "KEY", "COPY BOTH TO"];
+    output::show(args.output, &views, |_| output::table(head, made().map(row)))
+}
+
+/// Where an installation by the guide has the files of this owner.
+fn place_of(Identity { name, role }: &Identity) -> String {
+    match role {
+        Role::Node => format!("/etc/interlock on guard node {name}"),
+        Role::Signer => format!("/etc/interlock on signer {name}"),
+        Role::Operator | Role::Viewer => format!("the directory of the operator.toml of {name}"),
+    }
+}
+
+fn renew_one(args: &PkiRenewArgs, identity: &Identity) -> Result<MadeView, CliError> {
     let dir = &args.dir;
     let stem = file_stem(identity);
     let path = dir.join(format!("{stem}.pem"));
@@ -54,14 +95,14 @@ pub(crate) fn renew_one(args: &PkiRenewArgs, identity: &Identity) -> Result<Rene
         directory: dir.clone(),
         what: format!("of {identity} ({stem}.pem)"),
     })?;
-    let old = first_facts(&path)?;
-    let left = (old.until_unix_seconds - OffsetDateTime::now_utc().unix_timestamp()).div_euclid(DAY_SECONDS);
+    let old = MadeView::read(&path)?;
+    let left = (old.expires_at - OffsetDateTime::now_utc().unix_timestamp()).div_euclid(DAY_SECONDS);
     if let Some(within) = args.within_days
         && left > i64::from(within)
         && !is_revoked(dir, &old.serial)?
     {
         output::note(&format!("{} is valid for {left} more days: nothing changed", path.display()));
-        return Ok(Renewed { path, kept: None });
+        return Ok(MadeView { made: false, ..old });
     }
     let (certificate, key) = make_certificate(dir, identity, args.valid_days)?;
     let kept = dir.join(format!("{stem}.{}.pem", old.serial));
@@ -71,11 +112,11 @@ pub(crate) fn renew_one(args: &PkiRenewArgs, identity: &Identity) -> Result<Rene
         NewFile { path: path.clone(), mode: 0o644, text: &certificate },
     ];
     replace_all(dir, &files).map_err(PkiError::from)?;
-    Ok(Renewed { path, kept: Some(kept) })
+    Ok(MadeView { replaced: Some(kept.display().to_string()), ..MadeView::read(&path)? })
 }
 
 /// Whether the CA in this directory has revoked a certificate. If so, `--within-days` does not prevent its renewal.
-pub(crate) fn is_revoked(directory: &Path, serial: &str) -> Result<bool, CliError> {
+fn is_revoked(directory: &Path, serial: &str) -> Result<bool, CliError> {
     Ok(revoked_of(&directory.join("ca.pem"))?.contains(serial))
 }
 
@@ -92,21 +133,18 @@ pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
         revoked_in(bundle.as_bytes()).map_err(|error| PkiError::unreadable(&path, error))?;
     let known: BTreeSet<String> = revoked.iter().map(|entry| entry.serial.clone()).collect();
     let now = OffsetDateTime::now_utc();
-    let additions: Vec<RevokedSerial> = serials
-        .difference(&known)
-        .map(|serial| RevokedSerial { serial: serial.clone(), at_unix_seconds: now.unix_timestamp() })
-        .collect();
     let view = RevokedView {
-        revoked: additions.iter().map(|entry| entry.serial.clone()).collect(),
+        revoked: serials.difference(&known).cloned().collect(),
         already: serials.intersection(&known).cloned().collect(),
         list: path.display().to_string(),
     };
-    if additions.is_empty() {
+    if view.revoked.is_empty() {
         output::note("already revoked: nothing changed");
         return output::show(args.output, &view, |_| String::new());
     }
-    let count = additions.len();
-    revoked.extend(additions);
+    let count = view.revoked.len();
+    let at_unix_seconds = now.unix_timestamp();
+    revoked.extend(view.revoked.iter().cloned().map(|serial| RevokedSerial { serial, at_unix_seconds }));
     let list = sign_list(&args.dir, &revoked, number + 1, now)?;
     let text = without_lists(&bundle) + &list;
     replace_all(&args.dir, &[NewFile { path: path.clone(), mode: 0o644, text: &text }])
@@ -119,7 +157,6 @@ pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
     output::show(args.output, &view, |_| String::new())
 }
 
-/// The serial numbers to revoke.
 fn serials_to_revoke(args: &PkiRevokeArgs) -> Result<BTreeSet<String>, PkiError> {
     if let Some(path) = &args.cert {
         let found = first_facts(path)?;
@@ -209,7 +246,6 @@ fn sign_list(
     Ok(signed.pem()?)
 }
 
-/// Removes the revocation lists from the text.
 fn without_lists(text: &str) -> String {
     let (mut kept, mut inside) = (String::new(), false);
     for line in text.lines() {

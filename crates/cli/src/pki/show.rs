@@ -34,23 +34,13 @@ pub(crate) fn show(args: &PkiShowArgs) -> Result<(), CliError> {
         (None, None) => (Vec::new(), BTreeSet::new()),
     };
     let now = unix_seconds(SystemTime::now());
-    let views: Vec<CertificateView> =
-        found.into_iter().map(|(path, facts)| view(&path, facts, &revoked, now)).collect();
-    output::show(args.output, &views, |views| {
-        table(
-            ["FILE", "OWNER", "STATE", "DAYS LEFT", "SERIAL"],
-            views.iter().map(|view| {
-                let owner = view.owner.as_ref().unwrap_or(&view.subject);
-                [
-                    view.file.clone(),
-                    owner.clone(),
-                    view.state.to_owned(),
-                    view.days_left.to_string(),
-                    view.serial.clone(),
-                ]
-            }),
-        )
-    })
+    let views: Vec<_> = found.into_iter().map(|(path, facts)| view(&path, facts, &revoked, now)).collect();
+    let rows =
+        views.iter().map(|CertificateView { file, owner, subject, state, days_left, serial, .. }| {
+            let owner = owner.as_ref().unwrap_or(subject);
+            [file.as_str(), owner, state, &days_left.to_string(), serial].map(str::to_owned)
+        });
+    output::show(args.output, &views, |_| table(["FILE", "OWNER", "STATE", "DAYS LEFT", "SERIAL"], rows))
 }
 
 pub(super) fn certificates_of(path: &Path) -> Result<Vec<Vec<u8>>, PkiError> {

@@ -11,9 +11,8 @@ use crate::output::{self, OutputFormat};
 use clap::Args;
 use file::PlanFile;
 use interlock_command::config::ConfigFile;
-use model::{Fit, Placement, Topology};
+use model::{Placement, Topology};
 use serde::Serialize;
-use std::fmt::Write as _;
 use std::path::PathBuf;
 
 /// How many placements are shown for each number of nodes.
@@ -69,54 +68,39 @@ pub(crate) fn run(args: &PlanArgs) -> Result<(), CliError> {
 
 fn view(topology: &Topology, placement: &Placement) -> PlacementView {
     let name = |site: usize| topology.sites[site].clone();
-    let approvals = topology.signers.iter().zip(&placement.approvals);
+    let approvals = topology.signers.iter().zip(&placement.approvals).map(|(signer, (leader, ms))| {
+        ApprovalView { signer: name(*signer), leader: name(*leader), approval_ms: *ms }
+    });
     let added = placement.added_ms();
     PlacementView {
         nodes: placement.nodes.iter().map(|site| name(*site)).collect(),
         outlives_a_site: placement.survives_site_loss(),
-        approvals: approvals
-            .map(|(signer, (leader, approval_ms))| ApprovalView {
-                signer: name(*signer),
-                leader: name(*leader),
-                approval_ms: *approval_ms,
-            })
-            .collect(),
+        approvals: approvals.collect(),
         site_lost_ms: placement.survives_site_loss().then_some(placement.site_lost_ms),
         added_per_block_ms: added,
         share_of_block_percent: 100.0 * added / topology.block_ms,
-        fits: match placement.fit(topology.block_ms) {
-            Fit::Good => "yes",
-            Fit::Tight => "tight",
-            Fit::No => "no",
-        },
+        fits: placement.fit(topology.block_ms),
     }
 }
 
 fn table(view: &PlanView) -> String {
     let head = ["NODES", "APPROVAL", "A SITE LOST", "ADDED PER BLOCK", "FITS"];
+    let approval = |ApprovalView { signer, leader, approval_ms }: &ApprovalView| {
+        format!("{signer} {approval_ms:.1} ms (leader {leader})")
+    };
     let rows = view.placements.iter().map(|placement| {
-        let approvals: Vec<String> = placement
-            .approvals
-            .iter()
-            .map(|approval| {
-                let ApprovalView { signer, leader, approval_ms } = approval;
-                format!("{signer} {approval_ms:.1} ms (leader {leader})")
-            })
-            .collect();
         [
             placement.nodes.join(" "),
-            approvals.join(", "),
+            placement.approvals.iter().map(approval).collect::<Vec<_>>().join(", "),
             placement.site_lost_ms.map_or_else(|| "stops".to_owned(), |ms| format!("{ms:.1} ms")),
             format!("{:.1} ms, {:.0} %", placement.added_per_block_ms, placement.share_of_block_percent),
             placement.fits.to_owned(),
         ]
     });
-    let mut text = output::table(head, rows);
-    let _writing_to_memory = writeln!(
-        text,
+    let legend = format!(
         "\nAn approval takes the round trip to the leader and one round trip to a majority with an fsync of {} ms. Each block of {} ms needs two \
-            approvals in sequence.\nFits: at most a tenth of the block time; tight: at most a third. See docs/operating/sizing.md",
+            approvals in sequence.\nFits: at most a tenth of the block time; tight: at most a third. See docs/operating/sizing.md\n",
         view.fsync_ms, view.block_time_ms
     );
-    text
+    output::table(head, rows) + &legend
 }

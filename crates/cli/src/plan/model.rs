@@ -10,10 +10,8 @@ use std::collections::BTreeMap;
 /// Consecutive approvals for one CometBFT block: prevote, then precommit.
 const APPROVALS_PER_BLOCK: f64 = 2.0;
 
-/// The sites, and the times between them.
 #[derive(Debug, Clone)]
 pub(super) struct Topology {
-    /// Names of the sites.
     pub(super) sites: Vec<String>,
     /// Round-trip time between two sites, by their indexes in `sites`, in ms.
     pub(super) rtt_ms: BTreeMap<(usize, usize), f64>,
@@ -25,7 +23,6 @@ pub(super) struct Topology {
     pub(super) block_ms: f64,
 }
 
-/// One placement of the guard nodes, and its times.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Placement {
     /// Site of each node, in the order of the sites.
@@ -35,17 +32,6 @@ pub(super) struct Placement {
     /// The slowest approval after the loss of any one site, for the signers that remain, in ms. Infinite if no majority
     /// remains.
     pub(super) site_lost_ms: f64,
-}
-
-/// Whether the approvals fit into the block time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Fit {
-    /// At most a tenth of the block time.
-    Good,
-    /// At most a third: votes arrive, but later than those of others.
-    Tight,
-    /// More than a third: expect missed votes, or use reserved windows.
-    No,
 }
 
 impl Placement {
@@ -59,14 +45,13 @@ impl Placement {
         self.site_lost_ms.is_finite()
     }
 
-    pub(super) fn fit(&self, block_ms: f64) -> Fit {
-        let share = self.added_ms() / block_ms;
-        if share <= 0.1 {
-            Fit::Good
-        } else if share <= 1.0 / 3.0 {
-            Fit::Tight
-        } else {
-            Fit::No
+    /// Whether the approvals fit into the block time. With `tight`, votes arrive, but later than those of others. With
+    /// `no`, expect missed votes, or use reserved windows.
+    pub(super) fn fit(&self, block_ms: f64) -> &'static str {
+        match self.added_ms() / block_ms {
+            share if share <= 0.1 => "yes",
+            share if share <= 1.0 / 3.0 => "tight",
+            _ => "no",
         }
     }
 }
@@ -115,8 +100,15 @@ impl Topology {
     /// All placements of `count` nodes, best first. Placements that survive the loss of a site come first, then the
     /// fastest for the slowest signer, then the fastest after the loss of a site.
     pub(super) fn placements(&self, count: usize) -> Vec<Placement> {
-        let mut all = Vec::new();
-        self.choose(count, 0, &mut Vec::new(), &mut all);
+        // The sites of a placement never decrease, so each combination appears once.
+        let with_one_more = |nodes: Vec<usize>| {
+            let sites = nodes.last().copied().unwrap_or(0)..self.sites.len();
+            sites.map(move |site| [nodes.as_slice(), &[site]].concat())
+        };
+        let mut all = vec![Vec::new()];
+        for _ in 0..count {
+            all = all.into_iter().flat_map(with_one_more).collect();
+        }
         let mut judged: Vec<Placement> = all.into_iter().map(|nodes| self.judge(nodes)).collect();
         judged.sort_by(|one, other| {
             (other.survives_site_loss().cmp(&one.survives_site_loss()))
@@ -124,17 +116,6 @@ impl Topology {
                 .then(one.site_lost_ms.total_cmp(&other.site_lost_ms))
         });
         judged
-    }
-
-    fn choose(&self, count: usize, from: usize, chosen: &mut Vec<usize>, all: &mut Vec<Vec<usize>>) {
-        if chosen.len() == count {
-            return all.push(chosen.clone());
-        }
-        for site in from..self.sites.len() {
-            chosen.push(site);
-            self.choose(count, site, chosen, all);
-            chosen.pop();
-        }
     }
 }
 
@@ -195,6 +176,6 @@ mod tests {
         let placement = topology(&[0]).placements(3).remove(0);
         assert_eq!(placement.added_ms(), 20.0);
         let fits = [200.0, 199.0, 60.0, 59.0].map(|block_ms| placement.fit(block_ms));
-        assert_eq!(fits, [Fit::Good, Fit::Tight, Fit::Tight, Fit::No]);
+        assert_eq!(fits, ["yes", "tight", "tight", "no"]);
     }
 }

@@ -3,25 +3,46 @@
 //! The command can be repeated. It creates nothing before it knows how far each key signed, and before the operator has
 //! confirmed it.
 
-pub(crate) mod args;
 mod next_steps;
 mod origin;
 mod sources;
 pub(crate) mod survey;
 
 pub(crate) use origin::Origin;
+pub(crate) use sources::FloorFlags;
 
+use crate::confirm::ConfirmArgs;
 use crate::error::CliError;
 use crate::node;
 use crate::operator::reason;
 use crate::output::{self, OutputFormat};
-use args::RestoreArgs;
+use clap::Args;
 use interlock_node::config::Member;
 use interlock_node::{NodeConfig, Roster};
 use next_steps::{Step, next_steps};
 use origin::OriginView;
 use serde::Serialize;
+use std::path::PathBuf;
 use survey::{KeyRow, Survey, UnknownKey};
+
+#[derive(Debug, Args)]
+pub(crate) struct RestoreArgs {
+    /// A backup, or the data directory of the surviving guard node, which must be stopped
+    #[arg(value_name = "BACKUP|DIR")]
+    pub(crate) from: PathBuf,
+    /// node.toml of the new cluster's first node, with a new data_dir and without cluster_id
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: PathBuf,
+    /// Create the cluster, once every key is covered; for the quarantine and the audit trail
+    #[arg(long)]
+    pub(crate) reason: Option<String>,
+    #[command(flatten)]
+    pub(crate) confirm: ConfirmArgs,
+    #[command(flatten)]
+    pub(crate) output: OutputFormat,
+    #[command(flatten)]
+    pub(crate) floors: FloorFlags,
+}
 
 #[derive(Debug, Serialize)]
 struct RestoreView<'a> {
@@ -40,7 +61,10 @@ struct RestoreView<'a> {
 pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     args.reason.as_deref().map_or(Ok(()), reason)?;
     let (_, config) = node::read(&args.config)?;
-    let origin = read(args, &config).await?;
+    let origin = match args.from.is_dir() {
+        true => Origin::survivor(interlock_node::survivor(&config.data_dir, &args.from).await?, &args.from),
+        false => Origin::backup(&args.from)?,
+    };
     let (evidence, survey) = origin.survey(&config, &args.floors).await?;
     let before = &origin.view;
     let configuration = required_changes(&config);
@@ -58,9 +82,7 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
         output::data(&render(before, &survey, &configuration))?;
     }
     let Some(reason) = args.reason.as_deref().filter(|_| survey.uncovered() == 0) else {
-        if !is_for_people {
-            output::show(args.output, &view(None, Vec::new()), |_| String::new())?;
-        }
+        output::show(args.output, &view(None, Vec::new()), |_| String::new())?;
         survey.require_covered()?;
         output::note("every key is covered; nothing was created. To create the cluster, add --reason TEXT");
         return Ok(());
@@ -71,19 +93,9 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
         next_steps(restored.cluster, &args.config, &with_old_members(config, &origin.roster), &survey);
     if is_for_people {
         output::note(&format!("created cluster {} with one node", restored.cluster));
-        return output::data(&next_steps::render(&steps));
     }
-    output::show(args.output, &view(Some(restored.cluster.to_string()), steps), |_| String::new())
-}
-
-async fn read(args: &RestoreArgs, config: &NodeConfig) -> Result<Origin, CliError> {
-    if args.from.is_dir() {
-        return Ok(Origin::survivor(
-            interlock_node::survivor(&config.data_dir, &args.from).await?,
-            &args.from,
-        ));
-    }
-    Origin::backup(&args.from)
+    let view = view(Some(restored.cluster.to_string()), steps);
+    output::show(args.output, &view, |view| next_steps::render(&view.next_steps))
 }
 
 /// If the configuration names no other guard node, the steps add the other voters of the old cluster.
@@ -137,18 +149,6 @@ fn confirmation(before: &OriginView, survey: &Survey) -> String {
         survey.signers(|_| true).join(", "),
         before.kind
     )
-}
-
-/// Shows people what was restored, one line for each key.
-fn report_restored(restored: &interlock_node::Restored, survey: &Survey) {
-    for (row, (_, record)) in survey.keys.iter().zip(restored.after.keys()) {
-        output::note(&row.restored(&record.state));
-    }
-    output::note(&format!(
-        "cluster {} continues as cluster {}, with one node; no key signs until you lift its quarantine",
-        restored.before.cluster(),
-        restored.cluster
-    ));
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use interlock_core::ClusterId;
 use interlock_core::text::word;
 use interlock_node::NodeConfig;
 use serde::Serialize;
-use std::fmt::Write as _;
 use std::path::Path;
 
 /// How many of the keys that must be added again are listed. The JSON output has all of them.
@@ -31,16 +30,12 @@ const PACKAGED: &str = "etc/interlock";
 pub(crate) fn next_steps(cluster: ClusterId, file: &Path, config: &NodeConfig, survey: &Survey) -> Vec<Step> {
     let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
     let packaged = file.parent().filter(|directory| directory.ends_with(PACKAGED));
-    let mut steps = vec![
-        step(
-            "On this machine, start the new guard node.",
-            packaged.map_or_else(
-                || vec![format!("interlock node start --config {}", word(file.display()))],
-                |directory| start_service(directory, &file, config),
-            ),
-        ),
-        name_first_node(cluster, config),
-    ];
+    let start = match packaged {
+        Some(directory) => start_service(directory, &file, config),
+        None => vec![format!("interlock node start --config {}", word(file.display()))],
+    };
+    let mut steps =
+        vec![step("On this machine, start the new guard node.", start), name_first_node(cluster, config)];
     steps.extend(sign_again(cluster, survey, packaged.is_some()));
     let others = others(config);
     for other in &others {
@@ -86,12 +81,10 @@ fn sign_again(cluster: ClusterId, survey: &Survey, is_packaged: bool) -> Vec<Ste
         unknown.take(KEYS_SHOWN).chain(more.map(|more| format!("# and {more} more"))).collect(),
     )];
     if !signers.is_empty() {
-        steps.push(step(
-            format!(
-                "On each stopped signer ({signers}), accept the new cluster. This reports what it has signed."
-            ),
-            vec![enroll.to_owned()],
-        ));
+        let text = format!(
+            "On each stopped signer ({signers}), accept the new cluster. This reports what it has signed."
+        );
+        steps.push(step(text, vec![enroll.to_owned()]));
     }
     steps.push(step(
         "On your own machine, first freeze or retire each key that was frozen, retired or moved elsewhere after this state was \
@@ -101,20 +94,16 @@ fn sign_again(cluster: ClusterId, survey: &Survey, is_packaged: bool) -> Vec<Ste
         )],
     ));
     if !signers.is_empty() {
-        steps.push(step(
-            format!(
-                "On each signer ({signers}), start it. The keys then sign again. If a chain waits for one of them, restart its \
-                 validator nodes."
-            ),
-            vec![start.to_owned()],
-        ));
+        let text = format!(
+            "On each signer ({signers}), start it. The keys then sign again. If a chain waits for one of them, restart its \
+             validator nodes."
+        );
+        steps.push(step(text, vec![start.to_owned()]));
     }
     if !agents.is_empty() {
         let restart = if is_packaged { "systemctl restart interlock-agent" } else { "interlock agent start" };
-        steps.push(step(
-            format!("On each agent ({agents}), start it with the new agent.toml."),
-            vec![restart.to_owned()],
-        ));
+        let text = format!("On each agent ({agents}), start it with the new agent.toml.");
+        steps.push(step(text, vec![restart.to_owned()]));
     }
     steps
 }
@@ -140,7 +129,6 @@ fn start_service(directory: &Path, file: &Path, config: &NodeConfig) -> Vec<Stri
     lines
 }
 
-/// A guard node that joins the first one.
 #[derive(Debug, PartialEq, Eq)]
 struct JoiningNode {
     id: u64,
@@ -177,21 +165,13 @@ fn join(cluster: ClusterId, other: &JoiningNode, is_packaged: bool) -> [Step; 2]
             "interlock node start --config node.toml".to_owned(),
         ]
     };
-    [
-        step(
-            format!(
-                "On the machine of guard node {id}, whose data_dir must be empty, remove cluster_id and all [[member]] sections from \
-                 node.toml. Then format and start the node. It needs {certificate}."
-            ),
-            lines,
-        ),
-        step(
-            format!("On your own machine, add guard node {id}."),
-            vec![format!(
-                "interlock cluster add {id} --peer-address {peer_address} --client-address {client_address}"
-            )],
-        ),
-    ]
+    let prepare = format!(
+        "On the machine of guard node {id}, whose data_dir must be empty, remove cluster_id and all [[member]] sections from \
+         node.toml. Then format and start the node. It needs {certificate}."
+    );
+    let add =
+        format!("interlock cluster add {id} --peer-address {peer_address} --client-address {client_address}");
+    [step(prepare, lines), step(format!("On your own machine, add guard node {id}."), vec![add])]
 }
 
 /// The other nodes, in the order in which to add them: those of the configuration, or two placeholders. Each added node
@@ -226,11 +206,8 @@ fn others(config: &NodeConfig) -> Vec<JoiningNode> {
 pub(crate) fn render(steps: &[Step]) -> String {
     let mut text = "\nNext steps:\n".to_owned();
     for (number, Step { text: what, lines }) in (1..).zip(steps) {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "\n{number}. {what}\n");
-        for line in lines {
-            let _ = writeln!(text, "     {line}");
-        }
+        text += &format!("\n{number}. {what}\n");
+        text.extend(lines.iter().map(|line| format!("     {line}\n")));
     }
     text
 }

@@ -1,9 +1,8 @@
 //! The state that a restore continues: a backup, or the data of a surviving guard node. All three commands that restore
 //! read it, gather their sources and create the cluster here.
 
-use super::sources::Evidence;
+use super::sources::{Evidence, FloorFlags};
 use super::survey::Survey;
-use crate::backup::args::FloorFlags;
 use crate::error::CliError;
 use crate::output;
 use interlock_core::State;
@@ -102,7 +101,14 @@ impl Origin {
         let (evidence, survey) = self.survey(config, flags).await?;
         survey.require_covered()?;
         let restored = self.create(config, &evidence, reason)?;
-        super::report_restored(&restored, &survey);
+        for (row, (_, record)) in survey.keys.iter().zip(restored.after.keys()) {
+            output::note(&row.restored(&record.state));
+        }
+        output::note(&format!(
+            "cluster {} continues as cluster {}, with one node; no key signs until you lift its quarantine",
+            restored.before.cluster(),
+            restored.cluster
+        ));
         Ok(restored)
     }
 }

@@ -2,27 +2,59 @@
 //!
 //! A time is converted to a position of the chain: at each moment, an Ethereum network is in exactly one epoch.
 
-use crate::backup::args::FloorFlags;
 use crate::error::CliError;
 use crate::input_file::wrong;
 use crate::operator::{argument, wrong_argument};
 use crate::signing_history::{CLAIMS_BYTES_MAX, KeyClaim, parse_root};
+use clap::Args;
 use interlock_core::key::WINDOW_HEIGHTS_MAX;
 use interlock_core::{ChainIdentity, Digest, KeyName, State};
 use interlock_disk::RealDisk;
-use interlock_document as document;
-use interlock_document::read_text;
+use interlock_document::{self as document, read_text};
 use interlock_messages::ethereum::{AHEAD_MAX_S, Network};
 use interlock_node::{ClaimOrigin, FloorSource, HEAD_MARGIN_HEIGHTS};
 use interlock_signer::{FoundWatermark, comet_rpc, read_watermarks};
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 /// What a restore adds to the height of a chain.
 const MARGIN_HEIGHTS: u64 = WINDOW_HEIGHTS_MAX + HEAD_MARGIN_HEIGHTS;
 /// Far above any network's configuration.
 const NETWORK_BYTES_MAX: u64 = 1024 * 1024;
+
+/// What shows how far the keys signed after the record was saved. Each key needs one of these.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "How far the keys signed until the loss; at least one for each key")]
+pub(crate) struct FloorFlags {
+    /// Local watermarks of a stopped signer: its state directory, or a file of it. Repeat for every signer
+    #[arg(long = "watermark", value_name = "PATH")]
+    pub(crate) watermarks: Vec<PathBuf>,
+    /// RPC of a CometBFT node that is not catching up; repeat for every chain
+    #[arg(long = "comet-rpc", value_name = "URL")]
+    pub(crate) comet_rpc: Vec<String>,
+    /// Newest height of a chain, looked up after all signers stopped; repeat for every chain. Not for Ethereum
+    #[arg(long = "chain-height", value_name = "CHAIN=HEIGHT")]
+    pub(crate) chain_heights: Vec<String>,
+    /// For Ethereum keys: exclude everything that a signer accepts now. The clock of this machine must be right
+    #[arg(long)]
+    pub(crate) clock: bool,
+    /// For an Ethereum network that is not built in: its present epoch, after its genesis validators root
+    #[arg(long = "chain-epoch", value_name = "ROOT=EPOCH", requires = "network_config")]
+    pub(crate) chain_epochs: Vec<String>,
+    /// config.yaml of the network in --chain-epoch
+    #[arg(long, value_name = "FILE")]
+    pub(crate) network_config: Option<PathBuf>,
+    /// Signing histories, one line of JSON for each key, with "by_hand": true for positions looked up after the loss
+    #[arg(long, value_name = "FILE")]
+    pub(crate) claims: Option<PathBuf>,
+    /// Only for Ethereum keys, and the same as --clock: other keys need the height of their chain
+    #[arg(long, value_name = "HEIGHTS")]
+    pub(crate) bump_heights: Option<u64>,
+    /// Accept a stated position that is further above the known one than a chain can grow since then
+    #[arg(long)]
+    pub(crate) confirm_jump: bool,
+}
 
 /// The sources that were read.
 #[derive(Debug, Default)]
@@ -103,10 +135,8 @@ impl FloorFlags {
             Network::from_config(&config, genesis_validators_root).map_err(|error| wrong(file, &error))?;
         let slots_per_epoch = network.slots_per_epoch();
         let from = format!("{} is in epoch {epoch} ({FLAG})", network.name());
-        found.push(
-            FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch, is_typed: true },
-            from,
-        );
+        let source = FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch, is_typed: true };
+        found.push(source, from);
         Ok(())
     }
 }
@@ -140,17 +170,12 @@ fn clock(found: &mut Evidence, state: &State, saved_at: Option<u64>, now: u64) -
             return Err(wrong_argument("--clock", &now.to_string(), problem));
         };
         let epoch = network.epoch_of(slot);
-        let (genesis_validators_root, slots_per_epoch) =
-            (network.genesis_validators_root(), network.slots_per_epoch());
-        let from = format!(
-            "{} will be in epoch {epoch} in {} minutes, by the clock",
-            network.name(),
-            AHEAD_MAX_S / 60
-        );
-        found.push(
-            FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch, is_typed: false },
-            from,
-        );
+        let genesis_validators_root = network.genesis_validators_root();
+        let slots_per_epoch = network.slots_per_epoch();
+        let minutes = AHEAD_MAX_S / 60;
+        let from = format!("{} will be in epoch {epoch} in {minutes} minutes, by the clock", network.name());
+        let source = FloorSource::Epoch { genesis_validators_root, epoch, slots_per_epoch, is_typed: false };
+        found.push(source, from);
     }
     Ok(())
 }
@@ -160,10 +185,8 @@ fn add_watermarks(found: &mut Evidence, path: &Path) -> Result<(), CliError> {
         let FoundWatermark { file, key, signer, claim, chain, .. } = watermark;
         let whose = signer.as_ref().map_or_else(|| file.display().to_string(), ToString::to_string);
         let file = file.canonicalize().map_err(|error| wrong(path, &error))?;
-        found.push(
-            FloorSource::Watermark { key, claim, signer, file, chain },
-            format!("local watermark of {whose}"),
-        );
+        let source = FloorSource::Watermark { key, claim, signer, file, chain };
+        found.push(source, format!("local watermark of {whose}"));
     }
     Ok(())
 }

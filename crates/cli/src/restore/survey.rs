@@ -57,7 +57,6 @@ pub(crate) struct UnknownKey {
     from: String,
 }
 
-/// What is known about all keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Survey {
     pub(crate) keys: Vec<KeyRow>,
@@ -120,7 +119,7 @@ impl Survey {
         let mut alike: BTreeMap<_, usize> = BTreeMap::new();
         let mut rows: Vec<[String; 5]> = Vec::new();
         for key in &self.keys {
-            let count = alike.entry(key.kind()).or_default();
+            let count = alike.entry((&key.chain_id, key.covered, key.notes())).or_default();
             *count += 1;
             if *count <= ALIKE_SHOWN {
                 rows.push(key.cells());
@@ -169,11 +168,6 @@ impl KeyRow {
             not_enough,
             missing: if floor.is_covered() { Vec::new() } else { missing(before, &floor.silent_signers) },
         }
-    }
-
-    /// Keys with the same value need the same notes. The table shows only some of them.
-    fn kind(&self) -> (String, bool, String) {
-        (self.chain_id.clone(), self.covered, self.notes())
     }
 
     fn notes(&self) -> String {

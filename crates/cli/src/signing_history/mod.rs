@@ -5,8 +5,7 @@
 use crate::error::CliError;
 use crate::input_file::wrong;
 use crate::key::args::ClaimFlags;
-use crate::operator::argument;
-use crate::operator::wrong_argument;
+use crate::operator::{argument, wrong_argument};
 use hex::FromHex;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
@@ -59,18 +58,6 @@ pub(crate) struct KeyClaim {
 }
 
 impl KeyClaim {
-    fn flags(&self) -> ClaimFlags {
-        ClaimFlags {
-            at_height: self.at_height,
-            at_slot: self.at_slot.clone(),
-            at_epochs: self.at_epochs.clone(),
-            at_level: self.at_level,
-            at_position: self.at_position.clone(),
-            never_signed: self.never_signed,
-        }
-    }
-
-    /// The source of the claim.
     pub(crate) fn origin(&self) -> Result<ClaimOrigin, CliError> {
         Ok(match (&self.state, &self.cluster_id, self.log_index) {
             _ if self.by_hand => ClaimOrigin::ByHand,
@@ -83,9 +70,13 @@ impl KeyClaim {
         })
     }
 
-    /// The claim of this line.
     pub(crate) fn claim(&self) -> Result<Claim, CliError> {
         claim(protocol(&self.protocol)?, &self.flags())
+    }
+
+    fn flags(&self) -> ClaimFlags {
+        let Self { at_height, at_slot, at_epochs, at_level, at_position, never_signed, .. } = self.clone();
+        ClaimFlags { at_height, at_slot, at_epochs, at_level, at_position, never_signed }
     }
 }
 
@@ -105,7 +96,6 @@ pub(crate) fn read_interchange(path: &Path) -> Result<HistoryClaims, CliError> {
     HistoryClaims::read(file).map_err(|error| wrong(path, &error))
 }
 
-/// The protocol with this name.
 pub(crate) fn protocol(name: &str) -> Result<Protocol, CliError> {
     let all = [Protocol::Cometbft, Protocol::Ethereum, Protocol::Tezos, Protocol::Generic];
     all.into_iter()
@@ -141,10 +131,8 @@ pub(crate) fn claim(protocol: Protocol, flags: &ClaimFlags) -> Result<Claim, Cli
     };
     let given = flags.given();
     if let Some(stray) = given.iter().find(|flag| !useful.contains(flag)) {
-        return Err(missing(format!(
-            "{stray} does not apply to a {protocol} key; use {}",
-            useful.join(" and ")
-        )));
+        let useful = useful.join(" and ");
+        return Err(missing(format!("{stray} does not apply to a {protocol} key; use {useful}")));
     }
     let height_zero = given == ["--at-height"] && flags.at_height == Some(0);
     if flags.never_signed && !given.is_empty() && !height_zero {
@@ -190,10 +178,8 @@ fn ethereum(flags: &ClaimFlags) -> Result<EthereumClaim, CliError> {
 
 fn number(argument: &'static str, whole: &str, part: &str) -> Result<u64, CliError> {
     let digits = !part.is_empty() && part.bytes().all(|digit| digit.is_ascii_digit());
-    part.parse()
-        .ok()
-        .filter(|_| digits)
-        .ok_or_else(|| wrong_argument(argument, whole, format!("{part:?} is not a number")))
+    let number = part.parse().ok().filter(|_| digits);
+    number.ok_or_else(|| wrong_argument(argument, whole, format!("{part:?} is not a number")))
 }
 
 fn parse_epochs(text: &str) -> Result<ClaimedEpochs, CliError> {
@@ -225,15 +211,13 @@ pub(crate) fn reach(key: &v1::Key) -> Result<KeyClaim, CliError> {
         key.marks.iter().map(|mark| interlock_proto::any_position_from_wire(mark.position.as_ref()));
     let positions = positions.collect::<Result<Vec<_>, _>>()?;
     match protocol(&key.protocol)? {
-        Protocol::Cometbft => claim.at_height = Some(key.reach_height),
+        Protocol::Cometbft | Protocol::Generic => claim.at_height = Some(key.reach_height),
         // The API does not distinguish a floor of 0 from no floor. So the claim is 0, which excludes no more than a
         // floor of 0.
         Protocol::Tezos => {
-            let level = u32::try_from(key.reach_height);
-            let problem = |_| CliError::Answer { problem: format!("{} is not a level", key.reach_height) };
-            claim.at_level = Some(level.map_err(problem)?);
+            let no_level = |_| CliError::answer(format!("{} is not a level", key.reach_height));
+            claim.at_level = Some(u32::try_from(key.reach_height).map_err(no_level)?);
         }
-        Protocol::Generic => claim.at_height = Some(key.reach_height),
         Protocol::Ethereum => {
             let slot = positions.iter().find_map(|position| match position {
                 Position::EthereumBlock { slot } => Some(slot.to_string()),

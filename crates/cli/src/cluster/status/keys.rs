@@ -1,15 +1,14 @@
 //! The keys in `interlock cluster status`: which key signs, on which signer, and which signers could take over.
 
-use super::SignerView;
+use super::{ClusterView, SignerKeyView, SignerView};
 use crate::error::CliError;
 use crate::key::view::KeyView;
-use crate::output::{self, table};
+use crate::output::table;
 use interlock_client::OperatorClient;
 use interlock_proto::v1;
 use serde::Serialize;
 use std::time::Duration;
 
-/// Most keys in the table.
 const ROWS_MAX: usize = 20;
 
 /// A key with the same fields as in `key list`, and its standbys.
@@ -21,24 +20,17 @@ pub(crate) struct KeyStatus {
     pub(crate) standbys: Vec<String>,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Keys {
-    pub(super) keys: Option<Vec<KeyStatus>>,
-    /// There are more keys than could be read in time.
-    pub(super) more: bool,
-}
-
-/// Reads the keys from the leader. If it does not answer, a note gives the reason.
-pub(super) async fn read(client: &OperatorClient, signers: &[SignerView], time: Duration) -> Keys {
-    let listed = async {
-        let listed = client.list_keys_within(time).await?;
-        let keys = listed.keys.iter().map(|key| KeyStatus::of(key, signers));
-        Ok::<_, CliError>(Keys { keys: Some(keys.collect::<Result<_, _>>()?), more: listed.more })
-    };
-    listed.await.unwrap_or_else(|error| {
-        output::note(&format!("keys not shown: {error}"));
-        Keys::default()
-    })
+/// Adds the keys of the leader to the view, as many as can be read in this time.
+pub(super) async fn read(
+    client: &OperatorClient,
+    view: &mut ClusterView,
+    time: Duration,
+) -> Result<(), CliError> {
+    let listed = client.list_keys_within(time).await?;
+    let keys = listed.keys.iter().map(|key| KeyStatus::of(key, &view.signers));
+    view.keys = Some(keys.collect::<Result<_, _>>()?);
+    view.more_keys = listed.more;
+    Ok(())
 }
 
 impl KeyStatus {
@@ -48,12 +40,9 @@ impl KeyStatus {
             return Ok(Self { key, standbys: activity.standbys.clone() });
         }
         // An older leader does not name its standbys, so this is a guess.
-        let is_ready = |signer: &SignerView| {
-            let serves = |served: &super::SignerKeyView| {
-                served.key_id == key.key_id && served.fit && served.node_connected
-            };
-            signer.problems.is_empty() && signer.keys.iter().any(serves)
-        };
+        let serves =
+            |served: &SignerKeyView| served.key_id == key.key_id && served.fit && served.node_connected;
+        let is_ready = |signer: &SignerView| signer.problems.is_empty() && signer.keys.iter().any(serves);
         let may_take_over = |name: &String| {
             key.holder.as_ref() != Some(name)
                 && signers.iter().any(|signer| signer.signer == *name && is_ready(signer))
@@ -65,16 +54,13 @@ impl KeyStatus {
         };
         Ok(Self { key, standbys })
     }
-
-    fn needs_attention(&self) -> bool {
-        !self.key.is_active() || self.key.cannot_sign()
-    }
 }
 
 /// The table for people. Keys that do not sign come first.
 pub(super) fn render(keys: Option<&[KeyStatus]>, more: bool) -> String {
     let Some(keys) = keys else { return "keys: not known\n".to_owned() };
-    let (urgent, others): (Vec<_>, Vec<_>) = keys.iter().partition(|status| status.needs_attention());
+    let signs = |status: &&KeyStatus| status.key.is_active() && !status.key.cannot_sign();
+    let (others, urgent): (Vec<_>, Vec<_>) = keys.iter().partition(signs);
     let rows = urgent.into_iter().chain(others).take(ROWS_MAX).map(|KeyStatus { key, standbys }| {
         [
             key.name.clone(),

@@ -4,13 +4,14 @@ pub(crate) mod keys;
 pub(crate) mod problems;
 mod revocations;
 
-use crate::automation::{self, AutomationView};
+use crate::automation;
 use crate::cluster::args::ClusterStatusArgs;
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::operator::connect;
-use crate::output::{self, table};
+use crate::output::{self, cell, table};
 use interlock_client::{NodeReport, OperatorClient, OperatorError};
 use interlock_command::position::PositionView;
+use interlock_health::Confirmation;
 use interlock_proto::v1;
 use keys::KeyStatus;
 use problems::Problem;
@@ -49,21 +50,14 @@ pub(crate) struct ClusterView {
     pub(crate) idle_keys: Option<u64>,
     pub(crate) problems: Vec<Problem>,
     #[serde(skip)]
-    quorum: Quorum,
+    confirmation: Confirmation,
 }
 
-/// How many of the voters follow the leader.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Quorum {
-    /// Nodes that lead at the same time. If there are several, these are two clusters.
-    leaders: Vec<u64>,
-    /// The leader, if there was contact with it lately.
-    leader: Option<u64>,
-    /// A majority of the voters follows it.
-    confirmed: bool,
-    /// Voters that answered this command.
-    answered: usize,
-    voters: usize,
+/// Automatic failover of all keys.
+#[derive(Debug, Serialize)]
+struct AutomationView {
+    /// Why it is paused. Null: it is not paused.
+    paused: Option<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -176,8 +170,9 @@ pub(crate) async fn ask(
     let mut view = read(reports)?;
     if view.confirmed {
         let time = Duration::from_millis(if detail == Detail::Few { 200 } else { 1_000 });
-        let found = keys::read(client, &view.signers, time).await;
-        (view.keys, view.more_keys) = (found.keys, found.more);
+        if let Err(error) = keys::read(client, &mut view, time).await {
+            output::note(&format!("keys not shown: {error}"));
+        }
     }
     view.problems = problems::find(&view, None);
     Ok(view)
@@ -188,46 +183,42 @@ impl ClusterView {
     pub(crate) fn summary(&self) -> String {
         let leader = self.leader.map_or_else(|| "no node leads".to_owned(), |id| format!("node {id} leads"));
         let answered = self.nodes.iter().filter(|node| node.reachable).count();
-        let reserve = self.failures_survivable.map(|count| format!("; {count} more may fail"));
-        format!(
-            "{leader}; {answered} of {} configured nodes answer{}",
-            self.nodes.len(),
-            reserve.unwrap_or_default()
-        )
+        let reserve =
+            self.failures_survivable.map_or_else(String::new, |count| format!("; {count} more may fail"));
+        format!("{leader}; {answered} of {} configured nodes answer{reserve}", self.nodes.len())
     }
 
-    /// An error if no majority confirms this view.
     pub(crate) fn confirm(&self) -> Result<(), CliError> {
-        let problem = self.quorum.to_string();
-        match self.confirmed {
-            true => Ok(()),
-            false if self.quorum.leaders.len() > 1 => Err(CliError::SplitCluster { problem }),
-            false => Err(CliError::Unconfirmed { problem }),
+        match &self.confirmation {
+            Confirmation::Confirmed => Ok(()),
+            Confirmation::TwoClusters(problem) => Err(CliError::new(&codes::SPLIT_CLUSTER, problem)),
+            Confirmation::Unconfirmed(problem) => Err(CliError::new(&codes::UNCONFIRMED, problem)),
         }
     }
 }
 
-fn is_confirmed(reports: &[NodeReport]) -> bool {
-    let answers: Vec<_> = reports.iter().filter_map(|report| report.status.as_ref().ok()).collect();
-    let newest = answers.iter().max_by_key(|answer| newness(answer));
-    newest.is_some_and(|newest| quorum(newest, &answers, leaders(reports)).confirmed)
+fn answers(reports: &[NodeReport]) -> impl Iterator<Item = &v1::NodeStatusResponse> {
+    reports.iter().filter_map(|report| report.status.as_ref().ok())
 }
 
-/// The nodes that lead and that a majority of their voters follows.
-fn leaders(reports: &[NodeReport]) -> Vec<u64> {
-    let answers = reports.iter().filter_map(|report| report.status.as_ref().ok());
-    let leads =
-        |answer: &&v1::NodeStatusResponse| answer.role == "leader" && answer.leader_heard == Some(true);
-    answers.filter(leads).map(|answer| answer.node_id).collect()
+fn is_confirmed(reports: &[NodeReport]) -> bool {
+    newest(reports).is_some_and(|newest| confirmation(newest, reports) == Confirmation::Confirmed)
+}
+
+/// The nodes that lead and that a majority of their voters follows. If there are several, these are two clusters.
+fn leaders(reports: &[NodeReport]) -> Vec<String> {
+    let leaders =
+        answers(reports).filter(|answer| answer.role == "leader" && answer.leader_heard == Some(true));
+    leaders.map(|answer| answer.node_id.to_string()).collect()
 }
 
 /// Combines the answers of all nodes. If they belong to two clusters, that is an error.
 pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
-    let answers = || reports.iter().filter_map(|report| report.status.as_ref().ok());
-    let Some(first) = answers().next() else {
-        return Err(no_answer_error(reports));
+    let Some((first, newest)) = answers(&reports).next().zip(newest(&reports)) else {
+        let none = || OperatorError::Unavailable { message: "no node is configured".to_owned() };
+        return Err(reports.into_iter().find_map(|report| report.status.err()).unwrap_or_else(none).into());
     };
-    if let Some(other) = answers().find(|answer| answer.cluster_id != first.cluster_id) {
+    if let Some(other) = answers(&reports).find(|answer| answer.cluster_id != first.cluster_id) {
         let problem = format!(
             "node {} belongs to cluster {}, node {} to cluster {}: these are two guard clusters",
             first.node_id,
@@ -235,21 +226,20 @@ pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
             other.node_id,
             hex::encode(&other.cluster_id)
         );
-        return Err(CliError::SplitCluster { problem });
+        return Err(CliError::new(&codes::SPLIT_CLUSTER, problem));
     }
-    let newest = answers().max_by_key(|answer| newness(answer)).unwrap_or(first);
-    let quorum = quorum(newest, &answers().collect::<Vec<_>>(), leaders(&reports));
-    let best_informed = answers().find(|answer| Some(answer.node_id) == quorum.leader).unwrap_or(newest);
-    let health = best_informed
-        .health
-        .as_ref()
-        .filter(|_| quorum.confirmed && Some(best_informed.node_id) == quorum.leader);
+    let leader = leader_of(newest);
+    let confirmation = confirmation(newest, &reports);
+    let confirmed = confirmation == Confirmation::Confirmed;
+    let of_leader = answers(&reports).find(|answer| Some(answer.node_id) == leader);
+    let best_informed = of_leader.unwrap_or(newest);
+    let health = of_leader.filter(|_| confirmed).and_then(|answer| answer.health.as_ref());
     Ok(ClusterView {
         cluster_id: interlock_proto::cluster_id(&first.cluster_id)?.to_string(),
-        confirmed: quorum.confirmed,
-        leader: quorum.leader,
+        confirmed,
+        leader,
         term: newest.term,
-        automation: AutomationView::read(newest.automation.as_ref()),
+        automation: newest.automation.clone().map(|all| AutomationView { paused: all.paused }),
         signers: best_informed.signers.iter().map(read_signer).collect::<Result<_, _>>()?,
         disconnected_signers: best_informed.disconnected_signers.iter().map(read_disconnected).collect(),
         nodes: reports.iter().map(|report| read_node(report, &reports)).collect(),
@@ -258,23 +248,35 @@ pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
         failures_survivable: health.and_then(|health| health.failures_survivable),
         idle_keys: health.map(|health| health.idle_keys),
         problems: Vec::new(),
-        quorum,
+        confirmation,
     })
 }
 
-/// Orders answers by how new their information is. After a partition, an old leader can still report itself as leader.
-/// So answers of nodes with contact to their leader come first, and then the newest term decides.
-fn newness(answer: &v1::NodeStatusResponse) -> (bool, u64, bool) {
-    let has_leader = answer.leader.is_some() && answer.leader_heard != Some(false);
-    (has_leader, answer.term, answer.role == "leader")
+/// The answer with the newest information. After a partition, an old leader can still report itself as leader. So
+/// answers of nodes with contact to their leader come first, and then the newest term decides.
+fn newest(reports: &[NodeReport]) -> Option<&v1::NodeStatusResponse> {
+    answers(reports).max_by_key(|answer| (leader_of(answer).is_some(), answer.term, answer.role == "leader"))
 }
 
-fn quorum(newest: &v1::NodeStatusResponse, answers: &[&v1::NodeStatusResponse], leaders: Vec<u64>) -> Quorum {
+/// The leader, if the node had contact with it lately.
+fn leader_of(answer: &v1::NodeStatusResponse) -> Option<u64> {
+    answer.leader.filter(|_| answer.leader_heard != Some(false))
+}
+
+/// Whether a majority of the voters follows the leader of the newest answer.
+fn confirmation(newest: &v1::NodeStatusResponse, reports: &[NodeReport]) -> Confirmation {
+    let leaders = leaders(reports);
+    if leaders.len() > 1 {
+        let leaders = leaders.join(" and ");
+        let problem =
+            format!("nodes {leaders} lead at the same time: these are two guard clusters with one ID");
+        return Confirmation::TwoClusters(problem);
+    }
     let voters: BTreeSet<u64> =
         newest.members.iter().filter(|member| member.voter).map(|member| member.node_id).collect();
-    let leader = newest.leader.filter(|_| newest.leader_heard != Some(false));
+    let leader = leader_of(newest);
     let mut followers: BTreeSet<u64> = BTreeSet::new();
-    for answer in answers.iter().filter(|answer| answer.term == newest.term && answer.leader == leader) {
+    for answer in answers(reports).filter(|answer| answer.term == newest.term && answer.leader == leader) {
         match answer.leader_heard {
             // The leader reports contact only while a majority answers it. So all voters count.
             Some(true) if Some(answer.node_id) == leader => followers.extend(&voters),
@@ -284,32 +286,15 @@ fn quorum(newest: &v1::NodeStatusResponse, answers: &[&v1::NodeStatusResponse], 
             Some(false) => {}
         }
     }
-    let following_voters = followers.intersection(&voters).count();
-    Quorum {
-        leader,
-        confirmed: leaders.len() <= 1 && leader.is_some() && following_voters > voters.len() / 2,
-        answered: answers.iter().filter(|answer| voters.contains(&answer.node_id)).count(),
-        voters: voters.len(),
-        leaders,
-    }
-}
-
-impl std::fmt::Display for Quorum {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { answered, voters, leaders, .. } = self;
-        if leaders.len() > 1 {
-            let leaders = leaders.iter().map(u64::to_string).collect::<Vec<_>>().join(" and ");
-            return write!(
-                f,
-                "nodes {leaders} lead at the same time: these are two guard clusters with one ID"
-            );
+    let problem = match leader {
+        Some(_) if followers.intersection(&voters).count() > voters.len() / 2 => {
+            return Confirmation::Confirmed;
         }
-        match self.leader {
-            None => write!(f, "no leader: the guard cluster approves nothing")?,
-            Some(leader) => write!(f, "no majority of the voters confirms that node {leader} leads")?,
-        }
-        write!(f, " ({answered} of {voters} voters answered)")
-    }
+        Some(leader) => format!("no majority of the voters confirms that node {leader} leads"),
+        None => "no leader: the guard cluster approves nothing".to_owned(),
+    };
+    let answered = answers(reports).filter(|answer| voters.contains(&answer.node_id)).count();
+    Confirmation::Unconfirmed(format!("{problem} ({answered} of {} voters answered)", voters.len()))
 }
 
 fn read_disconnected(signer: &v1::DisconnectedSigner) -> DisconnectedView {
@@ -318,13 +303,6 @@ fn read_disconnected(signer: &v1::DisconnectedSigner) -> DisconnectedView {
         key_count: signer.key_count,
         key_ids: signer.key_ids.iter().map(hex::encode).collect(),
     }
-}
-
-fn no_answer_error(reports: Vec<NodeReport>) -> CliError {
-    let refusal = reports.into_iter().filter_map(|report| report.status.err()).next();
-    CliError::Operator(
-        refusal.unwrap_or_else(|| OperatorError::Unavailable { message: "no node is configured".to_owned() }),
-    )
 }
 
 fn read_node(report: &NodeReport, all: &[NodeReport]) -> NodeView {
@@ -340,9 +318,7 @@ fn read_node(report: &NodeReport, all: &[NodeReport]) -> NodeView {
         last_log_index: answer.map(|answer| answer.last_log_index),
         applied_index: answer.map(|answer| answer.applied_index),
         region: answer.and_then(|answer| non_empty(&answer.region)),
-        certificates: answer
-            .map(|answer| answer.certificates.iter().map(read_certificate).collect())
-            .unwrap_or_default(),
+        certificates: answer.iter().flat_map(|answer| &answer.certificates).map(read_certificate).collect(),
         certificate_problem: answer.and_then(|answer| non_empty(&answer.certificate_problem)),
         revocations: answer.and_then(|answer| RevocationsView::of(answer, all)),
         is_cut_off: answer.is_some_and(|answer| answer.leader_heard == Some(false)),
@@ -374,7 +350,6 @@ fn read_signer(signer: &v1::SignerStatus) -> Result<SignerView, CliError> {
     })
 }
 
-/// `None` for an empty text.
 fn non_empty(text: &str) -> Option<String> {
     (!text.is_empty()).then(|| text.to_owned())
 }
@@ -382,42 +357,38 @@ fn non_empty(text: &str) -> Option<String> {
 fn render(view: &ClusterView) -> String {
     let leader = view.leader.map_or_else(|| "none".to_owned(), |id| format!("node {id}"));
     let mut text = String::new();
-    if !view.confirmed {
-        text += &format!("UNCONFIRMED: {}\n", view.quorum);
+    if let Err(problem) = view.confirm() {
+        text += &format!("UNCONFIRMED: {problem}\n");
     }
     text += &format!("cluster {}, leader {leader}, term {}\n", view.cluster_id, view.term);
     if let Some(why) = view.automation.as_ref().and_then(|automation| automation.paused.as_deref()) {
         text += &format!("automatic failover is {}\n", automation::text(Some(why), None));
     }
     text.push('\n');
-    let number = |value: Option<u64>| value.map_or_else(|| "-".to_owned(), |value| value.to_string());
-    text += &table(
-        ["NODE", "ADDRESS", "REACHABLE", "ROLE", "TERM", "LAST LOG", "APPLIED", "REGION"],
-        view.nodes.iter().map(|node| {
-            [
-                node.id.to_string(),
-                node.address.clone(),
-                yes_no(node.reachable),
-                role(node),
-                number(node.term),
-                number(node.last_log_index),
-                number(node.applied_index),
-                node.region.clone().unwrap_or_else(|| "-".to_owned()),
-            ]
-        }),
-    );
+    let nodes = view.nodes.iter().map(|node| {
+        [
+            node.id.to_string(),
+            node.address.clone(),
+            yes_no(node.reachable),
+            role(node),
+            cell(node.term),
+            cell(node.last_log_index),
+            cell(node.applied_index),
+            cell(node.region.as_ref()),
+        ]
+    });
+    text += &table(["NODE", "ADDRESS", "REACHABLE", "ROLE", "TERM", "LAST LOG", "APPLIED", "REGION"], nodes);
     text.push('\n');
     let rows = view.signers.iter().flat_map(|signer| signer.keys.iter().map(move |key| (signer, key)));
-    let position = |value: Option<PositionView>| value.map_or_else(|| "-".to_owned(), |p| p.to_string());
     let connected = rows.map(|(signer, key)| {
         [
             signer.signer.clone(),
             short(&key.key_id),
             yes_no(key.fit),
             yes_no(key.node_connected),
-            position(key.signed),
+            cell(key.signed),
             signer.silent_ms.to_string(),
-            signer.region.clone().unwrap_or_else(|| "-".to_owned()),
+            cell(signer.region.as_ref()),
         ]
     });
     let disconnected = view.disconnected_signers.iter().map(|signer| {
@@ -425,13 +396,10 @@ fn render(view: &ClusterView) -> String {
             (1, Some(key)) => short(key),
             (count, _) => format!("{count} keys"),
         };
-        let [none, nothing, never, nowhere] = std::array::from_fn(|_| "-".to_owned());
-        [signer.signer.clone(), keys, "not connected".to_owned(), none, nothing, never, nowhere]
+        [signer.signer.as_str(), &keys, "not connected", "-", "-", "-", "-"].map(str::to_owned)
     });
-    text += &table(
-        ["SIGNER", "KEY", "FIT", "NODE CONNECTED", "SIGNED", "SILENT MS", "REGION"],
-        connected.chain(disconnected),
-    );
+    let head = ["SIGNER", "KEY", "FIT", "NODE CONNECTED", "SIGNED", "SILENT MS", "REGION"];
+    text += &table(head, connected.chain(disconnected));
     text.push('\n');
     text += &keys::render(view.keys.as_deref(), view.more_keys);
     text + &problems::render(&view.problems)

@@ -3,17 +3,15 @@
 
 use super::keys::KeyStatus;
 use super::{ClusterView, NodeView, SignerView};
-use crate::error::CliError;
 use crate::explain::shown_by;
 use interlock_core::{KeyId, KeyName, SignerId};
-use interlock_health::{AnswerFacts, Confirmation, Kind, NodeAnswer, ProcessFacts, Severity, assess_answers};
+use interlock_health::{AnswerFacts, Kind, NodeAnswer, ProcessFacts, Severity, assess_answers};
 use interlock_node::certificate_to_renew;
 use interlock_proto::{problem_to_wire, v1};
 use interlock_tls::{Expiry, Of};
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// Problems of one kind that are printed for people.
 const PRINTED_OF_KIND: usize = 10;
 
 /// Programs rely on the JSON names.
@@ -34,10 +32,6 @@ impl Problem {
     fn read(wire: v1::Problem) -> Self {
         let v1::Problem { kind, severity, about, text, lasted_ms, page } = wire;
         Self { about, problem: text, page: shown_by(&page), kind, severity, lasted_ms }
-    }
-
-    fn is_critical(&self) -> bool {
-        self.severity == Severity::Critical.name()
     }
 }
 
@@ -60,7 +54,8 @@ pub(crate) fn find(cluster: &ClusterView, signer: Option<&str>) -> Vec<Problem> 
         found.extend(more.into_iter().filter(|problem| !known.contains(&id(problem))));
     }
     let mut found: Vec<Problem> = found.into_iter().map(Problem::read).collect();
-    found.sort_by_key(|problem| (!problem.is_critical(), Kind::from_label(&problem.kind)));
+    let critical = Severity::Critical.name();
+    found.sort_by_key(|problem| (problem.severity != critical, Kind::from_label(&problem.kind)));
     found
 }
 
@@ -88,17 +83,10 @@ fn facts(cluster: &ClusterView, local_signer: Option<&str>) -> AnswerFacts {
     let registered = cluster.disconnected_signers.iter().map(|signer| signer.signer.as_str());
     let disconnected: BTreeSet<&str> =
         registered.chain(local_signer.filter(|name| !is_connected(name))).collect();
+    let nodes = cluster.nodes.iter().map(|node| (node.id, node.reachable.then(|| node_answer(node))));
     AnswerFacts {
-        confirmation: match cluster.confirm() {
-            Ok(()) => Confirmation::Confirmed,
-            Err(error @ CliError::SplitCluster { .. }) => Confirmation::TwoClusters(error.to_string()),
-            Err(error) => Confirmation::Unconfirmed(error.to_string()),
-        },
-        nodes: cluster
-            .nodes
-            .iter()
-            .map(|node| (node.id, node.reachable.then(|| node_answer(node))))
-            .collect(),
+        confirmation: cluster.confirmation.clone(),
+        nodes: nodes.collect(),
         keys: cluster.keys.as_ref().map(Vec::len),
         has_unjudged_keys: keys().any(|key| key.troubles.is_none()),
         future_watermarks: future.collect(),

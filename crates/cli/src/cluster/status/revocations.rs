@@ -21,7 +21,7 @@ impl RevocationsView {
         node.revocation_lists.first()?;
         let in_force = read(node, |list| list.serials.clone());
         let mut missing_serials = BTreeSet::new();
-        for other in all.iter().filter_map(|report| report.status.as_ref().ok()) {
+        for other in super::answers(all) {
             let known = read(other, |list| [list.serials.as_slice(), &list.missing_serials].concat());
             missing_serials.extend(known.revived_by(&in_force).map(|(_, serial)| serial.clone()));
         }

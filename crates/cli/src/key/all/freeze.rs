@@ -7,7 +7,7 @@
 //! Any other key needs a newer signing history, or a statement of the operator.
 
 use super::args::{KeyFreezeAllArgs, KeyUnfreezeAllArgs};
-use super::{AllView, raised};
+use super::{AllView, names, raised};
 use crate::error::CliError;
 use crate::operator::{connect, reason, wrong_argument};
 use crate::output;
@@ -23,7 +23,6 @@ const NOTED_BYTES_MAX: usize = 182;
 /// The session of an unreachable signer can stay open. After this time, its list of keys does not count.
 const SILENT_MS_MAX: u64 = 10_000;
 
-/// The reason of a frozen key.
 #[derive(Debug, PartialEq, Eq)]
 struct Freeze<'a> {
     /// What the operator gave.
@@ -170,10 +169,6 @@ async fn with_known_history(
 fn request(key: &v1::Key, reason: &str) -> v1::FreezeKeyRequest {
     let reason = reason.to_owned();
     v1::FreezeKeyRequest { key_id: key.key_id.clone(), expected_version: key.version, reason }
-}
-
-fn names(keys: &[v1::Key]) -> Vec<String> {
-    keys.iter().map(|key| key.name.clone()).collect()
 }
 
 #[cfg(test)]

@@ -8,13 +8,12 @@ mod public_keys;
 mod raised;
 mod register;
 
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::input_file::wrong;
 use crate::key::transfer::public_key;
-use crate::operator::{argument, connect, reason, wrong_argument};
+use crate::operator::{argument, check_signers, connect, reason, wrong_argument};
 use crate::output::{self, OutputFormat};
-use crate::signing_history::parse_root;
-use crate::signing_history::read_interchange;
+use crate::signing_history::{parse_root, read_interchange};
 use args::{KeyAddAllArgs, KeyExportAllArgs, KeyImportAllArgs, NetworkArgs};
 use interlock_client::{Changes, KeyState, OperatorClient, OperatorError};
 use interlock_command::error::CommandError;
@@ -22,7 +21,7 @@ use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::{Claim, Digest, KeyName, PublicKey, Rule};
 use interlock_history::ethereum::Interchange;
 use interlock_messages::ethereum::Network;
-use interlock_proto::{Identity, Role, claim_to_wire, ethereum_record_from_wire, v1};
+use interlock_proto::{claim_to_wire, ethereum_record_from_wire, v1};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -32,20 +31,17 @@ use std::time::{Duration, SystemTime};
 const NAME_DIGITS: usize = 16;
 /// Most keys of one list that the text output shows. The JSON output has all of them.
 const KEYS_SHOWN: usize = 10;
+/// Calls about single keys at the same time. A guard node answers 16 calls of one operator at once.
+const CONCURRENT_KEYS: usize = 8;
 
 impl NetworkArgs {
     /// The chain identity of the keys of this network.
     fn root(&self) -> Result<Digest, CliError> {
         if let Some(name) = &self.network {
             let names = Network::built_in_names().collect::<Vec<_>>().join(", ");
-            let unknown = || {
-                wrong_argument(
-                    "--network",
-                    name,
-                    format!("use {names}, or --genesis-validators-root for another network"),
-                )
-            };
-            return Network::named(name).map(|network| network.genesis_validators_root()).ok_or_else(unknown);
+            let problem = format!("use {names}, or --genesis-validators-root for another network");
+            let network = Network::named(name).ok_or_else(|| wrong_argument("--network", name, problem))?;
+            return Ok(network.genesis_validators_root());
         }
         let text = self.genesis_validators_root.as_deref().unwrap_or_default();
         parse_root(text).ok_or_else(|| wrong_argument("--genesis-validators-root", text, "use 64 hex digits"))
@@ -106,25 +102,26 @@ impl AllView {
     /// Shows the result. Returns an error if a key was refused.
     pub(super) fn show(self, format: OutputFormat, done: &str) -> Result<(), CliError> {
         let Self { keys, changed, already, refused, .. } = &self;
-        output::note(&format!(
-            "{keys} keys: {changed} {done}, {already} unchanged, {} refused",
-            refused.len()
-        ));
+        let count = refused.len();
+        output::note(&format!("{keys} keys: {changed} {done}, {already} unchanged, {count} refused"));
         for RefusedView { key_name, problem } in refused.iter().take(KEYS_SHOWN) {
             output::note(&format!("{key_name}: {problem}"));
         }
         output::show(format, &self, |_| String::new())?;
-        match self.refused.len() {
-            0 => Ok(()),
-            refused => Err(CommandError::SomeRefused { refused, keys: self.keys }.into()),
+        if count == 0 {
+            Ok(())
+        } else {
+            Err(CommandError::SomeRefused { refused: count, keys: *keys }.into())
         }
     }
 }
 
+pub(super) fn names(keys: &[v1::Key]) -> Vec<String> {
+    keys.iter().map(|key| key.name.clone()).collect()
+}
+
 pub(crate) async fn add_all(args: &KeyAddAllArgs) -> Result<(), CliError> {
-    for signer in &args.signers {
-        argument("--signer", signer, Identity::new(signer, Role::Signer))?;
-    }
+    check_signers("--signer", &args.signers)?;
     let prefix = &args.name_prefix;
     argument("--name-prefix", prefix, KeyName::parse(&format!("{prefix}{:016}", 0)))?;
     let root = args.network.root()?;
@@ -154,10 +151,8 @@ pub(crate) async fn add_all(args: &KeyAddAllArgs) -> Result<(), CliError> {
         // it.
         let record = ethereum_record_from_wire(&known)?;
         if history.get(&key).is_some_and(|signed| !record.covers(signed)) {
-            all.leave_out(
-                known,
-                "it signed more than the guard cluster knows: run `interlock key import-all`",
-            );
+            let problem = "it signed more than the guard cluster knows: run `interlock key import-all`";
+            all.leave_out(known, problem);
         } else if register::lacks_signer(&known, &args.signers) {
             without_signer.push(known);
         } else {
@@ -174,8 +169,8 @@ pub(crate) async fn add_all(args: &KeyAddAllArgs) -> Result<(), CliError> {
         ))?;
     }
     let requests = additions(args, root, &new);
-    let names: Vec<String> = requests.iter().map(|request| request.name.clone()).collect();
-    all.add(&names, client.add_shared_keys(requests).await?);
+    let new_names: Vec<String> = requests.iter().map(|request| request.name.clone()).collect();
+    all.add(&new_names, client.add_shared_keys(requests).await?);
     if without_signer.is_empty() {
         return all.show(args.output, "added");
     }
@@ -183,8 +178,8 @@ pub(crate) async fn add_all(args: &KeyAddAllArgs) -> Result<(), CliError> {
         "{} keys were added before, but not for all of these signers: registering the missing signers",
         without_signer.len()
     ));
-    let (names, changes) = register::add_signers(&client, without_signer, &args.signers).await;
-    all.add(&names, changes);
+    without_signer.sort_by(|one, other| one.name.cmp(&other.name));
+    all.add(&names(&without_signer), register::add_signers(&client, &without_signer, &args.signers).await);
     all.show(args.output, "added or registered")
 }
 
@@ -249,16 +244,13 @@ fn claims(
             None => unnamed.push(hex::encode(key.as_bytes())),
         }
     }
-    match &*unnamed {
-        [] => Ok(claims),
-        [first, ..] => Err(CliError::ClaimMissing {
-            problem: format!(
-                "signing history missing for {} of {} keys, such as 0x{first}: if they never signed, add --never-signed",
-                unnamed.len(),
-                keys.len()
-            ),
-        }),
-    }
+    let Some(first) = unnamed.first() else { return Ok(claims) };
+    let problem = format!(
+        "signing history missing for {} of {} keys, such as 0x{first}: if they never signed, add --never-signed",
+        unnamed.len(),
+        keys.len()
+    );
+    Err(CliError::ClaimMissing { problem })
 }
 
 fn history(file: &Path, root: Digest) -> Result<BTreeMap<PublicKey, EthereumClaim>, CliError> {
@@ -269,18 +261,15 @@ fn history(file: &Path, root: Digest) -> Result<BTreeMap<PublicKey, EthereumClai
 /// then.
 fn check_clock(ahead: Option<Duration>, network: &Network) -> Result<(), CliError> {
     let epoch = network.time_of(1).zip(network.time_of(0)).map_or(0, |(second, first)| second - first);
-    match ahead {
-        Some(ahead) if ahead.as_secs() > epoch => {
-            Err(CliError::ClockAhead { minutes: ahead.as_secs().div_ceil(60) })
-        }
-        Some(_) => Ok(()),
-        None => {
-            output::note(
-                "no guard node told its time: check yourself that the clock of this machine is right",
-            );
-            Ok(())
-        }
-    }
+    let Some(ahead) = ahead else {
+        output::note("no guard node told its time: check yourself that the clock of this machine is right");
+        return Ok(());
+    };
+    let minutes = ahead.as_secs().div_ceil(60);
+    let problem = format!(
+        "the clock of this machine is {minutes} minutes ahead of the guard nodes, so the keys would not sign for {minutes} minutes: correct the clock"
+    );
+    if ahead.as_secs() > epoch { Err(CliError::new(&codes::NOT_POSSIBLE, problem)) } else { Ok(()) }
 }
 
 fn now() -> u64 {
@@ -299,8 +288,7 @@ fn floor(epoch: Option<u64>, network: Option<Network>, now: u64) -> Result<Ether
             format!("the network is in epoch {present}, and the keys would not sign before this one");
         return Err(wrong_argument("--epoch", &epoch.to_string(), problem));
     }
-    let epoch = epoch.or(present);
-    let Some(epoch) = epoch else {
+    let Some(epoch) = epoch.or(present) else {
         let problem = "the current epoch of this network is unknown: give --epoch".to_owned();
         return Err(CliError::ClaimMissing { problem });
     };
@@ -359,7 +347,12 @@ pub(crate) async fn export_all(args: &KeyExportAllArgs) -> Result<(), CliError> 
     let keys = args.network.keys(&client).await?;
     let in_use = keys.iter().filter(|key| !KeyState::from(*key).stays_stopped()).count();
     if in_use > 0 {
-        return Err(CliError::SomeInUse { in_use, keys: keys.len() });
+        let problem = format!(
+            "{in_use} of {} keys are not frozen: the file would miss later signatures, and another signer could sign twice; run `interlock key \
+                freeze-all` first",
+            keys.len()
+        );
+        return Err(CliError::new(&codes::NOT_POSSIBLE, problem));
     }
     let record =
         |key: &v1::Key| -> Result<_, CliError> { Ok((public_key(key)?, ethereum_record_from_wire(key)?)) };
@@ -372,6 +365,7 @@ pub(crate) async fn export_all(args: &KeyExportAllArgs) -> Result<(), CliError> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_command::error::Failure as _;
 
     /// Bug: the first attestation of a key without history was refused as a jump of 13 million slots.
     #[test]
@@ -445,7 +439,8 @@ mod tests {
             let ahead = |seconds| check_clock(Some(Duration::from_secs(seconds)), &network);
             assert!(ahead(0).is_ok() && ahead(epoch).is_ok() && check_clock(None, &network).is_ok());
             let error = ahead(epoch + 1).unwrap_err();
-            assert!(matches!(error, CliError::ClockAhead { minutes } if minutes == expected), "{error}");
+            assert_eq!(error.code(), &codes::NOT_POSSIBLE);
+            assert!(error.to_string().contains(&format!("is {expected} minutes ahead")), "{error}");
         }
     }
 }

@@ -4,47 +4,31 @@
 //! the approvals, then the freeze, then the imports. Invariant: if the trail does not show it, the key counts as not
 //! raised.
 
+use super::CONCURRENT_KEYS;
 use crate::error::CliError;
+use futures::{StreamExt as _, stream};
 use interlock_client::{OperatorClient, OperatorError};
 use interlock_history::trail::attested_when_frozen;
 use interlock_node::stored_record_from_wire;
 use interlock_proto::{ethereum_record_from_wire, key_id, v1};
-use std::sync::Arc;
-use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
 
-/// Keys that are checked at the same time. A guard node answers 16 such requests of one operator at once.
-const CONCURRENT_KEYS: usize = 8;
 /// Audit records of each key that are usually enough: an import, the freeze, and the last attestation before it.
 const RECORDS: u32 = 8;
 /// Audit records that are requested if those were not enough, for example after many refused requests.
 const RECORDS_MAX: u32 = 1_000;
 
-/// Divides frozen keys into those that an import raised since they were frozen, and the others.
-pub(super) async fn split_raised(
-    client: &OperatorClient,
-    keys: Vec<v1::Key>,
-) -> Result<(Vec<v1::Key>, Vec<v1::Key>), CliError> {
-    let places = Arc::new(Semaphore::new(CONCURRENT_KEYS));
-    let mut questions = JoinSet::new();
-    for (at, key) in keys.into_iter().enumerate() {
-        let (client, places) = (client.clone(), Arc::clone(&places));
-        questions.spawn(async move {
-            let _place = places.acquire_owned().await;
-            let raised = was_raised(&client, &key).await;
-            (at, key, raised)
-        });
-    }
-    split_answers(questions.join_all().await)
+/// The keys that an import raised since they were frozen, and the others.
+type Split = (Vec<v1::Key>, Vec<v1::Key>);
+
+pub(super) async fn split_raised(client: &OperatorClient, keys: Vec<v1::Key>) -> Result<Split, CliError> {
+    let answers = stream::iter(&keys).map(|key| was_raised(client, key));
+    let answers = answers.buffered(CONCURRENT_KEYS).collect().await;
+    split_answers(keys, answers)
 }
 
-/// The place of a key in the list, the key, and whether it was raised.
-type Answer = (usize, v1::Key, Result<bool, CliError>);
-
-fn split_answers(mut answers: Vec<Answer>) -> Result<(Vec<v1::Key>, Vec<v1::Key>), CliError> {
-    answers.sort_by_key(|(at, ..)| *at);
+fn split_answers(keys: Vec<v1::Key>, answers: Vec<Result<bool, CliError>>) -> Result<Split, CliError> {
     let (mut raised, mut others) = (Vec::new(), Vec::new());
-    for (_, key, was_raised) in answers {
+    for (key, was_raised) in keys.into_iter().zip(answers) {
         if was_raised? { raised.push(key) } else { others.push(key) }
     }
     Ok((raised, others))
@@ -205,11 +189,9 @@ mod tests {
     #[test]
     fn one_key_without_an_answer_is_an_error_for_all() {
         let key = |version| v1::Key { version, ..v1::Key::default() };
-        let answers = || vec![(2, key(2), Ok(true)), (1, key(1), Ok(false)), (0, key(0), Ok(true))];
-        assert_eq!(split_answers(answers()).unwrap(), (vec![key(0), key(2)], vec![key(1)]));
-        let mut answers = answers();
-        answers.push((3, key(3), Err(unavailable().into())));
-        split_answers(answers).unwrap_err();
+        let split = |last| split_answers([0, 1, 2].map(key).into(), vec![Ok(true), Ok(false), last]);
+        assert_eq!(split(Ok(true)).unwrap(), (vec![key(0), key(2)], vec![key(1)]));
+        split(Err(unavailable().into())).unwrap_err();
     }
 
     #[test]

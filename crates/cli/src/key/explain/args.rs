@@ -80,7 +80,6 @@ pub(crate) enum KindName {
 }
 
 impl KeyExplainArgs {
-    /// Builds the request for a key of this protocol.
     pub(crate) fn request(&self, protocol: Protocol) -> Result<v1::ExplainKeyRequest, CliError> {
         use v1::get_key_request::Selector;
         let position = self.asked.position(protocol)?;
@@ -121,13 +120,10 @@ impl AskedFlags {
 
     /// The position in the request; `None`: the operator gave no position.
     fn position(&self, protocol: Protocol) -> Result<Option<Position>, CliError> {
-        let foreign = |(_, given, of): &(_, bool, &[Protocol])| *given && !of.contains(&protocol);
-        if let Some((flag, ..)) = self.given().iter().find(|flag| foreign(flag)) {
-            return Err(wrong_argument(
-                flag,
-                &protocol.to_string(),
-                "not available for keys of this protocol",
-            ));
+        if let Some((flag, ..)) = self.given().iter().find(|(_, given, of)| *given && !of.contains(&protocol))
+        {
+            let problem = "not available for keys of this protocol";
+            return Err(wrong_argument(flag, &protocol.to_string(), problem));
         }
         match protocol {
             Protocol::Cometbft => self.cometbft(),

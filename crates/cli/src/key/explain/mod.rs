@@ -5,7 +5,6 @@
 mod advice;
 pub(crate) mod args;
 
-use crate::automation::AutomationView;
 use crate::error::CliError;
 use crate::key::view::{AtView, KeyView, render_key};
 use crate::operator::{connect, read_key};
@@ -15,7 +14,6 @@ use advice::{advice, page};
 use args::KeyExplainArgs;
 use interlock_proto::{ConversionError, v1};
 use serde::Serialize;
-use std::fmt::Write as _;
 
 #[derive(Debug, Serialize)]
 struct ExplainView {
@@ -60,7 +58,7 @@ pub(crate) async fn explain(args: &KeyExplainArgs) -> Result<(), CliError> {
 impl ExplainView {
     fn read(answer: &v1::ExplainKeyResponse) -> Result<Self, CliError> {
         let key = answer.key.as_ref().ok_or(ConversionError::Missing { field: "key" })?;
-        let all = AutomationView::read(answer.automation.as_ref()).and_then(|automation| automation.paused);
+        let all = answer.automation.clone().and_then(|automation| automation.paused);
         let key = KeyView::read(key)?.with_automation_of_all(all);
         Ok(Self {
             key_name: key.name.clone(),
@@ -102,25 +100,17 @@ impl CaseView {
     /// `outage` is the reason why the key cannot send requests at all.
     fn render(&self, text: &mut String, outage: Option<&str>) {
         let Self { position, asked, rule, rule_name, .. } = self;
-        let mut line = |what: &str, value: &str| {
-            // Writing to a string cannot fail.
-            let _ = writeln!(text, "  {what:<10}  {value}");
-        };
-        match &self.refusal {
-            None => {
-                let verdict = match outage {
-                    None => format!("approved, R{rule} {rule_name}"),
-                    Some(_) => {
-                        format!(
-                            "the guard cluster would approve (R{rule} {rule_name}), but the key cannot sign now"
-                        )
-                    }
-                };
-                line(&format!("{position}, {asked}:"), &verdict);
-                outage.into_iter().for_each(|outage| line("  because", outage));
+        let mut line = |what: &str, value: &str| *text += &format!("  {what:<10}  {value}\n");
+        let case = format!("{position}, {asked}:");
+        match (&self.refusal, outage) {
+            (None, None) => line(&case, &format!("approved, R{rule} {rule_name}")),
+            (None, Some(outage)) => {
+                let verdict = format!("the guard cluster would approve (R{rule} {rule_name})");
+                line(&case, &format!("{verdict}, but the key cannot sign now"));
+                line("  because", outage);
             }
-            Some(refusal) => {
-                line(&format!("{position}, {asked}:"), "refused");
+            (Some(refusal), _) => {
+                line(&case, "refused");
                 line("  because", refusal);
                 line("  to do", self.advice.unwrap_or_default());
                 line("  see", &format!("interlock explain R{rule}"));
@@ -139,12 +129,8 @@ fn render(view: &ExplainView) -> String {
         (Some(signer), _) => format!("{signer} (not the holder)"),
         (None, _) => "no signer holds the lease".to_owned(),
     };
-    // Writing to a string cannot fail.
-    let _ = write!(
-        text,
-        "{:<12}  {who}\n{:<12}  log index {}, rule version {}\n\n",
-        "asked by", "as of", view.log_index, view.rules
-    );
+    text += &format!("{:<12}  {who}\n", "asked by");
+    text += &format!("{:<12}  log index {}, rule version {}\n\n", "as of", view.log_index, view.rules);
     let outage = view.key.cannot_sign().then(|| view.key.troubles_text());
     view.cases.iter().for_each(|case| case.render(&mut text, outage.as_deref()));
     text

@@ -6,7 +6,7 @@
 pub(super) mod recent_blocks;
 
 use crate::error::CliError;
-use crate::key::all::AllView;
+use crate::key::all::{AllView, names};
 use crate::key::args::KeyLiftArgs;
 use crate::key::change::{changed, note_halted_chain, state_after};
 use crate::operator::{argument, connect, read_key, wrong_argument};
@@ -46,9 +46,8 @@ async fn lift_all(args: &KeyLiftArgs, client: &OperatorClient) -> Result<(), Cli
     let mut keys = client.list_keys().await?.keys;
     keys.retain(|key| matches!(KeyState::from(key), KeyState::Quarantined { .. }));
     let requests = keys.iter().map(|key| request(args, key, attestation.clone())).collect();
-    let names: Vec<String> = keys.into_iter().map(|key| key.name).collect();
     let mut all = AllView::default();
-    all.add(&names, client.lift_quarantines(requests).await?);
+    all.add(&names(&keys), client.lift_quarantines(requests).await?);
     all.show(args.output, "lifted")
 }
 
