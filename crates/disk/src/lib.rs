@@ -36,9 +36,6 @@ pub trait Disk: fmt::Debug + Send + Sync {
     fn create_dir(&self, path: &Path) -> Result<(), DiskError>;
 
     /// Names in a directory, sorted.
-    ///
-    /// # Errors
-    /// If it does not exist or cannot be read.
     fn list(&self, path: &Path) -> Result<Vec<String>, DiskError>;
 
     /// Creates an empty file. Durable once its directory is synced.
@@ -48,16 +45,10 @@ pub trait Disk: fmt::Debug + Send + Sync {
     fn create(&self, path: &Path) -> Result<Box<dyn DiskFile>, DiskError>;
 
     /// Opens an existing file for reading and writing.
-    ///
-    /// # Errors
-    /// If it does not exist or must not be opened.
     fn open(&self, path: &Path) -> Result<Box<dyn DiskFile>, DiskError>;
 
     /// Opens an existing file only for reading. This also works if the process may not write it, or on a read-only file
     /// system.
-    ///
-    /// # Errors
-    /// Like [`Disk::open`].
     fn open_to_read(&self, path: &Path) -> Result<Box<dyn DiskFile>, DiskError> {
         self.open(path)
     }
@@ -118,9 +109,6 @@ pub fn directory_of(path: &Path) -> &Path {
 }
 
 /// Writes zeros from `start` to `end`. Unlike a hole, written zeros let later syncs skip the metadata.
-///
-/// # Errors
-/// Like [`DiskFile::write_at`].
 pub fn write_zeros(file: &dyn DiskFile, start: u64, end: u64) -> Result<(), DiskError> {
     let zeros = vec![0; ZERO_CHUNK_BYTES];
     let mut offset = start;
@@ -134,9 +122,6 @@ pub fn write_zeros(file: &dyn DiskFile, start: u64, end: u64) -> Result<(), Disk
 }
 
 /// Reads a whole file. Refuses a file larger than `bytes_max`.
-///
-/// # Errors
-/// If it does not exist, cannot be read, is too large, or changes while it is read.
 pub fn read_all(disk: &dyn Disk, path: &Path, bytes_max: u64) -> Result<Vec<u8>, DiskError> {
     let file = disk.open_to_read(path)?;
     let size = file.size()?;

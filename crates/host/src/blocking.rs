@@ -4,9 +4,6 @@ use tokio::task::JoinError;
 
 /// Runs `work` on a thread that may block, and waits for it. In a simulation, it runs as a task that takes the time of
 /// the disk, because a thread would end at a different time in each run.
-///
-/// # Errors
-/// If `work` panicked, or the runtime is shutting down.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, JoinError> {
     #[cfg(feature = "simulation")]
     if crate::simulation::is_inside() {

@@ -151,18 +151,12 @@ pub fn mailbox<T>() -> (Sender<T>, Mailbox<T>) {
 
 impl<T> Sender<T> {
     /// Sends `job`. Returns it if the worker is gone.
-    ///
-    /// # Errors
-    /// If the worker is gone.
     pub fn send(&self, job: T) -> Result<(), T> {
         self.enqueue(job, true)
     }
 
     /// Like [`Self::send`], for a job that is not urgent: it does not wake a worker that will check its queue soon
     /// anyway.
-    ///
-    /// # Errors
-    /// If the worker is gone.
     pub fn send_lazily(&self, job: T) -> Result<(), T> {
         self.enqueue(job, false)
     }
@@ -191,9 +185,6 @@ impl<T> Mailbox<T> {
     }
 
     /// Like [`Mailbox::next`], but waits at most for `patience`.
-    ///
-    /// # Errors
-    /// The reason why there is no job.
     pub async fn next_within(&mut self, patience: Duration) -> Result<T, Silence> {
         match &mut self.kind {
             MailboxKind::Thread(queue) => queue.next(Some(Instant::now() + patience)),

@@ -128,9 +128,6 @@ pub fn closes_unconfirmed() -> bool {
 
 impl Stream {
     /// Connects to a host by name or literal address.
-    ///
-    /// # Errors
-    /// If the name cannot be resolved, or nothing listens at the address.
     pub async fn connect(host: &str, port: u16) -> io::Result<Stream> {
         #[cfg(feature = "simulation")]
         if crate::simulation::is_inside() {
@@ -210,9 +207,6 @@ impl Listener {
     }
 
     /// Listens on a name or a literal address.
-    ///
-    /// # Errors
-    /// If the name cannot be resolved, or the system refuses.
     pub async fn bind_host(host: &str, port: u16) -> io::Result<Listener> {
         #[cfg(feature = "simulation")]
         if crate::simulation::is_inside() {

@@ -1,7 +1,5 @@
 //! Random bytes that a simulation can repeat, as a cloned virtual machine does.
 
-/// # Errors
-/// If the operating system gives none.
 pub fn random_bytes() -> Result<[u8; 32], getrandom::Error> {
     let mut bytes = [0; 32];
     #[cfg(feature = "simulation")]

@@ -38,9 +38,6 @@ impl Worker {
     }
 
     /// Waits until the work has ended. On a simulated host, this returns immediately: the work ends with the host.
-    ///
-    /// # Errors
-    /// If the work panicked.
     pub fn join(self) -> std::thread::Result<()> {
         match self.kind {
             Kind::Thread(thread) => thread.join(),

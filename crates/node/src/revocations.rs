@@ -54,9 +54,6 @@ fn shown(serials: &[String]) -> String {
 }
 
 /// Checks the CA file of the first node of a restored cluster. Changes nothing.
-///
-/// # Errors
-/// If this node would accept a revoked certificate, or its CA file cannot be read.
 pub fn check_revocations(old: &Roster, config: &NodeConfig) -> Result<RevocationCheck, RevocationError> {
     let Some(known) = &old.revocations else { return Ok(RevocationCheck::Unknown) };
     let revoked = known.certificates().count();
@@ -72,9 +69,6 @@ pub fn check_revocations(old: &Roster, config: &NodeConfig) -> Result<Revocation
 
 /// Writes the revocations of the old cluster into the data directory that a restore has created. A second restore needs
 /// them, also those of a CA that the new cluster does not trust.
-///
-/// # Errors
-/// If the device fails.
 pub fn inherit_revocations(old: &Roster, data_dir: &Path) -> Result<(), RevocationError> {
     let Some(known) = &old.revocations else { return Ok(()) };
     let stored = RevocationFile::open(Arc::new(RealDisk), data_dir).and_then(|file| Ok(file.record(known)?));

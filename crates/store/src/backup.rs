@@ -126,9 +126,6 @@ impl Backup {
     }
 
     /// Decodes and verifies the bytes from [`Backup::encode`].
-    ///
-    /// # Errors
-    /// If the bytes are something else, damaged, or from a later release.
     pub fn decode(bytes: &[u8]) -> Result<Backup, BackupError> {
         let damaged = |reason: &str| BackupError::Damaged(reason.to_owned());
         let Some(rest) = bytes.strip_prefix(&MAGIC) else { return Err(BackupError::NotABackup) };
@@ -167,18 +164,12 @@ impl Backup {
     }
 
     /// Reads and verifies a file.
-    ///
-    /// # Errors
-    /// Like [`Backup::decode`], or if the file cannot be read.
     pub fn read(disk: &dyn Disk, path: &Path) -> Result<Backup, BackupError> {
         Backup::decode(&read_all(disk, path, SNAPSHOT_BYTES_MAX)?)
     }
 }
 
 /// Writes a backup under an unused name, and reads it back. It is durable when this returns.
-///
-/// # Errors
-/// If a file with this name exists, the device fails, or the bytes are not a backup.
 pub fn write_backup(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<Backup, BackupError> {
     let backup = Backup::decode(bytes)?;
     // A name without a directory has an empty parent path, which cannot be listed or synced.

@@ -177,9 +177,6 @@ pub fn encode_stored_membership(stored: &StoredMembership) -> Vec<u8> {
 }
 
 /// Decodes the bytes from [`encode_stored_membership`].
-///
-/// # Errors
-/// If the bytes are something else. The text names the part.
 pub fn decode_stored_membership(bytes: &[u8]) -> Result<StoredMembership, String> {
     whole(bytes, |decoder| {
         array(decoder, 2)?;
@@ -210,9 +207,6 @@ pub fn encode_snapshot_meta(meta: &SnapshotMeta) -> Vec<u8> {
 }
 
 /// Decodes the bytes from [`encode_snapshot_meta`].
-///
-/// # Errors
-/// Names the part that cannot be decoded.
 pub fn decode_snapshot_meta(bytes: &[u8]) -> Result<SnapshotMeta, String> {
     whole(bytes, |decoder| {
         array(decoder, 3)?;
@@ -227,9 +221,6 @@ pub fn decode_snapshot_meta(bytes: &[u8]) -> Result<SnapshotMeta, String> {
 const DIGEST_HEAD: [u8; 2] = [0x58, 32];
 
 /// An audit chain value from the bytes of its digest.
-///
-/// # Errors
-/// If there are not 32 bytes.
 pub fn decode_chain(digest: &[u8]) -> Result<AuditChain, String> {
     let encoded = [&DIGEST_HEAD[..], digest].concat();
     whole(&encoded, |decoder| decoder.decode())
@@ -251,9 +242,6 @@ pub fn encode_entry(entry: &Entry) -> Vec<u8> {
 }
 
 /// Decodes the bytes from [`encode_entry`].
-///
-/// # Errors
-/// Names the part that cannot be decoded.
 pub fn decode_entry(bytes: &[u8]) -> Result<Entry, String> {
     let mut decoder = Decoder::new(bytes);
     let log_id = get_log_id(&mut decoder).map_err(|error| error.to_string())?;

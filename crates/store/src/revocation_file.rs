@@ -35,9 +35,6 @@ pub struct RevocationFile {
 
 impl RevocationFile {
     /// Reads the file of this data directory, if it has one.
-    ///
-    /// # Errors
-    /// If the file is damaged or has a newer format, or the device fails.
     pub fn open(disk: Arc<dyn Disk>, directory: &Path) -> Result<RevocationFile, RevocationFileError> {
         let path = directory.join(FILE);
         let unusable = |problem| RevocationFileError::Unusable { path: path.clone(), problem };

@@ -57,9 +57,6 @@ pub fn is_issued_by(certificate: &[u8], authority: &[u8]) -> Result<bool, OwnerE
 }
 
 /// Reads the owner from a certificate in DER.
-///
-/// # Errors
-/// If it is not a certificate, or has no identity.
 pub fn owner_of(der: &[u8]) -> Result<Identity, OwnerError> {
     owner(&parse(der)?)
 }

@@ -246,9 +246,6 @@ pub(crate) fn check_addresses(member: &Member) -> Result<(), ConfigError> {
 
 impl NodeConfig {
     /// Checks all settings that can be checked without reading or writing other files.
-    ///
-    /// # Errors
-    /// Names the setting that is out of range or contradicts another one.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.node_id == 0 || self.member.iter().any(|member| member.id == 0) {
             return Err(ConfigError::ZeroId);
@@ -286,9 +283,6 @@ impl NodeConfig {
     }
 
     /// The cluster that the data must belong to.
-    ///
-    /// # Errors
-    /// If the configured ID is not 32 hex digits.
     pub fn expected_cluster(&self) -> Result<Option<ClusterId>, ConfigError> {
         let Some(text) = &self.cluster_id else { return Ok(None) };
         let digits = text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
@@ -299,9 +293,6 @@ impl NodeConfig {
     }
 
     /// Checks the founding members, which only `node format` needs.
-    ///
-    /// # Errors
-    /// If the list is empty, has an even length, repeats an ID, has an invalid address, or lacks this node.
     pub fn check_members(&self) -> Result<(), ConfigError> {
         let mut ids: Vec<u64> = self.member.iter().map(|member| member.id).collect();
         ids.sort_unstable();
@@ -318,9 +309,6 @@ impl NodeConfig {
     }
 
     /// Checks the settings of a node that joins a running cluster.
-    ///
-    /// # Errors
-    /// If this node is a founding member.
     pub fn check_joins(&self) -> Result<(), ConfigError> {
         if self.member.iter().any(|member| member.id == self.node_id) {
             return Err(ConfigError::FounderJoins { node_id: self.node_id });

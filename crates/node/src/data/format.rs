@@ -20,9 +20,6 @@ pub enum FormatError {
 /// Creates the data directory of a founding member.
 ///
 /// The first founding member is formatted without a cluster ID and creates one. The others get this ID.
-///
-/// # Errors
-/// If the configuration contradicts itself, or the directory is not empty.
 pub fn format(config: &NodeConfig, cluster: Option<ClusterId>) -> Result<ClusterId, FormatError> {
     format_on(&RealDisk, config, cluster)
 }
@@ -50,9 +47,6 @@ pub fn format_on(
 }
 
 /// Creates the data directory of a node that joins a running cluster. The node does nothing until an operator adds it.
-///
-/// # Errors
-/// If the configuration contradicts itself, or the directory is not empty.
 pub fn format_to_join(config: &NodeConfig, cluster: ClusterId) -> Result<(), FormatError> {
     format_to_join_on(&RealDisk, config, cluster)
 }

@@ -14,9 +14,6 @@ pub enum OpenAuditError {
 }
 
 /// Opens the audit trail of a data directory. It locks and changes nothing, so a node may run on the directory.
-///
-/// # Errors
-/// If it is not the data directory of a node, or cannot be read.
 pub fn open_audit(data: &Path) -> Result<AuditReader, OpenAuditError> {
     identity::read(&RealDisk, data)?;
     Ok(AuditReader::of_directory(Arc::new(RealDisk), data)?)

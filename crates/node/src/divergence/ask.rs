@@ -41,9 +41,6 @@ impl ChainAsker {
 
     /// Asks for the peer's value after the entry at `log_index`. `None`: the peer does not know it. The request also
     /// contains the current members, in case the peer missed a membership change.
-    ///
-    /// # Errors
-    /// If the peer does not answer, or if its certificate or data are not those of the member with this ID.
     pub(crate) async fn ask(
         &self,
         target: u64,

@@ -109,18 +109,12 @@ impl PendingVerdict {
     }
 
     /// Waits for the result.
-    ///
-    /// # Errors
-    /// If the sending end was dropped.
     pub(super) async fn wait(mut self) -> Result<Outcome, oneshot::error::RecvError> {
         let received = (&mut self.receiver).await;
         received.map(|received| self.record(received))
     }
 
     /// Returns the result, if it has arrived.
-    ///
-    /// # Errors
-    /// If it has not arrived, or the sending end was dropped.
     pub(super) fn try_recv(&mut self) -> Result<Outcome, oneshot::error::TryRecvError> {
         self.receiver.try_recv().map(|received| self.record(received))
     }

@@ -25,17 +25,11 @@ impl RegionAsker {
     }
 
     /// Returns the region of a node. Empty: its configuration has none.
-    ///
-    /// # Errors
-    /// If the node does not answer, or its release does not know the request.
     pub(crate) async fn ask(&self, node_id: u64, node: &GuardNode) -> Result<String, Status> {
         self.answer(node_id, node).await.map(|answer| answer.region)
     }
 
     /// Returns for how many keys a node has a session with a signer that could sign.
-    ///
-    /// # Errors
-    /// If the node does not answer, or its release does not know the request.
     pub(crate) async fn heard_keys(&self, node_id: u64, node: &GuardNode) -> Result<u64, Status> {
         let heard = self.answer(node_id, node).await?.heard_keys;
         heard.ok_or_else(|| Status::unimplemented("its release does not count them"))

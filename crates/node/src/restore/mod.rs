@@ -97,9 +97,6 @@ pub fn restore(
 
 /// Returns the first record of a new cluster. Every key is quarantined, and raised to what it may have signed since.
 /// This function is pure, so `chaos-tests/turmoil` can restore with it too.
-///
-/// # Errors
-/// If no source shows how far a key signed, or a source does not fit the record.
 pub fn restored_record(
     record: &State,
     cluster: ClusterId,
@@ -129,9 +126,6 @@ fn outlook_if_covered(
 }
 
 /// Returns what a restore with these sources would create, even if they do not cover all keys.
-///
-/// # Errors
-/// If a source does not fit the record.
 pub fn outlook(record: &State, sources: &[FloorSource]) -> Result<Outlook, RestoreError> {
     let keys = floors::floors(record, sources)?;
     // Any ID is good enough here, because this record is only displayed.
@@ -141,9 +135,6 @@ pub fn outlook(record: &State, sources: &[FloorSource]) -> Result<Outlook, Resto
 }
 
 /// Reads the data directory of a dead node. Works on a copy beside `data_dir`, and does not change the original.
-///
-/// # Errors
-/// If the node still runs, or its data cannot be read.
 pub async fn survivor(data_dir: &Path, from: &Path) -> Result<Survivor, RestoreError> {
     // Remove a slash at the end of the path. Otherwise the copy would be inside the directory.
     let mut copy = data_dir.components().as_path().as_os_str().to_owned();

@@ -87,9 +87,6 @@ pub(super) fn epoch_height(target_epoch: u64) -> u64 {
 
 /// Refuses a typed position that is further above everything known than a chain can grow in `age_seconds`, the time
 /// since the state was saved. Nothing lowers a watermark, so such a position would stop the key.
-///
-/// # Errors
-/// If there is such a position, or a source does not fit the state.
 pub fn check_jumps(state: &State, sources: &[FloorSource], age_seconds: u64) -> Result<(), FloorError> {
     let signatures = Signatures::of(state, sources);
     let growth = age_seconds.saturating_mul(HEIGHTS_PER_SECOND_MAX);

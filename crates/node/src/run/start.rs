@@ -97,9 +97,6 @@ pub fn check_start(config: &NodeConfig) -> Result<(), StartError> {
 }
 
 /// Checks that the data directory belongs to this node, as a start does. It locks nothing, so the node may be running.
-///
-/// # Errors
-/// As [`start`].
 pub fn check_data(config: &NodeConfig) -> Result<(), StartError> {
     let read = identity::read_expected(&RealDisk, &config.data_dir, expected(config)?);
     read.map(drop).map_err(|error| StoreOpenError::Identity(error).into())

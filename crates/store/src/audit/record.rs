@@ -113,9 +113,6 @@ impl AuditRecord {
     }
 
     /// Decodes the bytes from [`AuditRecord::to_bytes`].
-    ///
-    /// # Errors
-    /// Names the part that cannot be decoded.
     pub fn from_bytes(bytes: &[u8]) -> Result<AuditRecord, String> {
         minicbor::decode(bytes).map_err(|error| error.to_string())
     }

@@ -84,9 +84,6 @@ impl SnapshotData {
 
     /// Up to `length_max` bytes from `offset`; empty at or after the end. This reads a file, so do not call it on a
     /// runtime thread.
-    ///
-    /// # Errors
-    /// If the device fails, or the file became shorter.
     pub fn read_at(&self, offset: u64, length_max: usize) -> Result<Vec<u8>, DiskError> {
         let rest = self.size.saturating_sub(offset);
         let length = usize::try_from(rest).unwrap_or(usize::MAX).min(length_max);
@@ -109,9 +106,6 @@ impl SnapshotData {
     }
 
     /// All bytes. If they are already in memory, they are shared.
-    ///
-    /// # Errors
-    /// Like [`SnapshotData::read_at`].
     pub fn read_all(&self) -> Result<Arc<Vec<u8>>, DiskError> {
         match &self.source {
             Source::Memory(bytes) => Ok(Arc::clone(bytes)),
@@ -120,18 +114,12 @@ impl SnapshotData {
     }
 
     /// The checksum at the end of the snapshot. With the size and the log position, it identifies a transfer.
-    ///
-    /// # Errors
-    /// Like [`SnapshotData::read_at`].
     pub fn stated_checksum(&self) -> Result<u32, DiskError> {
         let bytes = self.read_at(self.size.saturating_sub(CHECKSUM_BYTES), CHECKSUM_BYTES as usize)?;
         Ok(bytes.try_into().map_or(0, u32::from_le_bytes))
     }
 
     /// Verifies the whole snapshot for a node of this cluster. Returns its log position and membership.
-    ///
-    /// # Errors
-    /// If the snapshot is damaged, newer than this program, or of another cluster.
     pub fn verify(&self, ours: ClusterId) -> Result<SnapshotMeta, SnapshotError> {
         decode(self, ours).map(|(meta, _)| meta)
     }
