@@ -51,10 +51,10 @@ pub(crate) use peer::PeerService;
 use crate::cluster::Cluster;
 use crate::config::Failover;
 use crate::failover::drain::Drains;
-use crate::failover::{Findings, Hearing};
+use crate::failover::{Findings, Seeker};
 use crate::health::Monitor;
 use crate::proposer::Proposer;
-use crate::raft::{Peers, RulesAsker};
+use crate::raft::{PeerAsker, Peers};
 use crate::sessions::Sessions;
 use interlock_core::KeyId;
 use interlock_store::{AuditReader, RevocationFile};
@@ -74,7 +74,8 @@ pub(crate) struct Shared {
     pub(crate) proposer: Proposer,
     pub(crate) findings: Arc<Findings>,
     pub(crate) health: Arc<Monitor>,
-    pub(crate) rules: RulesAsker,
+    pub(crate) asker: PeerAsker,
+    pub(crate) seeker: Arc<Seeker>,
     pub(crate) tls: TlsMaterial,
     pub(crate) revocations: Arc<RevocationFile>,
     pub(crate) settings: Failover,
@@ -105,7 +106,14 @@ impl Shared {
         region: String,
         stopping: watch::Receiver<bool>,
     ) -> Self {
-        let Cluster { local, raft, state, leadership, .. } = &*health.cluster;
+        let Cluster { raft, state, leadership, .. } = &*health.cluster;
+        let asker = PeerAsker { tls: health.tls.clone(), peers: Arc::clone(&health.peers) };
+        let seeker = Seeker {
+            cluster: Arc::clone(&health.cluster),
+            sessions: Arc::clone(&health.sessions),
+            settings: health.settings.clone(),
+            asker: asker.clone(),
+        };
         let proposals = Arc::clone(&health.metrics.proposals);
         Self {
             cluster: Arc::clone(&health.cluster),
@@ -114,7 +122,8 @@ impl Shared {
             peers: Arc::clone(&health.peers),
             proposer: Proposer::start(raft.clone(), leadership.clone(), state.clone(), proposals),
             findings: Arc::clone(&health.findings),
-            rules: RulesAsker::new(local.node_id, health.tls.clone(), Arc::clone(&health.peers)),
+            asker,
+            seeker: Arc::new(seeker),
             tls: health.tls.clone(),
             revocations,
             settings: health.settings.clone(),
@@ -125,11 +134,6 @@ impl Shared {
             stopping,
             health: Arc::new(health),
         }
-    }
-
-    /// For counting the keys that this node has signers for.
-    pub(crate) fn hearing(&self) -> Hearing {
-        Hearing::new(self.state.clone(), Arc::clone(&self.sessions), self.settings.clone())
     }
 
     /// Warnings about this node's certificates, one line each, with their start in ms since 1970.

@@ -13,7 +13,7 @@ use tonic::Status;
 pub(super) async fn raise(shared: &Shared) -> Result<v1::RaiseRulesResponse, Status> {
     shared.linearizable().await?;
     let in_force = shared.state.read(|applied| applied.state.rule_version());
-    let known = shared.rules.ask(&voters(shared)).await.map_err(|silent| {
+    let known = shared.asker.rules(&voters(shared)).await.map_err(|silent| {
         let (node_id, why) = (silent.node_id, silent.why);
         Status::failed_precondition(format!(
             "node {node_id} did not report its rule version ({why}): every voter must report it, so start the node or remove it first"

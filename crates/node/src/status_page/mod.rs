@@ -21,7 +21,7 @@ pub(crate) use metrics::Scraped;
 pub(crate) use overview::overview;
 
 use crate::cluster::Cluster;
-use crate::raft::RegionAsker;
+use crate::raft::PeerAsker;
 use crate::wall_clock::unix_ms;
 use history::{History, Item};
 use interlock_core::{Action, Command, KeyId, LogPosition};
@@ -113,7 +113,7 @@ fn name_of(cluster: &Cluster, command: &Command) -> String {
 pub(crate) async fn ask_regions(
     status_page: Arc<StatusPage>,
     cluster: Arc<Cluster>,
-    asker: RegionAsker,
+    asker: PeerAsker,
 ) -> String {
     loop {
         for (node_id, node) in others(&cluster) {
@@ -123,7 +123,7 @@ pub(crate) async fn ask_regions(
             if is_fresh(&status_page.regions.lock()) {
                 continue;
             }
-            let answer = asker.ask(node_id, &node).await;
+            let answer = asker.region(node_id, &node).await.map(|answer| answer.region);
             let mut regions = status_page.regions.lock();
             match answer {
                 Ok(region) => drop(regions.insert(node_id, (region, Instant::now()))),
