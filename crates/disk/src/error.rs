@@ -10,7 +10,6 @@ use thiserror::Error;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operation {
     CreateDir,
-    /// List a directory.
     List,
     Create,
     Open,

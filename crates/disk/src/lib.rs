@@ -44,6 +44,14 @@ pub trait Disk: fmt::Debug + Send + Sync {
     /// If the name exists, or the directory does not.
     fn create(&self, path: &Path) -> Result<Box<dyn DiskFile>, DiskError>;
 
+    /// Like [`Disk::create`], but first removes the file that an interrupted attempt may have left.
+    fn create_temporary(&self, path: &Path) -> Result<Box<dyn DiskFile>, DiskError> {
+        match self.remove(path) {
+            Err(error) if !error.is_not_found() => Err(error),
+            _ => self.create(path),
+        }
+    }
+
     /// Opens an existing file for reading and writing.
     fn open(&self, path: &Path) -> Result<Box<dyn DiskFile>, DiskError>;
 

@@ -1,34 +1,17 @@
 //! The lock that prevents a second process from using a data directory.
 
-use std::fs::File;
+use std::fmt::Debug;
 use std::path::PathBuf;
 
 use thiserror::Error;
 
 use crate::DiskError;
-use crate::sim::SimLock;
 
 /// A lock. Dropping it releases it. The system also releases it when the process dies.
 #[derive(Debug)]
 pub struct DirectoryLock {
-    _held: Held,
-}
-
-#[derive(Debug)]
-#[expect(dead_code, reason = "held only for its release on drop")]
-enum Held {
-    File(File),
-    Simulated(SimLock),
-}
-
-impl DirectoryLock {
-    pub(crate) fn of_file(file: File) -> DirectoryLock {
-        DirectoryLock { _held: Held::File(file) }
-    }
-
-    pub(crate) fn of_simulation(lock: SimLock) -> DirectoryLock {
-        DirectoryLock { _held: Held::Simulated(lock) }
-    }
+    /// The locked file, or its counterpart in a simulation.
+    pub(crate) _held: Box<dyn Debug + Send + Sync>,
 }
 
 #[derive(Debug, Error)]

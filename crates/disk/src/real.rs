@@ -91,7 +91,7 @@ impl Disk for RealDisk {
                 // is full.
                 let _for_people =
                     file.set_len(0).and_then(|()| write!(file, "process {}", std::process::id()));
-                Ok(DirectoryLock::of_file(file))
+                Ok(DirectoryLock { _held: Box::new(file) })
             }
             Err(TryLockError::WouldBlock) => {
                 let mut holder = String::new();

@@ -92,12 +92,7 @@ impl RecordFile {
         }
         let copy_bytes = (HEADER_BYTES + limit + CHECKSUM_BYTES).next_multiple_of(PAGE_BYTES);
         let temporary = path.with_extension("tmp");
-        match disk.remove(&temporary) {
-            Ok(()) => {}
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error.into()),
-        }
-        let file = disk.create(&temporary)?;
+        let file = disk.create_temporary(&temporary)?;
         write_zeros(file.as_ref(), 0, COPIES * copy_bytes as u64)?;
         let mut record = RecordFile {
             file,
@@ -211,11 +206,8 @@ fn load(
     let copy_bytes = copy_bytes_of(path, file.size()?)?;
     let newest = newest_copy(path, file.as_ref(), copy_bytes)?;
     if newest.content_version > known_version {
-        return Err(RecordError::NewerVersion {
-            path: path.to_owned(),
-            found: newest.content_version,
-            known: known_version,
-        });
+        let found = newest.content_version;
+        return Err(RecordError::NewerVersion { path: path.to_owned(), found, known: known_version });
     }
     Ok((file, copy_bytes, newest))
 }

@@ -33,12 +33,7 @@ pub enum ReadFileError {
 pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
     // Append the suffix to the full name, because two files may differ only in their extension.
     let temporary = path.with_added_extension(TEMPORARY_SUFFIX);
-    match disk.remove(&temporary) {
-        Ok(()) => {}
-        Err(error) if error.is_not_found() => {}
-        Err(error) => return Err(error),
-    }
-    let file = disk.create(&temporary)?;
+    let file = disk.create_temporary(&temporary)?;
     file.write_at(0, bytes)?;
     file.sync_data()?;
     disk.rename(&temporary, path)?;

@@ -18,11 +18,11 @@ pub mod simulation;
 mod slots;
 mod worker;
 
-pub use blocking::blocking;
+pub use blocking::{blocking, try_blocking};
 pub use hangup::Hangup;
 pub use mailbox::{Mailbox, Sender, Silence, mailbox};
 pub use mutex::Mutex;
 pub use net::{Listener, Stream, closes_unconfirmed, listen};
 pub use random::random_bytes;
-pub use slots::{Slot, Slots};
+pub use slots::{AddressSlots, Slot, Slots};
 pub use worker::{Worker, disk_takes_time, processors, rest, yield_to_others};

@@ -7,9 +7,7 @@ use std::time::{Duration, Instant};
 
 /// The sending side.
 #[derive(Debug)]
-pub struct Sender<T> {
-    kind: SenderKind<T>,
-}
+pub struct Sender<T>(SenderKind<T>);
 
 #[derive(Debug)]
 enum SenderKind<T> {
@@ -20,9 +18,7 @@ enum SenderKind<T> {
 
 /// The worker's side.
 #[derive(Debug)]
-pub struct Mailbox<T> {
-    kind: MailboxKind<T>,
-}
+pub struct Mailbox<T>(MailboxKind<T>);
 
 #[derive(Debug)]
 enum MailboxKind<T> {
@@ -46,7 +42,6 @@ struct Inner<T> {
     worker: Activity,
 }
 
-/// What the thread does.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Activity {
     Works,
@@ -105,7 +100,7 @@ impl<T> Queue<T> {
 
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
-        match &self.kind {
+        match &self.0 {
             SenderKind::Thread(queue) => queue.close(),
             #[cfg(feature = "simulation")]
             SenderKind::Task(_) => {}
@@ -115,7 +110,7 @@ impl<T> Drop for Sender<T> {
 
 impl<T> Drop for Mailbox<T> {
     fn drop(&mut self) {
-        match &self.kind {
+        match &self.0 {
             MailboxKind::Thread(queue) => {
                 queue.close();
                 // Drop the queued jobs, so that their senders get an error instead of waiting.
@@ -142,11 +137,11 @@ pub fn mailbox<T>() -> (Sender<T>, Mailbox<T>) {
     #[cfg(feature = "simulation")]
     if crate::simulation::is_inside() {
         let (sender, receiver) = tokio::sync::mpsc::unbounded_channel();
-        return (Sender { kind: SenderKind::Task(sender) }, Mailbox { kind: MailboxKind::Task(receiver) });
+        return (Sender(SenderKind::Task(sender)), Mailbox(MailboxKind::Task(receiver)));
     }
     let inner = Inner { jobs: VecDeque::new(), open: true, worker: Activity::Works };
     let queue = Arc::new(Queue { inner: Mutex::new(inner), changed: Condvar::new() });
-    (Sender { kind: SenderKind::Thread(Arc::clone(&queue)) }, Mailbox { kind: MailboxKind::Thread(queue) })
+    (Sender(SenderKind::Thread(Arc::clone(&queue))), Mailbox(MailboxKind::Thread(queue)))
 }
 
 impl<T> Sender<T> {
@@ -162,7 +157,7 @@ impl<T> Sender<T> {
     }
 
     fn enqueue(&self, job: T, urgent: bool) -> Result<(), T> {
-        match &self.kind {
+        match &self.0 {
             SenderKind::Thread(queue) => queue.send(job, urgent),
             #[cfg(feature = "simulation")]
             SenderKind::Task(sender) => sender.send(job).map_err(|refused| refused.0),
@@ -173,7 +168,7 @@ impl<T> Sender<T> {
 impl<T> Mailbox<T> {
     /// Waits for the next job; `None` if there will be none. This blocks the worker's thread.
     pub async fn next(&mut self) -> Option<T> {
-        match &mut self.kind {
+        match &mut self.0 {
             MailboxKind::Thread(queue) => queue.next(None).ok(),
             #[cfg(feature = "simulation")]
             MailboxKind::Task(receiver) => {
@@ -186,7 +181,7 @@ impl<T> Mailbox<T> {
 
     /// Like [`Mailbox::next`], but waits at most for `patience`.
     pub async fn next_within(&mut self, patience: Duration) -> Result<T, Silence> {
-        match &mut self.kind {
+        match &mut self.0 {
             MailboxKind::Thread(queue) => queue.next(Some(Instant::now() + patience)),
             #[cfg(feature = "simulation")]
             MailboxKind::Task(receiver) => match tokio::time::timeout(patience, receiver.recv()).await {
@@ -202,7 +197,7 @@ impl<T> Mailbox<T> {
 
     /// The next job, if there is one now.
     pub fn at_hand(&mut self) -> Option<T> {
-        match &mut self.kind {
+        match &mut self.0 {
             MailboxKind::Thread(queue) => queue.inner.lock().jobs.pop_front(),
             #[cfg(feature = "simulation")]
             MailboxKind::Task(receiver) => receiver.try_recv().ok(),
@@ -253,7 +248,7 @@ mod tests {
     }
 
     fn queue<T>(sender: &Sender<T>) -> &Queue<T> {
-        match &sender.kind {
+        match &sender.0 {
             SenderKind::Thread(queue) => queue,
             #[cfg(feature = "simulation")]
             SenderKind::Task(_) => unreachable!("no host is simulated here"),

@@ -15,9 +15,7 @@ use tokio::sync::{Semaphore, oneshot};
 
 /// An open connection.
 #[derive(Debug)]
-pub struct Stream {
-    kind: StreamKind,
-}
+pub struct Stream(StreamKind);
 
 #[derive(Debug)]
 enum StreamKind {
@@ -26,24 +24,17 @@ enum StreamKind {
     Simulated(turmoil::net::TcpStream),
 }
 
-#[derive(Debug)]
-pub struct Listener {
-    pub(crate) kind: ListenerKind,
-}
+pub struct Listener(ListenerKind);
 
-pub(crate) enum ListenerKind {
+enum ListenerKind {
     Tcp(TcpListener),
     #[cfg(feature = "simulation")]
     Simulated(turmoil::net::TcpListener),
 }
 
-impl std::fmt::Debug for ListenerKind {
+impl std::fmt::Debug for Listener {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            ListenerKind::Tcp(listener) => listener.fmt(f),
-            #[cfg(feature = "simulation")]
-            ListenerKind::Simulated(_) => f.write_str("a simulated listener"),
-        }
+        write!(f, "listener at {:?}", self.local_addr())
     }
 }
 
@@ -106,14 +97,7 @@ async fn connect_to_any<T, Fut: Future<Output = io::Result<T>>>(
 
 impl From<TcpStream> for Stream {
     fn from(stream: TcpStream) -> Stream {
-        Stream { kind: StreamKind::Tcp(stream) }
-    }
-}
-
-#[cfg(feature = "simulation")]
-impl From<turmoil::net::TcpStream> for Stream {
-    fn from(stream: turmoil::net::TcpStream) -> Stream {
-        Stream { kind: StreamKind::Simulated(stream) }
+        Stream(StreamKind::Tcp(stream))
     }
 }
 
@@ -137,14 +121,14 @@ impl Stream {
                 // let time pass.
                 crate::simulation::refusal_takes_time().await;
             }
-            return connected.map(Stream::from);
+            return Ok(Stream(StreamKind::Simulated(connected?)));
         }
         connect_to_any(resolve(host, port).await?, TcpStream::connect).await.map(Stream::from)
     }
 
     /// Sends small writes immediately.
     pub fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
-        match &self.kind {
+        match &self.0 {
             StreamKind::Tcp(stream) => stream.set_nodelay(nodelay),
             #[cfg(feature = "simulation")]
             StreamKind::Simulated(_) => Ok(()),
@@ -156,7 +140,7 @@ impl Stream {
     ///
     /// Only [`closes_unconfirmed`] says whether this has an effect.
     pub fn set_unconfirmed_max(&self, limit: Duration) -> io::Result<()> {
-        match &self.kind {
+        match &self.0 {
             #[cfg(target_os = "linux")]
             StreamKind::Tcp(stream) => {
                 let limit = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
@@ -201,7 +185,7 @@ impl Listener {
         #[cfg(feature = "simulation")]
         if crate::simulation::is_inside() {
             let listener = turmoil::net::TcpListener::bind(address).await?;
-            return Ok(Listener { kind: ListenerKind::Simulated(listener) });
+            return Ok(Listener(ListenerKind::Simulated(listener)));
         }
         listen(address).map(Listener::from)
     }
@@ -220,7 +204,7 @@ impl Listener {
     }
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        match &self.kind {
+        match &self.0 {
             ListenerKind::Tcp(listener) => listener.local_addr(),
             #[cfg(feature = "simulation")]
             ListenerKind::Simulated(listener) => listener.local_addr(),
@@ -232,13 +216,13 @@ impl Listener {
     /// # Errors
     /// If the system returns an error. The listener can still be used.
     pub async fn accept(&self) -> io::Result<(Stream, SocketAddr)> {
-        match &self.kind {
+        match &self.0 {
             ListenerKind::Tcp(listener) => {
                 listener.accept().await.map(|(stream, from)| (stream.into(), from))
             }
             #[cfg(feature = "simulation")]
             ListenerKind::Simulated(listener) => {
-                listener.accept().await.map(|(stream, from)| (stream.into(), from))
+                listener.accept().await.map(|(stream, from)| (Stream(StreamKind::Simulated(stream)), from))
             }
         }
     }
@@ -246,14 +230,14 @@ impl Listener {
 
 impl From<TcpListener> for Listener {
     fn from(listener: TcpListener) -> Listener {
-        Listener { kind: ListenerKind::Tcp(listener) }
+        Listener(ListenerKind::Tcp(listener))
     }
 }
 
 /// Calls the same method on either type of connection.
 macro_rules! of_either {
     ($stream:expr, $inner:ident => $call:expr) => {
-        match &mut $stream.get_mut().kind {
+        match &mut $stream.get_mut().0 {
             StreamKind::Tcp(stream) => {
                 let $inner = Pin::new(stream);
                 $call
@@ -291,7 +275,7 @@ impl AsyncWrite for Stream {
     }
 
     fn is_write_vectored(&self) -> bool {
-        match &self.kind {
+        match &self.0 {
             StreamKind::Tcp(stream) => stream.is_write_vectored(),
             #[cfg(feature = "simulation")]
             StreamKind::Simulated(stream) => stream.is_write_vectored(),

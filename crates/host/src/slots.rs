@@ -1,6 +1,8 @@
 //! Limits the open connections of a port. Every port of a signer accepts its connections in this way.
 
+use std::collections::HashMap;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -37,5 +39,47 @@ impl Slots {
             }
             tokio::time::sleep(ACCEPT_PAUSE).await;
         }
+    }
+}
+
+/// The connections that each address may have open.
+#[derive(Debug)]
+pub struct AddressSlots {
+    free: HashMap<IpAddr, Arc<Semaphore>>,
+    per_address_max: usize,
+}
+
+impl AddressSlots {
+    pub fn new(per_address_max: usize) -> Self {
+        Self { free: HashMap::new(), per_address_max }
+    }
+
+    /// `None`: the address is at its limit.
+    pub fn take(&mut self, from: IpAddr) -> Option<Slot> {
+        if self.free.len() == self.free.capacity() {
+            // Before the table grows, forget the addresses without a slot.
+            self.free.retain(|_, free| Arc::strong_count(free) > 1);
+        }
+        let free = self.free.entry(from).or_insert_with(|| Arc::new(Semaphore::new(self.per_address_max)));
+        Some(Slot { _taken: Arc::clone(free).try_acquire_owned().ok()? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_keeps_its_count_while_many_others_come_and_go() {
+        let mut slots = AddressSlots::new(2);
+        let address = |number: u32| IpAddr::from(number.to_be_bytes());
+        let [first, _second] = [0, 0].map(|number| slots.take(address(number)).unwrap());
+        for number in 1..10_000 {
+            assert!(slots.take(address(number)).is_some());
+            assert!(slots.take(address(0)).is_none());
+        }
+        assert!(slots.free.len() < 10, "{}", slots.free.len());
+        drop(first);
+        assert!(slots.take(address(0)).is_some());
     }
 }

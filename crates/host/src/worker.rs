@@ -13,15 +13,8 @@ const BACKGROUND_NICE: i32 = 10;
 /// A worker. It continues to run if this is dropped.
 #[derive(Debug)]
 pub struct Worker {
-    kind: Kind,
-}
-
-#[derive(Debug)]
-enum Kind {
-    Thread(JoinHandle<()>),
-    /// Ends together with its simulated host.
-    #[cfg(feature = "simulation")]
-    Task,
+    /// `None` on a simulated host: there it is a task, which ends together with its host.
+    thread: Option<JoinHandle<()>>,
 }
 
 impl Worker {
@@ -30,20 +23,16 @@ impl Worker {
         #[cfg(feature = "simulation")]
         if crate::simulation::is_inside() {
             drop(tokio::spawn(work));
-            return Ok(Worker { kind: Kind::Task });
+            return Ok(Worker { thread: None });
         }
         let thread = std::thread::Builder::new().name(name.to_owned());
         let thread = thread.spawn(move || futures::executor::block_on(work))?;
-        Ok(Worker { kind: Kind::Thread(thread) })
+        Ok(Worker { thread: Some(thread) })
     }
 
     /// Waits until the work has ended. On a simulated host, this returns immediately: the work ends with the host.
     pub fn join(self) -> std::thread::Result<()> {
-        match self.kind {
-            Kind::Thread(thread) => thread.join(),
-            #[cfg(feature = "simulation")]
-            Kind::Task => Ok(()),
-        }
+        self.thread.map_or(Ok(()), JoinHandle::join)
     }
 }
 

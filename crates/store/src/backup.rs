@@ -59,16 +59,12 @@ pub struct Backup {
     pub state: State,
 }
 
-/// Which node saved a backup, and when.
+/// Which node saved a backup, and when. The fields are those of [`BackupLabel`].
 #[derive(Debug, Clone)]
 pub struct BackupOrigin {
-    /// See [`BackupLabel::node_id`].
     pub node_id: u64,
-    /// See [`BackupLabel::saved_at_unix_seconds`].
     pub saved_at_unix_seconds: u64,
-    /// See [`BackupLabel::saved_by`].
     pub saved_by: String,
-    /// See [`BackupLabel::program`].
     pub program: String,
 }
 
@@ -127,19 +123,18 @@ impl Backup {
 
     /// Decodes and verifies the bytes from [`Backup::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Backup, BackupError> {
-        let damaged = |reason: &str| BackupError::Damaged(reason.to_owned());
+        let cut_short = || BackupError::Damaged("it is cut short".to_owned());
         let Some(rest) = bytes.strip_prefix(&MAGIC) else { return Err(BackupError::NotABackup) };
-        let (version, _) = rest.split_first_chunk::<4>().ok_or_else(|| damaged("it is cut short"))?;
+        let (version, _) = rest.split_first_chunk::<4>().ok_or_else(cut_short)?;
         let found = u32::from_le_bytes(*version);
         if found > FORMAT_VERSION {
             return Err(BackupError::NewerFormat { found, known: FORMAT_VERSION });
         }
         let body = verify_checksum(bytes).map_err(BackupError::Damaged)?;
-        let rest = body.get(MAGIC.len() + 4..).ok_or_else(|| damaged("it is cut short"))?;
-        let (length, rest) = rest.split_first_chunk::<4>().ok_or_else(|| damaged("it is cut short"))?;
-        let (label, state) = rest
-            .split_at_checked(u32::from_le_bytes(*length) as usize)
-            .ok_or_else(|| damaged("it is cut short"))?;
+        let rest = body.get(MAGIC.len() + 4..).ok_or_else(cut_short)?;
+        let (length, rest) = rest.split_first_chunk::<4>().ok_or_else(cut_short)?;
+        let (label, state) =
+            rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(cut_short)?;
         let label: BackupLabel =
             minicbor::decode(label).map_err(|error| BackupError::Damaged(error.to_string()))?;
         let backup = Backup { label, state: State::from_bytes(state)? };

@@ -7,10 +7,11 @@ use minicbor::Encode;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Compared {
-    /// All bytes are equal.
     Same,
     /// The encoding differs, and has this size.
-    Other { written: usize },
+    Other {
+        written: usize,
+    },
 }
 
 /// Encodes `value`, and only compares the result with `bytes`.

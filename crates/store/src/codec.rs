@@ -5,9 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use interlock_core::AuditChain;
+use minicbor::Decoder;
 use minicbor::data::Type;
-use minicbor::encode::Write;
-use minicbor::{Decoder, Encoder};
 
 use crate::batch::Batch;
 use crate::types::{
@@ -24,10 +23,10 @@ const BLANK: u8 = 0;
 const NORMAL: u8 = 1;
 const MEMBERSHIP: u8 = 2;
 
-type Encoded<'a, W> = &'a mut Encoder<W>;
-type EncodeError<W> = minicbor::encode::Error<<W as Write>::Error>;
+type Encoder = minicbor::Encoder<Vec<u8>>;
+type EncodeError = minicbor::encode::Error<std::convert::Infallible>;
 
-fn bytes_of(write: impl FnOnce(&mut Encoder<Vec<u8>>) -> Result<(), EncodeError<Vec<u8>>>) -> Vec<u8> {
+fn bytes_of(write: impl FnOnce(&mut Encoder) -> Result<(), EncodeError>) -> Vec<u8> {
     let mut encoder = Encoder::new(Vec::with_capacity(64));
     write(&mut encoder).expect(INFALLIBLE);
     encoder.into_writer()
@@ -62,7 +61,7 @@ fn bounded(found: Option<u64>) -> Result<u64, minicbor::decode::Error> {
     }
 }
 
-fn put_log_id<W: Write>(encoder: Encoded<'_, W>, id: &LogId) -> Result<(), EncodeError<W>> {
+fn put_log_id(encoder: &mut Encoder, id: &LogId) -> Result<(), EncodeError> {
     let leader = id.committed_leader_id();
     encoder.array(3)?.u64(leader.term)?.u64(leader.node_id)?.u64(id.index())?.ok()
 }
@@ -73,7 +72,7 @@ fn get_log_id(decoder: &mut Decoder<'_>) -> Result<LogId, minicbor::decode::Erro
     Ok(LogId::new(leader, decoder.u64()?))
 }
 
-fn put_optional_log_id<W: Write>(encoder: Encoded<'_, W>, id: Option<&LogId>) -> Result<(), EncodeError<W>> {
+fn put_optional_log_id(encoder: &mut Encoder, id: Option<&LogId>) -> Result<(), EncodeError> {
     match id {
         Some(id) => put_log_id(encoder, id),
         None => encoder.null()?.ok(),
@@ -110,7 +109,7 @@ pub(crate) fn decode_vote(bytes: &[u8]) -> Result<Vote, String> {
     })
 }
 
-fn put_membership<W: Write>(encoder: Encoded<'_, W>, membership: &Membership) -> Result<(), EncodeError<W>> {
+fn put_membership(encoder: &mut Encoder, membership: &Membership) -> Result<(), EncodeError> {
     let configs = membership.get_joint_config();
     encoder.array(2)?.array(configs.len() as u64)?;
     for config in configs {

@@ -30,10 +30,7 @@ pub enum FatalError {
     )]
     Storage { doing: String, cause: String },
     #[error("this node diverged: {finding}")]
-    Diverged {
-        /// The comparison, and the other nodes in it.
-        finding: String,
-    },
+    Diverged { finding: String },
     /// The log has a command of a later release. If this replica applied or skipped it, it would diverge.
     #[error(
         "this release is too old for log entry {index}: {cause}. This process stops. No data is lost: upgrade it, then start it again"

@@ -99,20 +99,12 @@ pub enum FormatError {
             replace it under a new ID",
         path.display()
     )]
-    NotEmpty {
-        path: PathBuf,
-        /// The name of one file in the directory.
-        found: String,
-    },
+    NotEmpty { path: PathBuf, found: String },
     #[error("node {node_id} is not in the members {members:?}; add a [[member]] section for it")]
     NotAMember { node_id: u64, members: Vec<u64> },
     /// Two members have the same ID, or there are too many.
     #[error("{count} members: each needs its own ID; the limit is {limit}")]
-    UnsoundMembers {
-        count: usize,
-        /// [`MEMBERS_MAX`].
-        limit: usize,
-    },
+    UnsoundMembers { count: usize, limit: usize },
     #[error(transparent)]
     Options(#[from] WalOptionsError),
     #[error(transparent)]
@@ -135,11 +127,7 @@ pub enum IdentityError {
             format again; otherwise replace it with a new node",
         path.display()
     )]
-    Incomplete {
-        path: PathBuf,
-        /// The name of one file in the directory.
-        found: String,
-    },
+    Incomplete { path: PathBuf, found: String },
     #[error("{source}. Replace this node with a new one")]
     Unreadable { source: ReadFileError },
     /// The identity file can be read, but its content is invalid.
@@ -206,7 +194,7 @@ pub(crate) fn format_with(
     }
     disk.sync_dir(path)?;
     PeerBook::create(disk, path)?;
-    wal::create(disk, &path.join(LOG_DIRECTORY), Owner(spec.incarnation), options)?;
+    wal::create_first_segment(disk, &path.join(LOG_DIRECTORY), Owner(spec.incarnation), options)?;
     if let Some(first) = first {
         let directory = path.join(SNAPSHOT_DIRECTORY);
         snapshot::create(disk, &directory, Some(&first.last_log_id), &first.encoded)?;

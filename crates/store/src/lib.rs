@@ -61,7 +61,7 @@ pub use state_machine::{Applied, AppliedEntry, SnapshotBuilder, StateHandle, Sta
 pub use store::{Store, StoreOpenError, StoreOptions};
 pub use timing::{Timing, TimingHook};
 pub use types::{
-    Entry, GuardNode, LeaderId, LogId, Membership, Payload, Snapshot, SnapshotMeta, StoredMembership,
+    Entry, GuardNode, LeaderId, LogId, Membership, Payload, Raft, Snapshot, SnapshotMeta, StoredMembership,
     TypeConfig, Verdicts, Vote,
 };
 pub use wal::WalOptions;

@@ -22,9 +22,7 @@ use crate::flushed::Flushed;
 use crate::log_view::{EntrySource, LocationFeed, LogView};
 use crate::pause;
 use crate::types::{Entry, LogId, Payload, TypeConfig, Vote};
-use crate::wal::{
-    Kind, Owner, PinnedRecord, ReadError, Record, Submission, Wal, WalOpenError, WalOptions, WalReader,
-};
+use crate::wal::{Kind, Owner, PinnedRecord, ReadError, Record, Submission, Wal, WalOpenError, WalOptions};
 
 /// Most encoded bytes that one limited read returns.
 const LIMITED_READ_BYTES_MAX: usize = 512 * 1024;
@@ -44,7 +42,6 @@ pub struct LogReader {
 #[derive(Debug)]
 struct Shared {
     view: Mutex<LogView>,
-    reader: WalReader,
     owner: Owner,
     fatal: Fatal,
     flushed: Flushed,
@@ -69,23 +66,18 @@ impl LogStore {
         fatal: Fatal,
         lock: Arc<DirectoryLock>,
     ) -> Result<LogStore, WalOpenError> {
-        let view = Mutex::new(LogView::default());
+        let mut view = LogView::default();
         let (publish, placed) = channel();
-        let published = LocationFeed { placed, cache_bytes_max: options.cache_bytes_max };
-        locked(&view).listen(published);
-        let mut visit = |record: crate::wal::ReplayedRecord<'_>| locked(&view).replay(&record);
+        view.listen(LocationFeed { placed, cache_bytes_max: options.cache_bytes_max });
+        let mut visit = |record: crate::wal::ReplayedRecord<'_>| view.replay(&record);
         let wal = Wal::open(disk, directory, owner, options, fatal.clone(), &mut visit, publish)?;
-        let whole = locked(&view).check_whole(wal.opened_from_start());
+        let whole = view.check_whole(wal.opened_from_start());
         whole.map_err(|reason| WalOpenError::Inconsistent { reason })?;
-        let reader = wal.reader();
-        let flushed = {
-            let view = locked(&view);
-            Flushed::new(view.vote, view.last_log_id())
-        };
-        Ok(LogStore { shared: Arc::new(Shared { view, reader, owner, fatal, flushed, wal, _lock: lock }) })
+        let flushed = Flushed::new(view.vote, view.last_log_id());
+        let view = Mutex::new(view);
+        Ok(LogStore { shared: Arc::new(Shared { view, owner, fatal, flushed, wal, _lock: lock }) })
     }
 
-    /// The newest purged log id.
     pub(crate) fn purged(&self) -> Option<LogId> {
         self.shared.view().purged
     }
@@ -114,15 +106,11 @@ impl LogStore {
     }
 }
 
-fn locked(view: &Mutex<LogView>) -> MutexGuard<'_, LogView> {
-    pause::point();
-    // After a panic, the view may be half changed. Do not use it.
-    view.lock().expect("no holder of the log view panicked")
-}
-
 impl Shared {
     fn view(&self) -> MutexGuard<'_, LogView> {
-        let mut view = locked(&self.view);
+        pause::point();
+        // After a panic, the view may be half changed. Do not use it.
+        let mut view = self.view.lock().expect("no holder of the log view panicked");
         view.take_published();
         view
     }
@@ -155,7 +143,7 @@ impl Shared {
     fn make_readable(&self, found: EntrySource) -> Result<ReadableEntry, ReadError> {
         Ok(match found {
             EntrySource::Here(entry) => ReadableEntry::Entry(entry),
-            EntrySource::At(log_id, location) => ReadableEntry::Place(log_id, self.reader.pin(location)?),
+            EntrySource::At(log_id, location) => ReadableEntry::Place(log_id, self.wal.pin(location)?),
         })
     }
 

@@ -16,7 +16,6 @@
 //! them, including those that did not take part in a commit. `SAFETY.md` lists what peers cannot detect.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 
@@ -60,11 +59,8 @@ pub struct PeerMark {
 #[derive(Debug, Error)]
 pub enum PeerBookError {
     /// Missing, empty or damaged.
-    #[error("{source}. This node needs its list of peers; replace it with a new node")]
-    File {
-        #[from]
-        source: ReadFileError,
-    },
+    #[error("{0}. This node needs its list of peers; replace it with a new node")]
+    File(#[from] ReadFileError),
     /// The file can be read, but is not a list of peers, or is from a newer release.
     #[error("unreadable list of peers {}: {reason}", path.display())]
     Malformed { path: PathBuf, reason: String },
@@ -80,13 +76,7 @@ pub enum PeerRefused {
         "the disk of node {node_id} is an older copy of itself: it had {known}, but now has {found}. Writes that it acknowledged are lost, so it \
             cannot vote; replace it with a new node under a new ID"
     )]
-    RolledBack {
-        node_id: u64,
-        /// The mark that it reported before.
-        known: Mark,
-        /// The mark of its disk when it restarted.
-        found: Mark,
-    },
+    RolledBack { node_id: u64, known: Mark, found: Mark },
     #[error("node {node_id} is one peer too many: {PEERS_MAX} IDs were used")]
     Full { node_id: u64 },
     /// The peer could not be written to the list, so it does not count.
@@ -95,6 +85,7 @@ pub enum PeerRefused {
 }
 
 /// All peers that ever sent a message.
+#[derive(Debug)]
 pub struct PeerBook {
     disk: Arc<dyn Disk>,
     path: PathBuf,
@@ -238,12 +229,6 @@ impl PeerMark {
     }
 }
 
-impl fmt::Debug for PeerBook {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "peers in {}", self.path.display())
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -384,13 +369,13 @@ mod tests {
     fn a_missing_or_damaged_book_is_not_an_empty_one() {
         let directory = tempfile::tempdir().unwrap();
         let open = || PeerBook::open(Arc::new(RealDisk), directory.path());
-        assert!(matches!(open(), Err(PeerBookError::File { .. })));
+        assert!(matches!(open(), Err(PeerBookError::File(_))));
         PeerBook::create(&RealDisk, directory.path()).unwrap();
         let path = directory.path().join(FILE);
         let mut bytes = std::fs::read(&path).unwrap();
         bytes[0] ^= 1;
         std::fs::write(&path, bytes).unwrap();
-        assert!(matches!(open(), Err(PeerBookError::File { .. })));
+        assert!(matches!(open(), Err(PeerBookError::File(_))));
     }
 
     #[test]

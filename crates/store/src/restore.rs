@@ -101,11 +101,7 @@ pub enum SurvivorError {
         "entries are missing: the log starts at entry {first}, but the snapshot ends at entry {}",
         needed.unwrap_or(0)
     )]
-    Gap {
-        first: u64,
-        /// What the snapshot covers.
-        needed: Option<u64>,
-    },
+    Gap { first: u64, needed: Option<u64> },
     /// The log has a command of a later release.
     #[error(transparent)]
     NotUnderstood(#[from] NotUnderstood),

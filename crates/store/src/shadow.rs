@@ -8,7 +8,6 @@
 //! Rejected alternatives: records with reference counts (the map must still be copied), encoding under the lock (as
 //! slow as copying), and `fork` (needs `unsafe`). The cost is twice the memory for the state.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -64,13 +63,8 @@ pub(crate) struct Applied {
     pub(crate) state: State,
 }
 
-/// The first state of the thread. The thread decodes a snapshot itself, so that the start does not wait.
-pub(crate) enum Start {
-    Empty(ClusterId),
-    Snapshot(SnapshotMeta, SnapshotData, ClusterId),
-}
-
 /// The handle of the thread. Dropping it ends the thread.
+#[derive(Debug)]
 pub(crate) struct Shadow {
     sender: Option<mpsc::Sender<Job>>,
     room: Arc<Semaphore>,
@@ -78,17 +72,15 @@ pub(crate) struct Shadow {
     fatal: Fatal,
 }
 
-impl fmt::Debug for Shadow {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Shadow").finish_non_exhaustive()
-    }
-}
-
 impl Shadow {
-    pub(crate) fn start(start: Start, fatal: Fatal) -> std::io::Result<Shadow> {
+    /// The thread decodes the first snapshot itself, so that the start does not wait.
+    pub(crate) fn start(
+        cluster: ClusterId,
+        first: Option<Snapshot>,
+        fatal: Fatal,
+    ) -> std::io::Result<Shadow> {
         let (sender, jobs) = mpsc::channel(QUEUE_ENTRIES_MAX);
-        let of_thread = fatal.clone();
-        let worker = Worker::start("interlock-shadow", run(start, jobs, of_thread))?;
+        let worker = Worker::start("interlock-shadow", run(cluster, first, jobs, fatal.clone()))?;
         let room = Arc::new(Semaphore::new(QUEUE_KIB_MAX as usize));
         Ok(Shadow { sender: Some(sender), room, worker: Some(worker), fatal })
     }
@@ -122,14 +114,6 @@ impl Shadow {
         copy.await.map_err(|_| self.gone())
     }
 
-    /// Keeps the thread busy until the sender sends or is dropped.
-    #[cfg(test)]
-    pub(crate) async fn hold(&self) -> oneshot::Sender<()> {
-        let (release, until) = oneshot::channel();
-        self.send(Job::Hold(until)).await.unwrap();
-        release
-    }
-
     /// The error for a thread that has ended or is ending.
     pub(crate) fn gone(&self) -> FatalError {
         self.fatal.raise("make a snapshot", &std::io::Error::other("the thread of the second copy is gone"))
@@ -155,9 +139,13 @@ impl Drop for Shadow {
     }
 }
 
-async fn run(start: Start, mut jobs: mpsc::Receiver<Job>, fatal: Fatal) {
-    let mut copy = match begin(start) {
-        Ok(copy) => copy,
+async fn run(cluster: ClusterId, first: Option<Snapshot>, mut jobs: mpsc::Receiver<Job>, fatal: Fatal) {
+    let first = match first {
+        Some(first) => snapshot::decode(&first.snapshot, cluster).map(|(_, state)| (first.meta, state)),
+        None => Ok((SnapshotMeta::default(), State::genesis(cluster))),
+    };
+    let mut copy = match first {
+        Ok((meta, state)) => Applied { meta, state },
         Err(error) => {
             fatal.raise("read the snapshot again", &error);
             return;
@@ -195,17 +183,6 @@ async fn run(start: Start, mut jobs: mpsc::Receiver<Job>, fatal: Fatal) {
     }
 }
 
-fn begin(start: Start) -> Result<Applied, snapshot::SnapshotError> {
-    match start {
-        Start::Empty(cluster) => {
-            Ok(Applied { meta: SnapshotMeta::default(), state: State::genesis(cluster) })
-        }
-        Start::Snapshot(meta, data, cluster) => {
-            snapshot::decode(&data, cluster).map(|(_, state)| Applied { meta, state })
-        }
-    }
-}
-
 impl Applied {
     fn apply(&mut self, log_id: LogId, payload: Payload) {
         match payload {
@@ -231,5 +208,19 @@ impl Applied {
         // Leave room for growth, so that the next snapshot is written without reallocation.
         *size = data.len() + data.len() / 8;
         Ok(Snapshot { meta: self.meta.clone(), snapshot: SnapshotData::from_bytes(data) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Shadow {
+        /// Keeps the thread busy until the sender sends or is dropped.
+        pub(crate) async fn hold(&self) -> oneshot::Sender<()> {
+            let (release, until) = oneshot::channel();
+            self.send(Job::Hold(until)).await.unwrap();
+            release
+        }
     }
 }

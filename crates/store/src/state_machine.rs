@@ -5,7 +5,7 @@
 
 use std::fmt;
 use std::io;
-use std::sync::{Arc, OnceLock, RwLock};
+use std::sync::{Arc, RwLock};
 use std::time::{Instant, SystemTime};
 
 use futures::{Stream, StreamExt as _};
@@ -22,7 +22,7 @@ use crate::batch::Batch;
 use crate::chain_history::ChainHistory;
 use crate::fatal::{Fatal, FatalError};
 use crate::reading::Reading;
-use crate::shadow::{self, Shadow, StatePosition};
+use crate::shadow::{Shadow, StatePosition};
 use crate::snapshot::{self, SnapshotData, SnapshotError, SnapshotFiles};
 use crate::timing::TimingHook;
 use crate::types::{LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, Verdicts};
@@ -112,7 +112,7 @@ struct Shared {
     fatal: Fatal,
     shadow: Shadow,
     audit: AuditTrail,
-    timing: OnceLock<TimingHook>,
+    timing: TimingHook,
     /// Released after the audit trail has closed, because fields are dropped in order.
     _lock: Arc<DirectoryLock>,
 }
@@ -125,13 +125,10 @@ impl StateMachine {
         state: Option<State>,
         audit: AuditTrail,
         fatal: Fatal,
+        timing: TimingHook,
         lock: Arc<DirectoryLock>,
     ) -> io::Result<StateMachine> {
-        let start = match snapshots.current() {
-            Some(current) => shadow::Start::Snapshot(current.meta, current.snapshot, cluster),
-            None => shadow::Start::Empty(cluster),
-        };
-        let shadow = Shadow::start(start, fatal.clone())?;
+        let shadow = Shadow::start(cluster, snapshots.current(), fatal.clone())?;
         let meta = snapshots.current().map(|current| current.meta).unwrap_or_default();
         let state = state.unwrap_or_else(|| State::genesis(cluster));
         let applied = Applied::covering(meta, state);
@@ -145,20 +142,10 @@ impl StateMachine {
             fatal,
             shadow,
             audit,
-            timing: OnceLock::new(),
+            timing,
             _lock: lock,
         };
         Ok(StateMachine { shared: Arc::new(shared) })
-    }
-
-    /// Reports the time of each entry to `timing`. Only the first call has an effect.
-    pub(crate) fn set_timing_hook(&self, timing: TimingHook) {
-        let _first = self.shared.timing.set(timing);
-    }
-
-    #[cfg(test)]
-    pub(crate) fn shadow(&self) -> &Shadow {
-        &self.shared.shadow
     }
 
     pub fn handle(&self) -> StateHandle {
@@ -342,9 +329,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let (log_id, payload) = (entry.log_id, entry.payload.clone());
             let started = Instant::now();
             let (verdicts, applied) = self.shared.apply(entry.log_id, entry.payload)?;
-            if let Some(timing) = self.shared.timing.get() {
-                timing.applied(started.elapsed());
-            }
+            self.shared.timing.applied(started.elapsed());
             if let Some(responder) = responder {
                 responder.send(verdicts);
             }
@@ -396,12 +381,20 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
             self.encoded.take().ok_or_else(|| io::Error::other("a builder builds one snapshot"))??;
         // The log may then forget the entries in the snapshot. So the audit trail must be durable first.
         self.shared.audit.sync().await?;
-        let snapshot = match encoded.await {
-            Ok(snapshot) => snapshot,
-            Err(_) => return Err(self.shared.shadow.gone().into()),
-        };
+        let snapshot = encoded.await.map_err(|_| self.shared.shadow.gone())?;
         let shared = Arc::clone(&self.shared);
         let kept = interlock_host::blocking(move || shared.keep(snapshot)).await;
         kept.map_err(io::Error::other)?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl StateMachine {
+        pub(crate) fn shadow(&self) -> &Shadow {
+            &self.shared.shadow
+        }
     }
 }

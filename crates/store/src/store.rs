@@ -78,12 +78,7 @@ pub enum StoreOpenError {
          Replace this node with a new one",
         path.display(), reach_text(snapshot.as_ref())
     )]
-    SnapshotMissing {
-        path: PathBuf,
-        purged: LogId,
-        /// The newest entry in the newest snapshot.
-        snapshot: Option<LogId>,
-    },
+    SnapshotMissing { path: PathBuf, purged: LogId, snapshot: Option<LogId> },
     #[error(transparent)]
     Peers(#[from] PeerBookError),
     #[error(transparent)]
@@ -141,28 +136,17 @@ impl Store {
         let synced = snapshot.zip(state.as_ref());
         let synced =
             synced.map(|(id, state)| SyncedEnd { log_index: id.index(), chain: state.audit_chain() });
-        let audit =
+        let trail =
             AuditTrail::open(disk, path.join(AUDIT_DIRECTORY), &options.audit, synced, fatal.clone())?;
-        let audited = audit.last_at_open().map(|last| last.log_index);
+        let audited = trail.last_at_open.map(|last| last.log_index);
         if audited < snapshot.map(|id| id.index()) {
             tracing::info!(?audited, ?snapshot, "the audit trail may lack entries that came in a snapshot");
         }
-        let reader = audit.reader();
-        let machine = StateMachine::new(identity.cluster_id, snapshots, state, audit, fatal, lock)
+        let audit = trail.reader();
+        let timing = options.wal.timing.clone();
+        let machine = StateMachine::new(identity.cluster_id, snapshots, state, trail, fatal, timing, lock)
             .map_err(StoreOpenError::Thread)?;
-        machine.set_timing_hook(options.wal.timing.clone());
         let (flushed, state) = (log.flushed(), machine.handle());
-        Ok(Store {
-            identity,
-            log,
-            state,
-            machine,
-            audit: reader,
-            peers,
-            flushed,
-            inbox,
-            divergence,
-            revocations,
-        })
+        Ok(Store { identity, log, state, machine, audit, peers, flushed, inbox, divergence, revocations })
     }
 }

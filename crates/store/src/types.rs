@@ -52,6 +52,7 @@ impl fmt::Display for Verdicts {
     }
 }
 
+pub type Raft = openraft::Raft<TypeConfig, crate::StateMachine>;
 /// Identity of a log entry: leader (term and node) and index.
 pub type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
 

@@ -44,8 +44,6 @@ impl PostError {
 #[derive(Debug)]
 pub struct Poster {
     client: Client,
-    authorization: Option<HeaderValue>,
-    /// Sent in addition.
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
@@ -77,8 +75,10 @@ impl Poster {
     /// Parses the address and, for https, reads the CAs.
     pub fn new(url: &str, options: &Options<'_>) -> Result<Self, TargetError> {
         let target = Target::private(url, options.allow_http)?;
-        let authorization =
-            options.token.map(|token| secret_header(&format!("Bearer {token}"))).transpose()?;
+        let mut headers = vec![(CONTENT_TYPE, HeaderValue::from_static("application/json"))];
+        if let Some(token) = options.token {
+            headers.push((AUTHORIZATION, secret_header(&format!("Bearer {token}"))?));
+        }
         let settings = Settings {
             authorities: options.authorities,
             certificate: None,
@@ -86,13 +86,13 @@ impl Poster {
             answer_bytes_max: ANSWER_BYTES_MAX,
             reuse: false,
         };
-        Ok(Self { client: Client::new(target, &settings)?, authorization, headers: Vec::new() })
+        Ok(Self { client: Client::new(target, &settings)?, headers })
     }
 
     /// Adds headers to each post.
     #[must_use]
     pub fn with_headers(self, headers: Vec<(HeaderName, HeaderValue)>) -> Self {
-        Self { headers, ..self }
+        Self { headers: [self.headers, headers].concat(), ..self }
     }
 
     /// Posts JSON once.
@@ -100,11 +100,7 @@ impl Poster {
     /// # Errors
     /// If there was no success in time. The post may have arrived anyway.
     pub async fn post_json(&self, body: Vec<u8>) -> Result<(), PostError> {
-        let mut request =
-            Request::post("", body).header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        if let Some(authorization) = &self.authorization {
-            request = request.header(AUTHORIZATION, authorization.clone());
-        }
+        let mut request = Request::post("", body);
         for (name, value) in &self.headers {
             request = request.header(name.clone(), value.clone());
         }

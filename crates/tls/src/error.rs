@@ -6,63 +6,32 @@ use interlock_proto::{Identity, IdentityError};
 use std::io;
 use std::path::PathBuf;
 
-/// Why the certificates cannot be used. Each error names the file.
+/// Why the certificates cannot be used. Each error names the file, and `what` says which of the files it is.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     #[error("cannot read the {what} {}: {source}; create it with `interlock pki issue`, or correct [tls]", path.display())]
-    Read {
-        /// Which file: the CA certificate, the certificate or the private key.
-        what: &'static str,
-        path: PathBuf,
-        source: io::Error,
-    },
+    Read { what: &'static str, path: PathBuf, source: io::Error },
     #[error("the {what} {} is not a PEM file with a {expected}: correct [tls], or issue a new one", path.display())]
-    NotPem {
-        /// Which file: the CA certificate, the certificate or the private key.
-        what: &'static str,
-        path: PathBuf,
-        expected: &'static str,
-    },
+    NotPem { what: &'static str, path: PathBuf, expected: &'static str },
     /// Users other than the owner and the group can access a private key.
     #[error(
         "the private key {} has permissions {mode:04o}, so other users can read or change it: run `chmod 600 {}`",
         path.display(), interlock_proto::word(path.display())
     )]
-    Permissions {
-        path: PathBuf,
-        /// Its permission bits.
-        mode: u32,
-    },
+    Permissions { path: PathBuf, mode: u32 },
     /// A certificate or a revocation list cannot be parsed.
     #[error("malformed {what} {}: {reason}; {}", path.display(), remedy_for(what))]
-    Malformed {
-        /// Which of the files.
-        what: &'static str,
-        path: PathBuf,
-        reason: String,
-    },
+    Malformed { what: &'static str, path: PathBuf, reason: String },
     #[error("the certificate {} has no identity: {source}; issue it with `interlock pki issue`", path.display())]
     Identity { path: PathBuf, source: IdentityError },
     #[error("{} belongs to {found}, but this is {expected}: use the certificate of {expected}", path.display())]
     WrongOwner { path: PathBuf, found: Identity, expected: Identity },
     /// Certificate, key and CA do not match.
     #[error("unusable certificate {}: {reason}; correct [tls], or issue a new one", path.display())]
-    Unusable {
-        /// The certificate.
-        path: PathBuf,
-        reason: String,
-    },
-    /// A test connection with itself failed, so other connections would fail too.
+    Unusable { path: PathBuf, reason: String },
+    /// A test connection with itself failed, so other connections would fail too. `reason` also says what to do.
     #[error("the certificate {} does not work as a {role}: {reason}", path.display())]
-    DoesNotConnect {
-        /// The certificate.
-        path: PathBuf,
-        /// The role in the test: server or client.
-        role: &'static str,
-        /// The reason, and what to do.
-        reason: String,
-    },
-    /// No CA in the same file signed this revocation list.
+    DoesNotConnect { path: PathBuf, role: &'static str, reason: String },
     #[error("no CA in {} signed the revocation list in this file; {}", path.display(), RESTORE)]
     ForeignList { path: PathBuf },
     /// The new revocation list is older than the current one, or is missing.
@@ -70,13 +39,7 @@ pub enum TlsError {
         "the revocation list in {} is older than the loaded one: number {found}, not {known}. Revocations stay in force; install the newest ca.pem",
         path.display()
     )]
-    ListWentBack {
-        path: PathBuf,
-        /// The number of the current list.
-        known: String,
-        /// The number of the new list, or "none".
-        found: String,
-    },
+    ListWentBack { path: PathBuf, known: String, found: String },
 }
 
 /// A new certificate does not repair the file of the CAs.

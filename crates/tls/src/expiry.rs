@@ -24,7 +24,6 @@ pub struct Expiry {
     pub at_unix_seconds: i64,
 }
 
-/// How urgent a renewal is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Urgency {
     /// The certificate expires within 30 days.

@@ -35,13 +35,6 @@ pub(crate) struct Contents {
     pub(crate) key: Zeroizing<Vec<u8>>,
 }
 
-impl Contents {
-    /// Whether both have the same certificate and the same key.
-    pub(crate) fn has_certificate_of(&self, other: &Self) -> bool {
-        self.cert == other.cert && self.key == other.key
-    }
-}
-
 impl TlsFiles {
     /// The same files with resolved paths. Relative paths start in `directory`, where the configuration file is.
     /// Credentials of systemd have their own directory.

@@ -115,33 +115,30 @@ impl ServerCertVerifier for AnyServer {
 }
 
 /// The reason with what to do. The text must be the same at each check of the files.
-pub(crate) fn describe(error: &Error) -> String {
+pub(crate) fn describe(error: &Error) -> &'static str {
     use CertificateError as Reason;
     let reason = match error {
         Error::InvalidCertificate(reason) => reason,
         Error::InvalidCertRevocationList(_) => {
-            return "the revocation list of its CA is not usable; check that the CA may sign such lists"
-                .to_owned();
+            return "the revocation list of its CA is not usable; check that the CA may sign such lists";
         }
-        _ => return "a test connection failed; issue it with `interlock pki issue`".to_owned(),
+        _ => return "a test connection failed; issue it with `interlock pki issue`",
     };
     match reason {
-        Reason::Expired | Reason::ExpiredContext { .. } => "it has expired; renew it".to_owned(),
+        Reason::Expired | Reason::ExpiredContext { .. } => "it has expired; renew it",
         Reason::NotValidYet | Reason::NotValidYetContext { .. } => {
-            "it is not valid yet; check the clocks of this machine and of the CA machine".to_owned()
+            "it is not valid yet; check the clocks of this machine and of the CA machine"
         }
-        Reason::Revoked => "it is revoked; issue a new one".to_owned(),
+        Reason::Revoked => "it is revoked; issue a new one",
         Reason::InvalidPurpose | Reason::InvalidPurposeContext { .. } => {
             "its extended key usage does not allow this; issue it with clientAuth, and for a guard node also with serverAuth"
-                .to_owned()
         }
-        Reason::UnknownIssuer => "no CA in the CA file issued it; use the right ca.pem, and add intermediate CAs to the certificate file"
-            .to_owned(),
+        Reason::UnknownIssuer => {
+            "no CA in the CA file issued it; use the right ca.pem, and add intermediate CAs to the certificate file"
+        }
         Reason::BadSignature => {
             "it is damaged, or another CA with the same name issued it; use the right ca.pem, or issue a new one"
-                .to_owned()
         }
-        _ => "its names, algorithms or extensions are not supported; issue it with `interlock pki issue`"
-            .to_owned(),
+        _ => "its names, algorithms or extensions are not supported; issue it with `interlock pki issue`",
     }
 }

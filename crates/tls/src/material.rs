@@ -18,8 +18,8 @@ use interlock_proto::Identity;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -67,7 +67,7 @@ pub(crate) struct Current {
 struct Inner {
     files: TlsFiles,
     identity: Identity,
-    current: RwLock<Arc<Current>>,
+    current: Mutex<Arc<Current>>,
     lists: watch::Sender<Vec<AuthorityList>>,
     open: AllOpen,
     renewals: AtomicU64,
@@ -83,23 +83,15 @@ pub struct TlsMaterial {
     inner: Arc<Inner>,
 }
 
-/// The result of a check of the files.
+/// The result of a check of the files. `closed` is the number of open connections that the new files refuse.
 #[derive(Debug)]
 pub enum Look {
     /// The files have not changed.
     Same,
     /// The files changed and are valid. They are used from now on.
-    Renewed {
-        /// Number of connections that were closed because the new files refuse them.
-        closed: usize,
-    },
-    /// Our own new certificate or key is unusable, so the old ones stay. The new CA file is used from now on.
-    TrustRenewed {
-        /// Number of connections that were closed because the new CA file refuses them.
-        closed: usize,
-        /// The problem with our own files.
-        error: TlsError,
-    },
+    Renewed { closed: usize },
+    /// Our own new certificate or key has this error, so the old ones stay. The new CA file is used from now on.
+    TrustRenewed { closed: usize, error: TlsError },
     /// The files changed, but are not used.
     Refused(TlsError),
 }
@@ -137,7 +129,7 @@ impl TlsMaterial {
             files,
             identity,
             lists: watch::Sender::new(current.lists.clone()),
-            current: RwLock::new(Arc::new(current)),
+            current: Mutex::new(Arc::new(current)),
             open: AllOpen::default(),
             renewals: AtomicU64::new(0),
             refused: AtomicU64::new(0),
@@ -177,7 +169,7 @@ impl TlsMaterial {
     }
 
     fn current(&self) -> Arc<Current> {
-        Arc::clone(&self.inner.current.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.inner.current.lock())
     }
 
     /// Checks the files, and uses them if they are new and valid. This reads files.
@@ -185,22 +177,11 @@ impl TlsMaterial {
         let inner = &self.inner;
         let looked = self.renew();
         let problem = match &looked {
-            Look::Refused(error) => {
+            Look::Refused(error) | Look::TrustRenewed { error, .. } => {
                 inner.refused.fetch_add(1, Ordering::Relaxed);
                 Some(error.to_string())
             }
-            Look::TrustRenewed { closed, error } => {
-                inner.refused.fetch_add(1, Ordering::Relaxed);
-                inner.renewals.fetch_add(1, Ordering::Relaxed);
-                inner.closed.fetch_add(*closed as u64, Ordering::Relaxed);
-                Some(error.to_string())
-            }
-            Look::Renewed { closed } => {
-                inner.renewals.fetch_add(1, Ordering::Relaxed);
-                inner.closed.fetch_add(*closed as u64, Ordering::Relaxed);
-                None
-            }
-            Look::Same => None,
+            Look::Renewed { .. } | Look::Same => None,
         };
         let mut known = inner.problem.lock();
         let since = known.as_ref().map_or_else(|| unix_seconds(SystemTime::now()), |(_, since)| *since);
@@ -246,10 +227,13 @@ impl TlsMaterial {
     /// Uses a new set, and closes the connections that it refuses. Returns their number.
     fn install(&self, current: Current) -> usize {
         let (inner, current) = (&self.inner, Arc::new(current));
-        *inner.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::clone(&current);
+        *inner.current.lock() = Arc::clone(&current);
         inner.lists.send_replace(current.lists.clone());
         // Close only after the new set is in place: from then on, each handshake checks its own connection.
-        inner.open.close_where(|open| current.refuses(open))
+        let closed = inner.open.close_where(|open| current.refuses(open));
+        inner.renewals.fetch_add(1, Ordering::Relaxed);
+        inner.closed.fetch_add(closed as u64, Ordering::Relaxed);
+        closed
     }
 
     /// Runs the server's side of a handshake. Afterwards, the other side has shown a trusted certificate.
@@ -290,18 +274,6 @@ impl TlsMaterial {
         Ok(Guarded { stream, watch: open })
     }
 
-    #[cfg(test)]
-    pub(crate) fn keep_for_test(&self, open: &Arc<Open>) {
-        self.inner.open.add(open);
-    }
-
-    /// Skips the checks, as if the files had been valid when they were read.
-    #[cfg(test)]
-    pub(crate) fn use_unchecked_for_test(&self) {
-        let mut current = self.inner.current.write().unwrap();
-        Arc::get_mut(&mut current).unwrap().contents = self.inner.files.read().unwrap();
-    }
-
     /// Registers a connection, so that renewals check it. There may have been a renewal since its handshake, so this
     /// checks it too.
     fn register(&self, at_handshake: &Current, open: &Arc<Open>) -> io::Result<()> {
@@ -316,12 +288,12 @@ impl TlsMaterial {
 
 fn owner(files: &TlsFiles, contents: &Contents) -> Result<Identity, TlsError> {
     let first = CertificateDer::from_pem_slice(&contents.cert)
-        .map_err(|error| malformed("certificate", files, damage::of_pem(&error)))?;
+        .map_err(|error| malformed(files, damage::of_pem(&error)))?;
     owner_of(&first).map_err(|error| TlsError::of_owner(&files.cert, error))
 }
 
-fn malformed(what: &'static str, files: &TlsFiles, reason: String) -> TlsError {
-    TlsError::Malformed { what, path: files.cert.clone(), reason }
+fn malformed(files: &TlsFiles, reason: String) -> TlsError {
+    TlsError::Malformed { what: "certificate", path: files.cert.clone(), reason }
 }
 
 fn unusable_trust(files: &TlsFiles, error: &VerifierBuilderError) -> TlsError {
@@ -346,7 +318,7 @@ impl Current {
         trust.check_lists(&files.ca, known)?;
         let chain: Vec<CertificateDer<'static>> = CertificateDer::pem_slice_iter(&contents.cert)
             .collect::<Result<_, _>>()
-            .map_err(|error| malformed("certificate", files, damage::of_pem(&error)))?;
+            .map_err(|error| malformed(files, damage::of_pem(&error)))?;
         // The library's error may contain text from the file, so it is dropped.
         let key = PrivateKeyDer::from_pem_slice(&contents.key).map_err(|_| TlsError::NotPem {
             what: "private key",
@@ -362,16 +334,18 @@ impl Current {
         let client = Arc::new(client_config(&servers, chain.clone(), key).map_err(tls)?);
         if let Err(Failure { role, error }) = handshake::check(owner, &server, &client, &servers) {
             let path = files.cert.clone();
-            let failure = TlsError::DoesNotConnect { path, role, reason: handshake::describe(&error) };
+            let failure =
+                TlsError::DoesNotConnect { path, role, reason: handshake::describe(&error).to_owned() };
             // The current certificate stays in use even if it has expired or the new list revokes it. The new list
             // still applies.
-            let is_in_use = before.is_some_and(|before| before.contents.has_certificate_of(&contents));
+            let is_in_use = before
+                .is_some_and(|old| old.contents.cert == contents.cert && old.contents.key == contents.key);
             if !is_in_use || !(is_about_time(&error) || is_revoked(&error)) {
                 return Err(failure);
             }
             tracing::error!("own certificate: {failure}");
         }
-        let leaf = chain.first().ok_or_else(|| malformed("certificate", files, "it is empty".to_owned()))?;
+        let leaf = chain.first().ok_or_else(|| malformed(files, "it is empty".to_owned()))?;
         let ends = facts_of(leaf).map_err(|error| TlsError::of_owner(&files.cert, error))?.until_unix_seconds;
         let expiries = [Expiry { of: Of::Own, at_unix_seconds: ends }, trust.expiry];
         let (mut numbers, revoked) = (trust.numbers, trust.revoked);
@@ -472,4 +446,21 @@ fn is_about_time(error: &Error) -> bool {
     use CertificateError::{Expired, ExpiredContext, NotValidYet, NotValidYetContext};
     let Error::InvalidCertificate(error) = error else { return false };
     matches!(error, Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl TlsMaterial {
+        pub(crate) fn keep_for_test(&self, open: &Arc<Open>) {
+            self.inner.open.add(open);
+        }
+
+        /// Skips the checks, as if the files had been valid when they were read.
+        pub(crate) fn use_unchecked_for_test(&self) {
+            let mut current = self.inner.current.lock();
+            Arc::get_mut(&mut current).unwrap().contents = self.inner.files.read().unwrap();
+        }
+    }
 }

@@ -11,10 +11,8 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 /// Why a certificate has no identity.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OwnerError {
-    /// It is no certificate.
     #[error("malformed: {0}; {remedy}", remedy = RESTORE)]
     Malformed(String),
-    /// It has no DNS name at all.
     #[error("it has no DNS name")]
     NoName,
     /// Its DNS names are not of the form `<name>.<role>.interlock`.

@@ -15,13 +15,10 @@ const WARN_EVERY: Duration = Duration::from_secs(24 * 60 * 60);
 impl TlsMaterial {
     /// Checks the files at this interval and on SIGHUP, as long as it is polled. Logs the results.
     pub async fn keep_fresh(self, every: Duration) {
-        let mut hangup = match Hangup::listen() {
-            Ok(hangup) => Some(hangup),
-            Err(error) => {
-                tracing::warn!(%error, "cannot receive SIGHUP: certificates reload only on schedule");
-                None
-            }
-        };
+        let mut hangup = Hangup::listen().unwrap_or_else(|error| {
+            tracing::warn!(%error, "cannot receive SIGHUP: certificates reload only on schedule");
+            Hangup::default()
+        });
         let mut ticks = tokio::time::interval(every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut last_warning, mut last_error) = (None, None);
@@ -29,7 +26,7 @@ impl TlsMaterial {
             self.log_expiry(&mut last_warning);
             tokio::select! {
                 _ = ticks.tick() => {}
-                () = received(hangup.as_mut()) => tracing::info!("SIGHUP: reloading certificates"),
+                () = hangup.received() => tracing::info!("SIGHUP: reloading certificates"),
             }
             let material = self.clone();
             // This reads files, and their disk may hang.
@@ -80,12 +77,5 @@ impl TlsMaterial {
                 Urgency::Now | Urgency::Over => tracing::error!("{warning}"),
             }
         }
-    }
-}
-
-async fn received(hangup: Option<&mut Hangup>) {
-    match hangup {
-        Some(hangup) => hangup.received().await,
-        None => std::future::pending().await,
     }
 }

@@ -188,9 +188,7 @@ pub fn revoked_in(pem: &[u8]) -> Result<(Vec<RevokedSerial>, u64), String> {
             serial: hex::encode(entry.raw_serial()),
             at_unix_seconds: entry.revocation_date.timestamp(),
         }));
-        let number = list.crl_number().map(|number| number.to_bytes_be()).unwrap_or_default();
-        let number =
-            number.iter().try_fold(0_u64, |sum, byte| sum.checked_mul(256).map(|sum| sum + u64::from(*byte)));
+        let number = list.crl_number().map_or(Some(0), |number| u64::try_from(number).ok());
         let too_high =
             "the number of a revocation list does not fit 64 bits; use the tool that made this list";
         newest = newest.max(number.ok_or(too_high)?);

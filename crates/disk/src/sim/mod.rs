@@ -247,7 +247,7 @@ impl Disk for SimDisk {
             return Err(LockError::Held { path: path.to_owned(), holder: "this simulation".to_owned() });
         }
         let lock = SimLock::new(self.clone(), path, world.life);
-        Ok(DirectoryLock::of_simulation(lock))
+        Ok(DirectoryLock { _held: Box::new(lock) })
     }
 }
 

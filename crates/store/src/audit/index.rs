@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
 use interlock_core::{KeyId, LogPosition};
 use interlock_disk::DiskError;
@@ -47,7 +47,7 @@ pub(super) enum IndexError {
 #[derive(Debug, Clone)]
 pub(super) struct Index {
     database: sled::Db,
-    trees: Arc<RwLock<BTreeMap<u64, Trees>>>,
+    trees: Arc<Mutex<BTreeMap<u64, Trees>>>,
     newest: Arc<Mutex<Newest>>,
 }
 
@@ -145,7 +145,7 @@ impl Index {
 
     /// Removes all segments before this one from the index.
     pub(super) fn forget_before(&self, first: u64) -> Result<(), IndexError> {
-        let mut trees = self.trees.write().unwrap_or_else(PoisonError::into_inner);
+        let mut trees = self.trees.lock();
         let kept = trees.split_off(&first);
         let old = std::mem::replace(&mut *trees, kept);
         drop(trees);
@@ -164,7 +164,7 @@ impl Index {
     /// Where to start reading this segment for records from `at` on; `None` if the index has no better position than
     /// the start of the segment.
     pub(super) fn at_or_before(&self, segment: u64, at: LogPosition) -> Result<Option<Location>, IndexError> {
-        let Some(trees) = self.read().get(&segment).cloned() else { return Ok(None) };
+        let Some(trees) = self.trees.lock().get(&segment).cloned() else { return Ok(None) };
         match trees.by_place.range(..=place_bytes(at)).next_back() {
             Some(found) => location(segment, &found?.1).map(Some),
             None => Ok(None),
@@ -181,7 +181,7 @@ impl Index {
             ((!offsets.is_empty()).then_some(*segment), locations)
         };
         let newest_first: Vec<(u64, Trees)> =
-            self.read().iter().rev().map(|(segment, trees)| (*segment, trees.clone())).collect();
+            self.trees.lock().iter().rev().map(|(segment, trees)| (*segment, trees.clone())).collect();
         for (segment, trees) in newest_first.into_iter().filter(|(segment, _)| Some(*segment) != incomplete) {
             for found in trees.by_key.scan_prefix(key.0).rev() {
                 for offset in found?.1.rchunks(size_of::<Offset>()) {
@@ -195,19 +195,15 @@ impl Index {
         Ok(locations)
     }
 
-    fn read(&self) -> RwLockReadGuard<'_, BTreeMap<u64, Trees>> {
-        self.trees.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn trees_of(&self, segment: u64) -> Result<Trees, IndexError> {
-        if let Some(trees) = self.read().get(&segment) {
+        if let Some(trees) = self.trees.lock().get(&segment) {
             return Ok(trees.clone());
         }
         let trees = Trees {
             by_place: self.database.open_tree(tree_name(BY_PLACE, segment))?,
             by_key: self.database.open_tree(tree_name(BY_KEY, segment))?,
         };
-        self.trees.write().unwrap_or_else(PoisonError::into_inner).insert(segment, trees.clone());
+        self.trees.lock().insert(segment, trees.clone());
         Ok(trees)
     }
 }

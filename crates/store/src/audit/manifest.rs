@@ -52,15 +52,11 @@ struct ManifestFile {
 /// The index directory next to the segments, and its manifest.
 #[derive(Debug, Clone)]
 pub(super) struct IndexPlace {
-    disk: Arc<dyn Disk>,
-    directory: PathBuf,
+    pub(super) disk: Arc<dyn Disk>,
+    pub(super) directory: PathBuf,
 }
 
 impl IndexPlace {
-    pub(super) fn new(disk: Arc<dyn Disk>, directory: PathBuf) -> IndexPlace {
-        IndexPlace { disk, directory }
-    }
-
     fn manifest_path(&self) -> PathBuf {
         self.directory.join(MANIFEST_FILE)
     }
@@ -108,11 +104,11 @@ impl IndexPlace {
         self.remove_manifest()?;
         let path = self.index_path();
         match remove_any(&path) {
-            Ok(()) => {}
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            Err(source) => return Err(IndexError::Files { path, source }),
+            Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
+                Err(IndexError::Files { path, source })
+            }
+            _ => Index::open(&path),
         }
-        Index::open(&path)
     }
 
     fn remove_manifest(&self) -> Result<(), IndexError> {

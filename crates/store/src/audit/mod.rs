@@ -111,16 +111,21 @@ impl AuditOptions {
 pub enum IndexStatus {
     /// Disabled in the settings.
     Off,
-    /// It is being opened.
     Starting,
     /// In use, after a clean close.
     Reopened,
     /// Being built from the segments, for this reason.
-    Building { reason: String },
+    Building {
+        reason: String,
+    },
     /// In use, after a build from the segments for this reason.
-    Rebuilt { reason: String },
+    Rebuilt {
+        reason: String,
+    },
     /// Cannot be built. The next start tries again.
-    Failed { reason: String },
+    Failed {
+        reason: String,
+    },
 }
 
 impl fmt::Display for IndexStatus {
@@ -143,6 +148,7 @@ enum Job {
 }
 
 /// The writing side. Dropping it writes the queue and closes the index cleanly.
+#[derive(Debug)]
 pub(crate) struct AuditTrail {
     sender: Option<mpsc::Sender<Job>>,
     room: Arc<Semaphore>,
@@ -150,13 +156,7 @@ pub(crate) struct AuditTrail {
     indexer: Option<Worker>,
     shared: Arc<Shared>,
     fatal: Fatal,
-    last_at_open: Option<LogPosition>,
-}
-
-impl fmt::Debug for AuditTrail {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("AuditTrail").field("shared", &self.shared).finish_non_exhaustive()
-    }
+    pub(crate) last_at_open: Option<LogPosition>,
 }
 
 impl AuditTrail {
@@ -171,11 +171,12 @@ impl AuditTrail {
         let writer = SegmentWriter::open(Arc::clone(&disk), directory.clone(), options.clone(), synced)?;
         let end = writer.end();
         let status = if options.index { IndexStatus::Starting } else { IndexStatus::Off };
-        let segments = SegmentReader::new(Arc::clone(&disk), directory.clone());
+        let segments = SegmentReader { disk: Arc::clone(&disk), directory: directory.clone() };
         let shared = Arc::new(Shared::new(segments, end, status));
         let failed = |source| DiskError { operation: Operation::Open, path: directory.clone(), source };
         let indexer = if options.index {
-            let indexer = Indexer::new(IndexPlace::new(disk, directory.clone()), Arc::clone(&shared));
+            let indexer =
+                Indexer::new(IndexPlace { disk, directory: directory.clone() }, Arc::clone(&shared));
             let work = async move {
                 // Nothing waits for the index: queries read missing records from the segments.
                 yield_to_others();
@@ -197,10 +198,6 @@ impl AuditTrail {
             fatal,
             last_at_open: end.last,
         })
-    }
-
-    pub(crate) fn last_at_open(&self) -> Option<LogPosition> {
-        self.last_at_open
     }
 
     pub(crate) fn reader(&self) -> AuditReader {
@@ -226,10 +223,7 @@ impl AuditTrail {
     pub(crate) async fn sync(&self) -> Result<(), FatalError> {
         let (sender, receiver) = oneshot::channel();
         self.send(Job::Sync(sender)).await?;
-        match receiver.await {
-            Ok(()) => Ok(()),
-            Err(_) => Err(self.gone()),
-        }
+        receiver.await.map_err(|_| self.gone())
     }
 
     async fn send(&self, job: Job) -> Result<(), FatalError> {
@@ -248,14 +242,9 @@ impl AuditTrail {
 impl Drop for AuditTrail {
     fn drop(&mut self) {
         drop(self.sender.take());
-        let mut clean = true;
-        if let Some(writer) = self.writer.take() {
-            clean = writer.join().is_ok();
-        }
+        let clean = self.writer.take().is_none_or(|writer| writer.join().is_ok());
         self.shared.close(clean && self.fatal.check().is_ok());
-        if let Some(indexer) = self.indexer.take()
-            && indexer.join().is_err()
-        {
+        if self.indexer.take().is_some_and(|indexer| indexer.join().is_err()) {
             tracing::error!("the audit index's thread panicked");
         }
     }

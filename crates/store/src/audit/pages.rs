@@ -57,7 +57,10 @@ impl PartialPage {
         if at >= self.from {
             if self.key.is_none_or(|key| record.key() == key) {
                 self.bytes += record.to_bytes().len();
-                let before = chain_before(header, location);
+                let before = match header {
+                    Header::Known { bytes, before } if location.offset == bytes as u64 => before,
+                    _ => None,
+                };
                 self.page.records.push(StoredRecord { record, before });
             }
             self.page.next = LogPosition { log_index: at.log_index, item: at.item.saturating_add(1) };
@@ -121,13 +124,5 @@ impl AuditReader {
                 start
             }
         }
-    }
-}
-
-/// The audit chain before the record at `location`, if that record directly follows the header of its segment.
-fn chain_before(header: Header, location: Location) -> Option<AuditChain> {
-    match header {
-        Header::Known { bytes, before } if location.offset == bytes as u64 => before,
-        _ => None,
     }
 }

@@ -36,7 +36,7 @@ pub struct AuditReader {
 impl AuditReader {
     /// Opens the trail in a data directory, whether or not a node uses it. New records of a running node do not appear.
     pub fn of_directory(disk: Arc<dyn Disk>, data: &Path) -> Result<AuditReader, DiskError> {
-        let segments = SegmentReader::new(disk, data.join(AUDIT_DIRECTORY));
+        let segments = SegmentReader { disk, directory: data.join(AUDIT_DIRECTORY) };
         let first_segment = segments.segments()?.first().copied();
         let end = TrailEnd { first_segment, ..TrailEnd::default() };
         Ok(AuditReader { shared: Arc::new(Shared::new(segments, end, IndexStatus::Off)) })

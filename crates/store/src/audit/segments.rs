@@ -41,7 +41,6 @@ impl Location {
     }
 }
 
-/// The content of a segment header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Header {
     /// Where the records start, and the chain before the first. `None` if an older release wrote the segment.
@@ -67,10 +66,6 @@ pub(super) struct SegmentReader {
 }
 
 impl SegmentReader {
-    pub(super) fn new(disk: Arc<dyn Disk>, directory: PathBuf) -> SegmentReader {
-        SegmentReader { disk, directory }
-    }
-
     pub(super) fn path(&self, segment: u64) -> PathBuf {
         self.directory.join(format!("{segment:020}{SUFFIX}"))
     }
@@ -121,20 +116,11 @@ impl SegmentReader {
     /// The records at these locations; `None` where no record can be read.
     pub(super) fn read(&self, locations: &[Location]) -> Result<Vec<Option<AuditRecord>>, DiskError> {
         let mut found = Vec::with_capacity(locations.len());
-        let mut open: Option<(u64, Option<Box<dyn DiskFile>>)> = None;
-        for location in locations {
-            let file = match &mut open {
-                Some((segment, file)) if *segment == location.segment => file,
-                _ => {
-                    &mut open
-                        .insert((location.segment, if_there(self.disk.open(&self.path(location.segment)))?))
-                        .1
-                }
-            };
-            found.push(match file {
-                Some(file) => read_one(file.as_ref(), location.offset)?,
-                None => None,
-            });
+        for of_segment in locations.chunk_by(|one, other| one.segment == other.segment) {
+            let file = if_there(self.disk.open(&self.path(of_segment[0].segment)))?;
+            for location in of_segment {
+                found.push(file.as_deref().map_or(Ok(None), |file| read_one(file, location.offset))?);
+            }
         }
         Ok(found)
     }
@@ -191,14 +177,12 @@ impl Records<'_> {
 }
 
 fn read_one(file: &dyn DiskFile, offset: u64) -> Result<Option<AuditRecord>, DiskError> {
-    let mut records =
-        Records { file, buffer: Vec::new(), used: 0, damaged: false, offset, limit: file.size()? };
+    let limit = file.size()?;
     // Most records fit, and most reads are for single records.
-    let mut bytes = vec![0; 2048];
-    let read = file.read_at(offset, &mut bytes)?;
-    bytes.truncate(read);
-    records.buffer = bytes;
-    records.next()
+    let mut buffer = vec![0; 2048];
+    let read = file.read_at(offset, &mut buffer)?;
+    buffer.truncate(read);
+    Records { file, buffer, used: 0, damaged: false, offset, limit }.next()
 }
 
 fn read_header(file: &dyn DiskFile) -> Result<Header, DiskError> {

@@ -85,9 +85,8 @@ impl Shared {
 
     /// Waits until the indexer, which has processed everything up to `done`, has work. With `gather`, waits for more
     /// records.
-    pub(super) fn wait_for_work(&self, done: Location, first_segment: u64, gather: bool) -> IndexerTask {
+    pub(super) fn wait_for_work(&self, done: Location, first_segment: u64, mut gather: bool) -> IndexerTask {
         let mut work = self.work.lock();
-        let mut gather = gather;
         loop {
             // When closing, do not wait for an incomplete build: the next start begins it again.
             let follow = !work.given_up && (work.closing.is_none() || self.has_index());
@@ -119,12 +118,6 @@ impl Shared {
         self.index.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Prevents the indexer from publishing its index, like a slow build.
-    #[cfg(test)]
-    pub(super) fn hold_index(&self) -> std::sync::RwLockReadGuard<'_, Option<(Index, Location)>> {
-        self.index.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn has_index(&self) -> bool {
         self.index.read().unwrap_or_else(PoisonError::into_inner).is_some()
     }
@@ -140,5 +133,19 @@ impl Shared {
         self.status.send_replace(IndexStatus::Building { reason: reason.to_owned() });
         self.work.lock().rebuild = Some(reason.to_owned());
         self.changed.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Shared {
+        /// Prevents the indexer from publishing its index, like a slow build.
+        pub(in crate::audit) fn hold_index(
+            &self,
+        ) -> std::sync::RwLockReadGuard<'_, Option<(Index, Location)>> {
+            self.index.read().unwrap_or_else(PoisonError::into_inner)
+        }
     }
 }

@@ -190,7 +190,7 @@ async fn a_failed_sync_is_told_before_whoever_waits_for_it_hears_anything() {
     disk.create_dir("/audit".as_ref()).unwrap();
     let options = AuditOptions { index: false, ..AuditOptions::default() };
     let writer = SegmentWriter::open(Arc::new(disk.clone()), "/audit".into(), options, None).unwrap();
-    let segments = SegmentReader::new(Arc::new(disk.clone()), "/audit".into());
+    let segments = SegmentReader { disk: Arc::new(disk.clone()), directory: "/audit".into() };
     let shared = Arc::new(Shared::new(segments, writer.end(), IndexStatus::Off));
 
     let (waiting, waits) = oneshot::channel();

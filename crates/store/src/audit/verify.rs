@@ -59,7 +59,6 @@ pub struct ChainCheck {
 }
 
 impl ChainCheck {
-    /// Takes the next record.
     pub fn add(&mut self, stored: &StoredRecord) {
         let record = &stored.record;
         let report = &mut self.report;

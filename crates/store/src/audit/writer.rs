@@ -21,7 +21,6 @@ use super::{AuditOptions, SyncedEnd};
 /// Appended to the name of a segment with an unreadable header. The file is kept for the operator, but not read.
 const UNREADABLE: &str = "unreadable";
 
-/// The one writer.
 #[derive(Debug)]
 pub(super) struct SegmentWriter {
     reader: SegmentReader,
@@ -64,7 +63,7 @@ impl SegmentWriter {
         options: AuditOptions,
         synced: Option<SyncedEnd>,
     ) -> Result<SegmentWriter, DiskError> {
-        let reader = SegmentReader::new(disk, directory);
+        let reader = SegmentReader { disk, directory };
         let mut segments = list_or_create(&reader)?;
         let mut writer = SegmentWriter { reader, options, active: None, closed: VecDeque::new(), last: None };
         let mut damaged = None;

@@ -40,49 +40,26 @@ struct Content {
     on_disk: Semaphore,
 }
 
-impl Content {
-    fn new(commands: Vec<Command>, encoded: Vec<u8>) -> Arc<Content> {
-        Arc::new(Content { commands, encoded, on_disk: Semaphore::new(0) })
-    }
-}
-
 /// Why commands cannot form a batch, or bytes cannot be decoded to one.
 #[derive(Debug, Error, PartialEq, Eq)]
 pub enum BatchError {
     #[error("a batch needs at least one command")]
     Empty,
-    /// Over [`BATCH_COMMANDS_MAX`].
     #[error("a batch of {count} commands is over the limit of {limit}; split it")]
     TooMany { count: usize, limit: usize },
-    /// Over [`BATCH_BYTES_MAX`].
     #[error("a batch of {bytes} bytes is over the limit of {limit}; split it")]
-    TooLarge {
-        /// Encoded size.
-        bytes: usize,
-        limit: usize,
-    },
+    TooLarge { bytes: usize, limit: usize },
     /// Written by a newer release, or not a batch.
     #[error("unknown batch encoding version {found} (newest known: {known}); upgrade this node")]
-    Version {
-        /// First byte found.
-        found: u8,
-        /// Newest version this build reads.
-        known: u8,
-    },
+    Version { found: u8, known: u8 },
     #[error("malformed batch: {0}")]
     Malformed(String),
     /// The bytes decode, but this release would encode the batch differently.
     #[error("batch holds {found} bytes of commands of which this node knows {known}; upgrade this node")]
-    NotCanonical {
-        /// Bytes found.
-        found: usize,
-        /// Size of the commands as this release encodes them.
-        known: usize,
-    },
+    NotCanonical { found: usize, known: usize },
 }
 
 impl Batch {
-    /// Encodes `commands`.
     pub fn new(commands: Vec<Command>) -> Result<Batch, BatchError> {
         if commands.is_empty() {
             return Err(BatchError::Empty);
@@ -98,7 +75,7 @@ impl Batch {
             return Err(BatchError::TooLarge { bytes: encoded.len(), limit: BATCH_BYTES_MAX });
         }
         encoded.shrink_to_fit();
-        Ok(Batch { content: Content::new(commands, encoded) })
+        Ok(Batch::of_parts(commands, encoded))
     }
 
     /// Removes as many commands from the front as fit into one batch, and encodes each of them once. `rules` is the
@@ -134,6 +111,10 @@ impl Batch {
         if count == 0 { Err(refused) } else { Batch::of_encoded(taken, runs, &body) }
     }
 
+    fn of_parts(commands: Vec<Command>, encoded: Vec<u8>) -> Batch {
+        Batch { content: Arc::new(Content { commands, encoded, on_disk: Semaphore::new(0) }) }
+    }
+
     /// Creates a batch. `body` contains the encoded commands as this number of runs.
     fn of_encoded(commands: Vec<Command>, runs: u64, body: &[u8]) -> Result<Batch, BatchError> {
         let mut encoded = Vec::with_capacity(HEAD_BYTES_MAX + body.len());
@@ -142,7 +123,7 @@ impl Batch {
         let written = head.array(runs).map(|_| ());
         written.map_err(|error| BatchError::Malformed(error.to_string()))?;
         encoded.extend_from_slice(body);
-        Ok(Batch { content: Content::new(commands, encoded) })
+        Ok(Batch::of_parts(commands, encoded))
     }
 
     /// Decodes the bytes from [`Batch::encoded`].
@@ -156,11 +137,9 @@ impl Batch {
         }
         let mut decoder = minicbor::Decoder::new(body);
         let runs: Vec<Run> = decoder.decode().map_err(|error| BatchError::Malformed(error.to_string()))?;
-        if decoder.position() != body.len() {
-            return Err(BatchError::Malformed(format!(
-                "{} bytes follow it",
-                body.len() - decoder.position()
-            )));
+        let rest = body.len() - decoder.position();
+        if rest > 0 {
+            return Err(BatchError::Malformed(format!("{rest} bytes follow it")));
         }
         let count = runs.iter().map(Run::len).sum();
         if count == 0 {
@@ -172,7 +151,7 @@ impl Batch {
         check_canonical(&runs, body)?;
         let mut commands = Vec::with_capacity(count);
         runs.into_iter().for_each(|run| run.expand(&mut commands));
-        Ok(Batch { content: Content::new(commands, bytes.to_vec()) })
+        Ok(Batch::of_parts(commands, bytes.to_vec()))
     }
 
     pub fn commands(&self) -> &[Command] {

@@ -95,12 +95,7 @@ impl SnapshotFiles {
     /// Writes a temporary file, syncs it and renames it. The caller must sync the directory.
     fn write(&self, path: &Path, data: &SnapshotData) -> Result<(), DiskError> {
         let temporary = path.with_extension(&TEMPORARY_SUFFIX[1..]);
-        match self.disk.remove(&temporary) {
-            Ok(()) => {}
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error),
-        }
-        let file = self.disk.create(&temporary)?;
+        let file = self.disk.create_temporary(&temporary)?;
         let mut offset = 0;
         while offset < data.size() {
             let bytes = data.read_at(offset, WRITE_BYTES)?;

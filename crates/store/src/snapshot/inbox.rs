@@ -29,34 +29,21 @@ pub struct TransferId {
 #[derive(Debug, Error)]
 pub enum TransferError {
     #[error("a snapshot of {bytes} bytes is over the limit of {limit}")]
-    TooLarge {
-        /// Bytes announced.
-        bytes: u64,
-        /// [`SNAPSHOT_BYTES_MAX`].
-        limit: u64,
-    },
+    TooLarge { bytes: u64, limit: u64 },
     /// Another transfer has started since.
     #[error("another snapshot is being received")]
     Replaced,
     /// The bytes do not continue the received ones.
     #[error("{received} bytes were received, these begin at {offset}")]
-    NotNext {
-        /// Bytes received.
-        received: u64,
-        offset: u64,
-    },
+    NotNext { received: u64, offset: u64 },
     /// There are more or fewer bytes than announced.
     #[error("{bytes} bytes of a snapshot of {total}")]
-    WrongSize {
-        /// Bytes there are.
-        bytes: u64,
-        /// Bytes announced.
-        total: u64,
-    },
+    WrongSize { bytes: u64, total: u64 },
     #[error(transparent)]
     Disk(#[from] DiskError),
 }
 
+#[derive(Debug)]
 struct Partial {
     id: TransferId,
     file: Box<dyn DiskFile>,
@@ -65,22 +52,17 @@ struct Partial {
 }
 
 /// Receives snapshots. Clones share it. All methods write files, so do not call them on a runtime thread.
-#[derive(Clone)]
+#[derive(Debug, Clone)]
 pub struct SnapshotInbox {
     inner: Arc<Inner>,
 }
 
+#[derive(Debug)]
 struct Inner {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     partial: Mutex<Option<Partial>>,
     count: AtomicU64,
-}
-
-impl std::fmt::Debug for SnapshotInbox {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "snapshots arrive in {}", self.inner.directory.display())
-    }
 }
 
 impl SnapshotInbox {
@@ -136,14 +118,10 @@ impl SnapshotInbox {
     /// Returns the complete snapshot. It is not verified.
     pub fn finish(&self, id: &TransferId) -> Result<SnapshotData, TransferError> {
         let mut partial = self.inner.partial.lock();
-        let received = partial.as_ref().filter(|partial| partial.id == *id).map(|partial| partial.received);
         let total = id.total_bytes;
-        match received {
-            Some(received) if received == total => {}
-            Some(bytes) => return Err(TransferError::WrongSize { bytes, total }),
-            None => return Err(TransferError::Replaced),
-        }
-        let Some(whole) = partial.take() else { return Err(TransferError::Replaced) };
+        let bytes =
+            partial.as_ref().filter(|partial| partial.id == *id).ok_or(TransferError::Replaced)?.received;
+        let whole = partial.take_if(|_| bytes == total).ok_or(TransferError::WrongSize { bytes, total })?;
         Ok(SnapshotData::received(Arc::clone(&self.inner.disk), whole.file, whole.path, total))
     }
 }

@@ -50,12 +50,7 @@ pub enum SnapshotError {
     #[error(
         "the snapshot has audit chain {found} at log index {log_index}, but this node has {ours}: one of the two nodes diverged"
     )]
-    OtherChain {
-        /// Where both are known.
-        log_index: u64,
-        ours: AuditChain,
-        found: AuditChain,
-    },
+    OtherChain { log_index: u64, ours: AuditChain, found: AuditChain },
     /// Installing the snapshot would remove applied entries (S4).
     #[error(
         "the snapshot covers {}, but this node has applied {}; the state never goes back",
@@ -81,7 +76,6 @@ pub(crate) fn encode(meta: &SnapshotMeta, state: &State, size_hint: usize) -> Re
     Ok(checksummed(bytes))
 }
 
-/// Verifies and decodes a snapshot.
 pub(crate) fn decode(data: &SnapshotData, ours: ClusterId) -> Result<(SnapshotMeta, State), SnapshotError> {
     let bytes = data.read_all().map_err(|error| SnapshotError::Damaged(error.to_string()))?;
     let body = verify_checksum(&bytes).map_err(SnapshotError::Damaged)?;

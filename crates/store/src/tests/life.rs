@@ -92,7 +92,7 @@ pub(super) fn open_log(disk: &SimDisk, options: &WalOptions) -> Result<LogStore,
 pub(super) fn create_log(disk: &SimDisk, options: &WalOptions) {
     disk.create_dir(Path::new(LOG)).unwrap();
     disk.sync_dir(Path::new("/")).unwrap();
-    wal::create(disk, Path::new(LOG), OWNER, options).unwrap();
+    wal::create_first_segment(disk, Path::new(LOG), OWNER, options).unwrap();
 }
 
 pub(super) async fn contents(log: &mut LogStore) -> Result<Contents, std::io::Error> {

@@ -15,47 +15,35 @@ const MAGIC: [u8; 8] = *b"INTLKWAL";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// Only states how far the log is durable.
-    Marker,
+    Marker = 1,
     /// The log continues in the next segment.
-    Rolled,
-    Vote,
+    Rolled = 2,
+    Vote = 3,
     /// A log entry; the record's index is the entry's.
-    Entry,
+    Entry = 4,
     /// Entries from the record's index on are removed.
-    Truncate,
+    Truncate = 5,
     /// Entries up to and including the record's index are removed.
-    Purge,
+    Purge = 6,
     /// The committed log id.
-    Committed,
+    Committed = 7,
 }
 
 impl Kind {
     /// Kinds whose newest record is the current value. Each segment starts with a copy of it.
     pub(crate) const STICKY: [Kind; 3] = [Kind::Vote, Kind::Purge, Kind::Committed];
 
-    fn number(self) -> u8 {
-        match self {
-            Kind::Marker => 1,
-            Kind::Rolled => 2,
-            Kind::Vote => 3,
-            Kind::Entry => 4,
-            Kind::Truncate => 5,
-            Kind::Purge => 6,
-            Kind::Committed => 7,
-        }
-    }
-
     fn from_number(number: u8) -> Option<Kind> {
-        Some(match number {
-            1 => Kind::Marker,
-            2 => Kind::Rolled,
-            3 => Kind::Vote,
-            4 => Kind::Entry,
-            5 => Kind::Truncate,
-            6 => Kind::Purge,
-            7 => Kind::Committed,
-            _ => return None,
-        })
+        let all = [
+            Kind::Marker,
+            Kind::Rolled,
+            Kind::Vote,
+            Kind::Entry,
+            Kind::Truncate,
+            Kind::Purge,
+            Kind::Committed,
+        ];
+        all.into_iter().find(|kind| *kind as u8 == number)
     }
 }
 
@@ -152,13 +140,21 @@ impl RecordHeader {
         buffer.extend_from_slice(&self.sequence.to_le_bytes());
         buffer.extend_from_slice(&self.synced.to_le_bytes());
         buffer.extend_from_slice(&self.index.to_le_bytes());
-        buffer.extend_from_slice(&[self.kind.number(), 0, 0, 0, 0, 0, 0, 0]);
+        buffer.extend_from_slice(&[self.kind as u8, 0, 0, 0, 0, 0, 0, 0]);
         buffer.extend_from_slice(head);
         buffer.extend_from_slice(body);
         let checksum = crc32c::crc32c_append(owner.seed(), &buffer[start + 4..]);
         buffer[start..start + 4].copy_from_slice(&checksum.to_le_bytes());
         buffer.resize(start + record_bytes(self.length as usize), 0);
     }
+}
+
+/// The last record of a segment. It says that the log continues in the next one.
+pub(super) fn rolled_record(owner: Owner, sequence: u64, synced: u64) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let header = RecordHeader { kind: Kind::Rolled, sequence, synced, index: 0, length: 0 };
+    header.encode(owner, &[], &[], &mut bytes);
+    bytes
 }
 
 /// Decodes the record at the first byte, if it is complete and has a valid checksum.

@@ -10,7 +10,7 @@ mod segment;
 mod writer;
 
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use interlock_disk::{Disk, DiskError, DiskFile};
@@ -27,6 +27,7 @@ pub use recover::WalOpenError;
 pub(crate) use segment::Location;
 use segment::SegmentFiles;
 use writer::Writer;
+pub(crate) use writer::create_first_segment;
 
 pub const SEGMENT_BYTES_DEFAULT: u64 = 16 * 1024 * 1024;
 /// Smallest segment: one page for the header and the repeated records, and one page for new records.
@@ -100,6 +101,14 @@ struct StickyRecord {
     kind: Kind,
     index: u64,
     payload: Vec<u8>,
+}
+
+/// If the kind of a record is repeated, the record replaces the previous one of its kind.
+fn keep_if_sticky(sticky: &mut Vec<StickyRecord>, kind: Kind, index: u64, payload: &[&[u8]]) {
+    if Kind::STICKY.contains(&kind) {
+        sticky.retain(|known| known.kind != kind);
+        sticky.push(StickyRecord { kind, index, payload: payload.concat() });
+    }
 }
 
 /// The location of an entry. It is published before the append is acknowledged.
@@ -178,16 +187,6 @@ impl WalOptions {
     }
 }
 
-/// Creates the first segment of a log in an empty directory. Durable when it returns.
-pub(crate) fn create(
-    disk: &dyn Disk,
-    directory: &Path,
-    owner: Owner,
-    options: &WalOptions,
-) -> Result<(), DiskError> {
-    writer::create_first_segment(disk, directory, owner, options)
-}
-
 impl Wal {
     /// Passes all records to `visit`, then starts the writer.
     pub(crate) fn open(
@@ -204,7 +203,7 @@ impl Wal {
             tracing::warn!(bytes = recovered.cut_bytes, "removed an incomplete end of the log after a crash");
         }
         let files = recovered.files.clone();
-        let first_segment_at_open = recovered.segments.first().map_or(0, |(number, _)| *number);
+        let first_segment_at_open = recovered.segments.first().map_or(0, |segment| segment.number);
         let record_bytes_max = writer::record_bytes_max(options.segment_bytes.min(recovered.size));
         let writer = Writer::new(disk, directory, owner, options.clone(), fatal.clone(), recovered, publish);
         let (sender, mailbox) = mailbox();
@@ -258,9 +257,11 @@ impl Wal {
         Err(self.fatal.raise("queue a log record", &gone).into())
     }
 
-    /// A reader for the payloads of written records. It checks them again.
-    pub(crate) fn reader(&self) -> WalReader {
-        WalReader { files: self.files.clone() }
+    /// Keeps the segment of this location open.
+    pub(crate) fn pin(&self, location: Location) -> Result<PinnedRecord, ReadError> {
+        let segment = location.segment;
+        let file = self.files.get(segment).ok_or(ReadError::SegmentGone { segment })?;
+        Ok(PinnedRecord { file, location })
     }
 }
 
@@ -275,26 +276,11 @@ impl Drop for Wal {
     }
 }
 
-/// Reads placed records.
-#[derive(Debug, Clone)]
-pub(crate) struct WalReader {
-    files: SegmentFiles,
-}
-
 /// A location that stays readable even if its segment is removed.
 #[derive(Debug)]
 pub(crate) struct PinnedRecord {
     file: Arc<dyn DiskFile>,
     location: Location,
-}
-
-impl WalReader {
-    /// Keeps the segment of this location open.
-    pub(crate) fn pin(&self, location: Location) -> Result<PinnedRecord, ReadError> {
-        let segment = location.segment;
-        let file = self.files.get(segment).ok_or(ReadError::SegmentGone { segment })?;
-        Ok(PinnedRecord { file, location })
-    }
 }
 
 impl PinnedRecord {

@@ -16,10 +16,10 @@ use thiserror::Error;
 
 use super::format::{
     ALIGNMENT, HeaderError, Kind, Owner, RECORD_HEADER_BYTES, RecordHeader, SEGMENT_HEADER_BYTES,
-    SegmentHeader, decode_record, record_bytes,
+    SegmentHeader, decode_record, record_bytes, rolled_record,
 };
-use super::segment::{Location, SegmentFiles, TEMPORARY_SUFFIX, segment_number, segment_path};
-use super::{SEGMENT_BYTES_MAX, StickyRecord};
+use super::segment::{Location, SegmentFiles, SegmentInfo, TEMPORARY_SUFFIX, segment_number, segment_path};
+use super::{SEGMENT_BYTES_MAX, StickyRecord, keep_if_sticky};
 
 #[derive(Debug, Error)]
 pub enum WalOpenError {
@@ -46,7 +46,6 @@ pub enum WalOpenError {
     /// The header or size of a segment is wrong. Both were durable before the segment was used.
     #[error("{} is damaged: {reason}. Replace this node with a new one", path.display())]
     SegmentDamaged { path: PathBuf, reason: String },
-    /// The segment belongs to another data directory.
     #[error("{} belongs to another data directory", path.display())]
     Foreign { path: PathBuf },
     #[error("{} has log format {found}, but this release reads {known}; upgrade it", path.display())]
@@ -62,8 +61,8 @@ pub enum WalOpenError {
 #[derive(Debug)]
 pub(super) struct RecoveredLog {
     pub(super) files: SegmentFiles,
-    /// Number and highest entry index of each segment, oldest first.
-    pub(super) segments: Vec<(u64, Option<u64>)>,
+    /// Oldest first.
+    pub(super) segments: Vec<SegmentInfo>,
     /// Offset of the next record in the newest segment.
     pub(super) offset: u64,
     /// Size of the newest segment.
@@ -98,7 +97,7 @@ pub(super) fn recover(
     for (position, &number) in numbers.iter().enumerate() {
         let next = numbers.get(position + 1).copied();
         let scanned = recovery.segment(number, next)?;
-        segments.push((number, scanned.max_index));
+        segments.push(SegmentInfo { number, max_index: scanned.max_index });
         files.insert(number, Arc::clone(&scanned.file));
         tail = Some(scanned);
     }
@@ -256,14 +255,7 @@ impl Recovery<'_> {
         segment: u64,
         offset: usize,
     ) -> Result<(), WalOpenError> {
-        if Kind::STICKY.contains(&header.kind) {
-            self.sticky.retain(|record| record.kind != header.kind);
-            self.sticky.push(StickyRecord {
-                kind: header.kind,
-                index: header.index,
-                payload: payload.to_vec(),
-            });
-        }
+        keep_if_sticky(&mut self.sticky, header.kind, header.index, &[payload]);
         // A record is at most as long as a segment, so this fits.
         let length = (RECORD_HEADER_BYTES + payload.len()) as u32;
         let location = Location { segment, offset: offset as u64, length };
@@ -299,14 +291,7 @@ impl Recovery<'_> {
     /// Notes in this segment that the log continues in the next one. The next segment exists, but this one does not
     /// mention it yet. Everything in this segment is durable.
     fn write_rolled_record(&self, scanned: &ScannedSegment, sequence: u64) -> Result<(), WalOpenError> {
-        let mut bytes = Vec::new();
-        let synced = sequence.saturating_sub(1);
-        RecordHeader { kind: Kind::Rolled, sequence, synced, index: 0, length: 0 }.encode(
-            self.owner,
-            &[],
-            &[],
-            &mut bytes,
-        );
+        let bytes = rolled_record(self.owner, sequence, sequence.saturating_sub(1));
         scanned.file.write_at(scanned.end as u64, &bytes)?;
         scanned.file.sync_data()?;
         Ok(())

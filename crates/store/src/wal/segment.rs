@@ -4,7 +4,6 @@
 //! before the rename, and the directory after it.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 
@@ -28,27 +27,23 @@ pub(crate) struct Location {
 }
 
 impl Location {
-    #[cfg(test)]
-    pub(crate) fn for_test(offset: u64) -> Self {
-        Self { segment: 1, offset, length: 64 }
-    }
-
     /// Bytes it takes there.
     pub(crate) fn bytes(&self) -> usize {
         self.length as usize
     }
 }
 
-/// Open segment files. The writer and the readers share them.
-#[derive(Clone, Default)]
-pub(super) struct SegmentFiles {
-    files: Arc<Mutex<BTreeMap<u64, Arc<dyn DiskFile>>>>,
+#[derive(Debug)]
+pub(super) struct SegmentInfo {
+    pub(super) number: u64,
+    /// The highest index of its entries.
+    pub(super) max_index: Option<u64>,
 }
 
-impl fmt::Debug for SegmentFiles {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.files().keys()).finish()
-    }
+/// Open segment files. The writer and the readers share them.
+#[derive(Debug, Clone, Default)]
+pub(super) struct SegmentFiles {
+    files: Arc<Mutex<BTreeMap<u64, Arc<dyn DiskFile>>>>,
 }
 
 impl SegmentFiles {
@@ -91,13 +86,7 @@ pub(super) fn create_zeroed(
     number: u64,
     size: u64,
 ) -> Result<Arc<dyn DiskFile>, DiskError> {
-    let path = temporary_path(directory, number);
-    match disk.remove(&path) {
-        Ok(()) => {}
-        Err(error) if error.is_not_found() => {}
-        Err(error) => return Err(error),
-    }
-    let file = disk.create(&path)?;
+    let file = disk.create_temporary(&temporary_path(directory, number))?;
     write_zeros(file.as_ref(), 0, size)?;
     file.sync_data()?;
     Ok(file.into())
@@ -115,4 +104,15 @@ pub(super) fn publish(
     file.sync_data()?;
     disk.rename(&temporary_path(directory, number), &segment_path(directory, number))?;
     disk.sync_dir(directory)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    impl Location {
+        pub(crate) fn for_test(offset: u64) -> Self {
+            Self { segment: 1, offset, length: 64 }
+        }
+    }
 }

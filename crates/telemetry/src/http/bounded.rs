@@ -4,13 +4,11 @@
 //! some time, even if bytes of a request still arrive.
 
 use axum::serve::Listener;
-use interlock_host::{Mutex, Slot, Slots};
-use std::collections::BTreeMap;
+use interlock_host::{AddressSlots, Slot, Slots};
 use std::future::Future as _;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -25,33 +23,20 @@ const CONNECTIONS_PER_ADDRESS_MAX: usize = 16;
 /// more often than this.
 const SILENCE_MAX: Duration = Duration::from_secs(30);
 
-type ByAddress = Arc<Mutex<BTreeMap<IpAddr, usize>>>;
-
 /// A TCP listener with these limits.
 #[derive(Debug)]
 pub struct Bounded {
     listener: TcpListener,
     slots: Slots,
-    by_address: ByAddress,
+    by_address: AddressSlots,
     silence: Duration,
 }
 
 impl Bounded {
-    /// A listener with the limits of this port.
     pub fn new(listener: TcpListener) -> Self {
         let slots = Slots::new(CONNECTIONS_MAX, "cannot accept HTTP connections");
-        Self { listener, slots, by_address: ByAddress::default(), silence: SILENCE_MAX }
-    }
-
-    /// Counts one more connection of this address; `None` if the address is at its limit.
-    fn take_place(&self, from: IpAddr) -> Option<Place> {
-        let mut by_address = self.by_address.lock();
-        let open = by_address.entry(from).or_default();
-        if *open >= CONNECTIONS_PER_ADDRESS_MAX {
-            return None;
-        }
-        *open += 1;
-        Some(Place { by_address: Arc::clone(&self.by_address), from })
+        let by_address = AddressSlots::new(CONNECTIONS_PER_ADDRESS_MAX);
+        Self { listener, slots, by_address, silence: SILENCE_MAX }
     }
 }
 
@@ -62,7 +47,7 @@ impl Listener for Bounded {
     async fn accept(&mut self) -> (Answering<TcpStream>, SocketAddr) {
         loop {
             let ((stream, from), slot) = self.slots.accept(|| self.listener.accept()).await;
-            if let Some(place) = self.take_place(from.ip().to_canonical()) {
+            if let Some(place) = self.by_address.take(from.ip().to_canonical()) {
                 return (Answering::new(stream, self.silence, Some((slot, place))), from);
             }
         }
@@ -73,25 +58,6 @@ impl Listener for Bounded {
     }
 }
 
-/// One connection of an address. Dropping it allows another one.
-#[derive(Debug)]
-pub struct Place {
-    by_address: ByAddress,
-    from: IpAddr,
-}
-
-impl Drop for Place {
-    fn drop(&mut self) {
-        let mut by_address = self.by_address.lock();
-        let left = by_address.get(&self.from).copied().unwrap_or(0).saturating_sub(1);
-        if left == 0 {
-            by_address.remove(&self.from);
-        } else {
-            by_address.insert(self.from, left);
-        }
-    }
-}
-
 /// A connection that closes if nothing was written for too long.
 #[derive(Debug)]
 pub struct Answering<S> {
@@ -99,11 +65,11 @@ pub struct Answering<S> {
     idle_timer: Pin<Box<Sleep>>,
     silence: Duration,
     /// Returned when the connection closes.
-    _places: Option<(Slot, Place)>,
+    _places: Option<(Slot, Slot)>,
 }
 
 impl<S> Answering<S> {
-    fn new(stream: S, silence: Duration, places: Option<(Slot, Place)>) -> Self {
+    fn new(stream: S, silence: Duration, places: Option<(Slot, Slot)>) -> Self {
         Self { stream, idle_timer: Box::pin(sleep(silence)), silence, _places: places }
     }
 

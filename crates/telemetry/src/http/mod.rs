@@ -5,7 +5,7 @@ mod checks;
 mod readers;
 mod token;
 
-pub use bounded::{Answering, Bounded, Place};
+pub use bounded::{Answering, Bounded};
 pub use checks::{is_verbose, ready};
 pub use readers::{is_here, may_read};
 pub use token::{Token, TokenError};

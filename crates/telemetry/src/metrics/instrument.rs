@@ -42,17 +42,11 @@ impl Level {
 }
 
 /// How long things took.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Histogram {
     /// One more than there are limits: the last bucket is for values above all limits.
     buckets: [AtomicU64; BUCKETS + 1],
     sum_nanos: AtomicU64,
-}
-
-impl Default for Histogram {
-    fn default() -> Self {
-        Self { buckets: std::array::from_fn(|_| AtomicU64::new(0)), sum_nanos: AtomicU64::new(0) }
-    }
 }
 
 /// The values of a histogram at one time.

@@ -6,11 +6,8 @@ use std::fmt::{Display, Write as _};
 /// The type of a metric family.
 #[derive(Debug, Clone, Copy)]
 pub enum Kind {
-    /// It only grows.
     Counter,
-    /// As it is now.
     Gauge,
-    /// How long things took.
     Histogram,
 }
 
@@ -35,7 +32,6 @@ pub struct Page {
 }
 
 impl Page {
-    /// Begins a family.
     pub fn family(&mut self, name: &'static str, kind: Kind, help: &str) {
         self.family = name;
         self.line(format_args!("# HELP {name} {help}"));

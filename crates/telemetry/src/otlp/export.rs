@@ -22,22 +22,23 @@ const PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Runs until the process ends. If the collector does not accept a batch after some attempts, the batch is dropped. The
 /// first failure is logged, and later ones only after a success.
 pub(super) async fn run(poster: Poster, resource: Resource, mut waiting: mpsc::Receiver<SpanData>) {
-    let (mut ids, mut dropped) = (Ids::new(), 0_u64);
+    // Without random numbers, start from the process ID: span IDs only have to differ within a trace.
+    let mut last_id = getrandom::u64().unwrap_or(u64::from(std::process::id()) << 32);
+    let mut next_id = || {
+        // Zero is not a valid ID.
+        last_id = last_id.wrapping_add(1).max(1);
+        last_id
+    };
+    let mut dropped = 0_u64;
     let mut spans = Vec::new();
     while waiting.recv_many(&mut spans, BATCH_MAX).await > 0 {
         if spans.len() < BATCH_MAX {
             tokio::time::sleep(GATHER).await;
-            while let Some(room) = BATCH_MAX.checked_sub(spans.len() + 1)
-                && let Ok(span) = waiting.try_recv()
-            {
-                spans.push(span);
-                if room == 0 {
-                    break;
-                }
-            }
+            let room = BATCH_MAX - spans.len();
+            spans.extend(std::iter::from_fn(|| waiting.try_recv().ok()).take(room));
         }
         let count = spans.len() as u64;
-        let numbered: Vec<(SpanData, u64)> = spans.drain(..).map(|span| (span, ids.next())).collect();
+        let numbered: Vec<(SpanData, u64)> = spans.drain(..).map(|span| (span, next_id())).collect();
         match post(&poster, request(&resource, &numbered).to_string().into_bytes()).await {
             Ok(()) if dropped > 0 => {
                 info!(collector = %poster, dropped, "the OTLP collector accepts traces again");
@@ -73,25 +74,6 @@ async fn post(poster: &Poster, body: Vec<u8>) -> Result<(), PostError> {
 /// Whether a post may be repeated after this status. The specification of OTLP allows it only for these four.
 fn may_retry(status: StatusCode) -> bool {
     matches!(status.as_u16(), 429 | 502 | 503 | 504)
-}
-
-/// IDs of spans. They start at a random number and are never zero.
-struct Ids(u64);
-
-impl Ids {
-    fn new() -> Self {
-        let mut bytes = [0; 8];
-        // Without random numbers, start from the process ID: span IDs only have to differ within a trace.
-        if getrandom::fill(&mut bytes).is_err() {
-            return Self(u64::from(std::process::id()) << 32);
-        }
-        Self(u64::from_be_bytes(bytes))
-    }
-
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(1).max(1);
-        self.0
-    }
 }
 
 #[cfg(test)]

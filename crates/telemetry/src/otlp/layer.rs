@@ -1,7 +1,7 @@
 //! Watches all spans, and exports those of approvals when they end.
 
 use super::{SampleRate, SpanData};
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::time::{Duration, SystemTime};
 use tokio::sync::mpsc;
 use tracing::field::{Field, Visit};
@@ -21,7 +21,6 @@ const TOOK: &str = "took_ns";
 /// Most log lines that are exported with a span.
 const EVENTS_MAX: usize = 8;
 
-/// A layer for a tracing subscriber.
 #[derive(Debug)]
 pub struct SpanLayer {
     spans: mpsc::Sender<SpanData>,
@@ -72,8 +71,7 @@ impl Fields {
 impl Visit for Fields {
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
         if field.name() == REQUEST_ID {
-            let mut digits = Digits::default();
-            self.request_id = write!(digits, "{value:?}").ok().map(|()| digits.value);
+            self.request_id = u64::from_str_radix(&format!("{value:?}"), 16).ok();
         } else if !self.is_left_out() {
             self.take(field, format!("{value:?}"));
         }
@@ -91,24 +89,6 @@ impl Visit for Fields {
             TOOK => self.took = Some(Duration::from_nanos(value)),
             _ => self.record_debug(field, &value),
         }
-    }
-}
-
-/// Parses hex digits without storing the text.
-#[derive(Default)]
-struct Digits {
-    value: u64,
-    count: u32,
-}
-
-impl fmt::Write for Digits {
-    fn write_str(&mut self, text: &str) -> fmt::Result {
-        for character in text.chars() {
-            let digit = character.to_digit(16).filter(|_| self.count < u64::BITS / 4).ok_or(fmt::Error)?;
-            self.value = (self.value << 4) | u64::from(digit);
-            self.count += 1;
-        }
-        Ok(())
     }
 }
 

@@ -10,7 +10,6 @@ const BITS: u32 = 53;
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct SampleRate(f64);
 
-/// The text is not a number from 0 to 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("give a number from 0 (nothing) to 1 (every approval)")]
 pub struct SampleRateError;

@@ -21,8 +21,8 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::PlantedBug;
 use super::format::{Kind, Owner, RECORD_HEADER_BYTES, RecordHeader, SegmentHeader, record_bytes};
 use super::recover::RecoveredLog;
-use super::segment::{Location, SegmentFiles, create_zeroed, publish};
-use super::{Done, PlacedEntry, Publish, Record, StickyRecord, Submission, WalOptions};
+use super::segment::{Location, SegmentFiles, SegmentInfo, create_zeroed, publish};
+use super::{Done, PlacedEntry, Publish, Record, StickyRecord, Submission, WalOptions, keep_if_sticky};
 use crate::fatal::{Fatal, FatalError};
 
 /// Most bytes per sync. This limits how long a record waits.
@@ -38,8 +38,8 @@ pub(super) fn record_bytes_max(segment_bytes: u64) -> usize {
     segment_bytes.saturating_sub(SEGMENT_START_BYTES_MAX + 2 * record_bytes(0))
 }
 
-/// Creates the first segment, before there are any records.
-pub(super) fn create_first_segment(
+/// Creates the first segment of a log in an empty directory. Durable when it returns.
+pub(crate) fn create_first_segment(
     disk: &dyn Disk,
     directory: &Path,
     owner: Owner,
@@ -48,12 +48,6 @@ pub(super) fn create_first_segment(
     let file = create_zeroed(disk, directory, 1, options.segment_bytes)?;
     let header = SegmentHeader { owner, number: 1, first_sequence: 1, size: options.segment_bytes };
     publish(disk, directory, 1, file.as_ref(), &header.encode())
-}
-
-#[derive(Debug)]
-struct SegmentInfo {
-    number: u64,
-    max_index: Option<u64>,
 }
 
 pub(super) struct Writer {
@@ -95,8 +89,7 @@ impl Writer {
         recovered: RecoveredLog,
         publish: Publish,
     ) -> Writer {
-        let segments: VecDeque<SegmentInfo> =
-            recovered.segments.iter().map(|&(number, max_index)| SegmentInfo { number, max_index }).collect();
+        let segments = VecDeque::from(recovered.segments);
         let number = segments.back().map_or(0, |segment| segment.number);
         let file = recovered.files.get(number).expect("recovery returns the newest segment's open file");
         Writer {
@@ -212,11 +205,7 @@ impl Writer {
                 segment.max_index = segment.max_index.max(Some(record.index));
             }
         }
-        if Kind::STICKY.contains(&record.kind) {
-            self.sticky.retain(|known| known.kind != record.kind);
-            let payload = [&record.head[..], record.body()].concat();
-            self.sticky.push(StickyRecord { kind: record.kind, index: record.index, payload });
-        }
+        keep_if_sticky(&mut self.sticky, record.kind, record.index, &[&record.head, record.body()]);
         Ok(())
     }
 

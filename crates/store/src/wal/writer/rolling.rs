@@ -10,7 +10,7 @@ use interlock_disk::{DiskError, DiskFile};
 
 use super::{SEGMENT_START_BYTES_MAX, SegmentInfo, Writer};
 use crate::fatal::FatalError;
-use crate::wal::format::{Kind, RecordHeader, SegmentHeader};
+use crate::wal::format::{RecordHeader, SegmentHeader, rolled_record};
 use crate::wal::segment::{create_zeroed, publish, segment_path};
 
 impl Writer {
@@ -67,14 +67,7 @@ impl Writer {
 
     /// Notes in the old segment that there is a next one, so that its loss is detected.
     fn close_segment(&mut self) -> Result<(), DiskError> {
-        let mut bytes = Vec::new();
-        let sequence = self.next_sequence;
-        RecordHeader { kind: Kind::Rolled, sequence, synced: self.synced, index: 0, length: 0 }.encode(
-            self.owner,
-            &[],
-            &[],
-            &mut bytes,
-        );
+        let bytes = rolled_record(self.owner, self.next_sequence, self.synced);
         self.file.write_at(self.offset, &bytes)?;
         self.file.sync_data()
     }
