@@ -4,7 +4,7 @@ use crate::leadership::{Leadership, hears_majority, present_leader};
 use crate::membership::listed;
 use crate::raft::{LeadershipAsker, LocalNode};
 use interlock_proto::{NotCommitted, automation_to_wire, not_committed, v1};
-use interlock_store::{StateHandle, StateMachine, TypeConfig};
+use interlock_store::{Raft, StateHandle};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::ReadPolicy;
@@ -17,7 +17,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// What this node knows of its cluster.
 pub(crate) struct Cluster {
     pub(crate) local: LocalNode,
-    pub(crate) raft: openraft::Raft<TypeConfig, StateMachine>,
+    pub(crate) raft: Raft,
     pub(crate) state: StateHandle,
     pub(crate) leadership: Leadership,
     /// Asks a majority whether this node is still the leader.

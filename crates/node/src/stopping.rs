@@ -8,9 +8,9 @@ pub(crate) async fn stopped(mut stopping: watch::Receiver<bool>) {
 }
 
 /// Runs a task until it ends or the node stops.
-pub(crate) async fn until(mut stopping: watch::Receiver<bool>, task: impl Future<Output = String>) -> String {
+pub(crate) async fn until(stopping: watch::Receiver<bool>, task: impl Future<Output = String>) -> String {
     tokio::select! {
         ended = task => ended,
-        _ = stopping.wait_for(|stopping| *stopping) => "stopped".to_owned(),
+        () = stopped(stopping) => "stopped".to_owned(),
     }
 }

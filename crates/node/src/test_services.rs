@@ -76,7 +76,11 @@ impl LoneNode {
         let local = LocalNode { cluster: CLUSTER, node_id: 1, incarnation: [1; 16], run: 1, founders: 1 };
         let (state, patience) = (state.unwrap_or(store.state), Duration::from_secs(60));
         let peers = Arc::new(Peers::new(local, store.flushed, store.peers, Steady::new(patience)));
-        let network = PeerNetwork::new(Lanes::new(tls.clone(), patience), Arc::clone(&peers), Arc::default());
+        let network = PeerNetwork {
+            lanes: Lanes::new(tls.clone(), patience),
+            peers: Arc::clone(&peers),
+            metrics: Arc::default(),
+        };
         let config = Arc::new(openraft::Config::default().validate().unwrap());
         let raft = openraft::Raft::new(1, config, network.clone(), store.log, store.machine).await.unwrap();
         let (leadership, (stop, stopping)) = (Leadership::new(raft.clone()), watch::channel(false));
@@ -112,7 +116,7 @@ impl LoneNode {
     }
 
     pub(crate) fn network(&self) -> PeerNetwork {
-        PeerNetwork::new(self.lanes(), Arc::clone(&self.peers), Arc::default())
+        PeerNetwork { lanes: self.lanes(), peers: Arc::clone(&self.peers), metrics: Arc::default() }
     }
 
     /// Commits commands that the approval rules accept.

@@ -1,22 +1,19 @@
 //! Accepts connections: counts them, limits the time of their handshake, and uses the current certificates.
 
-use crate::admission::account::{Account, Accounts, CallerInfo, try_add_one};
-use interlock_host::{Listener, Mutex, Stream};
+use crate::admission::account::{Accounts, AdmissionCounts, CallerInfo, try_take};
+use crate::config::Limits;
+use interlock_host::{AddressSlots, Listener, Slot, Stream};
 use interlock_tls::{Guarded, OwnerError, Speaks, TlsMaterial, Watch, Watched, owner_of};
-use std::collections::BTreeMap;
-use std::future::Future as _;
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Context;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Sleep, sleep, timeout};
 use tokio_rustls::server::TlsStream;
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::server::Connected;
 use tracing::{debug, warn};
 
@@ -27,25 +24,12 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Every HTTP/2 client sends these bytes first: its preface, and the header of its settings frame.
 const PREFACE_BYTES: usize = 24 + 9;
 
-pub(crate) struct PortListener {
+/// A listening port, with what its callers may use.
+pub(crate) struct Port {
+    pub(crate) name: &'static str,
+    pub(crate) accounts: Arc<Accounts>,
     listener: Listener,
-    shared: Arc<Shared>,
-    ready: mpsc::Sender<io::Result<AcceptedConnection>>,
-}
-
-struct Shared {
     tls: TlsMaterial,
-    speaks: Speaks,
-    accounts: Arc<Accounts>,
-    handshakes: AtomicUsize,
-    by_address: Mutex<BTreeMap<IpAddr, usize>>,
-    connections: AtomicUsize,
-}
-
-/// An unfinished handshake. The caller is not known yet, so its address is counted.
-struct Handshake {
-    shared: Arc<Shared>,
-    from: IpAddr,
 }
 
 /// The address under which a host is counted. An IPv6 host can use a whole /64 network, so the network is counted.
@@ -56,89 +40,54 @@ fn host_of(address: IpAddr) -> IpAddr {
     }
 }
 
-impl Handshake {
-    fn begin(shared: &Arc<Shared>, from: IpAddr) -> Option<Self> {
-        let from = host_of(from);
-        let limits = &shared.accounts.limits;
-        let mut by_address = shared.by_address.lock();
-        let from_host = by_address.get(&from).copied().unwrap_or(0);
-        if from_host >= limits.handshakes_per_address_max
-            || !try_add_one(&shared.handshakes, limits.handshakes_max)
-        {
-            return None;
-        }
-        by_address.insert(from, from_host + 1);
-        Some(Self { shared: Arc::clone(shared), from })
-    }
-}
-
-impl Drop for Handshake {
-    fn drop(&mut self) {
-        self.shared.handshakes.fetch_sub(1, Ordering::AcqRel);
-        let mut by_address = self.shared.by_address.lock();
-        let left = by_address.get(&self.from).copied().unwrap_or(0).saturating_sub(1);
-        if left == 0 {
-            by_address.remove(&self.from);
-        } else {
-            by_address.insert(self.from, left);
-        }
-    }
-}
-
-/// Counts an open connection until it is dropped.
-struct ConnectionSlot {
-    shared: Arc<Shared>,
-    account: Arc<Account>,
-}
-
-impl ConnectionSlot {
-    fn take(shared: &Arc<Shared>, account: &Arc<Account>) -> Option<Self> {
-        let limits = &shared.accounts.limits;
-        if !try_add_one(&account.connections, limits.connections_per_caller_max) {
-            return None;
-        }
-        if !try_add_one(&shared.connections, limits.connections_max) {
-            account.connections.fetch_sub(1, Ordering::AcqRel);
-            return None;
-        }
-        Some(Self { shared: Arc::clone(shared), account: Arc::clone(account) })
-    }
-}
-
-impl Drop for ConnectionSlot {
-    fn drop(&mut self) {
-        self.shared.connections.fetch_sub(1, Ordering::AcqRel);
-        self.account.connections.fetch_sub(1, Ordering::AcqRel);
-    }
-}
-
-impl PortListener {
-    /// Returns the listener, and the receiver of the connections that it accepts.
+impl Port {
     pub(crate) fn new(
+        name: &'static str,
         listener: Listener,
-        tls: TlsMaterial,
-        speaks: Speaks,
-        accounts: Arc<Accounts>,
-    ) -> (Self, ReceiverStream<io::Result<AcceptedConnection>>) {
-        let (ready, connections) = mpsc::channel(READY_MAX);
-        let shared = Shared {
-            tls,
-            speaks,
-            accounts,
-            handshakes: AtomicUsize::new(0),
-            by_address: Mutex::default(),
-            connections: AtomicUsize::new(0),
-        };
-        (Self { listener, shared: Arc::new(shared), ready }, ReceiverStream::new(connections))
+        tls: &TlsMaterial,
+        limits: Limits,
+        counts: &Arc<AdmissionCounts>,
+    ) -> Self {
+        Self { name, accounts: Accounts::new(limits, Arc::clone(counts)), listener, tls: tls.clone() }
     }
 
-    /// Accepts connections until its task is dropped. That closes the port and ends unfinished handshakes.
-    pub(crate) async fn run(self) -> String {
+    /// Returns the task that accepts connections, and the receiver of these connections. Dropping the task closes the
+    /// port and ends unfinished handshakes.
+    pub(crate) fn accept(
+        self,
+        speaks: Speaks,
+    ) -> (impl Future<Output = String>, mpsc::Receiver<AcceptedConnection>) {
+        let (ready, connections) = mpsc::channel(READY_MAX);
+        let acceptor = Acceptor { tls: self.tls, speaks, accounts: self.accounts, ready };
+        (acceptor.run(self.listener), connections)
+    }
+}
+
+#[derive(Clone)]
+struct Acceptor {
+    tls: TlsMaterial,
+    speaks: Speaks,
+    accounts: Arc<Accounts>,
+    ready: mpsc::Sender<AcceptedConnection>,
+}
+
+impl Acceptor {
+    async fn run(self, listener: Listener) -> String {
         let mut handshakes = JoinSet::new();
+        let of_all = Arc::new(Semaphore::new(self.accounts.limits.handshakes_max));
+        // The caller of an unfinished handshake is not known yet, so its address is counted.
+        let mut by_host = AddressSlots::new(self.accounts.limits.handshakes_per_address_max);
         loop {
             tokio::select! {
-                accepted = self.listener.accept() => match accepted {
-                    Ok((stream, from)) => self.begin(stream, from, &mut handshakes),
+                accepted = listener.accept() => match accepted {
+                    Ok((stream, from)) => {
+                        if let Some(slots) = by_host.take(host_of(from.ip())).zip(try_take(&of_all)) {
+                            handshakes.spawn(self.clone().handshake(stream, from, slots));
+                        } else {
+                            self.accounts.counts.connections.add_one();
+                            debug!(%from, "connection closed: too many handshakes");
+                        }
+                    }
                     Err(error) => {
                         warn!(%error, "cannot accept connections");
                         sleep(ACCEPT_PAUSE).await;
@@ -150,60 +99,48 @@ impl PortListener {
         }
     }
 
-    fn begin(&self, stream: Stream, from: SocketAddr, handshakes: &mut JoinSet<()>) {
-        let counts = &self.shared.accounts.counts;
-        let Some(handshake) = Handshake::begin(&self.shared, from.ip().to_canonical()) else {
-            counts.connections.add_one();
-            debug!(%from, "connection closed: too many handshakes");
-            return;
-        };
-        let ready = self.ready.clone();
-        handshakes.spawn(async move {
-            let shared = Arc::clone(&handshake.shared);
-            let patience = Duration::from_millis(shared.accounts.limits.handshake_timeout_ms);
-            match timeout(patience, identify_caller(&shared, stream)).await {
-                Ok(Ok(Some(connection))) => {
-                    drop(handshake);
-                    // If the server has ended, the connection is dropped.
-                    let _ended = ready.send(Ok(connection)).await;
-                }
-                Ok(Ok(None)) => {
-                    shared.accounts.counts.connections.add_one();
-                    debug!(%from, "connection closed: too many connections");
-                }
-                Ok(Err(error)) => {
-                    shared.accounts.counts.handshakes.add_one();
-                    debug!(%from, %error, "handshake failed");
-                }
-                Err(_) => {
-                    shared.accounts.counts.handshakes.add_one();
-                    debug!(%from, "handshake timeout");
-                }
+    async fn handshake(self, stream: Stream, from: SocketAddr, slots: (Slot, OwnedSemaphorePermit)) {
+        let counts = &self.accounts.counts;
+        let patience = Duration::from_millis(self.accounts.limits.handshake_timeout_ms);
+        match timeout(patience, self.identify_caller(stream, patience)).await {
+            Ok(Ok(Some(connection))) => {
+                drop(slots);
+                // If the server has ended, the connection is dropped.
+                let _ended = self.ready.send(connection).await;
             }
-        });
+            Ok(Ok(None)) => {
+                counts.connections.add_one();
+                debug!(%from, "connection closed: too many connections");
+            }
+            Ok(Err(error)) => {
+                counts.handshakes.add_one();
+                debug!(%from, %error, "handshake failed");
+            }
+            Err(_) => {
+                counts.handshakes.add_one();
+                debug!(%from, "handshake timeout");
+            }
+        }
     }
-}
 
-/// Finishes the TLS handshake, reads the caller from its certificate, and counts the connection. Returns `None` if this
-/// caller or the port has too many connections.
-async fn identify_caller(shared: &Arc<Shared>, stream: Stream) -> io::Result<Option<AcceptedConnection>> {
-    stream.set_nodelay(true)?;
-    let stream = shared.tls.accept(stream, shared.speaks).await?;
-    let certificates = stream.stream.get_ref().1.peer_certificates().unwrap_or_default();
-    let owner = match certificates.first() {
-        Some(leaf) => owner_of(leaf),
-        None => Err(OwnerError::NoName),
-    };
-    let account = shared.accounts.of(owner.as_ref().ok());
-    let Some(slot) = ConnectionSlot::take(shared, &account) else { return Ok(None) };
-    let patience = Duration::from_millis(shared.accounts.limits.handshake_timeout_ms);
-    // HTTP/1.1 has no preface. There the server's own timeout applies.
-    let preface_wait = match shared.speaks {
-        Speaks::Http2 => Some((Box::pin(sleep(patience)), PREFACE_BYTES)),
-        Speaks::Http1 => None,
-    };
-    let watch = Accepted { info: CallerInfo { owner, account }, preface_wait, _slot: slot };
-    Ok(Some(Watched { stream, watch }))
+    /// Finishes the TLS handshake, reads the caller from its certificate, and counts the connection. Returns `None` if
+    /// this caller or the port has too many connections.
+    async fn identify_caller(
+        &self,
+        stream: Stream,
+        patience: Duration,
+    ) -> io::Result<Option<AcceptedConnection>> {
+        stream.set_nodelay(true)?;
+        let stream = self.tls.accept(stream, self.speaks).await?;
+        let certificates = stream.stream.get_ref().1.peer_certificates().unwrap_or_default();
+        let owner = certificates.first().ok_or(OwnerError::NoName).and_then(|leaf| owner_of(leaf));
+        let account = self.accounts.of(owner.as_ref().ok());
+        let Some(slots) = account.connect() else { return Ok(None) };
+        // HTTP/1.1 has no preface. There the server's own timeout applies.
+        let preface_wait = (self.speaks == Speaks::Http2).then(|| (Box::pin(sleep(patience)), PREFACE_BYTES));
+        let watch = Accepted { info: CallerInfo { owner, account }, preface_wait, _slots: slots };
+        Ok(Some(Watched { stream, watch }))
+    }
 }
 
 /// A connection after its handshake.
@@ -215,7 +152,7 @@ pub(crate) struct Accepted {
     /// Time limit for the first [`PREFACE_BYTES`], and how many of them are missing. `None`: they have arrived, or this
     /// is HTTP/1.1. After them, the server's own probes detect a silent client.
     preface_wait: Option<(Pin<Box<Sleep>>, usize)>,
-    _slot: ConnectionSlot,
+    _slots: [OwnedSemaphorePermit; 2],
 }
 
 impl Connected for Accepted {

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// The caller at the other end of a connection. Every request of the connection has it as an extension.
 #[derive(Debug, Clone)]
@@ -18,15 +19,6 @@ pub(crate) struct CallerInfo {
     /// Read from the certificate that TLS has verified.
     pub(crate) owner: Result<Identity, OwnerError>,
     pub(super) account: Arc<Account>,
-}
-
-#[cfg(test)]
-impl CallerInfo {
-    /// What a connection of this owner would have.
-    pub(crate) fn of(owner: Identity) -> Self {
-        let account = Accounts::new(Limits::default(), Arc::default()).of(Some(&owner));
-        Self { owner: Ok(owner), account }
-    }
 }
 
 /// Counts rejected connections and requests, by reason.
@@ -43,8 +35,9 @@ pub(crate) struct AdmissionCounts {
 /// All callers of one port.
 #[derive(Debug)]
 pub(crate) struct Accounts {
-    pub(super) limits: Limits,
+    pub(crate) limits: Limits,
     pub(crate) counts: Arc<AdmissionCounts>,
+    connections: Arc<Semaphore>,
     /// Bytes of all requests that are not answered yet.
     bytes: AtomicUsize,
     by_owner: Mutex<BTreeMap<Option<Identity>, Weak<Account>>>,
@@ -55,11 +48,10 @@ pub(crate) struct Accounts {
 pub(super) struct Account {
     all: Arc<Accounts>,
     bucket: Mutex<Bucket>,
-    requests_max: usize,
-    pub(super) connections: AtomicUsize,
-    requests: AtomicUsize,
-    large: AtomicUsize,
-    streams: AtomicUsize,
+    connections: Arc<Semaphore>,
+    requests: Arc<Semaphore>,
+    large: Arc<Semaphore>,
+    streams: Arc<Semaphore>,
     bytes: AtomicUsize,
 }
 
@@ -82,7 +74,8 @@ pub(super) enum Full {
 
 impl Accounts {
     pub(crate) fn new(limits: Limits, counts: Arc<AdmissionCounts>) -> Arc<Self> {
-        Arc::new(Self { limits, counts, bytes: AtomicUsize::new(0), by_owner: Mutex::default() })
+        let connections = Arc::new(Semaphore::new(limits.connections_max));
+        Arc::new(Self { limits, counts, connections, bytes: AtomicUsize::new(0), by_owner: Mutex::default() })
     }
 
     /// The account of an owner. All callers without a valid owner share one account.
@@ -97,11 +90,10 @@ impl Accounts {
         let account = Arc::new(Account {
             all: Arc::clone(self),
             bucket: Mutex::new(Bucket::new(per_second, per_second.saturating_mul(2), Instant::now())),
-            requests_max,
-            connections: AtomicUsize::new(0),
-            requests: AtomicUsize::new(0),
-            large: AtomicUsize::new(0),
-            streams: AtomicUsize::new(0),
+            connections: Arc::new(Semaphore::new(self.limits.connections_per_caller_max)),
+            requests: Arc::new(Semaphore::new(requests_max)),
+            large: Arc::new(Semaphore::new(self.limits.large_requests_per_caller_max)),
+            streams: Arc::new(Semaphore::new(self.limits.streams_per_caller_max)),
             bytes: AtomicUsize::new(0),
         });
         accounts.insert(owner.cloned(), Arc::downgrade(&account));
@@ -109,9 +101,9 @@ impl Accounts {
     }
 }
 
-/// Adds one, if the count then stays within the limit.
-pub(super) fn try_add_one(count: &AtomicUsize, most: usize) -> bool {
-    add_within(count, 1, most)
+/// Takes one of a limited number of things, without waiting.
+pub(super) fn try_take(free: &Arc<Semaphore>) -> Option<OwnedSemaphorePermit> {
+    Arc::clone(free).try_acquire_owned().ok()
 }
 
 fn add_within(count: &AtomicUsize, more: usize, most: usize) -> bool {
@@ -120,14 +112,9 @@ fn add_within(count: &AtomicUsize, more: usize, most: usize) -> bool {
 }
 
 impl Account {
-    /// The number of open requests of this kind, and its limit. `None`: the kind has no limit of its own.
-    fn count_and_limit(&self, kind: Kind) -> Option<(&AtomicUsize, usize)> {
-        let limits = &self.all.limits;
-        match kind {
-            Kind::Plain => None,
-            Kind::Large => Some((&self.large, limits.large_requests_per_caller_max)),
-            Kind::Stream => Some((&self.streams, limits.streams_per_caller_max)),
-        }
+    /// Counts a connection for this caller and for its port, until the result is dropped.
+    pub(super) fn connect(&self) -> Option<[OwnedSemaphorePermit; 2]> {
+        Some([try_take(&self.connections)?, try_take(&self.all.connections)?])
     }
 
     /// Counts a request that is rejected because of the caller's role.
@@ -137,30 +124,23 @@ impl Account {
 
     /// Checks the request rate and the open requests of this caller. The request counts until its slot is dropped.
     pub(super) fn admit(self: &Arc<Self>, role: Role, method: &Method, now: Instant) -> Result<Slot, Full> {
-        let counts = &self.all.counts;
+        let Accounts { limits, counts, .. } = &*self.all;
+        let (per_second, requests_max) = limits.of_role(Some(role));
         let taken = self.bucket.lock().take(now);
         taken.map_err(|wait| {
             counts.rate.add_one();
-            let (per_second, _) = self.all.limits.of_role(Some(role));
             Full::Rate { per_second, wait_ms: wait.as_millis() + 1 }
         })?;
-        if !try_add_one(&self.requests, self.requests_max) {
-            counts.at_once.add_one();
-            return Err(Full::Requests { most: self.requests_max });
-        }
-        // If a later check fails, dropping the slot frees everything that it took.
-        let mut slot = Slot { account: Arc::clone(self), kind: Kind::Plain, bytes: AtomicUsize::new(0) };
-        if let Some((count, most)) = self.count_and_limit(method.kind) {
-            if !try_add_one(count, most) {
-                counts.at_once.add_one();
-                return Err(match method.kind {
-                    Kind::Stream => Full::Streams { most },
-                    Kind::Plain | Kind::Large => Full::Large { most },
-                });
+        let take = |free, full| try_take(free).ok_or(full).inspect_err(|_| counts.at_once.add_one());
+        let open = take(&self.requests, Full::Requests { most: requests_max })?;
+        let of_kind = match method.kind {
+            Kind::Plain => None,
+            Kind::Large => {
+                Some(take(&self.large, Full::Large { most: limits.large_requests_per_caller_max })?)
             }
-            slot.kind = method.kind;
-        }
-        Ok(slot)
+            Kind::Stream => Some(take(&self.streams, Full::Streams { most: limits.streams_per_caller_max })?),
+        };
+        Ok(Slot { account: Arc::clone(self), bytes: AtomicUsize::new(0), _of_kind: of_kind, _open: open })
     }
 }
 
@@ -168,8 +148,9 @@ impl Account {
 #[derive(Debug)]
 pub(super) struct Slot {
     account: Arc<Account>,
-    kind: Kind,
     bytes: AtomicUsize,
+    _of_kind: Option<OwnedSemaphorePermit>,
+    _open: OwnedSemaphorePermit,
 }
 
 impl Slot {
@@ -203,10 +184,6 @@ impl Slot {
 impl Drop for Slot {
     fn drop(&mut self) {
         self.release(usize::MAX);
-        if let Some((count, _)) = self.account.count_and_limit(self.kind) {
-            count.fetch_sub(1, Ordering::AcqRel);
-        }
-        self.account.requests.fetch_sub(1, Ordering::AcqRel);
     }
 }
 
@@ -214,6 +191,14 @@ impl Drop for Slot {
 mod tests {
     use super::*;
     use crate::admission::access::find;
+
+    impl CallerInfo {
+        /// What a connection of this owner would have.
+        pub(crate) fn of(owner: Identity) -> Self {
+            let account = Accounts::new(Limits::default(), Arc::default()).of(Some(&owner));
+            Self { owner: Ok(owner), account }
+        }
+    }
 
     fn accounts(change: impl FnOnce(&mut Limits)) -> Arc<Accounts> {
         let mut limits = Limits::default();
@@ -252,8 +237,9 @@ mod tests {
             first.release(10);
             other.reserve(51).unwrap();
         }
-        let left = [&one.requests, &one.streams, &one.bytes, &two.bytes, &all.bytes];
-        assert_eq!(left.map(|count| count.load(Ordering::Relaxed)), [0; 5]);
+        assert_eq!([&one.requests, &one.streams].map(|free| free.available_permits()), [2, 1]);
+        let left = [&one.bytes, &two.bytes, &all.bytes];
+        assert_eq!(left.map(|count| count.load(Ordering::Relaxed)), [0; 3]);
     }
 
     #[test]

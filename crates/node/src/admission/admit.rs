@@ -2,10 +2,9 @@
 
 use crate::admission::access::{self, Kind, Method};
 use crate::admission::account::{CallerInfo, Slot};
-use crate::admission::body::{HeldAnswer, Metered, rejection};
+use crate::admission::body::{Metered, rejection};
 use crate::admission::caller;
 use http::{Request, Response};
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -78,11 +77,11 @@ where
             Ok((method, Some(slot))) => {
                 let (slot, is_stream) = (Arc::new(slot), method.kind == Kind::Stream);
                 let held = Arc::clone(&slot);
-                let metered = request.map(|body| Body::new(Metered::new(body, held, is_stream)));
+                let metered = request.map(|body| Body::new(Metered::request(body, held, is_stream)));
                 let answering = self.inner.call(metered);
                 Box::pin(async move {
                     let answer = answering.await?;
-                    Ok(answer.map(|body| Body::new(HeldAnswer { body, _slot: slot })))
+                    Ok(answer.map(|body| Body::new(Metered::answer(body, slot))))
                 })
             }
         }

@@ -1,5 +1,4 @@
-//! The request body and the answer body of a call. The first reserves memory. The second frees the slot after it was
-//! sent.
+//! The request body and the answer body of a call. Both keep its slot, so the slot is freed after the answer was sent.
 
 use crate::admission::account::{Full, Slot};
 use bytes::Bytes;
@@ -14,18 +13,23 @@ use tonic::body::Body;
 /// Each message has a prefix: a flag and its length.
 const PREFIX_BYTES: usize = 5;
 
-/// A request body that reserves memory in its caller's account as data arrives.
 pub(super) struct Metered {
     body: Body,
     slot: Arc<Slot>,
+    /// Only a request reserves memory in its caller's account, as data arrives.
+    is_request: bool,
     /// Set for a stream: the memory of a message is freed when its last byte is passed on. `None`: all memory is kept
     /// until the call ends.
     stream: Option<StreamPosition>,
 }
 
 impl Metered {
-    pub(super) fn new(body: Body, slot: Arc<Slot>, is_stream: bool) -> Self {
-        Self { body, slot, stream: is_stream.then(StreamPosition::default) }
+    pub(super) fn request(body: Body, slot: Arc<Slot>, is_stream: bool) -> Self {
+        Self { body, slot, is_request: true, stream: is_stream.then(StreamPosition::default) }
+    }
+
+    pub(super) fn answer(body: Body, slot: Arc<Slot>) -> Self {
+        Self { body, slot, is_request: false, stream: None }
     }
 }
 
@@ -36,42 +40,32 @@ struct StreamPosition {
     prefix: Vec<u8>,
     /// Missing bytes of the current message.
     left: usize,
-    /// Reserved bytes of complete messages; `partial` counts those of the current message.
-    whole: usize,
+    /// Received bytes of the current message, with its prefix.
     partial: usize,
 }
 
 impl StreamPosition {
     /// Counts received bytes. Returns how many bytes belong to complete messages.
     fn advance(&mut self, mut bytes: &[u8]) -> usize {
+        let mut whole = 0;
         while !bytes.is_empty() {
-            if self.left == 0 {
-                let take = (PREFIX_BYTES - self.prefix.len()).min(bytes.len());
-                self.prefix.extend_from_slice(&bytes[..take]);
-                self.partial += take;
-                bytes = &bytes[take..];
-                if let [_, length @ ..] = self.prefix.as_slice()
-                    && let Ok(length) = <[u8; 4]>::try_from(length)
-                {
-                    self.left = u32::from_be_bytes(length) as usize;
-                    self.prefix.clear();
-                    self.finish_if_whole();
-                }
-                continue;
+            let wanted = if self.left == 0 { PREFIX_BYTES - self.prefix.len() } else { self.left };
+            let (taken, rest) = bytes.split_at(wanted.min(bytes.len()));
+            bytes = rest;
+            self.partial += taken.len();
+            match self.left {
+                0 => self.prefix.extend_from_slice(taken),
+                _ => self.left -= taken.len(),
             }
-            let take = self.left.min(bytes.len());
-            self.left -= take;
-            self.partial += take;
-            bytes = &bytes[take..];
-            self.finish_if_whole();
+            if let Ok([_flag, length @ ..]) = <[u8; PREFIX_BYTES]>::try_from(self.prefix.as_slice()) {
+                self.left = u32::from_be_bytes(length) as usize;
+                self.prefix.clear();
+            }
+            if self.left == 0 && self.prefix.is_empty() {
+                whole += std::mem::take(&mut self.partial);
+            }
         }
-        std::mem::take(&mut self.whole)
-    }
-
-    fn finish_if_whole(&mut self) {
-        if self.left == 0 && self.prefix.is_empty() {
-            self.whole += std::mem::take(&mut self.partial);
-        }
+        whole
     }
 }
 
@@ -89,7 +83,7 @@ impl http_body::Body for Metered {
             Some(Ok(frame)) => frame,
             other => return Poll::Ready(other),
         };
-        if let Some(data) = frame.data_ref() {
+        if let Some(data) = frame.data_ref().filter(|_| this.is_request) {
             if let Err(full) = this.slot.reserve(data.len()) {
                 return Poll::Ready(Some(Err(rejection(&full))));
             }
@@ -98,29 +92,6 @@ impl http_body::Body for Metered {
             }
         }
         Poll::Ready(Some(Ok(frame)))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
-    }
-}
-
-/// An answer that keeps the slot of its request until it was sent.
-pub(super) struct HeldAnswer {
-    pub(super) body: Body,
-    pub(super) _slot: Arc<Slot>,
-}
-
-impl http_body::Body for HeldAnswer {
-    type Data = Bytes;
-    type Error = Status;
-
-    fn poll_frame(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        Pin::new(&mut self.get_mut().body).poll_frame(cx)
     }
 
     /// Bug: without this method, an answer with only trailers was sent as one without trailers. Clients of other
@@ -170,7 +141,7 @@ mod tests {
             let limits = Limits { request_bytes_per_caller_max: most, ..Limits::default() };
             let account = Accounts::new(limits, Arc::default()).of(None);
             let slot = Arc::new(account.admit(Role::Signer, method, Instant::now()).unwrap());
-            let mut body = Metered::new(Body::new(bytes.to_owned()), Arc::clone(&slot), is_stream);
+            let mut body = Metered::request(Body::new(bytes.to_owned()), Arc::clone(&slot), is_stream);
             let frame = std::future::poll_fn(|cx| http_body::Body::poll_frame(Pin::new(&mut body), cx)).await;
             let left = frame.unwrap().is_ok().then(|| (0..30).filter(|_| slot.reserve(1).is_ok()).count());
             assert_eq!(left, free, "{is_stream} {most}");

@@ -16,9 +16,7 @@ mod admit;
 mod body;
 mod bucket;
 pub(crate) mod caller;
-mod port;
 
-pub(crate) use accept::{AcceptedConnection, PortListener};
-pub(crate) use account::{Accounts, AdmissionCounts, CallerInfo};
+pub(crate) use accept::{AcceptedConnection, Port};
+pub(crate) use account::{AdmissionCounts, CallerInfo};
 pub(crate) use admit::Admit;
-pub(crate) use port::Port;

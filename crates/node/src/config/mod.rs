@@ -17,6 +17,7 @@ pub(crate) use webhook::Receiver;
 pub use webhook::{ChatId, Format, SecretUrl, Webhook, WebhookError};
 
 use interlock_core::ClusterId;
+use interlock_store::FoundingMember;
 use interlock_tls::host_and_port;
 use serde::Deserialize;
 use std::net::SocketAddr;
@@ -112,7 +113,7 @@ pub struct Member {
 }
 
 /// Timing of Raft, in milliseconds. The defaults are for round trips up to 30 ms.
-#[derive(Debug, Clone, Copy, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Timing {
     /// Time between two heartbeats of an idle leader.
@@ -172,7 +173,6 @@ impl Default for Metrics {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// Node IDs start at 1.
     #[error("node_id is 0: IDs start at 1")]
     ZeroId,
     #[error("cluster_id {0:?} is not 32 hex digits: copy the output of `node format`")]
@@ -220,10 +220,10 @@ pub enum ConfigError {
     LeaderFollows { stable_ms: u64, quiet_ms: u64 },
     /// The election timeouts are in the wrong order or too close to the heartbeat.
     #[error(
-        "timing: heartbeat {heartbeat_interval_ms} ms, election {election_timeout_min_ms} to \
-         {election_timeout_max_ms} ms: need 3 heartbeats <= minimum < maximum"
+        "timing: heartbeat {} ms, election {} to {} ms: need 3 heartbeats <= minimum < maximum",
+        .0.heartbeat_interval_ms, .0.election_timeout_min_ms, .0.election_timeout_max_ms
     )]
-    Timing { heartbeat_interval_ms: u64, election_timeout_min_ms: u64, election_timeout_max_ms: u64 },
+    Timing(Timing),
     #[error("limits: {field} is {found}: use {min} to {max}")]
     Limit { field: &'static str, found: u64, min: u64, max: u64 },
     /// The address of the webhook is not usable. The error does not repeat it, because it may contain a secret.
@@ -235,12 +235,15 @@ pub enum ConfigError {
     Failover(#[from] FailoverError),
 }
 
-/// Checks the addresses of a member, which are stored permanently.
-pub(crate) fn check_addresses(member: &Member) -> Result<(), ConfigError> {
-    let addresses = [&member.peer_address, &member.client_address];
-    match addresses.into_iter().find(|address| host_and_port(address).is_none()) {
-        Some(address) => Err(ConfigError::MemberAddress { id: member.id, address: address.clone() }),
-        None => Ok(()),
+impl Member {
+    /// The member as it is stored permanently, after a check of its addresses.
+    pub(crate) fn founding(&self) -> Result<FoundingMember, ConfigError> {
+        let Self { id, peer_address, client_address } = self.clone();
+        let addresses = [&peer_address, &client_address];
+        if let Some(address) = addresses.into_iter().find(|address| host_and_port(address).is_none()) {
+            return Err(ConfigError::MemberAddress { id, address: address.clone() });
+        }
+        Ok(FoundingMember { id, peer_address, client_address })
     }
 }
 
@@ -273,11 +276,7 @@ impl NodeConfig {
             || timing.election_timeout_min_ms < minimum
             || timing.election_timeout_max_ms <= timing.election_timeout_min_ms
         {
-            return Err(ConfigError::Timing {
-                heartbeat_interval_ms: timing.heartbeat_interval_ms,
-                election_timeout_min_ms: timing.election_timeout_min_ms,
-                election_timeout_max_ms: timing.election_timeout_max_ms,
-            });
+            return Err(ConfigError::Timing(timing));
         }
         Ok(())
     }
@@ -305,7 +304,7 @@ impl NodeConfig {
         if !ids.contains(&self.node_id) {
             return Err(ConfigError::NotAMember { node_id: self.node_id, members: ids });
         }
-        self.member.iter().try_for_each(check_addresses)
+        self.member.iter().try_for_each(|member| member.founding().map(drop))
     }
 
     /// Checks the settings of a node that joins a running cluster.
@@ -376,7 +375,10 @@ mod tests {
         let mut config = config(&[1]);
         assert_eq!(config.check(), Ok(()));
         config.timing.election_timeout_min_ms = 100;
-        assert!(matches!(config.check(), Err(ConfigError::Timing { election_timeout_min_ms: 100, .. })));
+        assert!(matches!(
+            config.check(),
+            Err(ConfigError::Timing(Timing { election_timeout_min_ms: 100, .. }))
+        ));
         config.storage.audit_retain_mib = 31;
         config.timing = Timing::default();
         assert_eq!(config.check(), Err(ConfigError::AuditRetention { found: 31 }));

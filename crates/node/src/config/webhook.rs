@@ -25,12 +25,6 @@ impl fmt::Debug for SecretUrl {
     }
 }
 
-impl From<&str> for SecretUrl {
-    fn from(url: &str) -> Self {
-        Self(url.to_owned())
-    }
-}
-
 /// The format of the posts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -57,9 +51,8 @@ pub enum ChatId {
 
 /// Where alarms are posted, and how.
 #[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, default)]
 pub struct Webhook {
-    #[serde(default)]
     pub format: Format,
     /// An `https://` address, or `http://` on this machine. PagerDuty and Telegram have a default address.
     pub url: Option<SecretUrl>,
@@ -74,29 +67,33 @@ pub struct Webhook {
     /// PEM file with the CAs that may have issued the receiver's certificate. Absent: the CAs that this machine trusts.
     pub ca_file: Option<PathBuf>,
     /// Allows plain HTTP to another machine.
-    #[serde(default)]
     pub allow_http: bool,
     /// Longest time for one attempt, in ms.
-    #[serde(default = "timeout_ms")]
     pub timeout_ms: u64,
     /// Pause after the first failed attempt, in ms. It doubles with each attempt, up to 30 s.
-    #[serde(default = "retry_first_ms")]
     pub retry_first_ms: u64,
 }
 
-fn timeout_ms() -> u64 {
-    5_000
-}
-
-fn retry_first_ms() -> u64 {
-    1_000
+impl Default for Webhook {
+    fn default() -> Self {
+        Self {
+            format: Format::Json,
+            url: None,
+            url_file: None,
+            token_file: None,
+            token_env: None,
+            chat_id: None,
+            ca_file: None,
+            allow_http: false,
+            timeout_ms: 5_000,
+            retry_first_ms: 1_000,
+        }
+    }
 }
 
 #[derive(Debug)]
 pub(crate) enum Receiver {
-    /// A program that reads the JSON of Interlock.
     Json,
-    /// An incoming webhook of Slack.
     Slack,
     /// PagerDuty's Events API v2, with the integration key.
     PagerDuty(Token),
@@ -116,18 +113,7 @@ pub enum WebhookError {
 impl Webhook {
     /// A webhook to this address, with defaults for all other settings.
     pub fn to(url: &str) -> Self {
-        Self {
-            format: Format::Json,
-            url: Some(url.into()),
-            url_file: None,
-            token_file: None,
-            token_env: None,
-            chat_id: None,
-            ca_file: None,
-            allow_http: false,
-            timeout_ms: timeout_ms(),
-            retry_first_ms: retry_first_ms(),
-        }
+        Self { url: Some(SecretUrl(url.to_owned())), ..Self::default() }
     }
 
     /// Checks all settings that can be checked without reading other files.
@@ -150,10 +136,8 @@ impl Webhook {
 
     /// Returns the problem if settings are missing or contradict each other.
     fn contradiction(&self) -> Option<&'static str> {
-        let (has_url, has_token) = (
-            self.url.is_some() || self.url_file.is_some(),
-            self.token_file.is_some() || self.token_env.is_some(),
-        );
+        let has_url = self.url.is_some() || self.url_file.is_some();
+        let has_token = self.token_file.is_some() || self.token_env.is_some();
         let chat = self.chat_id.is_some();
         match self.format {
             _ if self.url.is_some() && self.url_file.is_some() => Some("use either url or url_file"),

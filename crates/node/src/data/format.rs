@@ -1,6 +1,6 @@
 //! `node format` creates a data directory. No other command creates the membership of a node (S6).
 
-use crate::config::{ConfigError, NodeConfig};
+use crate::config::{ConfigError, Member, NodeConfig};
 use interlock_core::ClusterId;
 use interlock_disk::{Disk, RealDisk};
 use interlock_store::{FormatSpec, FoundingMember, WalOptions};
@@ -33,15 +33,7 @@ pub fn format_on(
     config.check()?;
     config.check_members()?;
     let cluster = cluster.map_or_else(|| random().map(ClusterId), Ok)?;
-    let members = config
-        .member
-        .iter()
-        .map(|member| FoundingMember {
-            id: member.id,
-            peer_address: member.peer_address.clone(),
-            client_address: member.client_address.clone(),
-        })
-        .collect();
+    let members = config.member.iter().map(Member::founding).collect::<Result<_, _>>()?;
     make(disk, config, cluster, members)?;
     Ok(cluster)
 }

@@ -2,8 +2,7 @@
 //! for log entries, which keeps both open. The leader also answers with its current alarms.
 
 use crate::failover::{AlarmKind, Alarms, Findings, HeardAlarm};
-use crate::metrics::Metrics;
-use crate::raft::{Lane, Lanes, Peers};
+use crate::raft::{Lane, PeerNetwork, with_timeout};
 use interlock_core::AuditChain;
 use interlock_health::one_line;
 use interlock_proto::{key_id, raft as proto};
@@ -11,27 +10,20 @@ use interlock_store::{GuardNode, StoredMembership, codec};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use tonic::{Request, Response, Status};
+use tonic::Status;
 
 /// Longest wait for one answer.
 const TIMEOUT: Duration = Duration::from_millis(1000);
 
 pub(crate) struct ChainAsker {
-    lanes: Lanes,
-    peers: Arc<Peers>,
-    metrics: Arc<Metrics>,
+    network: PeerNetwork,
     findings: Arc<Findings>,
     by_log_lane: AtomicBool,
 }
 
 impl ChainAsker {
-    pub(crate) fn new(
-        lanes: Lanes,
-        peers: Arc<Peers>,
-        metrics: Arc<Metrics>,
-        findings: Arc<Findings>,
-    ) -> Self {
-        Self { lanes, peers, metrics, findings, by_log_lane: AtomicBool::default() }
+    pub(crate) fn new(network: PeerNetwork, findings: Arc<Findings>) -> Self {
+        Self { network, findings, by_log_lane: AtomicBool::default() }
     }
 
     /// Makes the next questions use the other channel.
@@ -49,21 +41,17 @@ impl ChainAsker {
         log_index: u64,
         ours: AuditChain,
     ) -> Result<Option<AuditChain>, Status> {
+        let PeerNetwork { lanes, peers, metrics } = &self.network;
         let lane = if self.by_log_lane.load(Ordering::Relaxed) { Lane::Log } else { Lane::Talk };
-        let address = self.peers.addresses.resolve(target, &node.peer_address);
-        let mut client = self.lanes.client(lane, target, address)?;
-        let sender = Some(self.peers.sender(target));
+        let address = peers.addresses.resolve(target, &node.peer_address);
+        let mut client = lanes.client(lane, target, address)?;
+        let sender = Some(peers.sender(target));
         let members = Some(codec::encode_stored_membership(members));
         let question = proto::ChainQuestion { sender, log_index, chain: ours.as_bytes().to_vec(), members };
-        let mut request = Request::new(question);
-        request.set_timeout(TIMEOUT);
         let asked_at = Instant::now();
-        let answer = client.compare_chain(request).await;
-        let answer = answer
-            .map(Response::into_inner)
-            .inspect_err(|status| self.peers.stop_if_answer_refuses(status))?;
-        self.metrics.round_trip(target, asked_at.elapsed(), answer.disk_error.as_deref().map(one_line));
-        self.peers.accept_presence(target, answer.presence.as_ref())?;
+        let answer = peers.answer(client.compare_chain(with_timeout(question, TIMEOUT)).await)?;
+        metrics.round_trip(target, asked_at.elapsed(), answer.disk_error.as_deref().map(one_line));
+        peers.accept_presence(target, answer.presence.as_ref())?;
         self.findings.alarms.hear_answer(&answer);
         let chain = answer.chain.as_deref().map(codec::decode_chain).transpose();
         chain.map_err(|error| Status::invalid_argument(format!("field chain: {error}")))

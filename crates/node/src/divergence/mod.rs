@@ -13,6 +13,7 @@ mod peer_reports;
 pub(crate) use ask::ChainAsker;
 use interlock_core::AuditChain;
 use interlock_disk::DiskError;
+use interlock_host::try_blocking;
 use interlock_store::{DivergenceMark, StateHandle, StoredMembership};
 use judge::{Judgement, Values};
 pub(crate) use peer_reports::PeerReports;
@@ -31,7 +32,7 @@ const UNDECIDED_ROUNDS_MAX: u32 = 10;
 const ALARM_ROUNDS: u32 = 30;
 
 /// Why this node has stopped; empty while it runs. Clones share the text.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Finding {
     text: Arc<OnceLock<String>>,
     /// Becomes true when the mark is on disk, or when writing it has failed.
@@ -39,10 +40,6 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
-    fn new() -> Self {
-        Self { text: Arc::default(), marked: watch::Sender::new(false) }
-    }
-
     /// The reason, once there is one.
     pub(crate) fn get(&self) -> Option<&str> {
         self.text.get().map(String::as_str)
@@ -83,7 +80,7 @@ impl Comparison {
         mark: DivergenceMark,
     ) -> (Self, DivergenceHandle) {
         let (trusted, may_serve) = watch::channel(mark.doubt().is_none());
-        let (heard, finding) = (PeerReports::default(), Finding::new());
+        let (heard, finding) = (PeerReports::default(), Finding::default());
         let handle = DivergenceHandle { heard: heard.clone(), trusted: may_serve, finding: finding.clone() };
         (Self { node_id, state, asker, heard, mark, finding, trusted }, handle)
     }
@@ -229,14 +226,12 @@ impl Comparison {
             return;
         }
         let mut mark = self.mark.clone();
-        let removed = interlock_host::blocking(move || mark.confirmed().map(|()| mark)).await;
-        match removed {
-            Ok(Ok(mark)) => {
+        match try_blocking(move || mark.confirmed().map(|()| mark)).await {
+            Ok(mark) => {
                 self.mark = mark;
                 self.trusted.send_replace(true);
                 info!("state confirmed by a majority: this node serves requests again");
             }
-            Ok(Err(error)) => error!(%error, "cannot remove the file that marks the state as unconfirmed"),
             Err(error) => error!(%error, "cannot remove the file that marks the state as unconfirmed"),
         }
     }
@@ -250,9 +245,8 @@ impl Comparison {
         // Set the text first. Then the store refuses everything, and its callers can read why.
         let _first = self.finding.text.set(finding.clone());
         let (mark, text) = (self.mark, finding.clone());
-        match interlock_host::blocking(move || write_mark(&mark, &text)).await {
-            Ok(Ok(())) => info!("divergence written to disk"),
-            Ok(Err(error)) => error!(%error, "divergence not written to disk: do not start this node again"),
+        match try_blocking(move || write_mark(&mark, &text)).await {
+            Ok(()) => info!("divergence written to disk"),
             Err(error) => error!(%error, "divergence not written to disk: do not start this node again"),
         }
         self.finding.marked.send_replace(true);

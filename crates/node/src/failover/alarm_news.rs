@@ -4,7 +4,6 @@
 use crate::failover::{Alarm, AlarmKind, Alarms, Ended};
 use interlock_core::{KeyId, KeyName};
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 /// An alarm that was raised, changed or ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,19 +22,21 @@ pub(crate) struct News {
     pub(crate) inherited: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct ReportedAlarm {
-    since: Instant,
-    name: KeyName,
-    text: String,
-    raised_at_ms: Option<u64>,
-    inherited: bool,
+impl News {
+    pub(crate) fn of(key: KeyId, kind: AlarmKind, alarm: Alarm) -> Self {
+        let Alarm { name, text, raised_at_ms, inherited, since: _ } = alarm;
+        Self { key, kind, name, text, over: false, raised_at_ms, ended_at_ms: None, inherited }
+    }
+
+    pub(crate) fn ended(self, ended_at_ms: Option<u64>) -> Self {
+        Self { over: true, ended_at_ms, ..self }
+    }
 }
 
 /// The alarms that one receiver already knows.
 #[derive(Debug, Default)]
 pub(crate) struct AlarmNews {
-    reported: BTreeMap<(KeyId, AlarmKind), ReportedAlarm>,
+    reported: BTreeMap<(KeyId, AlarmKind), Alarm>,
     step_downs: u64,
 }
 
@@ -51,26 +52,22 @@ impl AlarmNews {
         let (alarms, _) = raised.list_with_warnings();
         for (key, kind, alarm) in alarms.into_iter().filter(|(key, ..)| only.is_none_or(|only| only == *key))
         {
-            let Alarm { name, text, since, raised_at_ms, inherited } = alarm;
-            let reported = ReportedAlarm { since, name, text, raised_at_ms, inherited };
             // The previous leader has reported an inherited alarm, and it may have ended since.
-            if self.reported.remove(&(key, kind)).as_ref() != Some(&reported) && !inherited {
-                let (name, text) = (reported.name.clone(), reported.text.clone());
-                let (over, ended_at_ms) = (false, None);
-                news.push(News { key, kind, name, text, over, raised_at_ms, ended_at_ms, inherited });
+            if self.reported.remove(&(key, kind)).as_ref() != Some(&alarm) && !alarm.inherited {
+                news.push(News::of(key, kind, alarm.clone()));
             }
-            now.insert((key, kind), reported);
+            now.insert((key, kind), alarm);
         }
         let over = std::mem::replace(&mut self.reported, now);
         if over.is_empty() {
             return news;
         }
         let ended = raised.ended();
-        news.extend(over.into_iter().map(|((key, kind), reported)| {
-            let ReportedAlarm { since, name, text, raised_at_ms, inherited } = reported;
-            let is_match = |ended: &&Ended| (ended.key, ended.kind, ended.alarm.since) == (key, kind, since);
+        news.extend(over.into_iter().map(|((key, kind), alarm)| {
+            let is_match =
+                |ended: &&Ended| (ended.key, ended.kind, ended.alarm.since) == (key, kind, alarm.since);
             let ended_at_ms = ended.iter().rev().find(is_match).and_then(|ended| ended.ended_at_ms);
-            News { key, kind, name, text, over: true, raised_at_ms, ended_at_ms, inherited }
+            News::of(key, kind, alarm).ended(ended_at_ms)
         }));
         news
     }
@@ -80,7 +77,7 @@ impl AlarmNews {
 mod tests {
     use super::*;
     use crate::failover::HeardAlarm;
-    use std::time::Duration;
+    use std::time::{Duration, Instant};
 
     const KEY: KeyId = KeyId([3; 32]);
 

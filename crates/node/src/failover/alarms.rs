@@ -88,7 +88,6 @@ pub(crate) struct HeardAlarm {
     pub(crate) raised_at_ms: Option<u64>,
 }
 
-/// An alarm that has ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Ended {
     pub(crate) key: KeyId,
@@ -241,6 +240,14 @@ impl Alarms {
     /// Ends an alarm, if it exists.
     pub(crate) fn clear(&self, key: KeyId, kind: AlarmKind) {
         self.inner.lock().clear((key, kind));
+    }
+
+    /// Like [`Self::clear`], but an inherited alarm stays.
+    pub(crate) fn clear_own(&self, key: KeyId, kind: AlarmKind) {
+        let mut inner = self.inner.lock();
+        if inner.alarms.get(&(key, kind)).is_some_and(|alarm| !alarm.inherited) {
+            inner.clear((key, kind));
+        }
     }
 
     /// Ends all alarms, because this node is no longer the leader. It keeps a copy until it gets the alarms of the new

@@ -82,17 +82,18 @@ impl Attention {
         let share = (self.round.len() as u128).saturating_mul(gone) / ROUND.as_millis();
         usize::try_from(share).unwrap_or(usize::MAX).min(self.round.len())
     }
-
-    /// The number of planned checks.
-    #[cfg(test)]
-    pub(crate) fn waiting(&self) -> usize {
-        self.due.len()
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Attention {
+        /// The number of planned checks.
+        pub(crate) fn waiting(&self) -> usize {
+            self.due.len()
+        }
+    }
 
     fn key(byte: u8) -> KeyId {
         KeyId([byte; 32])

@@ -7,29 +7,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Count {
-    /// Automatic failovers since this node started.
-    pub(crate) moves: u64,
-    /// Duration of the last one: from the signal to the new lease. The signal is the end of the session, the last
-    /// heartbeat or the first unsigned request.
-    pub(crate) last: Duration,
-}
-
 /// Automatic failovers by cause. Each node counts only those that it decided as the leader.
 #[derive(Debug, Default)]
 pub(crate) struct FailoverCounts {
-    counts: Mutex<BTreeMap<Cause, Count>>,
     durations: Mutex<BTreeMap<Cause, Arc<Histogram>>>,
 }
 
 impl FailoverCounts {
+    /// `took`: from the signal to the new lease. The signal is the end of the session, the last heartbeat or the first
+    /// unsigned request.
     pub(crate) fn moved(&self, cause: Cause, took: Duration) {
-        let mut counts = self.counts.lock();
-        let count = counts.entry(cause).or_default();
-        count.moves += 1;
-        count.last = took;
-        drop(counts);
         self.durations.lock().entry(cause).or_default().observe(took);
     }
 
@@ -45,7 +32,8 @@ impl FailoverCounts {
     }
 
     /// The counts of all causes that occurred.
-    pub(crate) fn all(&self) -> BTreeMap<Cause, Count> {
-        self.counts.lock().clone()
+    pub(crate) fn all(&self) -> BTreeMap<Cause, u64> {
+        let counts = self.durations().into_iter().map(|(cause, durations)| (cause, durations.read().count));
+        counts.filter(|(_, count)| *count > 0).collect()
     }
 }

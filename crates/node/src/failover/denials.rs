@@ -12,7 +12,6 @@ pub(crate) struct Denials(Mutex<HashMap<KeyId, Refusals>>);
 
 impl Denials {
     pub(crate) fn lock(&self) -> MutexGuard<'_, HashMap<KeyId, Refusals>> {
-        // Each statement leaves the table consistent.
         self.0.lock()
     }
 

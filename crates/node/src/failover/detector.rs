@@ -17,15 +17,23 @@ pub(crate) const FIRST_SIGNER_WAIT: Duration = Duration::from_secs(2);
 /// What to do with a lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Decision {
-    /// Nothing.
     Keep,
     /// The lease should move, but not before `until`. Either it has moved too often, or the first signer of the key may
     /// still be starting.
-    Wait { cause: Cause, until: Instant },
+    Wait {
+        cause: Cause,
+        until: Instant,
+    },
     /// Grant the lease to `to`.
-    Move { to: Holder, cause: Cause, since: Instant },
+    Move {
+        to: Holder,
+        cause: Cause,
+        since: Instant,
+    },
     /// The lease should move, but no standby is ready.
-    NoCandidate { cause: Cause },
+    NoCandidate {
+        cause: Cause,
+    },
 }
 
 /// A decision, and when it can change without new messages. `None`: it changes only with new messages.

@@ -9,7 +9,6 @@ use crate::failover::watch::TICK;
 use interlock_core::{Epoch, Holder, KeyId};
 use interlock_host::Mutex;
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{broadcast, watch};
@@ -41,31 +40,12 @@ pub(crate) enum Drained {
     TimedOut,
 }
 
-/// What this node knows about the holder's answer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum HolderAnswer {
-    Silent,
-    Finished,
-    Gone,
-}
-
-impl HolderAnswer {
-    /// The result of the drain. `None`: no answer yet.
-    pub(super) fn drained(self) -> Option<Drained> {
-        match self {
-            Self::Silent => None,
-            Self::Finished => Some(Drained::Finished),
-            Self::Gone => Some(Drained::Gone),
-        }
-    }
-}
-
 #[derive(Debug)]
 struct OperatorMove {
     by: String,
     to: Holder,
     /// The holder that was asked to drain, its lease epoch, and the channel for its answer.
-    asked: Option<(Holder, Epoch, watch::Sender<HolderAnswer>)>,
+    asked: Option<(Holder, Epoch, watch::Sender<Option<Drained>>)>,
 }
 
 /// Another planned failover of the same key is running.
@@ -141,7 +121,7 @@ impl Drains {
             self.table.lock().get(&key)
             && (asked, *asked_epoch) == (holder, epoch)
         {
-            answer.send_replace(HolderAnswer::Finished);
+            answer.send_replace(Some(Drained::Finished));
         }
     }
 
@@ -150,14 +130,9 @@ impl Drains {
         for operator_move in self.table.lock().values() {
             if let Some((asked, _, answer)) = &operator_move.asked
                 && asked == holder
+                && answer.borrow().is_none()
             {
-                answer.send_if_modified(|answer| {
-                    let silent = *answer == HolderAnswer::Silent;
-                    if silent {
-                        *answer = HolderAnswer::Gone;
-                    }
-                    silent
-                });
+                answer.send_replace(Some(Drained::Gone));
             }
         }
     }
@@ -178,22 +153,21 @@ impl Moving {
         epoch: Epoch,
         gave_back: impl Future<Output = ()>,
     ) -> Drained {
-        let Some(heard) = self.ask(holder, epoch) else { return Drained::Gone };
-        tokio::select! {
-            drained = wait_for_answer(heard) => drained,
-            () = gave_back => Drained::GaveBack,
-            () = tokio::time::sleep(DRAIN) => Drained::TimedOut,
-        }
-    }
-
-    /// Asks the holder to finish. The answer arrives in the returned receiver. `None`: this node has no open session.
-    pub(super) fn ask(&self, holder: &Holder, epoch: Epoch) -> Option<watch::Receiver<HolderAnswer>> {
-        let (answer, heard) = watch::channel(HolderAnswer::Silent);
+        let (answer, mut heard) = watch::channel(None);
         if let Some(operator_move) = self.drains.table.lock().get_mut(&self.key) {
             operator_move.asked = Some((holder.clone(), epoch, answer));
         }
         let asked = DrainRequest { holder: holder.clone(), key: self.key, epoch, ends_after: DRAIN };
-        self.drains.asked.send(Arc::new(asked)).ok().map(|_| heard)
+        if self.drains.asked.send(Arc::new(asked)).is_err() {
+            // This node has no open session.
+            return Drained::Gone;
+        }
+        tokio::select! {
+            // The sender exists until the planned failover ends, which is after this wait.
+            _ = heard.changed() => heard.borrow().unwrap_or(Drained::Gone),
+            () = gave_back => Drained::GaveBack,
+            () = tokio::time::sleep(DRAIN) => Drained::TimedOut,
+        }
     }
 }
 
@@ -201,12 +175,6 @@ impl Drop for Moving {
     fn drop(&mut self) {
         self.drains.table.lock().remove(&self.key);
     }
-}
-
-async fn wait_for_answer(mut heard: watch::Receiver<HolderAnswer>) -> Drained {
-    let answer = heard.wait_for(|answer| answer.drained().is_some()).await;
-    // The sender exists until the planned failover ends, which is after this wait.
-    answer.ok().and_then(|answer| answer.drained()).unwrap_or(Drained::Gone)
 }
 
 #[cfg(test)]

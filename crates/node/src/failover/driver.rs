@@ -1,5 +1,6 @@
 //! Runs the failure detector on the leader, and proposes the failovers that it decides.
 
+use crate::cluster::Cluster;
 use crate::config::Failover;
 use crate::failover::Findings;
 use crate::failover::alarms::AlarmKind;
@@ -10,12 +11,11 @@ use crate::failover::overrun::{Freeze, ReportedSignature, confirm};
 use crate::failover::seek::Seeker;
 use crate::failover::signer_health::{DuplicateSigner, LeaseMove, StuckKey};
 use crate::failover::tick::{Decisions, Detector, TickInput, give_way};
-use crate::leadership::Leadership;
 use crate::leadership::hears_majority;
-use crate::proposer::{ProposeError, Proposer};
+use crate::proposer::{Proposer, not_proposed};
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{Command, Grounds, Verdict};
-use interlock_store::{AppliedEntry, StateHandle, StateMachine, TypeConfig};
+use interlock_store::AppliedEntry;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::ReadPolicy;
 use std::sync::Arc;
@@ -29,43 +29,27 @@ const SPACING: Duration = Duration::from_millis(2);
 /// Longest wait for a linearizable read, which is needed to check a reported signature.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
 
-type Raft = openraft::Raft<TypeConfig, StateMachine>;
-
 pub(crate) struct Driver {
-    pub(crate) raft: Raft,
-    pub(crate) state: StateHandle,
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) proposer: Proposer,
-    pub(crate) leadership: Leadership,
     pub(crate) findings: Arc<Findings>,
-    pub(crate) settings: Failover,
-    /// If no majority has answered for longer than this, the leader cannot approve.
-    pub(crate) leader_patience: Duration,
     /// Planned failovers by operators. The failure detector ignores their keys.
     pub(crate) drains: Arc<Drains>,
     pub(crate) seeker: Arc<Seeker>,
 }
 
-impl Driver {
-    /// Whether a majority has answered this leader recently. If this is still unknown, the answer is yes, because the
-    /// first answers are on their way.
-    fn hears_majority(&self) -> bool {
-        let metrics = self.raft.metrics();
-        hears_majority(&metrics.borrow_watched(), self.leader_patience).unwrap_or(true)
-    }
-}
-
 /// Runs until its task is aborted.
-pub(crate) async fn run(driver: Driver) {
+pub(crate) async fn run(driver: Driver, settings: Failover) -> String {
     let (events, mut results) = mpsc::unbounded_channel();
-    let applied = driver.state.subscribe();
-    let detector = Detector::new(driver.settings.clone(), Instant::now());
+    let applied = driver.cluster.state.subscribe();
+    let detector = Detector::new(settings, Instant::now());
     let (seeking, failed_moves) = (JoinSet::new(), FailedMoves::default());
-    let mut running = Running { driver, applied, events, detector, seeking, failed_moves };
-    let mut consensus = running.driver.raft.server_metrics();
+    let mut running = Running { driver: Arc::new(driver), applied, events, detector, seeking, failed_moves };
+    let mut consensus = running.driver.cluster.raft.server_metrics();
     loop {
         let last_tick = Instant::now();
-        let next_tick = running.next_tick(last_tick);
+        let next_tick = running.detector.next_tick(&running.driver.sessions, last_tick);
         tokio::select! {
             () = running.driver.sessions.changed() => {}
             // A new leader looks immediately.
@@ -86,7 +70,7 @@ pub(crate) async fn run(driver: Driver) {
 }
 
 struct Running {
-    driver: Driver,
+    driver: Arc<Driver>,
     applied: broadcast::Receiver<Arc<AppliedEntry>>,
     events: mpsc::UnboundedSender<Event>,
     detector: Detector,
@@ -96,24 +80,23 @@ struct Running {
 }
 
 impl Running {
-    fn next_tick(&mut self, last_tick: Instant) -> Instant {
-        self.detector.next_tick(&self.driver.sessions, last_tick)
-    }
-
     async fn tick(&mut self, now: Instant) {
-        let (is_complete, is_leader) = (self.read_applied(now), self.driver.raft.is_leader());
+        let (is_complete, is_leader) = (self.read_applied(now), self.driver.cluster.raft.is_leader());
         if !is_leader {
             self.failed_moves = FailedMoves::default();
         }
         let driver = &self.driver;
+        // If this is still unknown, the first answers are on their way.
+        let has_majority =
+            hears_majority(&driver.cluster.raft.metrics().borrow_watched(), driver.cluster.leader_patience);
         let input = TickInput {
             sessions: &driver.sessions,
-            state: &driver.state,
+            state: &driver.cluster.state,
             drains: &driver.drains,
             identity: Some(driver.proposer.identity()),
             alarms: &driver.findings.alarms,
             is_leader,
-            hears_majority: driver.hears_majority(),
+            hears_majority: has_majority.unwrap_or(true),
             is_complete,
         };
         let Decisions { checked, transfer_leadership, seek_signers } = self.detector.tick(&input, now).await;
@@ -150,7 +133,7 @@ impl Running {
 
     fn transfer_leadership(&self) {
         warn!("more than half of the sessions ended together: moving the leadership before any lease");
-        let (leadership, events) = (self.driver.leadership.clone(), self.events.clone());
+        let (leadership, events) = (self.driver.cluster.leadership.clone(), self.events.clone());
         tokio::spawn(async move {
             if let Err(error) = leadership.transfer(None).await {
                 // This fails only if the driver has ended.
@@ -192,7 +175,7 @@ impl Running {
 
     /// Proposes all leases of one tick together.
     fn move_leases(&mut self, lease_moves: Vec<LeaseMove>) {
-        let (cluster, grounds) = self.driver.state.read(|applied| {
+        let (cluster, grounds) = self.driver.cluster.state.read(|applied| {
             let state = &applied.state;
             (state.cluster(), state.book().settings().grounds(Grounds::Automatic))
         });
@@ -211,7 +194,8 @@ impl Running {
                 let all_failed = outcomes.iter().all(Result::is_err);
                 moved.extend(some.into_iter().zip(outcomes));
                 if all_failed {
-                    moved.extend(rest.by_ref().map(|lease_move| (lease_move, Err(not_tried()))));
+                    let not_tried = not_proposed("failover not attempted: earlier ones failed");
+                    moved.extend(rest.by_ref().map(|lease_move| (lease_move, Err(not_tried.clone()))));
                 }
             }
             // This fails only if the driver has ended.
@@ -220,11 +204,9 @@ impl Running {
     }
 
     fn check_reported(&self, reported: ReportedSignature) {
-        let (raft, state) = (self.driver.raft.clone(), self.driver.state.clone());
-        let (proposer, events) = (self.driver.proposer.clone(), self.events.clone());
-        let findings = Arc::clone(&self.driver.findings);
+        let (driver, events) = (Arc::clone(&self.driver), self.events.clone());
         tokio::spawn(async move {
-            freeze_if_unapproved(&raft, &state, &proposer, &findings, &reported).await;
+            freeze_if_unapproved(&driver, &reported).await;
             // This fails only if the driver has ended.
             let _ = events.send(Event::ReportChecked(reported.key));
         });
@@ -260,21 +242,11 @@ impl Running {
     }
 }
 
-/// The result for a lease that was not tried, because earlier ones failed.
-fn not_tried() -> ProposeError {
-    let message = "failover not attempted: earlier ones failed".to_owned();
-    ProposeError::NotCommitted { leader: None, message }
-}
-
 /// Checks a report again after a linearizable read. If the signature had no approval, raises an alarm and freezes
 /// the key.
-async fn freeze_if_unapproved(
-    raft: &Raft,
-    state: &StateHandle,
-    proposer: &Proposer,
-    findings: &Findings,
-    reported: &ReportedSignature,
-) {
+async fn freeze_if_unapproved(driver: &Driver, reported: &ReportedSignature) {
+    let Driver { cluster, proposer, findings, .. } = driver;
+    let Cluster { raft, state, .. } = &**cluster;
     let read = raft.ensure_linearizable(ReadPolicy::ReadIndex);
     let up_to_date = async { matches!(tokio::time::timeout(READ_TIMEOUT, read).await, Ok(Ok(_))) };
     let cluster = state.read(|applied| applied.state.cluster());

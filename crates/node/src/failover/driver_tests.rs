@@ -2,27 +2,26 @@
 
 use super::*;
 use crate::failover::testing::{CLUSTER, acquire, holder, intent, position, report, set_paused};
-use crate::raft::RegionAsker;
+use crate::proposer::ProposeError;
 use crate::sessions::KeyReport;
 use crate::test_services::LoneNode;
 use interlock_core::{Action, Epoch, KeyId, KeyState, Policy};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
-fn running(node: &LoneNode) -> (Running, mpsc::UnboundedReceiver<Event>) {
-    let asker = RegionAsker::new(node.tls.clone(), Arc::clone(&node.peers));
-    let driver = Driver {
-        raft: node.raft.clone(),
-        state: node.state.clone(),
+fn driver(node: &LoneNode) -> Driver {
+    Driver {
+        cluster: Arc::clone(&node.cluster),
         sessions: Arc::clone(&node.sessions),
         proposer: node.proposer.clone(),
-        leadership: node.leadership.clone(),
         findings: Arc::clone(&node.findings),
-        settings: node.settings.clone(),
-        leader_patience: node.leader_patience,
         drains: Arc::clone(&node.drains),
-        seeker: Arc::new(Seeker { cluster: Arc::clone(&node.cluster), hearing: node.hearing(), asker }),
-    };
+        seeker: Arc::clone(&node.seeker),
+    }
+}
+
+fn running(node: &LoneNode) -> (Running, mpsc::UnboundedReceiver<Event>) {
+    let driver = Arc::new(driver(node));
     let (events, results) = mpsc::unbounded_channel();
     let (applied, detector) = (node.state.subscribe(), Detector::new(node.settings.clone(), Instant::now()));
     let (seeking, failed_moves) = (JoinSet::new(), FailedMoves::default());
@@ -70,7 +69,7 @@ async fn all_leases_of_a_tick_move_and_only_failovers_are_counted() {
     running.tick(Instant::now()).await;
     running.handle(next(&mut results).await, Instant::now()).await;
     assert!(keys.iter().all(|key| node.record(*key).holder.as_ref() == Some(&alpha)));
-    let counts = node.findings.counts.all().into_iter().map(|(cause, count)| (cause, count.moves));
+    let counts = node.findings.counts.all().into_iter();
     assert_eq!(counts.collect::<Vec<_>>(), [(Cause::Unfit, 1)]);
 
     node.apply(keys[1], Action::Release { holder: alpha, epoch: Epoch(1), give_back: None }).await;
@@ -104,7 +103,7 @@ async fn a_failover_that_failed_is_tried_again_after_a_pause() {
     let key = node.add_keys(1, Policy::default()).await[0];
     let ((mut running, _results), since) = (running(&node), Instant::now());
     let step = LeaseMove { key, epoch: Epoch(0), to: holder("beta", 1), cause: Cause::Unfit, since };
-    for error in [not_tried(), ProposeError::Unknown("late".to_owned())] {
+    for error in [not_proposed("refused"), ProposeError::Unknown("late".to_owned())] {
         assert!(running.detector.health.mark_in_flight(key));
         running.handle(Event::Moved(vec![(step.clone(), Err(error))]), since).await;
         let attention = &mut running.detector.health.attention;
@@ -128,7 +127,8 @@ async fn every_key_with_an_unapproved_signature_is_frozen_and_checked_again_late
     node.connect(&alpha, &keys, KeyReport { signed: Some(position(3)), ..report(Some(3)) });
     let follower = node.follower().await;
     let reported = ReportedSignature { key: keys[0], by: alpha, signed: position(3) };
-    freeze_if_unapproved(&follower.raft, &node.state, &node.proposer, &node.findings, &reported).await;
+    freeze_if_unapproved(&Driver { cluster: Arc::clone(&follower.cluster), ..driver(&node) }, &reported)
+        .await;
     assert_eq!((node.record(keys[0]).state, alarms(&node)), (KeyState::Active, vec![]), "it may be behind");
 
     let (mut running, mut results) = running(&node);
@@ -149,5 +149,5 @@ async fn a_node_counts_all_keys_that_a_connected_signer_could_sign_with() {
     let keys = node.add_keys(1_100, Policy::default()).await;
     node.connect(&holder("alpha", 1), &keys[..1_090], report(None));
     node.connect(&holder("beta", 1), &keys[1_000..], KeyReport { fit: false, ..report(None) });
-    assert_eq!(node.hearing().keys().await, 1_090);
+    assert_eq!(node.seeker.heard_keys().await, 1_090);
 }

@@ -32,7 +32,6 @@ pub(crate) mod drain;
 mod driver;
 mod outcome;
 mod overrun;
-mod paused;
 mod seek;
 mod signer_health;
 mod stall;
@@ -64,7 +63,7 @@ pub(crate) use alarms::{Alarm, AlarmKind, Alarms, Ended, FoundProblem, HeardAlar
 pub(crate) use counts::FailoverCounts;
 pub(crate) use denials::Denials;
 pub(crate) use driver::{Driver, run};
-pub(crate) use seek::{Hearing, Seeker};
+pub(crate) use seek::Seeker;
 
 /// Alarms and counters for operators, in the memory of this node.
 #[derive(Debug, Default)]

@@ -7,10 +7,9 @@ use crate::cluster::Cluster;
 use crate::config::Failover;
 use crate::failover::detector::View;
 use crate::leadership::TransferError;
-use crate::raft::RegionAsker;
-use crate::sessions::KEYS_AT_ONCE;
-use crate::sessions::Sessions;
-use interlock_store::StateHandle;
+use crate::raft::PeerAsker;
+use crate::sessions::{KEYS_AT_ONCE, Sessions};
+use interlock_store::GuardNode;
 use openraft::async_runtime::WatchReceiver as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,26 +20,23 @@ const ASK_AGAIN: Duration = Duration::from_secs(10);
 /// Longer pause after a transfer of leadership, or an attempt, because the whole cluster waits during a transfer.
 const TRANSFER_AGAIN: Duration = Duration::from_secs(60);
 
-/// Counts the keys that this node has signers for.
-pub(crate) struct Hearing {
-    state: StateHandle,
+/// Counts the keys that this node has signers for, and finds a node with signers for more keys.
+pub(crate) struct Seeker {
+    pub(crate) cluster: Arc<Cluster>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) settings: Failover,
+    pub(crate) asker: PeerAsker,
 }
 
-impl Hearing {
-    pub(crate) fn new(state: StateHandle, sessions: Arc<Sessions>, settings: Failover) -> Self {
-        Self { state, sessions, settings }
-    }
-
+impl Seeker {
     /// For how many keys this node has a session with a reachable signer that could sign.
-    pub(crate) async fn keys(&self) -> u64 {
+    pub(crate) async fn heard_keys(&self) -> u64 {
         let (mut heard, mut after) = (0, None);
         loop {
             let now = Instant::now();
             let last = self.sessions.read(|sessions| {
                 let view = View { sessions, settings: &self.settings, now, watching_since: now };
-                self.state.read(|applied| {
+                self.cluster.state.read(|applied| {
                     let some = applied.state.keys_after(after).take(KEYS_AT_ONCE);
                     some.inspect(|(key, record)| heard += u64::from(view.any_can_sign(*key, record)))
                         .last()
@@ -54,20 +50,16 @@ impl Hearing {
             tokio::task::yield_now().await;
         }
     }
-}
 
-/// Finds a node with signers for more keys.
-pub(crate) struct Seeker {
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) hearing: Hearing,
-    pub(crate) asker: RegionAsker,
-}
+    /// The same number for another node. `None`: it does not answer, or its release does not count them.
+    pub(crate) async fn heard_keys_of(&self, node_id: u64, node: &GuardNode) -> Option<u64> {
+        self.asker.region(node_id, node).await.ok()?.heard_keys
+    }
 
-impl Seeker {
     /// Transfers leadership to the node with signers for the most keys, if that is another node. Returns only when a
     /// new search is useful.
     pub(super) async fn seek(&self) {
-        let pause = Duration::from_millis(self.hearing.settings.heartbeat_timeout_ms);
+        let pause = Duration::from_millis(self.settings.heartbeat_timeout_ms);
         let Some(to) = confirm(pause, || self.find_better_node()).await else {
             return tokio::time::sleep(ASK_AGAIN).await;
         };
@@ -81,13 +73,13 @@ impl Seeker {
 
     async fn find_better_node(&self) -> Option<u64> {
         let cluster = &self.cluster;
-        let own = self.hearing.keys().await;
+        let own = self.heard_keys().await;
         let mut others = Vec::new();
         let members = cluster.raft.metrics().borrow_watched().membership_config.membership().clone();
         for voter in cluster.leadership.candidates() {
-            let Some(node) = members.get_node(&voter.node_id) else { continue };
-            if let Ok(heard) = self.asker.heard_keys(voter.node_id, node).await {
-                others.push((voter.node_id, heard));
+            let Some(node) = members.get_node(&voter) else { continue };
+            if let Some(heard) = self.heard_keys_of(voter, node).await {
+                others.push((voter, heard));
             }
         }
         better_node(own, &others)

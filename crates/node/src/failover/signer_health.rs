@@ -72,6 +72,12 @@ pub(crate) struct CheckedKeys {
 }
 
 impl CheckedKeys {
+    /// The keys whose leases should move, whether or not a standby is ready.
+    pub(crate) fn troubled(&self) -> impl Iterator<Item = (KeyId, Cause)> {
+        let moves = self.lease_moves.iter().map(|lease_move| (lease_move.key, lease_move.cause));
+        moves.chain(self.stuck_keys.iter().map(|stuck| (stuck.key, stuck.cause)))
+    }
+
     /// Adds the result for other keys.
     pub(crate) fn add(&mut self, Self { lease_moves, stuck_keys, ended_alarms, reported, duplicates }: Self) {
         self.lease_moves.extend(lease_moves);
@@ -292,11 +298,6 @@ impl SignerHealth {
             memory.history.take_if(|history| history.is_over(settings, now));
             !memory.is_empty()
         });
-    }
-
-    /// This node is not the leader, so it checks no keys.
-    pub(crate) fn stop_checking(&mut self) {
-        self.attention = Attention::default();
     }
 
     /// This node is no longer the leader. It keeps the history of failovers, and removes its other data.

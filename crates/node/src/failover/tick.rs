@@ -6,12 +6,12 @@
 
 use crate::config::Failover;
 use crate::failover::alarms::{AlarmKind, Alarms};
+use crate::failover::attention::Attention;
 use crate::failover::blocked::BlockedMoves;
 use crate::failover::cause::Cause;
 use crate::failover::detector::View;
 use crate::failover::drain::Drains;
 use crate::failover::overrun::is_running;
-use crate::failover::paused::Paused;
 use crate::failover::signer_health::{CheckedKeys, SignerHealth};
 use crate::failover::suspicion::{Response, Suspicion};
 use crate::failover::watch::{TICK, Watch};
@@ -19,6 +19,7 @@ use crate::proposer::IdentityLeases;
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{KeyId, KeyRecord, KeyState, State, identity};
 use interlock_store::{AppliedEntry, StateHandle};
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// Pause before a lease is checked again that may not move now.
@@ -42,7 +43,6 @@ impl ReadState for State {
     }
 }
 
-/// The input of one tick.
 pub(super) struct TickInput<'a, S> {
     pub(super) sessions: &'a Sessions,
     pub(super) state: &'a S,
@@ -77,7 +77,6 @@ pub(super) struct Detector {
     watch: Watch,
     suspicion: Suspicion,
     blocked_moves: BlockedMoves,
-    paused: Paused,
     leading_since: Option<Instant>,
     forgot_at: Instant,
 }
@@ -90,7 +89,6 @@ impl Detector {
             watch: Watch::new(now),
             suspicion: Suspicion::default(),
             blocked_moves: BlockedMoves::default(),
-            paused: Paused::default(),
             leading_since: None,
             forgot_at: now,
         }
@@ -176,9 +174,8 @@ impl Detector {
         if self.leading_since.take().is_some() {
             alarms.clear_all();
             self.health.stop_leading();
-            self.paused.stop_leading();
         }
-        self.health.stop_checking();
+        self.health.attention = Attention::default();
     }
 
     /// Checks the keys that have changed, or whose time limit has ended.
@@ -201,7 +198,10 @@ impl Detector {
                 let view = View { sessions, settings, now, watching_since };
                 input.state.read_state(|state| health.tick(&view, state, &keys))
             });
-            self.paused.clear_resolved(input.alarms, &keys, &checked);
+            let troubled: BTreeMap<KeyId, Cause> = checked.troubled().collect();
+            for key in keys.into_iter().filter(|key| !troubled.contains_key(key)) {
+                input.alarms.clear_own(key, AlarmKind::AutomationPaused);
+            }
             all.add(checked);
             if taken == KEYS_AT_ONCE {
                 tokio::task::yield_now().await;
@@ -217,10 +217,8 @@ impl Detector {
         checked: &mut CheckedKeys,
         now: Instant,
     ) -> bool {
-        let moves = checked.lease_moves.iter().map(|lease_move| (lease_move.key, lease_move.cause));
-        let stuck = checked.stuck_keys.iter().map(|stuck| (stuck.key, stuck.cause));
         let uncertain: Vec<KeyId> =
-            moves.chain(stuck).filter(|(_, cause)| cause.may_be_leader_fault()).map(|(key, _)| key).collect();
+            checked.troubled().filter(|(_, cause)| cause.may_be_leader_fault()).map(|(key, _)| key).collect();
         let (false, Some(leading_since)) = (uncertain.is_empty(), self.leading_since) else { return false };
         let (suspicion, settings) = (&mut self.suspicion, &self.settings);
         let response = sessions.read(|table| suspicion.respond(table, settings, leading_since, now));
@@ -275,9 +273,10 @@ impl Detector {
         });
         match blocked.as_ref().zip(blocked_moves.pause(key)) {
             Some(((record, _), why)) => {
-                self.paused.raise(input.alarms, (key, &record.name), (cause, why), now);
+                let text = format!("{cause}, and automatic failover is paused ({why})");
+                input.alarms.raise(key, AlarmKind::AutomationPaused, &record.name, text, now);
             }
-            None => self.paused.clear(input.alarms, key),
+            None => input.alarms.clear_own(key, AlarmKind::AutomationPaused),
         }
         if blocked.is_some() {
             self.health.attention.check(key, now + BLOCKED_AGAIN);

@@ -7,9 +7,8 @@ mod page;
 mod secure;
 mod visitor;
 
-use crate::admission::{Port, PortListener};
+use crate::admission::Port;
 use crate::status_page::{Scraped, StatusPage};
-use crate::stopping::until;
 use axum::extract::{ConnectInfo, RawQuery, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
@@ -23,61 +22,42 @@ use interlock_tls::Speaks;
 use secure::Secure;
 use std::sync::Arc;
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, watch};
-use tokio::task::JoinSet;
+use tokio::sync::Semaphore;
 use visitor::{Visitor, readers_only};
 
 /// What all HTTP requests share.
 pub(crate) struct Site {
-    pub(crate) scraped: Scraped,
+    scraped: Scraped,
     /// Callers on other machines must send this token to read metrics. `None`: they cannot read them.
-    pub(crate) token: Option<Token>,
-    pub(crate) status_page: Arc<StatusPage>,
+    token: Option<Token>,
+    status_page: Arc<StatusPage>,
+    /// One permit for each answer that is being prepared.
     answer_slots: Semaphore,
 }
 
 impl Site {
-    pub(crate) fn new(scraped: Scraped, token: Option<Token>, status_page: Arc<StatusPage>) -> Self {
-        Self { scraped, token, status_page, answer_slots: page::answer_slots() }
-    }
-}
-
-/// Starts a server for each configured port.
-pub(crate) fn serve_ports(
-    tasks: &mut JoinSet<String>,
-    stopping: &watch::Receiver<bool>,
-    (plain, secure): (Option<TcpListener>, Option<Port>),
-    site: Site,
-) {
-    let site = Arc::new(site);
-    if let Some(listener) = plain {
-        let serving = serve(listener, Arc::clone(&site));
-        tasks
-            .spawn(until(stopping.clone(), async move { format!("HTTP server ended: {:?}", serving.await) }));
-    }
-    if let Some(port) = secure {
-        let name = port.name;
-        let serving = serve_secure(port, site);
-        tasks.spawn(until(stopping.clone(), async move { format!("{name} ended: {:?}", serving.await) }));
+    pub(crate) fn new(scraped: Scraped, token: Option<Token>, status_page: Arc<StatusPage>) -> Arc<Self> {
+        Arc::new(Self { scraped, token, status_page, answer_slots: Semaphore::new(page::ANSWERS_MAX) })
     }
 }
 
 /// Serves over plain HTTP until its task is aborted.
-async fn serve(listener: TcpListener, site: Arc<Site>) -> std::io::Result<()> {
+pub(crate) async fn serve(listener: TcpListener, site: Arc<Site>) -> String {
     let router = router(site).into_make_service_with_connect_info::<Visitor>();
-    axum::serve(Bounded::new(listener), router).await
+    format!("HTTP server ended: {:?}", axum::serve(Bounded::new(listener), router).await)
 }
 
 /// Serves over TLS until its task is aborted.
-async fn serve_secure(port: Port, site: Arc<Site>) -> std::io::Result<()> {
-    let Port { listener, tls, accounts, .. } = port;
-    let (acceptor, incoming) = PortListener::new(listener, tls, Speaks::Http1, accounts);
+pub(crate) async fn serve_secure(port: Port, site: Arc<Site>) -> String {
+    let name = port.name;
+    let (accepting, incoming) = port.accept(Speaks::Http1);
     let router = router(site).layer(middleware::from_fn(readers_only));
     let router = router.into_make_service_with_connect_info::<Visitor>();
-    tokio::select! {
-        served = axum::serve(Secure::new(incoming), router) => served,
-        why = acceptor.run() => Err(std::io::Error::other(why)),
-    }
+    let served = tokio::select! {
+        served = axum::serve(Secure(incoming), router) => served,
+        why = accepting => Err(std::io::Error::other(why)),
+    };
+    format!("{name} ended: {served:?}")
 }
 
 fn router(site: Arc<Site>) -> Router {

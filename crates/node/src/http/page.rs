@@ -19,10 +19,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use serde::Serialize;
 use std::sync::Arc;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::SemaphorePermit;
 
 /// Most answers that are prepared at the same time. Further requests are refused and must be repeated.
-const ANSWERS_MAX: usize = 8;
+pub(super) const ANSWERS_MAX: usize = 8;
 /// Longest search text for keys, in bytes.
 const FILTER_BYTES_MAX: usize = 128;
 
@@ -40,11 +40,6 @@ const FILES: [(&str, &str, &str); 7] = [
     ("/page/keys.js", SCRIPT, include_str!("../../assets/page/keys.js")),
 ];
 const SCRIPT: &str = "text/javascript; charset=utf-8";
-
-/// One permit for each answer that is being prepared.
-pub(super) fn answer_slots() -> Semaphore {
-    Semaphore::new(ANSWERS_MAX)
-}
 
 pub(super) fn routes(router: Router<Arc<Site>>) -> Router<Arc<Site>> {
     let file = |router: Router<Arc<Site>>, (path, kind, text): (&'static str, &'static str, &'static str)| {

@@ -4,36 +4,20 @@ use crate::admission::{AcceptedConnection, CallerInfo};
 use axum::serve::Listener;
 use interlock_telemetry::http::Answering;
 use std::io;
-use tokio_stream::StreamExt as _;
-use tokio_stream::wrappers::ReceiverStream;
+use tokio::sync::mpsc;
 
 /// Takes the connections from admission control, one at a time.
-pub(super) struct Secure {
-    incoming: ReceiverStream<io::Result<AcceptedConnection>>,
-}
-
-impl Secure {
-    pub(super) fn new(incoming: ReceiverStream<io::Result<AcceptedConnection>>) -> Self {
-        Self { incoming }
-    }
-}
+pub(super) struct Secure(pub(super) mpsc::Receiver<AcceptedConnection>);
 
 impl Listener for Secure {
     type Io = Answering<AcceptedConnection>;
     type Addr = CallerInfo;
 
     async fn accept(&mut self) -> (Answering<AcceptedConnection>, CallerInfo) {
-        loop {
-            match self.incoming.next().await {
-                Some(Ok(connection)) => {
-                    let caller = connection.watch.info.clone();
-                    return (Answering::counted(connection), caller);
-                }
-                Some(Err(error)) => tracing::debug!(%error, "cannot accept a connection"),
-                // Admission control has ended, and this server ends with it.
-                None => std::future::pending().await,
-            }
-        }
+        // If admission control has ended, this server ends with it.
+        let Some(connection) = self.0.recv().await else { return std::future::pending().await };
+        let caller = connection.watch.info.clone();
+        (Answering::counted(connection), caller)
     }
 
     fn local_addr(&self) -> io::Result<CallerInfo> {

@@ -1,12 +1,10 @@
 //! Regularly checks where the holders are, if this node is the leader. Transfers leadership if another region was
 //! better for long enough.
 
-use crate::cluster::Cluster;
 use crate::config::LeaderFollows;
-use crate::failover::Hearing;
+use crate::failover::Seeker;
 use crate::failover::drain::Drains;
 use crate::leader_follows::decide::{Memory, View};
-use crate::raft::RegionAsker;
 use crate::sessions::{KEYS_AT_ONCE, Session};
 use interlock_core::{Holder, KeyState};
 use interlock_store::GuardNode;
@@ -27,12 +25,10 @@ const TROUBLE: Duration = Duration::from_secs(10);
 const SIGNERS_ARRIVE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Follower {
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) hearing: Hearing,
+    pub(crate) seeker: Arc<Seeker>,
     pub(crate) drains: Arc<Drains>,
     /// Region of this node. Empty: not configured.
     pub(crate) region: String,
-    pub(crate) asker: RegionAsker,
     pub(crate) settings: LeaderFollows,
 }
 
@@ -43,7 +39,7 @@ pub(crate) async fn run(follower: Follower) -> String {
     let mut memory = Memory::new(follower.settings);
     let mut regions = BTreeMap::new();
     let mut leading: Option<(u64, Instant)> = None;
-    let mut consensus = follower.cluster.raft.server_metrics();
+    let mut consensus = follower.seeker.cluster.raft.server_metrics();
     loop {
         let (state, term) = {
             let seen = consensus.borrow_watched();
@@ -76,7 +72,7 @@ pub(crate) async fn run(follower: Follower) -> String {
             continue;
         }
         info!(to, holders = ?view.holders, "moving the leadership to the region of the holders");
-        match follower.cluster.leadership.transfer(Some(to)).await {
+        match follower.seeker.cluster.leadership.transfer(Some(to)).await {
             Ok(leader) => info!(leader, "leadership moved"),
             Err(error) => warn!(to, %error, "leadership not moved"),
         }
@@ -93,8 +89,8 @@ impl Follower {
         });
         for (id, node) in voters.into_iter().filter(|(id, _)| !regions.contains_key(id)).collect::<Vec<_>>() {
             // If a voter does not answer, or its release does not know the request, its region is unknown.
-            if let Ok(region) = self.asker.ask(id, &node).await {
-                regions.insert(id, (region, Instant::now()));
+            if let Ok(answer) = self.seeker.asker.region(id, &node).await {
+                regions.insert(id, (answer.region, Instant::now()));
             }
         }
     }
@@ -111,12 +107,12 @@ impl Follower {
         let voters = self.other_voters();
         let Some((_, node)) = voters.iter().find(|(id, _)| *id == to) else { return false };
         // An older release does not count its keys. Such a voter may still become the leader.
-        let Ok(theirs) = self.asker.heard_keys(to, node).await else { return false };
-        theirs < self.hearing.keys().await
+        let Some(theirs) = self.seeker.heard_keys_of(to, node).await else { return false };
+        theirs < self.seeker.heard_keys().await
     }
 
     fn other_voters(&self) -> Vec<(u64, GuardNode)> {
-        let metrics = self.cluster.raft.metrics().borrow_watched().clone();
+        let metrics = self.seeker.cluster.raft.metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let voters: Vec<u64> = membership.voter_ids().filter(|id| *id != metrics.id).collect();
         let nodes = membership.nodes().filter(|(id, _)| voters.contains(id));
@@ -128,7 +124,7 @@ impl Follower {
     async fn count_leases(&self) -> (HashMap<Holder, usize>, u128) {
         let (mut held, mut epochs, mut after) = (HashMap::new(), 0_u128, None);
         loop {
-            after = self.cluster.state.read(|applied| {
+            after = self.seeker.cluster.state.read(|applied| {
                 let (mut last, mut seen) = (None, 0);
                 for (key, record) in applied.state.keys_after(after).take(KEYS_AT_ONCE) {
                     (last, seen) = (Some(key), seen + 1);
@@ -152,26 +148,25 @@ impl Follower {
     async fn view(&self, leading_since: Instant, regions: &Regions) -> View {
         let region_of = |id: u64| regions.get(&id).map_or_else(String::new, |(region, _)| region.clone());
         let (held, epochs) = self.count_leases().await;
-        let candidates = self.cluster.leadership.candidates();
+        let candidates = self.seeker.cluster.leadership.candidates();
         let (now, silent) =
-            (Instant::now(), Duration::from_millis(self.hearing.settings.heartbeat_timeout_ms));
+            (Instant::now(), Duration::from_millis(self.seeker.settings.heartbeat_timeout_ms));
         let mut holders: BTreeMap<String, usize> = BTreeMap::new();
         let mut unsettled = self.drains.any();
-        self.hearing.sessions.read(|sessions| {
+        self.seeker.sessions.read(|sessions| {
             for (holder, count) in held {
                 let session = sessions.get(&holder);
                 unsettled |= session.is_some_and(|session| in_trouble(session, now, silent));
-                *holders
-                    .entry(session.map_or_else(String::new, |session| session.region.clone()))
-                    .or_default() += count;
+                let region = session.map_or_else(String::new, |session| session.region.clone());
+                *holders.entry(region).or_default() += count;
             }
         });
         View {
             now,
             leading_since,
-            transferred_at: self.cluster.leadership.last_transfer(),
+            transferred_at: self.seeker.cluster.leadership.last_transfer(),
             region: self.region.clone(),
-            voters: candidates.iter().map(|voter| (voter.node_id, region_of(voter.node_id))).collect(),
+            voters: candidates.iter().map(|voter| (*voter, region_of(*voter))).collect(),
             holders,
             unsettled,
             epochs,
@@ -195,11 +190,9 @@ mod tests {
 
     fn follower(node: &LoneNode, region: &str) -> Follower {
         Follower {
-            cluster: Arc::clone(&node.cluster),
-            hearing: node.hearing(),
+            seeker: Arc::clone(&node.seeker),
             drains: Arc::clone(&node.drains),
             region: region.to_owned(),
-            asker: RegionAsker::new(node.tls.clone(), Arc::clone(&node.peers)),
             settings: LeaderFollows::default(),
         }
     }

@@ -17,13 +17,13 @@ pub(crate) use present::{hears_majority, present_leader};
 use crate::membership::{behind, listed, silence};
 use interlock_host::Mutex;
 use interlock_proto::millis;
-use interlock_store::{StateMachine, TypeConfig, Vote};
+use interlock_store::{Raft, TypeConfig, Vote};
 use openraft::async_runtime::WatchReceiver;
 use openraft::raft::VoteRequest;
 use openraft::{RaftMetrics, ServerState};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
@@ -38,33 +38,16 @@ const SILENT_HEARTBEATS_MAX: u32 = 4;
 /// an election after at most two.
 const STEP_DOWN_TIMEOUTS: u32 = 3;
 
-type Raft = openraft::Raft<TypeConfig, StateMachine>;
-
-/// A voter that could lead immediately.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Candidate {
-    pub(crate) node_id: u64,
-    /// Log entries that it lacks.
-    pub(crate) behind: u64,
-}
-
-/// Why the transfer failed, or may have failed.
+/// Why the transfer failed, or may have failed. Nothing was done, except after `NotTaken` and `Stopped`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum TransferError {
-    /// Only the leader can transfer its leadership. Nothing was done.
+    /// Only the leader can transfer its leadership.
     #[error("node {node_id} is not the leader{}", leader.map_or_else(String::new, |id| format!("; node {id} is")))]
-    NotLeader {
-        node_id: u64,
-        /// The leader, when known.
-        leader: Option<u64>,
-    },
-    /// Nothing was done.
+    NotLeader { node_id: u64, leader: Option<u64> },
     #[error("the leadership is already moving")]
     UnderWay,
-    /// Nothing was done.
     #[error("node {to} is not a voter; the voters are {}", listed(voters))]
     NotAVoter { to: u64, voters: Vec<u64> },
-    /// Nothing was done.
     #[error(
         "node {to} cannot lead now: its last answer came {} ms ago (at most {silent_max_ms}), and it is {} entries \
          behind (at most {BEHIND_ENTRIES_MAX})",
@@ -79,7 +62,6 @@ pub(crate) enum TransferError {
         /// Longest allowed time since the last answer.
         silent_max_ms: u64,
     },
-    /// Nothing was done.
     #[error("no other voter is reachable and caught up")]
     NoCandidate,
     /// Leadership was transferred, but no other node became the leader in time. This node stepped down, and the voters
@@ -99,13 +81,14 @@ fn known(number: Option<u64>) -> String {
 #[derive(Clone)]
 pub(crate) struct Leadership {
     raft: Raft,
-    under_way: Arc<AtomicBool>,
+    /// A running transfer has the only permit.
+    turn: Arc<Semaphore>,
     transferred_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Leadership {
     pub(crate) fn new(raft: Raft) -> Self {
-        Self { raft, under_way: Arc::default(), transferred_at: Arc::default() }
+        Self { raft, turn: Arc::new(Semaphore::new(1)), transferred_at: Arc::default() }
     }
 
     /// Records the time of a transfer. Call this for the transfers of other leaders too: they tell all voters.
@@ -121,11 +104,11 @@ impl Leadership {
     /// Whether a transfer is running. Then this node proposes nothing. It may also be the last to know the new leader,
     /// because it receives no messages while its disk hangs.
     pub(crate) fn is_given_away(&self) -> bool {
-        self.under_way.load(Ordering::Acquire)
+        self.turn.available_permits() == 0
     }
 
     /// The voters that could lead immediately, best first. Empty if this node is not the leader.
-    pub(crate) fn candidates(&self) -> Vec<Candidate> {
+    pub(crate) fn candidates(&self) -> Vec<u64> {
         ready_voters(&self.raft.metrics().borrow_watched(), self.silent_max())
     }
 
@@ -149,14 +132,13 @@ impl Leadership {
 
     /// Like [`Self::transfer`], but without checking that `to` is ready.
     async fn give_to(&self, to: u64, vote: Vote) -> Result<u64, TransferError> {
-        if self.under_way.swap(true, Ordering::AcqRel) {
-            return Err(TransferError::UnderWay);
-        }
-        let (raft, bound) = (self.raft.clone(), self.step_down_after());
-        let guard = TransferGuard(Arc::clone(&self.under_way));
+        let turn = Arc::clone(&self.turn).try_acquire_owned().map_err(|_| TransferError::UnderWay)?;
+        let raft = self.raft.clone();
+        let bound =
+            Duration::from_millis(raft.config().election_timeout_max).saturating_mul(STEP_DOWN_TIMEOUTS);
         self.note_transfer();
         let transfer = tokio::spawn(async move {
-            let _guard = guard;
+            let _turn = turn;
             give(&raft, to, vote, bound).await
         });
         transfer.await.unwrap_or_else(|error| Err(TransferError::Stopped(error.to_string())))
@@ -165,36 +147,19 @@ impl Leadership {
     fn silent_max(&self) -> Duration {
         Duration::from_millis(self.raft.config().heartbeat_interval).saturating_mul(SILENT_HEARTBEATS_MAX)
     }
-
-    fn step_down_after(&self) -> Duration {
-        Duration::from_millis(self.raft.config().election_timeout_max).saturating_mul(STEP_DOWN_TIMEOUTS)
-    }
 }
 
-/// Marks the transfer as finished when it is dropped.
-struct TransferGuard(Arc<AtomicBool>);
-
-impl Drop for TransferGuard {
-    fn drop(&mut self) {
-        self.0.store(false, Ordering::Release);
-    }
-}
-
-fn ready_voters(metrics: &RaftMetrics<TypeConfig>, silent_max: Duration) -> Vec<Candidate> {
+fn ready_voters(metrics: &RaftMetrics<TypeConfig>, silent_max: Duration) -> Vec<u64> {
     if metrics.state != ServerState::Leader {
         return Vec::new();
     }
     let (behind, silence) = (behind(metrics), silence(metrics));
     let others = metrics.membership_config.membership().voter_ids().filter(|id| *id != metrics.id);
-    let mut ready: Vec<(Candidate, Duration)> = others
-        .filter_map(|node_id| {
-            let (behind, silent) = (*behind.get(&node_id)?, *silence.get(&node_id)?);
-            let fits = behind <= BEHIND_ENTRIES_MAX && silent <= silent_max;
-            fits.then_some((Candidate { node_id, behind }, silent))
-        })
-        .collect();
-    ready.sort_unstable_by_key(|(candidate, silent)| (candidate.behind, *silent, candidate.node_id));
-    ready.into_iter().map(|(candidate, _)| candidate).collect()
+    let mut ready: Vec<u64> = others.collect();
+    ready.retain(|id| behind.get(id).is_some_and(|behind| *behind <= BEHIND_ENTRIES_MAX));
+    ready.retain(|id| silence.get(id).is_some_and(|silent| *silent <= silent_max));
+    ready.sort_unstable_by_key(|id| (behind.get(id), silence.get(id), *id));
+    ready
 }
 
 fn choose(
@@ -207,14 +172,14 @@ fn choose(
     }
     let ready = ready_voters(metrics, silent_max);
     let Some(to) = to else {
-        return ready.first().map(|best| best.node_id).ok_or(TransferError::NoCandidate);
+        return ready.first().copied().ok_or(TransferError::NoCandidate);
     };
     let voters: Vec<u64> = metrics.membership_config.membership().voter_ids().collect();
     if !voters.contains(&to) {
         return Err(TransferError::NotAVoter { to, voters });
     }
     // The target may be this node. It already leads, and the answer is its own ID.
-    if to == metrics.id || ready.iter().any(|candidate| candidate.node_id == to) {
+    if to == metrics.id || ready.contains(&to) {
         return Ok(to);
     }
     Err(TransferError::NotReady {

@@ -1,7 +1,7 @@
 //! Finds out whether a leader is reachable now. Raft remembers the last leader until there is a new one, even if the
 //! old one is cut off or dead.
 
-use interlock_store::{StateMachine, TypeConfig};
+use interlock_store::{Raft, TypeConfig};
 use openraft::Instant as _;
 use openraft::RaftMetrics;
 use openraft::async_runtime::WatchReceiver;
@@ -9,11 +9,7 @@ use std::time::Duration;
 
 /// Returns the leader, if it was reachable within `patience`. The leader itself needs answers of a majority. Other
 /// nodes need a message from the leader.
-pub(crate) async fn present_leader(
-    raft: &openraft::Raft<TypeConfig, StateMachine>,
-    node_id: u64,
-    patience: Duration,
-) -> Option<u64> {
+pub(crate) async fn present_leader(raft: &Raft, node_id: u64, patience: Duration) -> Option<u64> {
     let metrics = raft.metrics().borrow_watched().clone();
     let leader = metrics.current_leader?;
     let heard = if leader == node_id {

@@ -40,8 +40,8 @@ async fn the_leadership_goes_to_a_voter_that_is_ready_and_to_nobody_else() {
         let follower = Leadership::new(nodes[(old + 1) % 3].raft.clone());
         let refused = follower.transfer(None).await.unwrap_err();
         assert!(matches!(refused, TransferError::NotLeader { .. }), "{refused}");
-        assert_eq!(follower.candidates(), []);
-        let best = leadership.candidates().first()?.node_id;
+        assert!(follower.candidates().is_empty());
+        let best = *leadership.candidates().first()?;
         let new = leadership.transfer(Some(best)).await.ok()?;
         assert_ne!(new, old as u64 + 1);
         (leader(&nodes).await as u64 + 1 == new).then_some(())
@@ -106,7 +106,7 @@ fn candidates_are_other_voters_that_answer_and_lack_few_entries_with_the_best_fi
     let members =
         [(1, 0, 0), (2, most, 0), (3, 0, 300), (4, 0, 100), (5, most + 1, 0), (6, 0, 1_001), (7, 0, 0)];
     let metrics = leader_of(&members, 7);
-    let ready: Vec<u64> = ready_voters(&metrics, SILENT_MAX).iter().map(|voter| voter.node_id).collect();
+    let ready = ready_voters(&metrics, SILENT_MAX);
     assert_eq!(ready, [4, 3, 2]);
     let chosen = |to| choose(&metrics, to, SILENT_MAX);
     assert_eq!([None, Some(2), Some(1)].map(chosen), [Ok(4), Ok(2), Ok(1)]);

@@ -1,7 +1,7 @@
 //! Commits one step of a membership change, after a check of the present state.
 
 use crate::membership::plan::{Step, View};
-use interlock_store::{LogId, Payload, StateMachine, TypeConfig};
+use interlock_store::{LogId, Payload, Raft, TypeConfig};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::raft::Precondition;
@@ -11,8 +11,6 @@ use std::time::Duration;
 
 /// If a member does not answer for this many election timeouts, it counts as unreachable.
 pub(super) const HEARD_ELECTION_TIMEOUTS: u32 = 2;
-
-type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// What the leader knows, and the log ID of the membership in that view. `None` while a membership is not committed
 /// yet. Only the learners in `steady` may become voters.

@@ -2,7 +2,7 @@
 
 use crate::membership::change::{commit, view};
 use crate::membership::plan::{Stage, Step, end_of_joint};
-use interlock_store::{StateMachine, TypeConfig};
+use interlock_store::Raft;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use std::time::Duration;
 const FINISH_AFTER: Duration = Duration::from_secs(3);
 
 /// Completes unfinished changes while this node runs.
-pub(crate) async fn finish_changes(raft: openraft::Raft<TypeConfig, StateMachine>) -> String {
+pub(crate) async fn finish_changes(raft: Raft) -> String {
     let mut abandoned = None;
     loop {
         tokio::time::sleep(FINISH_AFTER).await;

@@ -47,7 +47,6 @@ pub(crate) enum Stage {
 /// What to commit next.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Nothing to commit.
     Stay(Stage),
     /// Changes the records of members, or the learners.
     Nodes(ChangeMembers<u64, GuardNode>, Stage),

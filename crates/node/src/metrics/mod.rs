@@ -11,7 +11,7 @@ pub(crate) use proposals::{Ending, ProposalMetrics};
 pub(crate) use undelivered::UndeliveredAlarms;
 
 use interlock_host::Mutex;
-use interlock_store::{StateMachine, Timing, TypeConfig};
+use interlock_store::{Raft, Timing};
 use interlock_telemetry::metrics::{Counter, Histogram};
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeMap;
@@ -87,10 +87,7 @@ impl Timing for Metrics {
 }
 
 /// Counts changes of the leader while Raft runs.
-pub(crate) async fn follow_leader(
-    metrics: Arc<Metrics>,
-    raft: openraft::Raft<TypeConfig, StateMachine>,
-) -> String {
+pub(crate) async fn follow_leader(metrics: Arc<Metrics>, raft: Raft) -> String {
     let mut consensus = raft.server_metrics();
     let mut last = None;
     loop {

@@ -3,7 +3,6 @@
 use interlock_core::Rule;
 use interlock_telemetry::metrics::{Counter, Histogram, Level};
 
-/// The result of a proposal.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Ending {
     /// For commands other than approvals: done.
@@ -33,14 +32,14 @@ impl Outcomes {
     }
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct ProposalMetrics {
     pub(crate) pending: Level,
     /// All kinds of commands. `approved` counts the commands that were done.
     pub(crate) proposals: Outcomes,
     pub(crate) approvals: Outcomes,
-    /// Refusals of any command, by the position of the rule in [`Rule::ALL`].
-    refusals: Vec<Counter>,
+    /// Refusals of any command.
+    refusals: ByRule,
     /// Refused double signs with shared keys. They are normal while several validator clients are active.
     pub(crate) shared_conflicts: Counter,
     /// Approvals: time in the queue, until a batch takes them.
@@ -55,20 +54,13 @@ pub(crate) struct ProposalMetrics {
     pub(crate) whole: Histogram,
 }
 
-impl Default for ProposalMetrics {
+/// A counter for each rule, by its position in [`Rule::ALL`].
+#[derive(Debug)]
+struct ByRule(Vec<Counter>);
+
+impl Default for ByRule {
     fn default() -> Self {
-        Self {
-            pending: Level::default(),
-            proposals: Outcomes::default(),
-            approvals: Outcomes::default(),
-            refusals: Rule::ALL.iter().map(|_| Counter::default()).collect(),
-            shared_conflicts: Counter::default(),
-            queue: Histogram::default(),
-            encode: Histogram::default(),
-            commit: Histogram::default(),
-            answer: Histogram::default(),
-            whole: Histogram::default(),
-        }
+        Self(Rule::ALL.iter().map(|_| Counter::default()).collect())
     }
 }
 
@@ -82,7 +74,7 @@ impl ProposalMetrics {
     }
 
     pub(crate) fn refusals(&self) -> impl Iterator<Item = (Rule, u64)> + '_ {
-        Rule::ALL.iter().copied().zip(self.refusals.iter().map(Counter::get))
+        Rule::ALL.iter().copied().zip(self.refusals.0.iter().map(Counter::get))
     }
 
     pub(crate) fn refused(&self, rule: Rule, is_shared: bool) {
@@ -90,7 +82,7 @@ impl ProposalMetrics {
             self.shared_conflicts.add_one();
         }
         if let Some(at) = Rule::ALL.iter().position(|known| *known == rule) {
-            self.refusals[at].add_one();
+            self.refusals.0[at].add_one();
         }
     }
 }

@@ -6,15 +6,16 @@
 //! decides nothing. The proof and the assumptions about clocks are in `interlock_core::identity`. If the machine
 //! sleeps, this clock stops. That only makes the leader wait longer.
 
-use interlock_core::identity::{Gate, Move, Receipt, Refused, lease_ttl};
+use interlock_core::identity::{Gate, Move, Receipt, lease_ttl};
 use interlock_core::{Action, Command, Epoch, Grounds, Holder, KeyId, KeyRecord};
-use interlock_store::{LeaderId, StateHandle, StateMachine, TypeConfig};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use interlock_host::Mutex;
+use interlock_store::{LeaderId, Raft, StateHandle};
+use std::sync::MutexGuard;
 use std::time::{Duration, Instant};
 
 /// What the leader knows about identity leases.
 pub(crate) struct IdentityLeases {
-    raft: openraft::Raft<TypeConfig, StateMachine>,
+    raft: Raft,
     state: StateHandle,
     /// Times are counted from here.
     origin: Instant,
@@ -30,7 +31,7 @@ pub(crate) struct StoredRenewal {
 }
 
 impl IdentityLeases {
-    pub(crate) fn new(raft: openraft::Raft<TypeConfig, StateMachine>, state: StateHandle) -> Self {
+    pub(crate) fn new(raft: Raft, state: StateHandle) -> Self {
         Self { raft, state, origin: Instant::now(), gate: Mutex::default() }
     }
 
@@ -68,20 +69,16 @@ impl IdentityLeases {
         gate.acknowledge(receipt, term, &record, (&holder, epoch)).ok()
     }
 
-    /// Checks whether this leader may propose a command ([`Gate::admit`]).
-    pub(crate) fn admit(
-        &self,
-        leader: Option<LeaderId>,
-        command: &Command,
-    ) -> Result<Option<Move>, NotAdmitted> {
+    /// Checks whether this leader may propose a command ([`Gate::admit`]). The error says why not.
+    pub(crate) fn admit(&self, leader: Option<LeaderId>, command: &Command) -> Result<Option<Move>, String> {
         if !matches!(command.action, Action::Handover { .. }) {
             return Ok(None);
         }
-        let leader = leader.ok_or(NotAdmitted::NotLeading)?;
+        let leader = leader.ok_or("this node is not the leader")?;
         let mut gate = self.gate();
         let record = self.record(command.key);
         let admitted = gate.admit(leader.term, command.key, record.as_ref(), &command.action, self.now());
-        admitted.map_err(NotAdmitted::Refused)
+        admitted.map_err(|refused| refused.to_string())
     }
 
     /// Call this when the result of a move is known. If the move was committed, it must be applied here first.
@@ -115,15 +112,6 @@ impl IdentityLeases {
     /// Lock the gate before the state, never while reading it: [`Self::admit`] reads the state under this lock.
     fn gate(&self) -> MutexGuard<'_, Gate> {
         interlock_store::assert_no_state_is_read();
-        self.gate.lock().unwrap_or_else(PoisonError::into_inner)
+        self.gate.lock()
     }
-}
-
-/// Why a command is not proposed. Nothing was committed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NotAdmitted {
-    #[error("this node is not the leader")]
-    NotLeading,
-    #[error("{0}")]
-    Refused(Refused),
 }

@@ -23,12 +23,11 @@ use interlock_core::book::{NotUnderstood, RULES_NEWEST, RULES_WITH_SHARED};
 use interlock_core::identity::Move;
 use interlock_core::{Action, Command, Denial, Epoch, State, Verdict};
 use interlock_proto::RequestId;
-use interlock_store::{Batch, LeaderId, StateHandle, StateMachine, TypeConfig};
+use interlock_store::{Batch, LeaderId, Raft, StateHandle, TypeConfig};
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader, RaftError};
 use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResponse;
 
-use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -55,14 +54,15 @@ const VERDICT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) enum ProposeError {
     /// Certainly not committed.
     #[error("not committed: {message}")]
-    NotCommitted {
-        /// The leader, when known.
-        leader: Option<u64>,
-        message: String,
-    },
+    NotCommitted { leader: Option<u64>, message: String },
     /// The command may have been committed.
     #[error("outcome unknown: {0}")]
     Unknown(String),
+}
+
+/// The error for a command that never reached openraft.
+pub(crate) fn not_proposed(why: impl ToString) -> ProposeError {
+    ProposeError::NotCommitted { leader: None, message: why.to_string() }
 }
 
 /// A command in the queue, and where its result goes.
@@ -81,7 +81,7 @@ struct SentCommand {
 /// What is necessary to check and append commands.
 #[derive(Clone)]
 struct Appender {
-    raft: openraft::Raft<TypeConfig, StateMachine>,
+    raft: Raft,
     own_disk: OwnDisk,
     identity: Arc<IdentityLeases>,
     /// The newest rule version that was seen in force. Rule versions never decrease, so every node can read at least
@@ -101,7 +101,7 @@ pub(crate) struct Proposer {
 impl Proposer {
     /// Starts the task that builds batches. It ends when the last handle is dropped.
     pub(crate) fn start(
-        raft: openraft::Raft<TypeConfig, StateMachine>,
+        raft: Raft,
         leadership: Leadership,
         state: StateHandle,
         metrics: Arc<ProposalMetrics>,
@@ -175,17 +175,15 @@ impl Proposer {
                 Ok(()) => {}
                 Err(denial) if self.appender.raft.is_leader() => return Ok(Submitted::Refused(denial)),
                 // The node may be behind, and not know the rules in force.
-                Err(denial) => {
-                    let message = denial.to_string();
-                    return Err(ProposeError::NotCommitted { leader: None, message });
-                }
+                Err(denial) => return Err(not_proposed(denial)),
             }
         }
         let (answer, verdict) = reply::open(&self.metrics, &command);
         let verdict = verdict.with_trace(ApprovalTrace::begin(id, &command));
         if self.queue.try_send(Waiting { command, answer }).is_err() {
-            let message = format!("overloaded: {QUEUE_COMMANDS_MAX} commands are waiting; retry");
-            return Err(ProposeError::NotCommitted { leader: None, message });
+            return Err(not_proposed(format!(
+                "overloaded: {QUEUE_COMMANDS_MAX} commands are waiting; retry"
+            )));
         }
         Ok(Submitted::Waits(verdict))
     }
@@ -213,11 +211,7 @@ impl Proposer {
         let understood = self.state.read(|applied| {
             commands.iter().try_for_each(|command| {
                 check_understood(&applied.state, command)?;
-                let readable = applied.state.book().check_readable(command);
-                readable.map_err(|denial| ProposeError::NotCommitted {
-                    leader: None,
-                    message: denial.to_string(),
-                })
+                applied.state.book().check_readable(command).map_err(not_proposed)
             })
         });
         if let Err(error) = understood {
@@ -249,15 +243,13 @@ impl Proposer {
 }
 
 fn check_understood(state: &State, command: &Command) -> Result<(), ProposeError> {
-    let not_committed =
-        |error: NotUnderstood| ProposeError::NotCommitted { leader: None, message: error.to_string() };
     // This check is stricter than the log needs. The command must be understood in every state in which it may be
     // applied.
     let understood = match command.action {
         Action::RaiseRules { rules, .. } if rules > RULES_NEWEST => Err(NotUnderstood { asked: rules }),
         _ => state.book().understands(command),
     };
-    understood.map_err(not_committed)
+    understood.map_err(not_proposed)
 }
 
 /// Limits how many batches are open at the same time.
@@ -315,9 +307,8 @@ async fn reject_until_free(
                 }
             }
         }
-        let message = "no commits: this node may have lost its quorum".to_owned();
         let answers = rejected.drain(..).map(|item| item.answer).collect();
-        answer_all(answers, Err(ProposeError::NotCommitted { leader: None, message }));
+        answer_all(answers, Err(not_proposed("no commits: this node may have lost its quorum")));
     }
 }
 
@@ -354,7 +345,7 @@ async fn send_all(
                 }
                 written
             }
-            Err(error) => Err(ProposeError::NotCommitted { leader: None, message: error.to_string() }),
+            Err(error) => Err(not_proposed(error)),
         };
         settle_all(&identity, &these, &outcome);
         answer_all(these.into_iter().map(|item| item.answer).collect(), outcome);
@@ -389,10 +380,7 @@ fn admit_all(
                 commands.push(command);
                 sent.push(SentCommand { answer, moved });
             }
-            Err(refused) => {
-                let error = ProposeError::NotCommitted { leader: None, message: refused.to_string() };
-                answer_all(vec![answer], Err(error));
-            }
+            Err(refused) => answer_all(vec![answer], Err(not_proposed(refused))),
         }
     }
     (commands, sent)
@@ -406,11 +394,7 @@ fn settle_all(identity: &IdentityLeases, sent: &[SentCommand], outcome: &Result<
     }
 }
 
-async fn write(
-    raft: &openraft::Raft<TypeConfig, StateMachine>,
-    batch: Batch,
-    in_term: Option<LeaderId>,
-) -> Result<Vec<Verdict>, ProposeError> {
+async fn write(raft: &Raft, batch: Batch, in_term: Option<LeaderId>) -> Result<Vec<Verdict>, ProposeError> {
     let written = match in_term {
         Some(leader) => write_in_term(raft, batch, leader).await,
         None => raft.client_write(batch).await,
@@ -440,7 +424,7 @@ fn not_leader_text(forward: &ForwardToLeader<TypeConfig>) -> String {
 
 /// Appends a batch, if this node still leads in the same term at that moment.
 async fn write_in_term(
-    raft: &openraft::Raft<TypeConfig, StateMachine>,
+    raft: &Raft,
     batch: Batch,
     leader: LeaderId,
 ) -> Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>> {

@@ -108,7 +108,6 @@ impl PendingVerdict {
         self
     }
 
-    /// Waits for the result.
     pub(super) async fn wait(mut self) -> Result<Outcome, oneshot::error::RecvError> {
         let received = (&mut self.receiver).await;
         received.map(|received| self.record(received))

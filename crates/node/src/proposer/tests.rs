@@ -30,7 +30,7 @@ fn batch(cluster: ClusterId) -> Batch {
     Batch::new(vec![denied(cluster)]).unwrap()
 }
 
-async fn leadership(raft: &openraft::Raft<TypeConfig, StateMachine>) -> LeaderId {
+async fn leadership(raft: &Raft) -> LeaderId {
     eventually("a leader", async || raft.as_leader().ok().map(|leader| *leader.leader_id())).await
 }
 

@@ -137,17 +137,12 @@ pub(crate) async fn ask_peers(
         if deadline.is_none() && is_majority(&membership, &accepted) {
             deadline = Some(Instant::now() + GRACE);
         }
-        let grace_over = async {
-            match deadline {
-                Some(deadline) => tokio::time::sleep_until(deadline).await,
-                None => std::future::pending().await,
-            }
-        };
+        let grace_over = tokio::time::sleep_until(deadline.unwrap_or_else(Instant::now));
         tokio::select! {
             Some(id) = answers.next() => {
                 accepted.insert(id);
             }
-            () = grace_over => break,
+            () = grace_over, if deadline.is_some() => break,
         }
     }
     peers.admission.admit();

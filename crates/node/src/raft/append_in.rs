@@ -8,7 +8,7 @@ use crate::raft::peers::Peers;
 use crate::raft::wire;
 use futures::{Stream, StreamExt as _, stream};
 use interlock_proto::raft as proto;
-use interlock_store::{StateMachine, TypeConfig};
+use interlock_store::{Raft, TypeConfig};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
@@ -30,7 +30,7 @@ struct Requests {
 
 /// Passes the requests of node `owner` to openraft, and returns its answers.
 pub(crate) fn serve(
-    raft: openraft::Raft<TypeConfig, StateMachine>,
+    raft: Raft,
     peers: Arc<Peers>,
     stopping: watch::Receiver<bool>,
     owner: u64,

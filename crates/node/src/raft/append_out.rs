@@ -110,7 +110,7 @@ impl Peer {
         let mut client = self.client(lane)?;
         let opening = client.append_stream(Request::new(requests));
         let answers = match tokio::time::timeout(CONNECT_TIMEOUT, opening).await {
-            Ok(opened) => self.answer(opened)?,
+            Ok(opened) => self.peers.answer(opened)?,
             Err(_) => return Err(Status::deadline_exceeded("no stream of appends in time")),
         };
         let (peers, appends) = (Arc::clone(&self.peers), Arc::clone(&self.appends));
@@ -204,7 +204,7 @@ async fn next_answer(answers: Option<Answers>) -> Option<Next> {
     match answers.receive().await {
         Ok(None) => None,
         Ok(Some((result, is_complete))) => Some((Ok(result), is_complete.then_some(answers))),
-        Err(status) => Some((Err(RPCError::Unreachable(unreachable(&status))), None)),
+        Err(status) => Some((Err(unreachable(status)), None)),
     }
 }
 
@@ -257,7 +257,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_message_without_entries_says_how_far_the_others_have_come() {
         let (nodes, _dir) = nodes(3).await;
-        let peers = nodes[0].network.peers();
+        let peers = Arc::clone(&nodes[0].network.peers);
         let ready = async || (peers.admission.check().is_ok() && peers.marks().len() >= 2).then_some(());
         eventually("a node that is admitted and knows two others", ready).await;
         let leader = LeaderId { term: 1, node_id: 1 };

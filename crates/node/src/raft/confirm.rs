@@ -9,7 +9,7 @@ use crate::membership::is_majority;
 use crate::raft::network::PeerNetwork;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use interlock_store::{Membership, StateMachine, TypeConfig, Vote};
+use interlock_store::{Membership, Raft, Vote};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::network::{RPCOption, v2::RaftNetworkV2 as _};
@@ -21,12 +21,12 @@ use std::time::Duration;
 const ANSWER_TIMEOUT: Duration = Duration::from_millis(1000);
 
 pub(crate) struct LeadershipAsker {
-    raft: openraft::Raft<TypeConfig, StateMachine>,
+    raft: Raft,
     network: PeerNetwork,
 }
 
 impl LeadershipAsker {
-    pub(crate) fn new(raft: openraft::Raft<TypeConfig, StateMachine>, network: PeerNetwork) -> Self {
+    pub(crate) fn new(raft: Raft, network: PeerNetwork) -> Self {
         Self { raft, network }
     }
 

@@ -63,7 +63,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_node_that_was_removed_is_not_listened_to() {
         let (nodes, _dir) = nodes(3).await;
-        let (first, second) = (nodes[0].network.peers(), nodes[1].network.peers());
+        let (first, second) = (&nodes[0].network.peers, &nodes[1].network.peers);
         let ready = async || first.admission.check().is_ok().then_some(());
         eventually("a node that is admitted", ready).await;
         let sender = second.sender(1);

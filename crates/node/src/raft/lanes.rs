@@ -49,15 +49,13 @@ impl Lanes {
         target: u64,
         address: &str,
     ) -> Result<RaftClient<Channel>, Status> {
-        // Each change is a single insertion, so a panic elsewhere cannot leave an incomplete change.
         let mut clients = self.clients.lock();
         if let Some((known, client)) = clients.get(&(target, lane))
             && known == address
         {
             return Ok(client.clone());
         }
-        let client =
-            lazy_client(&self.tls, target, address, self.patience).map_err(Status::invalid_argument)?;
+        let client = lazy_client(&self.tls, target, address, self.patience)?;
         clients.insert((target, lane), (address.to_owned(), client.clone()));
         Ok(client)
     }

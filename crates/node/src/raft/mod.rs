@@ -6,6 +6,7 @@ mod admission;
 mod announce;
 pub(crate) mod append_in;
 mod append_out;
+mod ask;
 mod confirm;
 mod door;
 mod lanes;
@@ -15,8 +16,6 @@ mod peers;
 mod peers_tests;
 mod probe;
 mod quorum_loss;
-mod region;
-mod rules;
 pub(crate) mod snapshot_in;
 mod snapshot_out;
 mod tasks;
@@ -24,13 +23,11 @@ mod ticks;
 pub(crate) mod wire;
 
 pub(crate) use addresses::Addresses;
+pub(crate) use ask::PeerAsker;
 pub(crate) use confirm::LeadershipAsker;
 pub(crate) use lanes::{Lane, Lanes};
 pub(crate) use network::PeerNetwork;
 pub(crate) use peers::Peers;
-pub(crate) use probe::Prober;
-pub(crate) use region::RegionAsker;
-pub(crate) use rules::RulesAsker;
 pub(crate) use tasks::{follow_members, join, save_marks};
 pub(crate) use ticks::run as run_ticks;
 
@@ -57,6 +54,12 @@ pub(crate) struct LocalNode {
 /// Used instead of a digest by nodes that joined later. They are not founding members, so they cannot have founded a
 /// second cluster with the same ID.
 pub(crate) const JOINED_LATER: u64 = 0;
+
+pub(crate) fn with_timeout<T>(message: T, timeout: Duration) -> tonic::Request<T> {
+    let mut request = tonic::Request::new(message);
+    request.set_timeout(timeout);
+    request
+}
 
 /// Digest of the founding members' IDs (FNV-1a, 64 bit). It detects mistakes. It does not stop attackers, but TLS does.
 pub fn founders_digest(ids: impl IntoIterator<Item = u64>) -> u64 {

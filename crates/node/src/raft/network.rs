@@ -5,7 +5,7 @@ use crate::metrics::{Appends, Metrics};
 use crate::raft::append_out::{AppendAnswers, Heartbeats};
 use crate::raft::lanes::{Lane, Lanes};
 use crate::raft::peers::Peers;
-use crate::raft::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, wire};
+use crate::raft::{CONNECT_TIMEOUT, MESSAGE_BYTES_MAX, wire, with_timeout};
 use futures::Stream;
 use interlock_host::closes_unconfirmed;
 use interlock_proto::Identity;
@@ -20,7 +20,6 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::transport::{Channel, Endpoint};
@@ -39,20 +38,12 @@ const IDLE_PING_EVERY: Duration = Duration::from_secs(5);
 /// Creates the clients for openraft.
 #[derive(Clone)]
 pub(crate) struct PeerNetwork {
-    lanes: Lanes,
-    peers: Arc<Peers>,
-    metrics: Arc<Metrics>,
+    pub(crate) lanes: Lanes,
+    pub(crate) peers: Arc<Peers>,
+    pub(crate) metrics: Arc<Metrics>,
 }
 
 impl PeerNetwork {
-    pub(crate) fn new(lanes: Lanes, peers: Arc<Peers>, metrics: Arc<Metrics>) -> Self {
-        Self { lanes, peers, metrics }
-    }
-
-    pub(crate) fn peers(&self) -> Arc<Peers> {
-        Arc::clone(&self.peers)
-    }
-
     pub(crate) fn dial(&self, target: u64, node: &GuardNode) -> Peer {
         let (lanes, address) = (self.lanes.clone(), node.peer_address.clone());
         let appends = self.metrics.appends.of(target);
@@ -74,7 +65,7 @@ pub(super) fn lazy_client(
     target: u64,
     address: &str,
     patience: Duration,
-) -> Result<RaftClient<Channel>, String> {
+) -> Result<RaftClient<Channel>, Status> {
     Ok(RaftClient::new(lazy_channel(tls, target, address, patience)?)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX))
@@ -90,11 +81,11 @@ pub(super) fn lazy_channel(
     target: u64,
     address: &str,
     patience: Duration,
-) -> Result<Channel, String> {
+) -> Result<Channel, Status> {
     // The connector does TLS, so the address of the channel is plain HTTP.
     let uri = format!("http://{address}");
     let endpoint = Endpoint::from_shared(uri)
-        .map_err(|error| format!("address {address:?} of node {target}: {error}"))?
+        .map_err(|error| Status::invalid_argument(format!("address {address:?} of node {target}: {error}")))?
         .connect_timeout(patience)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(if closes_unconfirmed() { IDLE_PING_EVERY } else { patience })
@@ -132,8 +123,8 @@ fn is_connection_broken(status: &Status) -> bool {
     std::error::Error::source(status).is_some() && status.code() != Code::Cancelled
 }
 
-pub(super) fn unreachable<E: std::error::Error + 'static>(error: &E) -> Unreachable<TypeConfig> {
-    Unreachable::new(error)
+pub(super) fn unreachable(status: Status) -> RPCError<TypeConfig> {
+    RPCError::Unreachable(Unreachable::new(&status))
 }
 
 impl Peer {
@@ -154,11 +145,6 @@ impl Peer {
         self.peers.sender(self.target)
     }
 
-    /// Returns the answer. If the peer refuses this node, the node stops.
-    pub(super) fn answer<T>(&self, answer: Result<Response<T>, Status>) -> Result<T, Status> {
-        answer.map(Response::into_inner).inspect_err(|status| self.peers.stop_if_answer_refuses(status))
-    }
-
     /// Checks what the peer says about its data. See [`Peers::accept_presence`].
     pub(super) fn accept_presence(&self, presence: Option<&proto::Presence>) -> Result<(), Status> {
         self.peers.accept_presence(self.target, presence)
@@ -172,33 +158,25 @@ impl Peer {
     ) -> Result<VoteResponse<TypeConfig>, Status> {
         let client = self.client(Lane::Talk)?;
         let message = wire::vote_request_to_wire(self.sender(), rpc);
-        let ask = || send(client.clone(), Self::request(message.clone(), option));
+        let ask = || send(client.clone(), with_timeout(message.clone(), option.soft_ttl()));
         let answer = ask_with_one_retry(ask).await;
-        let response = self.answer(answer)?;
+        let response = self.peers.answer(answer)?;
         self.accept_presence(response.presence.as_ref())?;
         wire::vote_response_from_wire(response)
     }
 
     /// Asks whether the peer accepts this node's data.
     pub(crate) async fn introduce(&mut self) -> Result<(), Status> {
-        let mut request =
-            Request::new(proto::IntroduceRequest { sender: Some(self.sender()), probes: Vec::new() });
-        request.set_timeout(CONNECT_TIMEOUT);
+        let request = proto::IntroduceRequest { sender: Some(self.sender()), probes: Vec::new() };
         // `client` fails until this node is admitted. Then use the address from the caller, which may know newer
         // members than the log of this node.
         let client = match self.client(Lane::Talk) {
             Err(_not_admitted) => self.lane(Lane::Talk),
             client => client,
         };
-        let answer = client?.introduce(request).await;
-        let response = self.answer(answer)?;
+        let answer = client?.introduce(with_timeout(request, CONNECT_TIMEOUT)).await;
+        let response = self.peers.answer(answer)?;
         self.accept_presence(response.presence.as_ref())
-    }
-
-    fn request<T>(message: T, option: &RPCOption) -> Request<T> {
-        let mut request = Request::new(message);
-        request.set_timeout(option.soft_ttl());
-        request
     }
 }
 
@@ -216,14 +194,12 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             let marks = if rpc.entries.is_empty() { self.peers.marks() } else { Vec::new() };
             let lane = if rpc.entries.is_empty() { Lane::Talk } else { Lane::Log };
             let message = wire::append_to_wire(self.sender(), &rpc, marks);
-            let mut request = Request::new(message);
-            request.set_timeout(APPEND_TIMEOUT);
-            let answer = self.client(lane)?.append(request).await;
-            let response = self.answer(answer)?;
+            let answer = self.client(lane)?.append(with_timeout(message, APPEND_TIMEOUT)).await;
+            let response = self.peers.answer(answer)?;
             self.accept_presence(response.presence.as_ref())?;
             wire::append_response_from_wire(response)
         };
-        call.await.map_err(|status| RPCError::Unreachable(unreachable(&status)))
+        call.await.map_err(unreachable)
     }
 
     /// Sends requests without waiting for each answer.
@@ -235,10 +211,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        Box::pin(async move {
-            let opened = self.open_appends(input).await;
-            opened.map_err(|status| RPCError::Unreachable(unreachable(&status)))
-        })
+        Box::pin(async move { self.open_appends(input).await.map_err(unreachable) })
     }
 
     async fn vote(
@@ -248,7 +221,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let call =
             self.ask_for_vote(&rpc, &option, |mut client, request| async move { client.vote(request).await });
-        call.await.map_err(|status| RPCError::Unreachable(unreachable(&status)))
+        call.await.map_err(unreachable)
     }
 
     /// Really asks the peer. The default of openraft would always grant the vote.
@@ -259,7 +232,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let call = self
             .ask_for_vote(&rpc, &option, |mut client, request| async move { client.pre_vote(request).await });
-        call.await.map_err(|status| RPCError::Unreachable(unreachable(&status)))
+        call.await.map_err(unreachable)
     }
 
     async fn full_snapshot(
@@ -272,7 +245,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         tokio::select! {
             closed = cancel => Err(StreamingError::Closed(closed)),
             sent = self.send_snapshot(vote, &snapshot) => {
-                sent.map_err(|status| StreamingError::Unreachable(unreachable(&status)))
+                sent.map_err(|status| StreamingError::Unreachable(Unreachable::new(&status)))
             }
         }
     }
@@ -284,15 +257,16 @@ impl RaftNetworkV2<TypeConfig> for Peer {
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let call = async {
             let message = wire::transfer_to_wire(self.sender(), &request);
-            let answer = self.client(Lane::Talk)?.transfer_leader(Self::request(message, &option)).await;
-            self.answer(answer)
+            let answer =
+                self.client(Lane::Talk)?.transfer_leader(with_timeout(message, option.soft_ttl())).await;
+            self.peers.answer(answer)
         };
-        let response = call.await.map_err(|status| RPCError::Unreachable(unreachable(&status)))?;
+        let response = call.await.map_err(unreachable)?;
         if response.accepted {
-            return Ok(Ok(()));
+            Ok(Ok(()))
+        } else {
+            Err(unreachable(Status::failed_precondition(response.reason)))
         }
-        let refused = Status::failed_precondition(response.reason);
-        Err(RPCError::Unreachable(unreachable(&refused)))
     }
 
     fn backoff(&self) -> Option<Backoff> {

@@ -11,10 +11,10 @@ use crate::raft::ticks::LeaderHeard;
 use crate::raft::{Addresses, LocalNode, wire};
 use interlock_host::Mutex;
 use interlock_proto::raft as proto;
-use interlock_store::{DiskError, Flushed, Mark, Membership, PeerBook, PeerMark, PeerRefused};
+use interlock_store::{DiskError, Flushed, Membership, PeerBook, PeerMark, PeerRefused};
 use std::collections::{BTreeMap, BTreeSet};
 use tonic::metadata::MetadataValue;
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
 /// This header marks an answer that refuses the caller's data: this node remembers other data of it.
 const REFUSED_KEY: &str = "interlock-refused";
@@ -28,7 +28,7 @@ pub(crate) struct Peers {
     pub(crate) addresses: Addresses,
     pub(super) quorum_loss: QuorumLoss,
     flushed: Flushed,
-    book: PeerBook,
+    pub(crate) book: PeerBook,
     refusals: Mutex<BTreeMap<u64, proto::Refusal>>,
     members: Mutex<Members>,
 }
@@ -123,6 +123,11 @@ impl Peers {
         }
     }
 
+    /// Unwraps the answer of a peer. If it refuses this node, the node stops.
+    pub(crate) fn answer<T>(&self, answer: Result<Response<T>, Status>) -> Result<T, Status> {
+        answer.map(Response::into_inner).inspect_err(|status| self.stop_if_answer_refuses(status))
+    }
+
     /// Stops this node if the answer refuses it.
     pub(crate) fn stop_if_answer_refuses(&self, status: &Status) {
         if status.code() == Code::FailedPrecondition && status.metadata().contains_key(REFUSED_KEY) {
@@ -133,11 +138,6 @@ impl Peers {
     /// How far the data of each peer has come, as this node remembers it.
     pub(crate) fn marks(&self) -> Vec<proto::PeerMark> {
         self.book.marks().into_iter().map(|(node_id, peer)| wire::peer_mark_to_wire(node_id, &peer)).collect()
-    }
-
-    /// Like [`Self::marks`], but by node ID and for display.
-    pub(crate) fn known_marks(&self) -> BTreeMap<u64, Mark> {
-        self.book.marks().into_iter().map(|(node_id, peer)| (node_id, peer.mark)).collect()
     }
 
     /// Stores what a peer remembers about the data of the others, and checks what it remembers about this node.

@@ -37,7 +37,7 @@ async fn a_node_stops_if_a_peer_remembers_other_data_or_more_of_an_earlier_proce
         let (learned, case) = (node.peers.learn(&marks), (is_same_data, is_same_run, further));
         let is_refused = node.peers.admission.check().unwrap_err().code() == Code::FailedPrecondition;
         assert_eq!((learned.is_err(), is_refused), (stops, stops), "{case:?}");
-        assert!(stops || node.peers.known_marks().into_keys().eq([2, 3]), "{case:?}");
+        assert!(stops || node.peers.marks().iter().map(|peer| peer.node_id).eq([2, 3]), "{case:?}");
     }
 }
 

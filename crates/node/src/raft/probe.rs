@@ -3,34 +3,23 @@
 //! Each probe opens a new connection. An open one would hide a firewall rule that is newer than it.
 
 use crate::membership::Report;
-use crate::raft::network::{lazy_channel, lazy_client};
-use crate::raft::peers::Peers;
+use crate::raft::PeerAsker;
+use crate::raft::network::lazy_channel;
 use futures::future::join_all;
 use interlock_proto::v1::membership_client::MembershipClient;
 use interlock_proto::{raft as proto, v1};
-use interlock_tls::TlsMaterial;
 use std::error::Error;
-use std::sync::Arc;
 use std::time::Duration;
 use tonic::{Code, Status};
 
 /// Longest time for one probe. A dead voter costs this time, and an operator's client waits 2.5 s for a step.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1500);
 
-pub(crate) struct Prober {
-    tls: TlsMaterial,
-    peers: Arc<Peers>,
-}
-
-impl Prober {
-    pub(crate) fn new(tls: TlsMaterial, peers: Arc<Peers>) -> Self {
-        Self { tls, peers }
-    }
-
+impl PeerAsker {
     /// Asks the node at `address` to run the probes.
     pub(crate) async fn report_of(&self, node_id: u64, address: &str, probes: &[proto::Probe]) -> Report {
         let results = if node_id == self.peers.local.node_id {
-            Ok(self.run(probes).await)
+            Ok(self.probe(probes).await)
         } else {
             within(PROBE_TIMEOUT * 2, self.introduce(node_id, address, probes)).await
         };
@@ -43,15 +32,15 @@ impl Prober {
     }
 
     /// Runs the probes from this node.
-    pub(crate) async fn run(&self, probes: &[proto::Probe]) -> Vec<proto::ProbeResult> {
+    pub(crate) async fn probe(&self, probes: &[proto::Probe]) -> Vec<proto::ProbeResult> {
         let results = probes.iter().map(|probe| async {
-            let error = within(PROBE_TIMEOUT, self.run_one(probe)).await.err();
+            let error = within(PROBE_TIMEOUT, self.probe_one(probe)).await.err();
             proto::ProbeResult { answered: error.is_none(), error: error.unwrap_or_default() }
         });
         join_all(results).await
     }
 
-    async fn run_one(&self, probe: &proto::Probe) -> Result<(), Status> {
+    async fn probe_one(&self, probe: &proto::Probe) -> Result<(), Status> {
         let (node_id, address) = (probe.node_id, probe.address.as_str());
         if probe.is_client_address {
             return self.check_client_address(node_id, address).await;
@@ -69,23 +58,16 @@ impl Prober {
         address: &str,
         probes: &[proto::Probe],
     ) -> Result<Vec<proto::ProbeResult>, Status> {
-        let address = self.peers.addresses.resolve(node_id, address);
-        let mut client =
-            lazy_client(&self.tls, node_id, address, PROBE_TIMEOUT).map_err(Status::invalid_argument)?;
+        let mut client = self.client(node_id, address, PROBE_TIMEOUT)?;
         let request =
             proto::IntroduceRequest { sender: Some(self.peers.sender(node_id)), probes: probes.to_vec() };
-        let answer = client
-            .introduce(request)
-            .await
-            .inspect_err(|status| self.peers.stop_if_answer_refuses(status))?;
-        let answer = answer.into_inner();
+        let answer = self.peers.answer(client.introduce(request).await)?;
         self.peers.accept_presence(node_id, answer.presence.as_ref())?;
         Ok(answer.results)
     }
 
     async fn check_client_address(&self, node_id: u64, address: &str) -> Result<(), Status> {
-        let channel =
-            lazy_channel(&self.tls, node_id, address, PROBE_TIMEOUT).map_err(Status::invalid_argument)?;
+        let channel = lazy_channel(&self.tls, node_id, address, PROBE_TIMEOUT)?;
         let answer = MembershipClient::new(channel).members(v1::MembersRequest { local: true }).await?;
         if answer.get_ref().cluster_id != self.peers.local.cluster.0 {
             return Err(Status::failed_precondition("the node there belongs to another cluster"));

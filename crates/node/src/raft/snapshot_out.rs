@@ -3,13 +3,14 @@
 
 use crate::raft::lanes::Lane;
 use crate::raft::network::Peer;
-use crate::raft::{SNAPSHOT_CHUNK_BYTES, wire};
+use crate::raft::{SNAPSHOT_CHUNK_BYTES, wire, with_timeout};
 use futures::{Stream, StreamExt as _, stream};
+use interlock_host::try_blocking;
 use interlock_proto::raft as proto;
 use interlock_store::{Snapshot, SnapshotData, TypeConfig, Vote, codec};
 use openraft::raft::SnapshotResponse;
 use std::time::Duration;
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 /// Longest wait until the follower answers how much of the snapshot it has.
 const OFFSET_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,12 +28,13 @@ impl Peer {
         vote: Vote,
         snapshot: &Snapshot,
     ) -> Result<SnapshotResponse<TypeConfig>, Status> {
+        let data = snapshot.snapshot.clone();
         let mut header = proto::SnapshotHeader {
             sender: Some(self.sender()),
             vote: Some(wire::vote_to_wire(&vote)),
             meta: codec::encode_snapshot_meta(&snapshot.meta),
             total_bytes: snapshot.snapshot.size(),
-            checksum: stated_checksum(snapshot.snapshot.clone()).await?,
+            checksum: try_blocking(move || data.stated_checksum()).await.map_err(Status::internal)?,
             offset: 0,
         };
         let mut resumes = 0;
@@ -49,10 +51,9 @@ impl Peer {
     }
 
     async fn snapshot_offset(&mut self, header: &proto::SnapshotHeader) -> Result<u64, Status> {
-        let mut request = Request::new(header.clone());
-        request.set_timeout(OFFSET_TIMEOUT);
+        let request = with_timeout(header.clone(), OFFSET_TIMEOUT);
         let answer = self.client(Lane::Snapshot)?.snapshot_offset(request).await;
-        let response = self.answer(answer)?;
+        let response = self.peers.answer(answer)?;
         self.accept_presence(response.presence.as_ref())?;
         Ok(response.received)
     }
@@ -66,10 +67,10 @@ impl Peer {
         let chunks = data_chunks(data, header.offset);
         let first = stream::once(std::future::ready(proto::snapshot_chunk::Kind::Header(header)));
         let chunks = first.chain(chunks).map(|kind| proto::SnapshotChunk { kind: Some(kind) });
-        let mut request = Request::new(chunks);
-        request.set_timeout(TRANSFER_TIMEOUT + Duration::from_secs(rest / SLOWEST_BYTES_PER_SECOND));
+        let request =
+            with_timeout(chunks, TRANSFER_TIMEOUT + Duration::from_secs(rest / SLOWEST_BYTES_PER_SECOND));
         let answer = self.client(Lane::Snapshot)?.install_snapshot(request).await;
-        let response = self.answer(answer)?;
+        let response = self.peers.answer(answer)?;
         self.accept_presence(response.presence.as_ref())?;
         Ok(SnapshotResponse::new(wire::vote_from_wire(response.vote)?))
     }
@@ -80,32 +81,14 @@ fn is_interrupted(status: &Status) -> bool {
     matches!(status.code(), Code::Unavailable | Code::Cancelled | Code::Unknown | Code::DataLoss)
 }
 
-async fn stated_checksum(data: SnapshotData) -> Result<u32, Status> {
-    let read = interlock_host::blocking(move || data.stated_checksum()).await;
-    read.map_err(|error| Status::internal(error.to_string()))?
-        .map_err(|error| Status::internal(error.to_string()))
-}
-
 /// The chunks from `offset` on. The transport requests the next one when the follower has room for it.
 fn data_chunks(data: SnapshotData, offset: u64) -> impl Stream<Item = proto::snapshot_chunk::Kind> + Send {
     stream::unfold((data, offset), |(data, offset)| async move {
+        // After an error, the follower notices that the snapshot is incomplete.
         let reading = data.clone();
-        let read = interlock_host::blocking(move || reading.read_at(offset, SNAPSHOT_CHUNK_BYTES)).await;
-        match read {
-            Ok(Ok(chunk)) if chunk.is_empty() => None,
-            Ok(Ok(chunk)) => {
-                let next = offset + chunk.len() as u64;
-                Some((proto::snapshot_chunk::Kind::Data(chunk), (data, next)))
-            }
-            // The follower notices that the snapshot is incomplete.
-            Ok(Err(error)) => {
-                tracing::error!(%error, "cannot read a snapshot");
-                None
-            }
-            Err(error) => {
-                tracing::error!(%error, "cannot read a snapshot");
-                None
-            }
-        }
+        let read = try_blocking(move || reading.read_at(offset, SNAPSHOT_CHUNK_BYTES)).await;
+        let chunk = read.inspect_err(|error| tracing::error!(%error, "cannot read a snapshot")).ok()?;
+        let next = offset + chunk.len() as u64;
+        (!chunk.is_empty()).then_some((proto::snapshot_chunk::Kind::Data(chunk), (data, next)))
     })
 }

@@ -2,7 +2,7 @@
 
 use crate::raft::admission::ask_peers;
 use crate::raft::{JOINED_LATER, PeerNetwork, Peers};
-use interlock_store::{Membership, StateHandle, StateMachine, StoredMembership, TypeConfig};
+use interlock_store::{Raft, StateHandle, StoredMembership};
 use openraft::async_runtime::WatchReceiver;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +15,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 /// Waits until this node is admitted by the newest members that it knows. These come from its log, or from a peer that
 /// reports newer ones.
-pub(crate) async fn join(network: PeerNetwork, raft: openraft::Raft<TypeConfig, StateMachine>) -> String {
+pub(crate) async fn join(network: PeerNetwork, raft: Raft) -> String {
     // Ask openraft itself. Its metrics come later, and would at first contain no members to ask.
     let seen =
         raft.with_raft_state(|state| StoredMembership::clone(state.membership_state.effective())).await;
@@ -23,7 +23,7 @@ pub(crate) async fn join(network: PeerNetwork, raft: openraft::Raft<TypeConfig, 
         Ok(members) => members,
         Err(error) => return format!("consensus stopped: {error}"),
     };
-    let peers = network.peers();
+    let peers = &network.peers;
     let local = peers.local;
     if local.founders != JOINED_LATER && members.nodes().next().is_none() {
         return "the cluster was founded with members, and consensus knows none".to_owned();
@@ -31,7 +31,7 @@ pub(crate) async fn join(network: PeerNetwork, raft: openraft::Raft<TypeConfig, 
     loop {
         let asked = members.membership().clone();
         tokio::select! {
-            () = ask_peers(Arc::clone(&peers), asked, |id, node| network.dial(id, node)) => break,
+            () = ask_peers(Arc::clone(peers), asked, |id, node| network.dial(id, node)) => break,
             newer = peers.admission.newer_members(*members.log_id()) => members = newer,
         }
         tracing::info!(members = %members.membership(), "members changed while this node was stopped: asking the new members");
@@ -40,15 +40,11 @@ pub(crate) async fn join(network: PeerNetwork, raft: openraft::Raft<TypeConfig, 
 }
 
 /// Keeps the addresses of the peers up to date, and the list of committed members. Removed nodes are refused.
-pub(crate) async fn follow_members(
-    peers: Arc<Peers>,
-    raft: openraft::Raft<TypeConfig, StateMachine>,
-    state: StateHandle,
-) -> String {
+pub(crate) async fn follow_members(peers: Arc<Peers>, raft: Raft, state: StateHandle) -> String {
     let mut metrics = raft.server_metrics();
     loop {
-        let addresses = membership(&raft);
-        let addresses = addresses.nodes().map(|(id, node)| (*id, node.peer_address.clone())).collect();
+        let members = metrics.borrow_watched().membership_config.membership().clone();
+        let addresses = members.nodes().map(|(id, node)| (*id, node.peer_address.clone())).collect();
         peers.addresses.set(addresses);
         // A removed leader still transfers its leadership. Until then it must stay accepted.
         let leader = metrics.borrow_watched().current_leader;
@@ -75,8 +71,4 @@ pub(crate) async fn save_marks(peers: Arc<Peers>) -> String {
             Err(error) => return format!("cannot write the list of peers: {error}"),
         }
     }
-}
-
-fn membership(raft: &openraft::Raft<TypeConfig, StateMachine>) -> Membership {
-    raft.server_metrics().borrow_watched().membership_config.membership().clone()
 }

@@ -9,15 +9,13 @@
 //! twice.
 
 use crate::raft::Peers;
-use interlock_store::{StateMachine, TypeConfig, Vote};
+use interlock_store::{Raft, Vote};
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
-
-type Raft = openraft::Raft<TypeConfig, StateMachine>;
 
 /// Under load, the time of a leader's last message is updated at most this often.
 const NOTED_EVERY: Duration = Duration::from_millis(20);

@@ -3,7 +3,7 @@
 
 use interlock_proto::raft as wire;
 use interlock_store::codec;
-use interlock_store::{Entry, LogId, Mark, PeerMark, Presence, TypeConfig, Vote};
+use interlock_store::{LogId, Mark, PeerMark, Presence, TypeConfig, Vote};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
@@ -69,14 +69,6 @@ pub(super) fn log_id_from_wire(log_id: wire::LogId) -> LogId {
     LogId::new(interlock_store::LeaderId { term: log_id.term, node_id: log_id.node_id }, log_id.index)
 }
 
-fn log_id_option_to_wire(log_id: Option<&LogId>) -> Option<wire::LogId> {
-    log_id.map(log_id_to_wire)
-}
-
-fn log_id_option_from_wire(log_id: Option<wire::LogId>) -> Option<LogId> {
-    log_id.map(log_id_from_wire)
-}
-
 pub(super) fn append_to_wire(
     sender: wire::Sender,
     request: &AppendEntriesRequest<TypeConfig>,
@@ -85,9 +77,9 @@ pub(super) fn append_to_wire(
     wire::AppendRequest {
         sender: Some(sender),
         vote: Some(vote_to_wire(&request.vote)),
-        previous: log_id_option_to_wire(request.prev_log_id.as_ref()),
+        previous: request.prev_log_id.as_ref().map(log_id_to_wire),
         entries: request.entries.iter().map(codec::encode_entry).collect(),
-        leader_commit: log_id_option_to_wire(request.leader_commit.as_ref()),
+        leader_commit: request.leader_commit.as_ref().map(log_id_to_wire),
         peers,
     }
 }
@@ -95,23 +87,17 @@ pub(super) fn append_to_wire(
 pub(crate) fn append_from_wire(
     request: wire::AppendRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
-    let entries: Result<Vec<Entry>, Status> = request
-        .entries
-        .iter()
-        .map(|bytes| {
-            codec::decode_entry(bytes)
-                .map_err(|error| Status::invalid_argument(format!("log entry: {error}")))
-        })
-        .collect();
-    let (vote, leader_commit) =
-        (vote_from_wire(request.vote)?, log_id_option_from_wire(request.leader_commit));
+    let vote = vote_from_wire(request.vote)?;
+    let leader_commit = request.leader_commit.map(log_id_from_wire);
     // The sender may have lost its leadership and won it again between the two. Then its old log may lack entries that
     // were committed in between. A follower with that log would apply other entries instead of the committed ones.
     if leader_commit.is_some_and(|commit| commit.leader_id > vote.leader_id) {
         return Err(Status::invalid_argument("field leader_commit is of a later leader than the request"));
     }
-    let prev_log_id = log_id_option_from_wire(request.previous);
-    Ok(AppendEntriesRequest { vote, prev_log_id, entries: entries?, leader_commit })
+    let prev_log_id = request.previous.map(log_id_from_wire);
+    let entries: Result<_, _> = request.entries.iter().map(|bytes| codec::decode_entry(bytes)).collect();
+    let entries = entries.map_err(|error| Status::invalid_argument(format!("log entry: {error}")))?;
+    Ok(AppendEntriesRequest { vote, prev_log_id, entries, leader_commit })
 }
 
 pub(crate) fn append_response_to_wire(
@@ -121,9 +107,9 @@ pub(crate) fn append_response_to_wire(
     use wire::append_response::Outcome;
     let outcome = match response {
         AppendEntriesResponse::Success => Outcome::Success(wire::Empty {}),
-        AppendEntriesResponse::PartialSuccess(matching) => Outcome::PartialSuccess(wire::PartialSuccess {
-            matching: log_id_option_to_wire(matching.as_ref()),
-        }),
+        AppendEntriesResponse::PartialSuccess(matching) => {
+            Outcome::PartialSuccess(wire::PartialSuccess { matching: matching.as_ref().map(log_id_to_wire) })
+        }
         AppendEntriesResponse::Conflict => Outcome::Conflict(wire::Empty {}),
         AppendEntriesResponse::HigherVote(vote) => Outcome::HigherVote(vote_to_wire(vote)),
     };
@@ -137,7 +123,7 @@ pub(super) fn append_response_from_wire(
     Ok(match response.outcome.ok_or_else(|| missing("outcome"))? {
         Outcome::Success(_) => AppendEntriesResponse::Success,
         Outcome::PartialSuccess(partial) => {
-            AppendEntriesResponse::PartialSuccess(log_id_option_from_wire(partial.matching))
+            AppendEntriesResponse::PartialSuccess(partial.matching.map(log_id_from_wire))
         }
         Outcome::Conflict(_) => AppendEntriesResponse::Conflict,
         Outcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote_from_wire(Some(vote))?),
@@ -151,14 +137,14 @@ pub(super) fn vote_request_to_wire(
     wire::VoteRequest {
         sender: Some(sender),
         vote: Some(vote_to_wire(&request.vote)),
-        last_log: log_id_option_to_wire(request.last_log_id.as_ref()),
+        last_log: request.last_log_id.as_ref().map(log_id_to_wire),
         leadership_transfer: request.leadership_transfer,
     }
 }
 
 pub(crate) fn vote_request_from_wire(request: wire::VoteRequest) -> Result<VoteRequest<TypeConfig>, Status> {
     let vote = vote_from_wire(request.vote)?;
-    let mut parsed = VoteRequest::new(vote, log_id_option_from_wire(request.last_log));
+    let mut parsed = VoteRequest::new(vote, request.last_log.map(log_id_from_wire));
     parsed.leadership_transfer = request.leadership_transfer;
     Ok(parsed)
 }
@@ -170,7 +156,7 @@ pub(crate) fn vote_response_to_wire(
     wire::VoteResponse {
         vote: Some(vote_to_wire(&response.vote)),
         granted: response.vote_granted,
-        last_log: log_id_option_to_wire(response.last_log_id.as_ref()),
+        last_log: response.last_log_id.as_ref().map(log_id_to_wire),
         presence: Some(presence),
     }
 }
@@ -179,7 +165,7 @@ pub(super) fn vote_response_from_wire(
     response: wire::VoteResponse,
 ) -> Result<VoteResponse<TypeConfig>, Status> {
     let vote = vote_from_wire(response.vote)?;
-    Ok(VoteResponse::new(vote, log_id_option_from_wire(response.last_log), response.granted))
+    Ok(VoteResponse::new(vote, response.last_log.map(log_id_from_wire), response.granted))
 }
 
 pub(super) fn transfer_to_wire(
@@ -190,7 +176,7 @@ pub(super) fn transfer_to_wire(
         sender: Some(sender),
         from: Some(vote_to_wire(request.from_leader())),
         to: *request.to_node_id(),
-        last_log: log_id_option_to_wire(request.last_log_id()),
+        last_log: request.last_log_id().map(log_id_to_wire),
     }
 }
 
@@ -198,7 +184,7 @@ pub(crate) fn transfer_from_wire(
     request: wire::TransferLeaderRequest,
 ) -> Result<TransferLeaderRequest<TypeConfig>, Status> {
     let from = vote_from_wire(request.from)?;
-    Ok(TransferLeaderRequest::new(from, request.to, log_id_option_from_wire(request.last_log)))
+    Ok(TransferLeaderRequest::new(from, request.to, request.last_log.map(log_id_from_wire)))
 }
 
 #[cfg(test)]

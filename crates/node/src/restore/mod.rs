@@ -15,7 +15,7 @@ pub use floors::{FloorError, KeyFloor};
 pub use signatures::check_jumps;
 pub use sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
 
-use crate::config::{ConfigError, NodeConfig, check_addresses};
+use crate::config::{ConfigError, NodeConfig};
 use crate::data::random;
 use interlock_core::text::TextError;
 use interlock_core::{Action, ClusterId, Command, KeyId, LogPosition, Reason, State, StateName, Verdict};
@@ -48,7 +48,6 @@ pub struct Outlook {
 pub enum RestoreError {
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The configuration contains a cluster ID, but the new cluster gets a new one.
     #[error("the configuration has cluster_id {0}, but a restored cluster gets a new ID: remove cluster_id")]
     ClusterNamed(String),
     /// No source shows what a key signed after the record was saved, or a source does not fit the record.
@@ -157,12 +156,7 @@ fn this_member(config: &NodeConfig) -> Result<FoundingMember, ConfigError> {
         let members = config.member.iter().map(|member| member.id).collect();
         ConfigError::NotAMember { node_id: config.node_id, members }
     })?;
-    check_addresses(me)?;
-    Ok(FoundingMember {
-        id: me.id,
-        peer_address: me.peer_address.clone(),
-        client_address: me.client_address.clone(),
-    })
+    me.founding()
 }
 
 /// Creates the record of the new cluster. Every key is quarantined, and the approval rules themselves apply each claim.

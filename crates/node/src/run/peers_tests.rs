@@ -11,7 +11,7 @@ fn hear_of_progress(node: &RunningNode, dir: &Path) -> impl Fn() -> bool + use<>
     let hear = |next_index| {
         let mark = Some(Mark { next_index, ..Mark::default() });
         let presence = Presence { incarnation: vec![7; 16], run: 1, opened: mark, flushed: mark };
-        node.network.peers().accept_presence(2, Some(&presence)).unwrap();
+        node.network.peers.accept_presence(2, Some(&presence)).unwrap();
     };
     let file = dir.join("node-1/peers");
     hear(1);
@@ -40,7 +40,7 @@ async fn the_progress_of_a_peer_is_written_when_the_node_stops() {
 async fn a_node_whose_data_was_rejected_stops() {
     let (mut nodes, _dir) = nodes(1).await;
     let mut node = nodes.remove(0);
-    node.network.peers().admission.refuse("an older disk");
+    node.network.peers.admission.refuse("an older disk");
     assert!(matches!(node.stopped().now_or_never(), Some(Err(StopError::Refused(_)))));
     node.shutdown().await;
 }

@@ -3,7 +3,7 @@
 use crate::divergence::Finding;
 use crate::failover::Findings;
 use crate::raft::PeerNetwork;
-use interlock_store::{StateMachine, TypeConfig};
+use interlock_store::Raft;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -28,10 +28,7 @@ pub enum StopError {
     Refused(String),
     /// A majority of voters has a different state. This node never starts again.
     #[error("this node diverged: {finding}. Replace it with a new node")]
-    Diverged {
-        /// The compared values.
-        finding: String,
-    },
+    Diverged { finding: String },
     /// A server or task ended unexpectedly.
     #[error("{0}")]
     Task(String),
@@ -39,7 +36,7 @@ pub enum StopError {
 
 pub struct RunningNode {
     pub(crate) findings: Arc<Findings>,
-    pub(crate) raft: openraft::Raft<TypeConfig, StateMachine>,
+    pub(crate) raft: Raft,
     pub(crate) network: PeerNetwork,
     pub(crate) tasks: JoinSet<String>,
     pub(crate) stop: watch::Sender<bool>,
@@ -59,7 +56,7 @@ impl RunningNode {
         // These metrics change only with the leader and the members, and close when Raft ends. The full metrics change
         // several times with each approval, and would wake this thread each time.
         let mut consensus = self.raft.server_metrics();
-        let peers = self.network.peers();
+        let peers = Arc::clone(&self.network.peers);
         loop {
             if let Some(finding) = self.diverged.get().map(str::to_owned) {
                 self.diverged.marked().await;
@@ -102,11 +99,9 @@ impl RunningNode {
         lines.chain((untold > 0).then(|| format!("and {untold} more"))).collect()
     }
 
-    /// Number of automatic failovers since this node started, by cause. With the time that the last one took, from the
-    /// signal to the new lease.
-    pub fn failovers(&self) -> BTreeMap<String, (u64, Duration)> {
-        let counts = self.findings.counts.all().into_iter();
-        counts.map(|(cause, count)| (cause.to_string(), (count.moves, count.last))).collect()
+    /// Number of automatic failovers since this node started, by cause.
+    pub fn failovers(&self) -> BTreeMap<String, u64> {
+        self.findings.counts.all().into_iter().map(|(cause, count)| (cause.to_string(), count)).collect()
     }
 
     /// Stops sessions and requests first, then Raft, then the store. The data directory is unlocked when the last task
@@ -122,7 +117,7 @@ impl RunningNode {
             if let Err(error) = self.raft.shutdown().await {
                 error!(%error, "consensus did not stop cleanly");
             }
-            let peers = self.network.peers();
+            let peers = Arc::clone(&self.network.peers);
             if let Ok(Err(error)) = interlock_host::blocking(move || peers.save()).await {
                 error!(%error, "cannot write the last reports of the peers");
             }

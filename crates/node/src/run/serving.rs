@@ -1,8 +1,8 @@
 //! The two gRPC servers, with their services and limits.
 
-use crate::admission::{Admit, Port, PortListener};
+use crate::admission::{Admit, Port};
 use crate::config::{CLIENT_MESSAGE_BYTES_MAX, Listen};
-use crate::raft::{MESSAGE_BYTES_MAX, Peers};
+use crate::raft::MESSAGE_BYTES_MAX;
 use crate::run::StartError;
 use crate::service::{GuardService, MembershipService, OperatorService, PeerService, Shared};
 use crate::stopping::stopped;
@@ -12,13 +12,13 @@ use interlock_proto::v1::guard_server::GuardServer;
 use interlock_proto::v1::membership_server::MembershipServer;
 use interlock_proto::v1::operator_server::OperatorServer;
 use interlock_tls::Speaks;
-use std::future::Future;
-use std::net::SocketAddr;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio_stream::{StreamExt as _, wrappers::ReceiverStream};
 use tonic::transport::{Server, server::Router};
 use tower_layer::{Identity, Stack};
 
@@ -55,10 +55,6 @@ pub(crate) async fn listen_everywhere(at: &Listen) -> Result<Listeners, StartErr
     Ok(Listeners { peers, clients, http, https })
 }
 
-pub(crate) fn local_address(listener: &Listener, asked: SocketAddr) -> SocketAddr {
-    listener.local_addr().unwrap_or(asked)
-}
-
 fn server(admit: Admit) -> Server<Stack<Admit, Identity>> {
     Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE))
@@ -78,14 +74,14 @@ pub(crate) fn peer_router(peers: PeerService) -> Layered {
     server(Admit::ByRole).add_service(service)
 }
 
-pub(crate) fn client_router(shared: &Arc<Shared>, peers: &Arc<Peers>, port: &Port) -> Layered {
+pub(crate) fn client_router(shared: &Arc<Shared>, port: &Port) -> Layered {
     let guard = GuardServer::new(GuardService::new(Arc::clone(shared)))
         .max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX);
     let operator = OperatorServer::new(OperatorService::new(Arc::clone(shared)))
         .max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX);
-    let members = MembershipService::new(Arc::clone(&shared.cluster), Arc::clone(peers), shared.tls.clone());
+    let members = MembershipService { cluster: Arc::clone(&shared.cluster), asker: shared.asker.clone() };
     server(Admit::Limited)
-        .timeout(Duration::from_millis(port.limits.request_timeout_ms))
+        .timeout(Duration::from_millis(port.accounts.limits.request_timeout_ms))
         .add_service(guard)
         .add_service(operator)
         .add_service(MembershipServer::new(members).max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX))
@@ -99,8 +95,9 @@ pub(crate) fn serve(
     router: Layered,
     stopping: watch::Receiver<bool>,
 ) {
-    let Port { name, listener, tls, accounts, .. } = port;
-    let (acceptor, incoming) = PortListener::new(listener, tls, Speaks::Http2, accounts);
+    let name = port.name;
+    let (accepting, incoming) = port.accept(Speaks::Http2);
+    let incoming = ReceiverStream::new(incoming).map(Ok::<_, Infallible>);
     tasks.spawn(async move {
         tokio::select! {
             () = gate => {}
@@ -111,7 +108,7 @@ pub(crate) fn serve(
         let served = tokio::select! {
             served = &mut serving => served,
             // The server accepts no more connections, and finishes the open ones.
-            _ = acceptor.run() => serving.await,
+            _ = accepting => serving.await,
         };
         format!("{name} ended: {served:?}")
     });

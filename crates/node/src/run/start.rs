@@ -5,7 +5,7 @@ use crate::admission::{AdmissionCounts, Port};
 use crate::cluster::Cluster;
 use crate::config::{ConfigError, NodeConfig, Storage, Webhook, WebhookError};
 use crate::divergence::{self, ChainAsker, Comparison};
-use crate::failover::{self, Driver, Findings, Seeker};
+use crate::failover::{self, Driver, Findings};
 use crate::health::{DiskProbe, Memory, Monitor};
 use crate::http::{self, Site};
 use crate::leader_follows::{self, Follower};
@@ -14,32 +14,33 @@ use crate::membership::{Steady, finish_changes};
 use crate::metrics::{self, Metrics};
 use crate::proposer::applied_log;
 use crate::raft::{
-    JOINED_LATER, Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers, RegionAsker, follow_members,
-    founders_digest, join, run_ticks, save_marks,
+    JOINED_LATER, Lanes, LeadershipAsker, LocalNode, PeerNetwork, Peers, follow_members, founders_digest,
+    join, run_ticks, save_marks,
 };
 use crate::revocations;
 use crate::run::RunningNode;
-use crate::run::serving::{Listeners, client_router, listen_everywhere, local_address, peer_router, serve};
+use crate::run::serving::{Listeners, client_router, listen_everywhere, peer_router, serve};
 use crate::service::{PeerService, Shared, describe};
 use crate::status_page::{self, Scraped, StatusPage};
 use crate::stopping::until;
 use crate::tls;
-use crate::webhook::{self, Connection, Hook};
+use crate::webhook::{self, Connection};
+use futures::FutureExt as _;
 use interlock_disk::{Disk, RealDisk};
+use interlock_host::Listener;
 use interlock_store::{
-    Expected, FatalHook, GuardNode, LogStore, StateMachine, Store, StoreOpenError, StoreOptions, Timing,
-    TimingHook, TypeConfig, identity,
+    Expected, FatalHook, GuardNode, Raft, Store, StoreOpenError, StoreOptions, Timing, TimingHook, identity,
 };
 use interlock_telemetry::http::{Token, TokenError};
 use interlock_tls::{LOOK_EVERY, TlsError, TlsMaterial};
 use openraft::SnapshotPolicy;
 use openraft::errors::{InitializeError, RaftError};
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::future::ready;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::info;
@@ -81,14 +82,14 @@ pub enum StartError {
 struct Files {
     tls: TlsMaterial,
     token: Option<Token>,
-    webhook: Option<OpenWebhook>,
+    webhook: Option<Connection>,
 }
 
 fn open_files(config: &NodeConfig) -> Result<Files, StartError> {
     config.check()?;
     let tls = tls::load(&config.tls, config.node_id)?;
     let token = config.metrics.token_file.as_deref().map(Token::load).transpose()?;
-    Ok(Files { tls, token, webhook: open_webhook(config.webhook.as_ref())? })
+    Ok(Files { tls, token, webhook: config.webhook.as_ref().map(Webhook::open).transpose()? })
 }
 
 /// Does the same checks as a start, up to the point where it opens the data directory.
@@ -132,11 +133,12 @@ pub async fn start_on(
     let known_peers = Peers::new(local, store.flushed, store.peers, Steady::new(election_timeout));
     let known_peers = Arc::new(known_peers.with_overrides(&config.peer_override));
     let lanes = Lanes::new(tls.clone(), election_timeout);
-    let network = PeerNetwork::new(lanes.clone(), Arc::clone(&known_peers), Arc::clone(&metrics));
+    let network = PeerNetwork { lanes, peers: Arc::clone(&known_peers), metrics: Arc::clone(&metrics) };
     let findings = Arc::new(Findings::default());
-    let asker = ChainAsker::new(lanes, Arc::clone(&known_peers), Arc::clone(&metrics), Arc::clone(&findings));
+    let asker = ChainAsker::new(network.clone(), Arc::clone(&findings));
     let (comparison, outlook) = Comparison::new(local.node_id, state.clone(), asker, store.divergence);
-    let raft = consensus(&config, network.clone(), store.log, store.machine).await?;
+    let raft = Raft::new(config.node_id, raft_config(&config)?, network.clone(), store.log, store.machine);
+    let raft = raft.await.map_err(consensus_error)?;
     let (stop, stopping) = watch::channel(false);
     let cluster = Arc::new(Cluster {
         local,
@@ -151,7 +153,7 @@ pub async fn start_on(
         sessions: Arc::default(),
         settings: config.failover.clone(),
         findings,
-        peers: Arc::clone(&known_peers),
+        peers: known_peers,
         tls: tls.clone(),
         metrics: Arc::clone(&metrics),
         trusted: outlook.trusted.clone(),
@@ -161,168 +163,116 @@ pub async fn start_on(
     let region = config.region.clone().unwrap_or_default();
     let shared =
         Arc::new(Shared::new(health, store.audit.clone(), store.revocations, region, stopping.clone()));
-    let at = (local_address(&peers, config.listen.peers), local_address(&clients, config.listen.clients));
+    let address = |listener: &Listener, asked| listener.local_addr().unwrap_or(asked);
+    let at = (address(&peers, config.listen.peers), address(&clients, config.listen.clients));
     let mut tasks = JoinSet::new();
-    let service = PeerService::new(&shared, outlook.heard, store.inbox);
+    let service = PeerService { shared: Arc::clone(&shared), heard: outlook.heard, inbox: store.inbox };
     let admission_control = Arc::new(AdmissionCounts::default());
     let port = |name, listener| Port::new(name, listener, &tls, config.limits, &admission_control);
     serve(&mut tasks, port("peer server", peers), ready(()), peer_router(service), stopping.clone());
-    serve_clients(&mut tasks, &shared, &known_peers, &outlook.trusted, port("client server", clients))?;
-    start_observers(&mut tasks, &shared, &metrics, comparison, webhook);
-    if http.is_some() || https.is_some() {
-        let status_page =
-            start_status_page(&mut tasks, &shared, RegionAsker::new(tls.clone(), Arc::clone(&known_peers)));
-        let scraped = scraped(&config, metrics, Arc::clone(&shared), Arc::clone(&admission_control));
-        let ports = (http, https.map(|listener| port("HTTPS server", listener)));
-        http::serve_ports(&mut tasks, &stopping, ports, Site::new(scraped, token, status_page));
-    }
-    start_leader_follows(&mut tasks, &config, &tls, &known_peers, &shared);
+    serve_clients(&mut tasks, &shared, &outlook.trusted, port("client server", clients))?;
+    start_observers(&mut tasks, &shared, &config, comparison, webhook);
+    let https = https.map(|listener| port("HTTPS server", listener));
+    let (keys_max, started_at) = (config.metrics.keys_max, SystemTime::now());
+    let scraped = Scraped { metrics, shared: Arc::clone(&shared), admission_control, keys_max, started_at };
+    serve_status(&mut tasks, scraped, token, http, https);
     found_cluster(&raft, founders).await?;
-    start_raft_tasks(&mut tasks, &stopping, &shared, network.clone());
+    start_raft_tasks(&mut tasks, &shared, network.clone());
     info!(node_id = local.node_id, cluster = %local.cluster, peers = %at.0, clients = %at.1, "node started");
     let (findings, diverged, (peers, clients)) = (Arc::clone(&shared.findings), outlook.finding, at);
     Ok(RunningNode { findings, raft, network, tasks, stop, diverged, peers, clients })
 }
 
-async fn consensus(
-    config: &NodeConfig,
-    network: PeerNetwork,
-    log: LogStore,
-    machine: StateMachine,
-) -> Result<openraft::Raft<TypeConfig, StateMachine>, StartError> {
-    let settings = raft_config(config)?;
-    let raft = openraft::Raft::new(config.node_id, settings, network, log, machine).await;
-    raft.map_err(|error| StartError::Consensus(error.to_string()))
-}
-
-type OpenWebhook = (Connection, Webhook);
-
-fn open_webhook(webhook: Option<&Webhook>) -> Result<Option<OpenWebhook>, WebhookError> {
-    webhook.map(|settings| Ok((Hook::connection(settings)?, settings.clone()))).transpose()
-}
-
 /// Starts the tasks that observe this node: certificates, leader, comparison of states, failure detector, health,
-/// log of approvals, and alarms.
+/// log of approvals, alarms, and the region of the lease holders.
 fn start_observers(
     tasks: &mut JoinSet<String>,
     shared: &Arc<Shared>,
-    metrics: &Arc<Metrics>,
+    config: &NodeConfig,
     comparison: Comparison,
-    webhook: Option<OpenWebhook>,
+    webhook: Option<Connection>,
 ) {
-    let stopping = &shared.stopping;
-    tasks.spawn(until(stopping.clone(), keep_fresh(shared.tls.clone())));
+    let Shared { stopping, cluster, findings, health, .. } = &**shared;
+    let reloading = shared.tls.clone().keep_fresh(LOOK_EVERY);
+    tasks.spawn(until(stopping.clone(), reloading.map(|()| "certificate reload stopped".to_owned())));
     let recording = revocations::keep_recorded(Arc::clone(&shared.revocations), shared.tls.clone());
     tasks.spawn(until(stopping.clone(), recording));
-    tasks.spawn(until(stopping.clone(), metrics::follow_leader(Arc::clone(metrics), shared.raft.clone())));
+    let counting = metrics::follow_leader(Arc::clone(&health.metrics), shared.raft.clone());
+    tasks.spawn(until(stopping.clone(), counting));
     tasks.spawn(until(stopping.clone(), divergence::run(comparison)));
-    tasks.spawn(until(stopping.clone(), detect_failures(shared)));
-    tasks.spawn(until(stopping.clone(), Arc::clone(&shared.health).run()));
+    let driver = Driver {
+        cluster: Arc::clone(cluster),
+        sessions: Arc::clone(&shared.sessions),
+        proposer: shared.proposer.clone(),
+        findings: Arc::clone(findings),
+        drains: Arc::clone(&shared.drains),
+        seeker: Arc::clone(&shared.seeker),
+    };
+    tasks.spawn(until(stopping.clone(), failover::run(driver, config.failover.clone())));
+    tasks.spawn(until(stopping.clone(), Arc::clone(health).run()));
     if applied_log::is_wanted() {
-        let log = applied_log::run(shared.state.clone(), shared.local.node_id);
-        tasks.spawn(until(stopping.clone(), log));
+        tasks.spawn(until(stopping.clone(), applied_log::run(shared.state.clone(), config.node_id)));
     }
-    if let Some((connection, settings)) = webhook {
-        let (cluster, findings) = (Arc::clone(&shared.cluster), Arc::clone(&shared.findings));
-        let hook = Hook::new(cluster, findings, connection, settings, Arc::clone(&metrics.webhook));
-        tasks.spawn(until(stopping.clone(), webhook::run(hook)));
+    if let Some((connection, settings)) = webhook.zip(config.webhook.as_ref()) {
+        let pause = Duration::from_millis(settings.retry_first_ms);
+        let metrics = Arc::clone(&health.metrics.webhook);
+        let posting = webhook::run(Arc::clone(cluster), Arc::clone(findings), connection, pause, metrics);
+        tasks.spawn(until(stopping.clone(), posting));
     }
-}
-
-/// Starts the task that moves the leadership to the region with most lease holders, if that is enabled.
-fn start_leader_follows(
-    tasks: &mut JoinSet<String>,
-    config: &NodeConfig,
-    tls: &TlsMaterial,
-    peers: &Arc<Peers>,
-    shared: &Arc<Shared>,
-) {
     if config.leader_follows_lease {
-        let asker = RegionAsker::new(tls.clone(), Arc::clone(peers));
         let follower = Follower {
-            cluster: Arc::clone(&shared.cluster),
-            hearing: shared.hearing(),
+            seeker: Arc::clone(&shared.seeker),
             drains: Arc::clone(&shared.drains),
             region: shared.region.clone(),
-            asker,
             settings: config.leader_follows,
         };
-        tasks.spawn(until(shared.stopping.clone(), leader_follows::run(follower)));
+        tasks.spawn(until(stopping.clone(), leader_follows::run(follower)));
     }
 }
 
-/// Starts the tasks that collect data for the status page.
-fn start_status_page(
+/// Starts the HTTP servers and the tasks that collect data for the status page, if there is a port for them.
+fn serve_status(
     tasks: &mut JoinSet<String>,
-    shared: &Arc<Shared>,
-    asker: RegionAsker,
-) -> Arc<StatusPage> {
-    let status_page = Arc::new(StatusPage::default());
-    let (stopping, cluster) = (&shared.stopping, &shared.cluster);
-    let following = status_page::follow(Arc::clone(&status_page), Arc::clone(cluster), shared.audit.clone());
+    scraped: Scraped,
+    token: Option<Token>,
+    plain: Option<TcpListener>,
+    secure: Option<Port>,
+) {
+    if plain.is_none() && secure.is_none() {
+        return;
+    }
+    let Shared { stopping, cluster, audit, asker, .. } = &*Arc::clone(&scraped.shared);
+    let page = Arc::new(StatusPage::default());
+    let following = status_page::follow(Arc::clone(&page), Arc::clone(cluster), audit.clone());
     tasks.spawn(until(stopping.clone(), following));
-    let asking = status_page::ask_regions(Arc::clone(&status_page), Arc::clone(cluster), asker);
+    let asking = status_page::ask_regions(Arc::clone(&page), Arc::clone(cluster), asker.clone());
     tasks.spawn(until(stopping.clone(), asking));
-    status_page
+    let site = Site::new(scraped, token, page);
+    if let Some(listener) = plain {
+        tasks.spawn(until(stopping.clone(), http::serve(listener, Arc::clone(&site))));
+    }
+    if let Some(port) = secure {
+        tasks.spawn(until(stopping.clone(), http::serve_secure(port, site)));
+    }
+}
+
+fn consensus_error(error: impl ToString) -> StartError {
+    StartError::Consensus(error.to_string())
 }
 
 /// Serves signers and operators, once the state of this node is confirmed.
 fn serve_clients(
     tasks: &mut JoinSet<String>,
     shared: &Arc<Shared>,
-    peers: &Arc<Peers>,
     trusted: &watch::Receiver<bool>,
     port: Port,
 ) -> Result<(), StartError> {
-    let router = client_router(shared, peers, &port);
+    let router = client_router(shared, &port);
     let (router, health) = describe::add_reflection(router).map_err(StartError::Reflection)?;
     let reporting = describe::report_health(health, trusted.clone(), shared.stopping.clone());
-    tasks.spawn(async move {
-        reporting.await;
-        "stopped".to_owned()
-    });
+    tasks.spawn(reporting.map(|()| "stopped".to_owned()));
     serve(tasks, port, confirmed(trusted.clone()), router, shared.stopping.clone());
     Ok(())
-}
-
-fn scraped(
-    config: &NodeConfig,
-    metrics: Arc<Metrics>,
-    shared: Arc<Shared>,
-    admission_control: Arc<AdmissionCounts>,
-) -> Scraped {
-    Scraped {
-        metrics,
-        shared,
-        admission_control,
-        keys_max: config.metrics.keys_max,
-        started_at: SystemTime::now(),
-    }
-}
-
-async fn keep_fresh(tls: TlsMaterial) -> String {
-    tls.keep_fresh(LOOK_EVERY).await;
-    "certificate reload stopped".to_owned()
-}
-
-fn detect_failures(shared: &Arc<Shared>) -> impl Future<Output = String> + Send + use<> {
-    let asker = RegionAsker::new(shared.tls.clone(), Arc::clone(&shared.peers));
-    let driver = Driver {
-        raft: shared.raft.clone(),
-        state: shared.state.clone(),
-        sessions: Arc::clone(&shared.sessions),
-        proposer: shared.proposer.clone(),
-        leadership: shared.leadership.clone(),
-        findings: Arc::clone(&shared.findings),
-        settings: shared.settings.clone(),
-        leader_patience: shared.leader_patience,
-        drains: Arc::clone(&shared.drains),
-        seeker: Arc::new(Seeker { cluster: Arc::clone(&shared.cluster), hearing: shared.hearing(), asker }),
-    };
-    async move {
-        failover::run(driver).await;
-        "failure detector stopped".to_owned()
-    }
 }
 
 fn open_store(
@@ -351,30 +301,23 @@ fn local_node(store: &Store, founders: &BTreeMap<u64, GuardNode>) -> Result<Loca
         cluster: identity.cluster_id,
         node_id: identity.node_id,
         incarnation: identity.incarnation.to_be_bytes(),
-        run: random_run()?,
+        run: getrandom::u64().map_err(|error| StartError::Random(error.to_string()))?,
         founders: if founders.is_empty() { JOINED_LATER } else { founders_digest(founders.keys().copied()) },
     })
 }
 
 /// Starts the tasks that Raft needs while the node runs.
-fn start_raft_tasks(
-    tasks: &mut JoinSet<String>,
-    stopping: &watch::Receiver<bool>,
-    shared: &Shared,
-    network: PeerNetwork,
-) {
+fn start_raft_tasks(tasks: &mut JoinSet<String>, shared: &Shared, network: PeerNetwork) {
+    let Shared { stopping, peers, .. } = shared;
     let raft = &shared.raft;
-    tasks.spawn(until(stopping.clone(), run_ticks(raft.clone(), network.peers())));
-    tasks.spawn(until(stopping.clone(), follow_members(network.peers(), raft.clone(), shared.state.clone())));
-    tasks.spawn(until(stopping.clone(), save_marks(network.peers())));
+    tasks.spawn(until(stopping.clone(), run_ticks(raft.clone(), Arc::clone(peers))));
+    tasks.spawn(until(
+        stopping.clone(),
+        follow_members(Arc::clone(peers), raft.clone(), shared.state.clone()),
+    ));
+    tasks.spawn(until(stopping.clone(), save_marks(Arc::clone(peers))));
     tasks.spawn(until(stopping.clone(), finish_changes(raft.clone())));
     tasks.spawn(until(stopping.clone(), join(network, raft.clone())));
-}
-
-fn random_run() -> Result<u64, StartError> {
-    let mut bytes = [0; 8];
-    getrandom::fill(&mut bytes).map_err(|error| StartError::Random(error.to_string()))?;
-    Ok(u64::from_be_bytes(bytes))
 }
 
 fn founding_members(store: &Store) -> BTreeMap<u64, GuardNode> {
@@ -385,17 +328,13 @@ fn founding_members(store: &Store) -> BTreeMap<u64, GuardNode> {
 
 /// Gives Raft the founding members at the first start. Every founding member proposes the same members, so it does not
 /// matter which one is first. Peers refuse a node that was formatted with other members.
-async fn found_cluster(
-    raft: &openraft::Raft<TypeConfig, StateMachine>,
-    founders: BTreeMap<u64, GuardNode>,
-) -> Result<(), StartError> {
-    let consensus = |error: &dyn std::fmt::Display| StartError::Consensus(error.to_string());
-    if founders.is_empty() || raft.is_initialized().await.map_err(|error| consensus(&error))? {
+async fn found_cluster(raft: &Raft, founders: BTreeMap<u64, GuardNode>) -> Result<(), StartError> {
+    if founders.is_empty() || raft.is_initialized().await.map_err(consensus_error)? {
         return Ok(());
     }
     match raft.initialize(founders).await {
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),
-        Err(error) => Err(consensus(&error)),
+        Err(error) => Err(consensus_error(error)),
     }
 }
 
@@ -421,7 +360,7 @@ fn raft_config(config: &NodeConfig) -> Result<Arc<openraft::Config>, StartError>
         notification_channel_size: Some(4 * 1024 * 1024),
         ..openraft::Config::default()
     };
-    config.validate().map(Arc::new).map_err(|error| StartError::Consensus(error.to_string()))
+    config.validate().map(Arc::new).map_err(consensus_error)
 }
 
 /// Waits until the state of this node is confirmed. Until then, it answers only its peers, so that they can confirm it.
@@ -436,7 +375,6 @@ async fn confirmed(mut trusted: watch::Receiver<bool>) {
 mod tests {
     use super::*;
     use crate::test_nodes::config_in;
-    use futures::FutureExt as _;
 
     #[test]
     fn raft_and_the_audit_trail_get_the_settings_of_the_node() {

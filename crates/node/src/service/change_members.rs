@@ -1,8 +1,8 @@
 //! Does one step of a membership change for an operator.
 
 use crate::cluster::Cluster;
-use crate::membership::{Goal, Proposal, Refused, Stage, Steady, Step, commit, next_step, view};
-use crate::raft::Prober;
+use crate::membership::{Goal, Proposal, Refused, Stage, Step, commit, next_step, view};
+use crate::raft::PeerAsker;
 use futures::future::join_all;
 use interlock_proto::{MembersRefusal, NotCommitted, not_committed};
 use interlock_store::TypeConfig;
@@ -16,13 +16,12 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 /// Does one step towards the goal. Returns what is committed now, and the voters whose links could not be checked.
 pub(super) async fn step(
     cluster: &Cluster,
-    steady: &Steady,
-    prober: &Prober,
+    asker: &PeerAsker,
     goal: &Goal,
 ) -> Result<(Stage, Vec<u64>), Status> {
     cluster.linearizable().await?;
     let own = cluster.local.node_id;
-    let Some((view, seen)) = view(&cluster.raft, steady.members()) else {
+    let Some((view, seen)) = view(&cluster.raft, asker.peers.steady.members()) else {
         return Err(retry(own, "committing a membership change"));
     };
     let step = next_step(&view, goal).map_err(|refused| refusal(&refused))?;
@@ -31,7 +30,7 @@ pub(super) async fn step(
         Step::Nodes(_, stage) | Step::Voters(_, stage) => *stage,
     };
     let unchecked = match Proposal::of(&view.membership, &step) {
-        Some(proposal) => check_links(prober, &proposal).await.map_err(|refused| refusal(&refused))?,
+        Some(proposal) => check_links(asker, &proposal).await.map_err(|refused| refusal(&refused))?,
         None => Vec::new(),
     };
     tracing::info!(?step, "membership change started");
@@ -39,10 +38,10 @@ pub(super) async fn step(
 }
 
 /// Asks each future voter which addresses it reaches. Returns the voters that cannot report this.
-async fn check_links(prober: &Prober, proposal: &Proposal) -> Result<Vec<u64>, Refused> {
+async fn check_links(asker: &PeerAsker, proposal: &Proposal) -> Result<Vec<u64>, Refused> {
     let reports = proposal
         .voters()
-        .map(|(id, address)| async move { (id, prober.report_of(id, address, &proposal.probes).await) });
+        .map(|(id, address)| async move { (id, asker.report_of(id, address, &proposal.probes).await) });
     let reports = join_all(reports).await.into_iter().collect();
     let unchecked = proposal.judge(&reports).inspect_err(|refused| {
         tracing::warn!(%refused, probes = ?proposal.probes, ?reports, "membership change refused");
@@ -64,7 +63,7 @@ async fn in_time(
     }
 }
 
-fn retry(leader: u64, message: &str) -> Status {
+pub(super) fn retry(leader: u64, message: &str) -> Status {
     not_committed(&NotCommitted { leader: Some(leader), message: message.to_owned() })
 }
 

@@ -83,20 +83,14 @@ fn foresee(
 /// The process that would ask: the holder, or an unknown process if the requested signer is not the holder.
 fn holder(record: &KeyRecord, signer: Option<&str>) -> Result<Holder, Status> {
     let signer = signer.map(SignerId::parse).transpose().map_err(|error| invalid(&error))?;
-    match (&record.holder, signer) {
-        (Some(held), Some(signer)) if held.signer != signer => Ok(new_process(signer)),
-        (Some(held), _) => Ok(held.clone()),
-        (None, Some(signer)) => Ok(new_process(signer)),
-        (None, None) => record
-            .signers
-            .first()
-            .map(|signer| new_process(signer.clone()))
-            .ok_or_else(|| Status::internal("a key without signers")),
+    if let Some(held) =
+        record.holder.as_ref().filter(|held| signer.as_ref().is_none_or(|it| *it == held.signer))
+    {
+        return Ok(held.clone());
     }
-}
-
-fn new_process(signer: SignerId) -> Holder {
-    Holder { signer, incarnation: Incarnation([0; 16]) }
+    let signer = signer.or_else(|| record.signers.first().cloned());
+    let signer = signer.ok_or_else(|| Status::internal("a key without signers"))?;
+    Ok(Holder { signer, incarnation: Incarnation([0; 16]) })
 }
 
 fn cases(record: &KeyRecord, request: &v1::ExplainKeyRequest) -> Result<Vec<Case>, Status> {

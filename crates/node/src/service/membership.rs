@@ -4,41 +4,36 @@ use crate::admission::caller::caller;
 use crate::cluster::Cluster;
 use crate::leadership::TransferError;
 use crate::membership::{Goal, Stage, highest_id, view};
-use crate::raft::{Peers, Prober};
-use crate::service::change_members::step;
+use crate::raft::PeerAsker;
+use crate::service::change_members::{retry, step};
 use interlock_proto::v1::change_members_request::Goal as WireGoal;
 use interlock_proto::v1::membership_server::Membership;
-use interlock_proto::{NotCommitted, Role, not_committed, v1};
+use interlock_proto::{NotCommitted, Role, millis, not_committed, v1};
 use interlock_store::{GuardNode, Mark};
-use interlock_tls::{TlsMaterial, host_and_port};
+use interlock_tls::host_and_port;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
-/// Serves operators.
 pub(crate) struct MembershipService {
-    cluster: Arc<Cluster>,
-    peers: Arc<Peers>,
-    prober: Prober,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) asker: PeerAsker,
 }
 
 impl MembershipService {
-    pub(crate) fn new(cluster: Arc<Cluster>, peers: Arc<Peers>, tls: TlsMaterial) -> Self {
-        Self { cluster, prober: Prober::new(tls, Arc::clone(&peers)), peers }
-    }
-
     fn members(&self) -> v1::MembersResponse {
         let metrics = self.cluster.raft.metrics().borrow_watched().clone();
         let membership = metrics.membership_config.membership();
         let (silent, behind) = (crate::membership::silence(&metrics), crate::membership::behind(&metrics));
-        let marks: BTreeMap<u64, Mark> = self.peers.known_marks();
+        let marks = self.asker.peers.book.marks().into_iter().map(|(id, peer)| (id, peer.mark));
+        let marks: BTreeMap<u64, Mark> = marks.collect();
         let members = membership.nodes().map(|(id, node)| v1::Member {
             node_id: *id,
             peer_address: node.peer_address.clone(),
             client_address: node.client_address.clone(),
             role: role(membership.get_joint_config(), *id).into(),
-            silent_ms: silent.get(id).map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
+            silent_ms: silent.get(id).map(|silent| millis(*silent)),
             behind_entries: behind.get(id).copied(),
             disk: marks.get(id).map(|mark| v1::DiskMark { term: mark.term, next_index: mark.next_index }),
         });
@@ -67,7 +62,7 @@ fn not_transferred(own: u64, error: &TransferError) -> Status {
     let message = error.to_string();
     match error {
         TransferError::NotLeader { leader, .. } => not_committed(&NotCommitted { leader: *leader, message }),
-        TransferError::UnderWay => not_committed(&NotCommitted { leader: Some(own), message }),
+        TransferError::UnderWay => retry(own, &message),
         TransferError::NotAVoter { .. } | TransferError::NotReady { .. } | TransferError::NoCandidate => {
             Status::failed_precondition(message)
         }
@@ -137,15 +132,13 @@ impl Membership for MembershipService {
         request: Request<v1::MembersRequest>,
     ) -> Result<Response<v1::MembersResponse>, Status> {
         let who = caller(&request, &[Role::Node, Role::Operator, Role::Viewer])?;
-        if who.node_id().is_some_and(|id| self.peers.is_removed(id)) {
+        if who.node_id().is_some_and(|id| self.asker.peers.is_removed(id)) {
             return Err(Status::permission_denied(format!("{who} was removed from this cluster")));
         }
         if !request.get_ref().local {
             self.cluster.linearizable().await?;
             if view(&self.cluster.raft, BTreeSet::new()).is_none() {
-                let message = "committing a membership change".to_owned();
-                let leader = Some(self.cluster.local.node_id);
-                return Err(not_committed(&NotCommitted { leader, message }));
+                return Err(retry(self.cluster.local.node_id, "committing a membership change"));
             }
         }
         Ok(Response::new(self.members()))
@@ -158,7 +151,7 @@ impl Membership for MembershipService {
         let who = caller(&request, &[Role::Operator])?;
         let goal = parse_goal(request.get_ref())?;
         tracing::info!(%who, ?goal, "membership change requested");
-        let (stage, unchecked) = step(&self.cluster, &self.peers.steady, &self.prober, &goal).await?;
+        let (stage, unchecked) = step(&self.cluster, &self.asker, &goal).await?;
         Ok(Response::new(stage_to_wire(stage, unchecked)))
     }
 

@@ -4,55 +4,23 @@
 
 use crate::admission::caller::caller;
 use crate::divergence::PeerReports;
-use crate::failover::{Findings, HeardAlarm, Hearing};
-use crate::health::Monitor;
-use crate::leadership::Leadership;
-use crate::raft::{Peers, Prober, append_in, snapshot_in, wire};
+use crate::failover::HeardAlarm;
+use crate::raft::{append_in, snapshot_in, wire};
 use crate::service::Shared;
 use interlock_core::book::RULES_NEWEST;
 use interlock_proto::Role;
 use interlock_proto::raft as proto;
 use interlock_proto::raft::raft_server::Raft;
-use interlock_store::{SnapshotInbox, StateHandle, StateMachine, TypeConfig, codec};
-use openraft::errors::RaftError;
+use interlock_store::{SnapshotInbox, codec};
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
 /// Serves the calls of Raft.
 pub(crate) struct PeerService {
-    raft: openraft::Raft<TypeConfig, StateMachine>,
-    leadership: Leadership,
-    peers: Arc<Peers>,
-    prober: Prober,
-    heard: PeerReports,
-    inbox: SnapshotInbox,
-    state: StateHandle,
-    hearing: Hearing,
-    region: String,
-    findings: Arc<Findings>,
-    health: Arc<Monitor>,
-    stopping: watch::Receiver<bool>,
-}
-
-impl PeerService {
-    pub(crate) fn new(shared: &Shared, heard: PeerReports, inbox: SnapshotInbox) -> Self {
-        Self {
-            raft: shared.raft.clone(),
-            leadership: shared.leadership.clone(),
-            peers: Arc::clone(&shared.peers),
-            prober: Prober::new(shared.tls.clone(), Arc::clone(&shared.peers)),
-            heard,
-            inbox,
-            state: shared.state.clone(),
-            hearing: shared.hearing(),
-            region: shared.region.clone(),
-            findings: Arc::clone(&shared.findings),
-            health: Arc::clone(&shared.health),
-            stopping: shared.stopping.clone(),
-        }
-    }
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) heard: PeerReports,
+    pub(crate) inbox: SnapshotInbox,
 }
 
 fn calling_node<T>(request: &Request<T>) -> Result<u64, Status> {
@@ -64,10 +32,6 @@ fn fatal(error: impl std::fmt::Display) -> Status {
     Status::internal(format!("consensus stopped: {error}"))
 }
 
-fn raft_error(error: &RaftError<TypeConfig>) -> Status {
-    fatal(error)
-}
-
 #[tonic::async_trait]
 impl Raft for PeerService {
     type AppendStreamStream = append_in::Answers;
@@ -76,9 +40,9 @@ impl Raft for PeerService {
         &self,
         request: Request<proto::AppendRequest>,
     ) -> Result<Response<proto::AppendResponse>, Status> {
-        let parsed = append_in::accept(&self.peers, calling_node(&request)?, request.into_inner())?;
-        let response = self.raft.append_entries(parsed).await.map_err(|error| raft_error(&error))?;
-        Ok(Response::new(wire::append_response_to_wire(self.peers.presence(), &response)))
+        let parsed = append_in::accept(&self.shared.peers, calling_node(&request)?, request.into_inner())?;
+        let response = self.shared.raft.append_entries(parsed).await.map_err(fatal)?;
+        Ok(Response::new(wire::append_response_to_wire(self.shared.peers.presence(), &response)))
     }
 
     async fn append_stream(
@@ -86,9 +50,9 @@ impl Raft for PeerService {
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<append_in::Answers>, Status> {
         let owner = calling_node(&request)?;
-        self.peers.admission.check()?;
-        let (raft, peers) = (self.raft.clone(), Arc::clone(&self.peers));
-        let stopping = self.stopping.clone();
+        self.shared.peers.admission.check()?;
+        let (raft, peers) = (self.shared.raft.clone(), Arc::clone(&self.shared.peers));
+        let stopping = self.shared.stopping.clone();
         Ok(Response::new(append_in::serve(raft, peers, stopping, owner, request.into_inner())))
     }
 
@@ -96,29 +60,29 @@ impl Raft for PeerService {
         &self,
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
-        self.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let parsed = wire::vote_request_from_wire(request.into_inner())?;
-        let response = self.raft.vote(parsed).await.map_err(|error| raft_error(&error))?;
-        Ok(Response::new(wire::vote_response_to_wire(self.peers.presence(), &response)))
+        let response = self.shared.raft.vote(parsed).await.map_err(fatal)?;
+        Ok(Response::new(wire::vote_response_to_wire(self.shared.peers.presence(), &response)))
     }
 
     async fn pre_vote(
         &self,
         request: Request<proto::VoteRequest>,
     ) -> Result<Response<proto::VoteResponse>, Status> {
-        self.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let parsed = wire::vote_request_from_wire(request.into_inner())?;
-        let response = self.raft.pre_vote(parsed).await.map_err(|error| raft_error(&error))?;
-        Ok(Response::new(wire::vote_response_to_wire(self.peers.presence(), &response)))
+        let response = self.shared.raft.pre_vote(parsed).await.map_err(fatal)?;
+        Ok(Response::new(wire::vote_response_to_wire(self.shared.peers.presence(), &response)))
     }
 
     async fn snapshot_offset(
         &self,
         request: Request<proto::SnapshotHeader>,
     ) -> Result<Response<proto::SnapshotOffsetResponse>, Status> {
-        self.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let received = self.inbox.received(&snapshot_in::transfer_id(request.get_ref()));
-        let presence = Some(self.peers.presence());
+        let presence = Some(self.shared.peers.presence());
         Ok(Response::new(proto::SnapshotOffsetResponse { received, presence }))
     }
 
@@ -132,14 +96,14 @@ impl Raft for PeerService {
             Some(proto::snapshot_chunk::Kind::Header(header)) => header,
             _ => return Err(Status::invalid_argument("a snapshot begins with its header")),
         };
-        self.peers.check(owner, header.sender.as_ref())?;
+        self.shared.peers.check(owner, header.sender.as_ref())?;
         let vote = wire::vote_from_wire(header.vote)?;
         let snapshot =
-            snapshot_in::receive(&self.inbox, self.peers.local.cluster, &header, &mut chunks).await?;
-        let response = self.raft.install_full_snapshot(vote, snapshot).await.map_err(fatal)?;
+            snapshot_in::receive(&self.inbox, self.shared.peers.local.cluster, &header, &mut chunks).await?;
+        let response = self.shared.raft.install_full_snapshot(vote, snapshot).await.map_err(fatal)?;
         Ok(Response::new(proto::SnapshotResponse {
             vote: Some(wire::vote_to_wire(&response.vote)),
-            presence: Some(self.peers.presence()),
+            presence: Some(self.shared.peers.presence()),
         }))
     }
 
@@ -147,10 +111,10 @@ impl Raft for PeerService {
         &self,
         request: Request<proto::TransferLeaderRequest>,
     ) -> Result<Response<proto::TransferLeaderResponse>, Status> {
-        self.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let parsed = wire::transfer_from_wire(request.into_inner())?;
-        self.leadership.note_transfer();
-        let answer = self.raft.handle_transfer_leader(parsed).await.map_err(fatal)?;
+        self.shared.leadership.note_transfer();
+        let answer = self.shared.raft.handle_transfer_leader(parsed).await.map_err(fatal)?;
         let reason = answer.as_ref().err().map(ToString::to_string).unwrap_or_default();
         Ok(Response::new(proto::TransferLeaderResponse { accepted: answer.is_ok(), reason }))
     }
@@ -159,8 +123,8 @@ impl Raft for PeerService {
         &self,
         request: Request<proto::KnownRulesRequest>,
     ) -> Result<Response<proto::KnownRulesResponse>, Status> {
-        self.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
-        let presence = Some(self.peers.presence());
+        self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        let presence = Some(self.shared.peers.presence());
         Ok(Response::new(proto::KnownRulesResponse { newest: RULES_NEWEST, presence }))
     }
 
@@ -168,9 +132,9 @@ impl Raft for PeerService {
         &self,
         request: Request<proto::RegionRequest>,
     ) -> Result<Response<proto::RegionResponse>, Status> {
-        self.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
-        let heard_keys = Some(self.hearing.keys().await);
-        let (region, presence) = (self.region.clone(), Some(self.peers.presence()));
+        self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        let heard_keys = Some(self.shared.seeker.heard_keys().await);
+        let (region, presence) = (self.shared.region.clone(), Some(self.shared.peers.presence()));
         Ok(Response::new(proto::RegionResponse { region, presence, heard_keys }))
     }
 
@@ -179,9 +143,9 @@ impl Raft for PeerService {
         &self,
         request: Request<proto::IntroduceRequest>,
     ) -> Result<Response<proto::IntroduceResponse>, Status> {
-        self.peers.check_sender(calling_node(&request)?, request.get_ref().sender.as_ref())?;
-        let results = self.prober.run(&request.get_ref().probes).await;
-        Ok(Response::new(proto::IntroduceResponse { presence: Some(self.peers.presence()), results }))
+        self.shared.peers.check_sender(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        let results = self.shared.asker.probe(&request.get_ref().probes).await;
+        Ok(Response::new(proto::IntroduceResponse { presence: Some(self.shared.peers.presence()), results }))
     }
 
     async fn compare_chain(
@@ -189,27 +153,28 @@ impl Raft for PeerService {
         request: Request<proto::ChainQuestion>,
     ) -> Result<Response<proto::ChainAnswer>, Status> {
         let asking = calling_node(&request)?;
-        self.peers.check_sender(asking, request.get_ref().sender.as_ref())?;
+        self.shared.peers.check_sender(asking, request.get_ref().sender.as_ref())?;
         if let Some(members) = &request.get_ref().members {
             let members = codec::decode_stored_membership(members)
                 .map_err(|error| Status::invalid_argument(format!("field members: {error}")))?;
-            self.peers.admission.hear_of(members);
+            self.shared.peers.admission.hear_of(members);
         }
-        self.peers.admission.check()?;
+        self.shared.peers.admission.check()?;
         let log_index = request.get_ref().log_index;
         let theirs = codec::decode_chain(&request.get_ref().chain)
             .map_err(|error| Status::invalid_argument(format!("field chain: {error}")))?;
         self.heard.note(log_index, asking, theirs);
-        let chain = self.state.read(|applied| applied.chains.at(log_index));
+        let chain = self.shared.state.read(|applied| applied.chains.at(log_index));
         let chain = chain.map(|chain| chain.as_bytes().to_vec());
         let alarm = |HeardAlarm { key, kind, raised_at_ms }| proto::LeaderAlarm {
             key_id: key.0.to_vec(),
             kind: kind.label().to_owned(),
             raised_at_ms,
         };
-        let alarms = self.findings.alarms.of_leader();
+        let alarms = self.shared.findings.alarms.of_leader();
         let alarms = alarms.map(|all| proto::LeaderAlarms { alarms: all.into_iter().map(alarm).collect() });
-        let (presence, disk_error) = (Some(self.peers.presence()), self.health.disk.error(Instant::now()));
+        let (presence, disk_error) =
+            (Some(self.shared.peers.presence()), self.shared.health.disk.error(Instant::now()));
         Ok(Response::new(proto::ChainAnswer { chain, presence, alarms, disk_error }))
     }
 }

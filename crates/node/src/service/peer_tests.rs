@@ -1,10 +1,10 @@
 //! Each request and each answer between guard nodes is checked before it counts.
 
 use super::PeerService;
-use crate::admission::{Accounts, CallerInfo, PortListener};
+use crate::admission::{CallerInfo, Port};
 use crate::config::Limits;
 use crate::divergence::{ChainAsker, PeerReports};
-use crate::raft::{Peers, Prober, RegionAsker, RulesAsker, join, wire};
+use crate::raft::{Peers, join, wire};
 use crate::test_nodes::eventually;
 use crate::test_services::{LoneNode, store};
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -109,9 +109,10 @@ impl FakePeer {
         node.peers.accept_presence(1, Some(&known_disk())).unwrap();
         let listener = Listener::bind(([127, 0, 0, 1], 0).into()).await.unwrap();
         let peer_address = listener.local_addr().unwrap().to_string();
-        let accounts = Accounts::new(Limits::default(), Arc::default());
-        let (acceptor, incoming) = PortListener::new(listener, node.tls.clone(), Speaks::Http2, accounts);
-        tokio::spawn(acceptor.run());
+        let port = Port::new("peer", listener, &node.tls, Limits::default(), &Arc::default());
+        let (accepting, incoming) = port.accept(Speaks::Http2);
+        let incoming = tokio_stream::wrappers::ReceiverStream::new(incoming).map(Ok::<_, Status>);
+        tokio::spawn(accepting);
         tokio::spawn(Server::builder().add_service(RaftServer::new(self)).serve_with_incoming(incoming));
         GuardNode { peer_address, ..GuardNode::default() }
     }
@@ -197,7 +198,6 @@ fn error_text<T>(result: Result<T, impl std::fmt::Debug>) -> Option<String> {
 /// Makes a call as the node itself does. Returns its error.
 async fn send(node: &LoneNode, to: &GuardNode, call: Call) -> Option<String> {
     let mut peer = node.network().dial(1, to);
-    let peers = Arc::clone(&node.peers);
     let option = RPCOption::new(Duration::from_secs(60));
     let vote = Vote::new_committed(1, 1);
     let append = AppendEntriesRequest { vote, prev_log_id: None, entries: Vec::new(), leader_commit: None };
@@ -216,15 +216,12 @@ async fn send(node: &LoneNode, to: &GuardNode, call: Call) -> Option<String> {
         }
         Call::Introduce => error_text(peer.introduce().await),
         Call::CompareChain => {
-            let asker = ChainAsker::new(node.lanes(), peers, Arc::default(), Arc::default());
+            let asker = ChainAsker::new(node.network(), Arc::default());
             let chain = node.state.read(|applied| applied.state.audit_chain());
             error_text(asker.ask(1, to, &StoredMembership::default(), 0, chain).await)
         }
-        Call::KnownRules => {
-            let known = RulesAsker::new(2, node.tls.clone(), peers).ask(&[(1, to.clone())]).await;
-            known.err().map(|silent| silent.why)
-        }
-        Call::Region => error_text(RegionAsker::new(node.tls.clone(), peers).ask(1, to).await),
+        Call::KnownRules => error_text(node.asker.rules_of(1, to).await),
+        Call::Region => error_text(node.asker.region(1, to).await),
         Call::TransferLeader => unreachable!("its answer has nothing to check"),
     }
 }
@@ -262,12 +259,11 @@ async fn a_node_stops_if_any_answer_rejects_its_data() {
 #[tokio::test]
 async fn a_probe_checks_the_data_of_both_nodes() {
     let node = admitted_node().await;
-    let prober = Prober::new(node.tls.clone(), Arc::clone(&node.peers));
     let assert_error = async |answer, reason: &str| {
         let address = FakePeer { call: Call::Introduce, answer }.serve(&node).await.peer_address;
         let probes = [proto::Probe { node_id: 1, address, ..Default::default() }];
         eventually(reason, async || {
-            let result = prober.run(&probes).await.remove(0);
+            let result = node.asker.probe(&probes).await.remove(0);
             assert!(!result.answered);
             result.error.contains(reason).then_some(())
         })
@@ -336,7 +332,7 @@ fn request<T>(message: T) -> Request<T> {
 }
 
 fn service(node: &LoneNode) -> PeerService {
-    PeerService::new(node, PeerReports::default(), store(None).inbox)
+    PeerService { shared: Arc::clone(&node.shared), heard: PeerReports::default(), inbox: store(None).inbox }
 }
 
 /// The node gets a request that has only a sender. Returns its error.
@@ -447,6 +443,6 @@ async fn the_state_in_the_question_of_a_peer_is_kept_for_the_comparison() {
     let sender = Some(node_2(&node, known_disk()));
     let question =
         proto::ChainQuestion { sender, log_index: 5, chain: chain.as_bytes().to_vec(), members: None };
-    PeerService::new(&node, heard.clone(), store(None).inbox).compare_chain(request(question)).await.unwrap();
+    PeerService { heard: heard.clone(), ..service(&node) }.compare_chain(request(question)).await.unwrap();
     assert_eq!(heard.all().get(&5).and_then(|reports| reports.get(&2)), Some(&chain));
 }

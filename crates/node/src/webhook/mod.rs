@@ -15,7 +15,7 @@ mod unsent;
 
 use crate::audit_wire::summary;
 use crate::cluster::Cluster;
-use crate::config::{Receiver, Webhook, WebhookError};
+use crate::config::Receiver;
 use crate::failover::{AlarmNews, Findings};
 use crate::metrics::WebhookMetrics;
 use crate::sessions::KEYS_AT_ONCE;
@@ -39,40 +39,18 @@ const LOOK: Duration = Duration::from_millis(500);
 /// Posts that may wait. Further posts are dropped and counted, because the receiver has been unreachable for long.
 const POSTS_MAX: usize = 64;
 
-/// Everything that is necessary to send posts.
-pub(crate) struct Hook {
-    cluster: Arc<Cluster>,
-    findings: Arc<Findings>,
-    connection: Connection,
-    settings: Webhook,
-    metrics: Arc<WebhookMetrics>,
-}
-
 /// The connection to the receiver, and its kind.
 pub(crate) type Connection = (Poster, Receiver);
 
-impl Hook {
-    /// Reads the files in the settings.
-    pub(crate) fn connection(settings: &Webhook) -> Result<Connection, WebhookError> {
-        settings.open()
-    }
-
-    pub(crate) fn new(
-        cluster: Arc<Cluster>,
-        findings: Arc<Findings>,
-        connection: Connection,
-        settings: Webhook,
-        metrics: Arc<WebhookMetrics>,
-    ) -> Self {
-        Self { cluster, findings, connection, settings, metrics }
-    }
-}
-
 /// Sends posts while the node runs.
-pub(crate) async fn run(hook: Hook) -> String {
-    let Hook { cluster, findings, connection, settings, metrics } = hook;
+pub(crate) async fn run(
+    cluster: Arc<Cluster>,
+    findings: Arc<Findings>,
+    connection: Connection,
+    first_pause: Duration,
+    metrics: Arc<WebhookMetrics>,
+) -> String {
     let (posts, waiting) = mpsc::channel(POSTS_MAX);
-    let first_pause = Duration::from_millis(settings.retry_first_ms);
     let messages_max = connection.1.messages_max();
     let delivering = deliver::run(connection, waiting, first_pause, Arc::clone(&metrics));
     let posting = AlarmPoster::new(cluster, findings, posts, metrics, messages_max).run();

@@ -35,7 +35,6 @@ impl QueuedPost {
         }
     }
 
-    /// Whether this post has an alarm.
     pub(super) fn is_alarm(&self) -> bool {
         self.urgency == Urgency::Alarm
     }

@@ -44,7 +44,7 @@ async fn add_keys(cluster: &Cluster, count: u8, signers: &[&str]) -> Vec<Vec<u8>
 /// Number of automatic failovers for this cause, on all nodes together.
 fn moves(cluster: &Cluster, cause: &str) -> u64 {
     let nodes = cluster.nodes.iter().flatten();
-    nodes.filter_map(|node| node.failovers().get(cause).map(|(moves, _)| *moves)).sum()
+    nodes.filter_map(|node| node.failovers().get(cause).copied()).sum()
 }
 
 async fn key(cluster: &Cluster, key: &[u8]) -> v1::Key {

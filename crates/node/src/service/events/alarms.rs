@@ -1,7 +1,7 @@
 //! Converts alarms of the failure detector to events. An alarm is an event when it is raised, when its text changes,
 //! and when it ends.
 
-use crate::failover::{Alarm, Alarms, Ended, News};
+use crate::failover::{Alarms, News};
 use interlock_core::KeyId;
 use interlock_proto::v1;
 use std::collections::VecDeque;
@@ -45,10 +45,7 @@ pub(super) fn event(news: News) -> v1::Event {
 /// The ended alarms of one key, or of all, in the order of their ends.
 pub(super) fn ended(alarms: &Alarms, only: Option<KeyId>) -> VecDeque<v1::Event> {
     let ended = alarms.ended().into_iter().filter(|ended| only.is_none_or(|only| only == ended.key));
-    let news = ended.map(|Ended { key, kind, alarm, ended_at_ms }| {
-        let Alarm { name, text, raised_at_ms, inherited, since: _ } = alarm;
-        News { key, kind, name, text, over: true, raised_at_ms, ended_at_ms, inherited }
-    });
+    let news = ended.map(|ended| News::of(ended.key, ended.kind, ended.alarm).ended(ended.ended_at_ms));
     news.map(event).collect()
 }
 

@@ -11,6 +11,7 @@ mod thread;
 use crate::failover::AlarmNews;
 use crate::service::Shared;
 use crate::service::outlet::{EventSender, Events, Gone};
+use crate::stopping::stopped;
 use crate::wall_clock::unix_ms;
 use event::gap;
 use interlock_core::{AuditChain, KeyId, LogPosition};
@@ -20,7 +21,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 use thread::Thread;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast};
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -62,22 +63,17 @@ pub(super) fn open(
 
 async fn run(mut streamer: EventStreamer, since: Option<u64>, follow: bool, slot: OwnedSemaphorePermit) {
     let gone = streamer.events.gone();
-    let mut stopping = streamer.shared.stopping.clone();
+    let stopping = streamer.shared.stopping.clone();
     let result = tokio::select! {
         result = streamer.send_events(since, follow) => result,
         // Check this separately: while nothing happens, no event is sent that could fail.
         () = gone => Err(StreamEnd::Gone),
-        () = stopped(&mut stopping) => Err(StreamEnd::Failed(Status::unavailable("the node stops"))),
+        () = stopped(stopping) => Err(StreamEnd::Failed(Status::unavailable("the node stops"))),
     };
     if let Err(StreamEnd::Failed(status)) = result {
         streamer.events.end(status);
     }
     drop(slot);
-}
-
-async fn stopped(stopping: &mut watch::Receiver<bool>) {
-    // A dropped sender counts too: then the node has already stopped.
-    let _ = stopping.wait_for(|stopping| *stopping).await;
 }
 
 /// The position of the state when the stream was opened.
@@ -101,7 +97,6 @@ impl StreamStart {
     }
 }
 
-/// Why the stream ends.
 enum StreamEnd {
     /// The reader has gone, or has stopped reading.
     Gone,
@@ -173,11 +168,9 @@ impl EventStreamer {
     /// Sends the alarms that ended before this time. `None`: sends all of them.
     async fn send_ended(&mut self, before_ms: Option<u64>, log_index: u64) -> Result<(), StreamEnd> {
         let is_due = |alarm: &v1::Event| before_ms.is_none_or(|before| alarm.ended_at_ms <= Some(before));
-        while let Some(alarm) = self.ended.pop_front() {
-            if !is_due(&alarm) {
-                self.ended.push_front(alarm);
-                break;
-            }
+        while self.ended.front().is_some_and(is_due)
+            && let Some(alarm) = self.ended.pop_front()
+        {
             self.send_one(v1::Event { log_index, ..alarm }).await?;
         }
         Ok(())
@@ -208,11 +201,10 @@ impl EventStreamer {
             if page.end {
                 let is_complete = is_written || self.thread.chain == Some(start.chain);
                 let lost = "earlier events are missing: they came in a snapshot";
-                return if is_complete {
-                    Ok(())
-                } else {
-                    self.send(gap(start.log_index, lost.to_owned())).await
-                };
+                if !is_complete {
+                    self.send(gap(start.log_index, lost.to_owned())).await?;
+                }
+                break;
             }
         }
         Ok(())
@@ -288,8 +280,7 @@ impl EventStreamer {
         ask: impl FnOnce(&AuditReader) -> Result<T, DiskError> + Send + 'static,
     ) -> Result<T, StreamEnd> {
         let reader = self.shared.audit.clone();
-        let asked = interlock_host::blocking(move || ask(&reader).map_err(|error| error.to_string()));
-        let answered = asked.await.map_err(|error| error.to_string()).and_then(|answer| answer);
+        let answered = interlock_host::try_blocking(move || ask(&reader)).await;
         answered.map_err(|error| StreamEnd::Failed(Status::internal(error)))
     }
 }

@@ -2,9 +2,8 @@
 //!
 //! Invariant: names and reasons from operators stay plain text. They can neither format a message nor notify people.
 
+mod chat;
 mod pagerduty;
-mod slack;
-mod telegram;
 
 use super::message::{Message, Post};
 use super::queue::QueuedPost;
@@ -47,9 +46,9 @@ impl Receiver {
     pub(super) fn bodies(&self, post: &Post) -> Vec<Vec<u8>> {
         let bodies = match self {
             Self::Json => return serde_json::to_vec(post).into_iter().collect(),
-            Self::Slack => vec![slack::body(post)],
+            Self::Slack => vec![chat::slack(post)],
             Self::PagerDuty(key) => pagerduty::bodies(post, key),
-            Self::Telegram(chat, _) => vec![telegram::body(post, chat)],
+            Self::Telegram(chat, _) => vec![chat::telegram(post, chat)],
         };
         bodies.into_iter().map(|body| body.to_string().into_bytes()).collect()
     }
@@ -99,13 +98,9 @@ impl Receiver {
     pub(super) fn update_chat(&mut self, answer: &str) -> bool {
         let Self::Telegram(chat, _) = self else { return false };
         let moved = parameter(answer, "migrate_to_chat_id").and_then(|id| id.as_i64()).map(ChatId::Number);
-        match moved.filter(|moved| moved != chat) {
-            Some(moved) => {
-                *chat = moved;
-                true
-            }
-            None => false,
-        }
+        let Some(moved) = moved.filter(|moved| moved != chat) else { return false };
+        *chat = moved;
+        true
     }
 
     /// The present chat, for the log.
