@@ -92,12 +92,7 @@ impl RecordFile {
         }
         let copy_bytes = (HEADER_BYTES + limit + CHECKSUM_BYTES).next_multiple_of(PAGE_BYTES);
         let temporary = path.with_extension("tmp");
-        match disk.remove(&temporary) {
-            Ok(()) => {}
-            Err(error) if error.is_not_found() => {}
-            Err(error) => return Err(error.into()),
-        }
-        let file = disk.create(&temporary)?;
+        let file = disk.create_temporary(&temporary)?;
         write_zeros(file.as_ref(), 0, COPIES * copy_bytes as u64)?;
         let mut record = RecordFile {
             file,
@@ -169,9 +164,6 @@ impl RecordFile {
     }
 
     /// Replaces content and content version, for a format upgrade. Durable when it returns.
-    ///
-    /// # Errors
-    /// Like [`RecordFile::update`].
     pub fn upgrade(&mut self, content_version: u32, content: &[u8]) -> Result<(), RecordError> {
         self.content_version = content_version;
         self.update(content)
@@ -194,9 +186,6 @@ impl RecordFile {
 }
 
 /// Reads the newest content without writing anything. No process may write the file meanwhile.
-///
-/// # Errors
-/// Like [`RecordFile::open`].
 pub fn read_record(disk: &dyn Disk, path: &Path, known_version: u32) -> Result<Vec<u8>, RecordError> {
     load(path, disk.open_to_read(path), known_version).map(|(_, _, newest)| newest.content)
 }
@@ -217,11 +206,8 @@ fn load(
     let copy_bytes = copy_bytes_of(path, file.size()?)?;
     let newest = newest_copy(path, file.as_ref(), copy_bytes)?;
     if newest.content_version > known_version {
-        return Err(RecordError::NewerVersion {
-            path: path.to_owned(),
-            found: newest.content_version,
-            known: known_version,
-        });
+        let found = newest.content_version;
+        return Err(RecordError::NewerVersion { path: path.to_owned(), found, known: known_version });
     }
     Ok((file, copy_bytes, newest))
 }

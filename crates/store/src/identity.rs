@@ -99,20 +99,12 @@ pub enum FormatError {
             replace it under a new ID",
         path.display()
     )]
-    NotEmpty {
-        path: PathBuf,
-        /// The name of one file in the directory.
-        found: String,
-    },
+    NotEmpty { path: PathBuf, found: String },
     #[error("node {node_id} is not in the members {members:?}; add a [[member]] section for it")]
     NotAMember { node_id: u64, members: Vec<u64> },
     /// Two members have the same ID, or there are too many.
     #[error("{count} members: each needs its own ID; the limit is {limit}")]
-    UnsoundMembers {
-        count: usize,
-        /// [`MEMBERS_MAX`].
-        limit: usize,
-    },
+    UnsoundMembers { count: usize, limit: usize },
     #[error(transparent)]
     Options(#[from] WalOptionsError),
     #[error(transparent)]
@@ -135,11 +127,7 @@ pub enum IdentityError {
             format again; otherwise replace it with a new node",
         path.display()
     )]
-    Incomplete {
-        path: PathBuf,
-        /// The name of one file in the directory.
-        found: String,
-    },
+    Incomplete { path: PathBuf, found: String },
     #[error("{source}. Replace this node with a new one")]
     Unreadable { source: ReadFileError },
     /// The identity file can be read, but its content is invalid.
@@ -166,9 +154,6 @@ pub struct Expected {
 }
 
 /// Creates a data directory. Its parent must exist. It is durable when this returns.
-///
-/// # Errors
-/// If the directory is not empty, the members are invalid, or the device fails.
 pub fn format(
     disk: &dyn Disk,
     path: &Path,
@@ -209,7 +194,7 @@ pub(crate) fn format_with(
     }
     disk.sync_dir(path)?;
     PeerBook::create(disk, path)?;
-    wal::create(disk, &path.join(LOG_DIRECTORY), Owner(spec.incarnation), options)?;
+    wal::create_first_segment(disk, &path.join(LOG_DIRECTORY), Owner(spec.incarnation), options)?;
     if let Some(first) = first {
         let directory = path.join(SNAPSHOT_DIRECTORY);
         snapshot::create(disk, &directory, Some(&first.last_log_id), &first.encoded)?;
@@ -275,9 +260,6 @@ pub(crate) fn open(
 }
 
 /// Reads the identity of a directory without locking it, and compares it with the configuration.
-///
-/// # Errors
-/// As [`read`], or if it is the directory of another node or cluster.
 pub fn read_expected(disk: &dyn Disk, path: &Path, expected: Expected) -> Result<Identity, IdentityError> {
     let identity = read(disk, path)?;
     if identity.node_id != expected.node_id {
@@ -292,9 +274,6 @@ pub fn read_expected(disk: &dyn Disk, path: &Path, expected: Expected) -> Result
 }
 
 /// Reads the identity of a directory without locking it.
-///
-/// # Errors
-/// If the directory is not formatted, damaged, or has a newer format.
 pub fn read(disk: &dyn Disk, path: &Path) -> Result<Identity, IdentityError> {
     let file = path.join(IDENTITY_FILE);
     let body = match read_checked(disk, &file, IDENTITY_BYTES_MAX) {

@@ -11,10 +11,8 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 /// Why a certificate has no identity.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OwnerError {
-    /// It is no certificate.
     #[error("malformed: {0}; {remedy}", remedy = RESTORE)]
     Malformed(String),
-    /// It has no DNS name at all.
     #[error("it has no DNS name")]
     NoName,
     /// Its DNS names are not of the form `<name>.<role>.interlock`.
@@ -57,9 +55,6 @@ pub fn is_issued_by(certificate: &[u8], authority: &[u8]) -> Result<bool, OwnerE
 }
 
 /// Reads the owner from a certificate in DER.
-///
-/// # Errors
-/// If it is not a certificate, or has no identity.
 pub fn owner_of(der: &[u8]) -> Result<Identity, OwnerError> {
     owner(&parse(der)?)
 }

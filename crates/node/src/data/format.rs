@@ -1,6 +1,6 @@
 //! `node format` creates a data directory. No other command creates the membership of a node (S6).
 
-use crate::config::{ConfigError, NodeConfig};
+use crate::config::{ConfigError, Member, NodeConfig};
 use interlock_core::ClusterId;
 use interlock_disk::{Disk, RealDisk};
 use interlock_store::{FormatSpec, FoundingMember, WalOptions};
@@ -20,9 +20,6 @@ pub enum FormatError {
 /// Creates the data directory of a founding member.
 ///
 /// The first founding member is formatted without a cluster ID and creates one. The others get this ID.
-///
-/// # Errors
-/// If the configuration contradicts itself, or the directory is not empty.
 pub fn format(config: &NodeConfig, cluster: Option<ClusterId>) -> Result<ClusterId, FormatError> {
     format_on(&RealDisk, config, cluster)
 }
@@ -36,23 +33,12 @@ pub fn format_on(
     config.check()?;
     config.check_members()?;
     let cluster = cluster.map_or_else(|| random().map(ClusterId), Ok)?;
-    let members = config
-        .member
-        .iter()
-        .map(|member| FoundingMember {
-            id: member.id,
-            peer_address: member.peer_address.clone(),
-            client_address: member.client_address.clone(),
-        })
-        .collect();
+    let members = config.member.iter().map(Member::founding).collect::<Result<_, _>>()?;
     make(disk, config, cluster, members)?;
     Ok(cluster)
 }
 
 /// Creates the data directory of a node that joins a running cluster. The node does nothing until an operator adds it.
-///
-/// # Errors
-/// If the configuration contradicts itself, or the directory is not empty.
 pub fn format_to_join(config: &NodeConfig, cluster: ClusterId) -> Result<(), FormatError> {
     format_to_join_on(&RealDisk, config, cluster)
 }

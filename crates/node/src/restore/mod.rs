@@ -15,7 +15,7 @@ pub use floors::{FloorError, KeyFloor};
 pub use signatures::check_jumps;
 pub use sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
 
-use crate::config::{ConfigError, NodeConfig, check_addresses};
+use crate::config::{ConfigError, NodeConfig};
 use crate::data::random;
 use interlock_core::text::TextError;
 use interlock_core::{Action, ClusterId, Command, KeyId, LogPosition, Reason, State, StateName, Verdict};
@@ -48,7 +48,6 @@ pub struct Outlook {
 pub enum RestoreError {
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// The configuration contains a cluster ID, but the new cluster gets a new one.
     #[error("the configuration has cluster_id {0}, but a restored cluster gets a new ID: remove cluster_id")]
     ClusterNamed(String),
     /// No source shows what a key signed after the record was saved, or a source does not fit the record.
@@ -97,9 +96,6 @@ pub fn restore(
 
 /// Returns the first record of a new cluster. Every key is quarantined, and raised to what it may have signed since.
 /// This function is pure, so `chaos-tests/turmoil` can restore with it too.
-///
-/// # Errors
-/// If no source shows how far a key signed, or a source does not fit the record.
 pub fn restored_record(
     record: &State,
     cluster: ClusterId,
@@ -129,9 +125,6 @@ fn outlook_if_covered(
 }
 
 /// Returns what a restore with these sources would create, even if they do not cover all keys.
-///
-/// # Errors
-/// If a source does not fit the record.
 pub fn outlook(record: &State, sources: &[FloorSource]) -> Result<Outlook, RestoreError> {
     let keys = floors::floors(record, sources)?;
     // Any ID is good enough here, because this record is only displayed.
@@ -141,9 +134,6 @@ pub fn outlook(record: &State, sources: &[FloorSource]) -> Result<Outlook, Resto
 }
 
 /// Reads the data directory of a dead node. Works on a copy beside `data_dir`, and does not change the original.
-///
-/// # Errors
-/// If the node still runs, or its data cannot be read.
 pub async fn survivor(data_dir: &Path, from: &Path) -> Result<Survivor, RestoreError> {
     // Remove a slash at the end of the path. Otherwise the copy would be inside the directory.
     let mut copy = data_dir.components().as_path().as_os_str().to_owned();
@@ -166,12 +156,7 @@ fn this_member(config: &NodeConfig) -> Result<FoundingMember, ConfigError> {
         let members = config.member.iter().map(|member| member.id).collect();
         ConfigError::NotAMember { node_id: config.node_id, members }
     })?;
-    check_addresses(me)?;
-    Ok(FoundingMember {
-        id: me.id,
-        peer_address: me.peer_address.clone(),
-        client_address: me.client_address.clone(),
-    })
+    me.founding()
 }
 
 /// Creates the record of the new cluster. Every key is quarantined, and the approval rules themselves apply each claim.
