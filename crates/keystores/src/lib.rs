@@ -27,6 +27,7 @@ mod parallel;
 mod pkcs11;
 mod pkcs8;
 mod place;
+mod program;
 mod repeat;
 mod server;
 mod share;
@@ -50,6 +51,7 @@ pub use named::NamedKeys;
 pub use octez::OctezKey;
 pub use open::StoredKey;
 pub use place::{KeyPlace, Token};
+pub use program::ProgramKey;
 pub use share::{
     Cosigner, Dealing, Given, KnownSplit, Link, Service, ShareFile, SplitKey, deal, keep_describing,
     serve as serve_cosigners, try_with,

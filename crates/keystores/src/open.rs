@@ -10,7 +10,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// A [`Key`], with the state of its key store.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct StoredKey {
     key: Key,
     works: Option<watch::Receiver<bool>>,

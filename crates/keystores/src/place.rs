@@ -46,9 +46,12 @@ macro_rules! stores {
         #[derive(Debug, Clone, Deserialize)]
         #[serde(tag = "kind", rename_all = "snake_case")]
         pub enum KeyPlace {
-            /// `key_file`: the only place without a `[key.store]` table.
+            /// `key_file`, without a `[key.store]` table.
             #[serde(skip)]
             File(KeyFile),
+            /// `public_key`: a generic key, which its program keeps.
+            #[serde(skip)]
+            Program(super::program::ProgramKey),
             $($(#[$attribute])* $kind($fields),)*
         }
 
@@ -56,6 +59,7 @@ macro_rules! stores {
             pub(crate) fn fields(&self) -> &dyn StoreFields {
                 match self {
                     Self::File(fields) => fields,
+                    Self::Program(fields) => fields,
                     $($(#[$attribute])* Self::$kind(fields) => fields,)*
                 }
             }
@@ -63,6 +67,7 @@ macro_rules! stores {
             pub(crate) fn fields_mut(&mut self) -> &mut dyn StoreFields {
                 match self {
                     Self::File(fields) => fields,
+                    Self::Program(fields) => fields,
                     $($(#[$attribute])* Self::$kind(fields) => fields,)*
                 }
             }

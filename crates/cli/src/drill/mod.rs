@@ -196,8 +196,10 @@ impl OneFailoverView {
         } else if missed.is_some_and(|missed| missed > 0) {
             Some(format!("{} heights were missed before {to} signed", missed.unwrap_or(0)))
         } else {
-            let finished = matches!(moved.drain, DrainOutcome::Finished | DrainOutcome::GaveBack);
-            (!finished).then(|| format!("{from} {}", drain_text(moved.drain, moved.drain_ms)))
+            // A holder that only uses `Renew` cannot be asked. The report says so, and has the missed heights.
+            let is_in_order = [DrainOutcome::Finished, DrainOutcome::GaveBack, DrainOutcome::NotAsked];
+            (!is_in_order.contains(&moved.drain))
+                .then(|| format!("{from} {}", drain_text(moved.drain, moved.drain_ms)))
         };
         Self {
             from: from.to_owned(),

@@ -39,6 +39,9 @@ fn whatever_did_not_go_well_is_said() {
     let problem = |leg: OneFailoverView| leg.problem.unwrap();
     assert!(problem(leg(DrainOutcome::Finished, Some(9), Some(12), true)).contains("2 heights were missed"));
     assert!(problem(leg(DrainOutcome::Finished, Some(9), None, true)).contains("no approval within --wait"));
+    let only_renews = leg(DrainOutcome::NotAsked, Some(9), Some(10), true);
+    assert_eq!((only_renews.drain, only_renews.problem), ("not-asked", None));
+    assert!(problem(leg(DrainOutcome::NotAsked, Some(9), Some(12), true)).contains("2 heights were missed"));
     let late = problem(leg(DrainOutcome::TimedOut, Some(9), Some(10), true));
     assert!(late.starts_with("alpha did not finish its height within 30 ms"), "{late}");
     assert!(problem(leg(DrainOutcome::Gone, Some(9), Some(10), true)).contains("no session"));

@@ -73,7 +73,7 @@ impl World {
             key,
             floor_height: 4,
             approved: None,
-            by_kind: false,
+            protocol: interlock_core::Protocol::Cometbft,
         };
         let path = share_path_of(state, &name());
         Watermark::create_at(&disk, &path, &name(), new_watermark).unwrap();
@@ -243,7 +243,7 @@ async fn one_position_has_one_payload_even_if_the_guard_nodes_lie() {
     let path = share_path_of(Path::new(STATE), &name());
     let reopened = Watermark::open_at(&world.disk, &path, &name(), world.key).unwrap();
     let Some(Cosigned::Guarded { position, content }) = parse(&other) else { panic!("a vote") };
-    let refused = reopened.check(Mark { position, payload: content.payload });
+    let refused = reopened.check(Mark::new(position, content.payload));
     assert!(matches!(refused, Err(LocalRefusal::Conflict { .. })));
 
     // Random lies and requests: no position ever has two payloads, and none is below an earlier one.
@@ -403,7 +403,7 @@ async fn each_share_that_was_given_is_known_after_a_power_cut() {
                 (world.disk.durable_copy(Path::new(STATE)), share_path_of(Path::new(STATE), &name()));
             let reopened = Watermark::open_at(&disk, &path, &name(), world.key).unwrap();
             let Some(Cosigned::Guarded { position, content }) = parse(&other) else { panic!("a vote") };
-            let refused = reopened.check(Mark { position, payload: content.payload });
+            let refused = reopened.check(Mark::new(position, content.payload));
             assert!(matches!(refused, Err(LocalRefusal::Conflict { .. })), "{caller:?}: {refused:?}");
         }
     }

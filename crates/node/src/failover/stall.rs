@@ -17,7 +17,7 @@
 use crate::failover::candidates::is_ready;
 use crate::failover::detector::View;
 use crate::sessions::KeyHealth;
-use interlock_core::cometbft::Position;
+use interlock_core::cometbft::{Position, Step};
 use interlock_core::{Epoch, Holder, KeyId, KeyRecord};
 use std::time::{Duration, Instant};
 
@@ -94,6 +94,10 @@ pub(crate) fn newest_approval(record: &KeyRecord) -> Option<Position> {
     let positions = record.watermark.marks().filter_map(|(position, _)| match position {
         interlock_core::Position::Cometbft(position) => Some(position),
         interlock_core::Position::Tezos(position) => Some(position.into()),
+        // Heartbeats have no exact generic position, so the whole height counts as approved.
+        interlock_core::Position::Generic([height, ..]) => {
+            Some(Position { height, round: u32::MAX, step: Step::Precommit })
+        }
         _ => None,
     });
     positions.max()

@@ -44,7 +44,9 @@ pub(super) async fn failover(
         false => Some(begin(shared, who, key, &to)?),
     };
     let waited = match (&moving, &record.holder) {
-        (Some(moving), Some(holder)) => Some(drain(shared, moving, key, &record, holder).await),
+        (Some(moving), Some(holder)) if !only_renews(shared, holder) => {
+            Some(drain(shared, moving, key, &record, holder).await)
+        }
         _ => None,
     };
     if moving.is_some() {
@@ -127,6 +129,12 @@ async fn drain(
     };
     tracing::info!(key = %record.name, %holder, ?drained, ms = ms(started.elapsed()), "holder asked to finish");
     (drained, started.elapsed())
+}
+
+/// Whether the holder is alive, but has no stream on which it could be asked to finish.
+fn only_renews(shared: &Shared, holder: &Holder) -> bool {
+    is_reachable(shared, holder)
+        && shared.sessions.read(|sessions| sessions.get(holder).is_some_and(|session| session.only_renews()))
 }
 
 /// Whether the holder is reachable.

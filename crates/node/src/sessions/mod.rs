@@ -80,6 +80,11 @@ impl Session {
         self.closed_at.or(self.streams.is_empty().then_some(self.heard_at))
     }
 
+    /// Whether the process only calls from time to time, so that it gets no request for a drain.
+    pub(crate) fn only_renews(&self) -> bool {
+        self.closed_at.is_none() && self.streams.is_empty()
+    }
+
     fn has(&self, stream: u64) -> bool {
         match stream {
             NO_STREAM => self.streams.is_empty(),

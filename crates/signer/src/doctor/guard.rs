@@ -97,8 +97,8 @@ fn compare(own: &OwnKey, guard: &Enrolled, protocol: KeyProtocol) -> Finding {
         let fix = "after a restore, run `interlock signer enroll --repin`; otherwise correct the [[guard]] addresses";
         return Finding::wrong(GUARD, &own.name, message, fix);
     }
-    let is_known = |newest: interlock_core::cometbft::Position| {
-        newest.height <= guard.floor_height || guard.approved.is_some_and(|approved| approved >= newest)
+    let is_known = |newest: interlock_core::Position| {
+        newest.height() <= guard.floor_height || guard.approved.is_some_and(|approved| approved >= newest)
     };
     match watermark.newest {
         Some(newest) if !is_known(newest) => {
@@ -107,8 +107,8 @@ fn compare(own: &OwnKey, guard: &Enrolled, protocol: KeyProtocol) -> Finding {
                 "this signer may have signed {newest}, but the guard cluster approved only {approved} above floor height {}",
                 guard.floor_height
             );
-            let reached = guard.approved.map_or(0, |approved| approved.height).max(guard.floor_height);
-            if newest.height <= reached + 1 {
+            let reached = guard.approved.map_or(0, |approved| approved.height()).max(guard.floor_height);
+            if newest.height() <= reached + 1 {
                 let fix = "the last request may have had no answer: run the doctor again after the next signature of this signer";
                 return Finding::warning(GUARD, &own.name, message, fix);
             }
@@ -134,6 +134,7 @@ mod tests {
     use super::*;
     use crate::doctor::{OwnWatermark, Severity};
     use interlock_client::Of;
+    use interlock_core::Position::Cometbft;
     use interlock_core::cometbft::{Position, Step};
     use interlock_core::{ClusterId, KeyId, KeyName};
 
@@ -142,7 +143,7 @@ mod tests {
     #[test]
     fn only_a_signer_that_is_far_ahead_shows_that_the_guard_cluster_lost_data() {
         let cluster = ClusterId([1; 16]);
-        let at = |height| Position { height, round: 0, step: Step::Prevote };
+        let at = |height| Cometbft(Position { height, round: 0, step: Step::Prevote });
         let looked = |newest, approved: Option<u64>, floor_height| {
             let watermark =
                 OwnWatermark { cluster, key: KeyId([1; 32]), floor_height: 0, newest: Some(at(newest)) };
@@ -173,7 +174,8 @@ mod tests {
 
     #[test]
     fn another_cluster_a_missing_watermark_and_a_later_step_are_never_good() {
-        let (cluster, at) = (ClusterId([1; 16]), |step| Some(Position { height: 9, round: 0, step }));
+        let (cluster, at) =
+            (ClusterId([1; 16]), |step| Some(Cometbft(Position { height: 9, round: 0, step })));
         let key = KeyName::parse("val").unwrap();
         let guard = Enrolled { key, cluster, floor_height: 0, approved: at(Step::Prevote), taken_over: None };
         let looked = |watermark| {

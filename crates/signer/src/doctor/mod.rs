@@ -15,8 +15,7 @@ mod state_files;
 pub use ethereum::fork_warning;
 
 use crate::config::{ConfigError, SignerConfig};
-use interlock_core::cometbft::Position;
-use interlock_core::{ClusterId, KeyId};
+use interlock_core::{ClusterId, KeyId, Position, cometbft};
 use interlock_gate::SchemeKey;
 use interlock_history::cometbft::StateForm;
 use serde::Serialize;
@@ -123,8 +122,9 @@ struct OwnWatermark {
 impl OwnWatermark {
     /// Whether this signer refuses all messages up to and including `position`. At `position` itself, it may repeat the
     /// same payload.
-    fn covers(&self, position: Position) -> bool {
-        position.height <= self.floor_height || self.newest.is_some_and(|newest| newest >= position)
+    fn covers(&self, position: cometbft::Position) -> bool {
+        position.height <= self.floor_height
+            || matches!(self.newest, Some(Position::Cometbft(newest)) if newest >= position)
     }
 
     fn describe(&self) -> String {

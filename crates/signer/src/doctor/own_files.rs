@@ -153,7 +153,7 @@ fn watermark(
     });
     match read {
         Ok(found) => {
-            let newest = found.newest.map(|mark| mark.position);
+            let newest = found.newest.map(|mark| mark.exact());
             let watermark = OwnWatermark {
                 cluster: found.cluster,
                 key: found.key,

@@ -7,7 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::SigningKey;
 use interlock_client::TlsFiles;
 use interlock_client::fake_guard::Pki;
-use interlock_core::cometbft::Step;
+use interlock_core::cometbft::{Position, Step};
 use interlock_core::{Digest, SignerId};
 use interlock_disk::RealDisk;
 use interlock_gate::watermark::{Mark, NewWatermark, Watermark};
@@ -49,9 +49,10 @@ impl Machine {
     fn enroll(&self, floor_height: u64, approved: Option<Position>) {
         let config = self.config();
         let key = open_key(&config, &config.keys[0]).unwrap().id();
-        let approved = approved.map(|position| Mark { position, payload: Digest([1; 32]) });
+        let approved = approved.map(|position| Mark::new(position, Digest([1; 32])));
         let (signer, cluster) = (SignerId::parse("alpha").unwrap(), ClusterId([1; 16]));
-        let new_watermark = NewWatermark { signer, cluster, key, floor_height, approved, by_kind: false };
+        let protocol = interlock_core::Protocol::Cometbft;
+        let new_watermark = NewWatermark { signer, cluster, key, floor_height, approved, protocol };
         Watermark::create(&RealDisk, &self.path("state"), &config.keys[0].name, new_watermark).unwrap();
     }
 

@@ -8,8 +8,6 @@ mod request;
 pub mod rpc;
 
 pub(crate) use chain_watch::ChainWatch;
-#[cfg(test)]
-pub(crate) use request::signed_reply;
 
 use crate::config::Undecided;
 use crate::health::Connected;

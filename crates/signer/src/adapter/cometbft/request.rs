@@ -37,7 +37,9 @@ pub(crate) fn signed_reply(message: &BftMessage, made: &HolderSignature) -> Resu
             vote.reply(signature, extension, *timestamp).map(Message::SignedVoteResponse)
         }
         BftMessage::Proposal(proposal) => proposal.reply(signature).map(Message::SignedProposalResponse),
-        BftMessage::Tezos(_) => return Err(Refused::Internal("a message of another protocol".to_owned())),
+        BftMessage::Tezos(_) | BftMessage::Generic(_) => {
+            return Err(Refused::Internal("a message of another protocol".to_owned()));
+        }
     };
     reply.map_err(|error| Refused::Internal(error.to_string()))
 }
@@ -137,7 +139,7 @@ fn public_key(signer: &LeasedSigner, chain_id: &str, node: &NodeName) -> Message
             SchemeKey::Secp256k1(_) | SchemeKey::Secp256k1Ethereum(_) => {
                 Some(PublicKeyKind::Secp256k1(bytes))
             }
-            SchemeKey::Bls12381(_) | SchemeKey::Tezos(_) => None,
+            SchemeKey::Bls12381(_) | SchemeKey::Tezos(_) | SchemeKey::Generic(..) => None,
         };
         return Message::PubKeyResponse(PubKeyResponse::found(PublicKey { kind }));
     }

@@ -1,7 +1,7 @@
 //! The requests of bakers: parse, sign, render.
 
 use super::answer;
-use super::presence::Presence;
+use crate::health::Presence;
 use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
 use crate::sign::{LeasedSigner, Refused};
 use axum::http::{Method, StatusCode};
@@ -13,7 +13,10 @@ use interlock_messages::tezos::{
 use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
+/// A baker that asks for nothing for this long is gone. A small baker may have no rights for several minutes.
+const SILENCE_MAX: Duration = Duration::from_secs(600);
 /// A signature for authentication is over these bytes, the address, and then the message.
 const AUTHENTICATION_PREFIX: [u8; 2] = [4, 1];
 
@@ -48,7 +51,7 @@ impl BakerApi {
         let key = |signer: &Arc<LeasedSigner>| {
             let SchemeKey::Tezos(public_key) = *signer.key.public_key() else { return None };
             let chain = parse_chain_id(signer.chain_id.as_str())?;
-            let presence = Presence::new(signer.health.clone());
+            let presence = Presence::new(signer.health.clone(), SILENCE_MAX);
             Some(BakersKey {
                 signer: Arc::clone(signer),
                 public_key,
