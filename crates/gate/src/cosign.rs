@@ -198,7 +198,7 @@ impl KeyShare {
         let key = KeyId::of(&ChainIdentity::Cometbft(chain_id), &public_key);
         let written = match (watermark.filter(|watermark| watermark.key() == key), needs) {
             (Some(watermark), Needs::Approval { position, content }) => {
-                watermark.begin_mark(Mark { position, payload: content.payload }).map(drop)
+                watermark.begin_mark(Mark::new(position, content.payload)).map(drop)
             }
             (Some(watermark), Needs::Nothing | Needs::ActiveKey) => watermark.check_writable(),
             (None, Needs::Nothing) => Ok(()),

@@ -53,7 +53,7 @@ pub struct Signed {
 }
 
 /// The key of one validator on one chain. It never returns its secret.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Key {
     id: KeyId,
     protocol: Protocol,
@@ -61,10 +61,11 @@ pub struct Key {
     private: Private,
 }
 
-#[allow(clippy::large_enum_variant, reason = "most keys are in memory, and a box would not save any of it")]
+#[derive(Clone)]
 enum Private {
-    Memory(SecretKey),
+    Memory(Arc<SecretKey>),
     Outside(Arc<dyn OutsideKey>),
+    InProgram,
 }
 
 impl fmt::Debug for Private {
@@ -72,6 +73,7 @@ impl fmt::Debug for Private {
         f.write_str(match self {
             Self::Memory(_) => "in memory",
             Self::Outside(_) => "outside",
+            Self::InProgram => "in a program",
         })
     }
 }
@@ -89,11 +91,21 @@ impl Key {
 
     /// Like [`Self::in_memory`], but does not compute the public key: tens of thousands of keys are opened at once.
     pub fn with_public_key(key: SecretKey, public_key: SchemeKey, chain: &ChainIdentity) -> Self {
-        Self::new(Private::Memory(key), public_key, chain)
+        Self::new(Private::Memory(Arc::new(key)), public_key, chain)
     }
 
     pub fn outside(key: Arc<dyn OutsideKey>, public_key: SchemeKey, chain: &ChainIdentity) -> Self {
         Self::new(Private::Outside(key), public_key, chain)
+    }
+
+    /// A generic key, which another program keeps. [`Self::sign`] makes all its checks, and returns an empty signature.
+    /// Only then may that program sign.
+    pub fn in_program(public_key: SchemeKey, chain_id: ChainId) -> Self {
+        Self::new(Private::InProgram, public_key, &ChainIdentity::Generic(chain_id))
+    }
+
+    pub fn protocol(&self) -> Protocol {
+        self.protocol
     }
 
     pub fn id(&self) -> KeyId {
@@ -168,15 +180,19 @@ impl Key {
     /// The proof of possession of a tz4 key. `None`: the key has none, or is not in memory.
     #[must_use]
     pub fn prove_possession(&self) -> Option<Vec<u8>> {
-        match &self.private {
-            Private::Memory(SecretKey::Tezos(key)) => key.prove_possession(),
-            _ => None,
-        }
+        let Private::Memory(secret) = &self.private else { return None };
+        let SecretKey::Tezos(key) = &**secret else { return None };
+        key.prove_possession()
     }
 
     /// If the key is in memory, this does not wait.
     async fn sign_together<const N: usize>(&self, messages: [&[u8]; N]) -> Result<[Vec<u8>; N], StoreError> {
         match &self.private {
+            Private::InProgram => Ok(messages.map(|_| Vec::new())),
+            // The bytes of a generic message may be a vote of any chain.
+            _ if self.protocol == Protocol::Generic => {
+                Err(StoreError::Declined("only its own program signs with a generic key".to_owned()))
+            }
             Private::Memory(key) => Ok(messages.map(|message| key.sign(message))),
             Private::Outside(key) => {
                 let signatures = key.sign(Authorized(messages.map(<[u8]>::to_vec).into())).await?;

@@ -11,6 +11,7 @@ use interlock_disk::sim::{Fault, FaultKind, SplitMix};
 use interlock_disk::{Disk as _, Operation, SimDisk};
 use interlock_messages::cometbft::{parse_sign_bytes, parse_sign_vote};
 use interlock_messages::ethereum::{Network, SignRequest, SlashableMessage};
+use interlock_messages::generic::GenericMessage;
 use interlock_messages::{BftMessage, Slashable, Unslashable};
 use interlock_permit::{ExpectedApproval, Permit};
 use interlock_privval::{
@@ -71,7 +72,7 @@ fn enrolled(key: &Key) -> SimDisk {
         key: key.id(),
         floor_height: 0,
         approved: None,
-        by_kind: false,
+        protocol: interlock_core::Protocol::Cometbft,
     };
     Watermark::create(&disk, Path::new("/"), &"val".parse().unwrap(), new).unwrap();
     disk
@@ -299,4 +300,20 @@ async fn no_order_of_calls_signs_two_attestations_for_one_target_or_one_that_the
         }
     }
     assert!(blocks.len() > 10, "{blocks:?}");
+}
+
+/// The bytes of a generic message are not parsed, so they could be a vote of any chain.
+#[tokio::test]
+async fn no_secret_signs_a_generic_message() {
+    let generic = |bytes: &[u8]| {
+        Arc::new(BftMessage::Generic(GenericMessage::new(chain_id(), [5, 0, 9], bytes.into())))
+    };
+    let message = generic(b"a vote");
+    for key in [key(1), Key::in_memory(secret(1), &ChainIdentity::Generic(chain_id()))] {
+        key.sign(pending(&key, &message), permit(key.id(), &message.intent())).await.unwrap_err();
+    }
+    let key = Key::in_program(*key(1).public_key(), chain_id());
+    let sign = |bytes| key.sign(pending(&key, &generic(bytes)), permit(key.id(), &message.intent()));
+    assert!(sign(b"a vote").await.unwrap().signature.is_empty());
+    assert!(matches!(sign(b"another vote").await, Err(SignError::Payload { .. })));
 }

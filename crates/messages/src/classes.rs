@@ -1,10 +1,12 @@
 //! The two classes of messages that a key signs.
 //!
 //! Invariant: only the parsers of this crate create the contents of these types. Position, payload and bytes to sign
-//! come from one parsed message, so no caller can combine the position of one message with the bytes of another.
+//! come from one parsed message, so no caller can combine the position of one message with the bytes of another. The
+//! exception is a generic message, which no key of this process signs.
 
 use crate::cometbft::{ExtensionSignBytes, ProposalToSign, RawSignBytes, VoteToSign};
 use crate::ethereum::{SlashableMessage, UnslashableMessage};
+use crate::generic::{GenericMessage, progress};
 use crate::tezos::{MessageToSign, format_chain_id};
 use interlock_core::cometbft::{Position, Timestamp};
 use interlock_core::{ChainId, ChainIdentity, Intent, Protocol};
@@ -17,12 +19,13 @@ pub enum Slashable {
     Ethereum(SlashableMessage),
 }
 
-/// A slashable message whose position is a height, a round and a step.
+/// A slashable message whose position is a height, a round and a step, or three numbers like them.
 #[derive(Debug)]
 pub enum BftMessage {
     Vote(VoteToSign),
     Proposal(ProposalToSign),
     Tezos(MessageToSign),
+    Generic(GenericMessage),
 }
 
 /// A message that needs no permit, because a second signature cannot cause slashing. It can still do harm: a voluntary
@@ -54,6 +57,7 @@ impl Slashable {
                     let chain_id = ChainId::parse(&format_chain_id(message.chain));
                     ChainIdentity::Tezos(chain_id.expect("15 characters of base 58 are a chain ID"))
                 }
+                BftMessage::Generic(message) => ChainIdentity::Generic(message.chain_id.clone()),
             },
             Self::Ethereum(message) => {
                 ChainIdentity::Ethereum { genesis_validators_root: message.genesis_validators_root }
@@ -77,6 +81,7 @@ impl BftMessage {
             Self::Vote(vote) => vote.intent(),
             Self::Proposal(proposal) => proposal.intent(),
             Self::Tezos(message) => Intent::Tezos(message.intent()),
+            Self::Generic(message) => Intent::Generic(message.intent),
         }
     }
 
@@ -86,6 +91,7 @@ impl BftMessage {
             Self::Vote(vote) => vote.position(),
             Self::Proposal(proposal) => proposal.position(),
             Self::Tezos(message) => message.position().into(),
+            Self::Generic(message) => progress(message.intent.position),
         }
     }
 
@@ -96,6 +102,7 @@ impl BftMessage {
             Self::Vote(vote) => vote.sign_bytes(timestamp).as_bytes().to_vec(),
             Self::Proposal(proposal) => proposal.sign_bytes().as_bytes().to_vec(),
             Self::Tezos(message) => message.as_bytes().to_vec(),
+            Self::Generic(message) => message.bytes.clone(),
         }
     }
 
@@ -103,7 +110,7 @@ impl BftMessage {
     pub fn extension(&self) -> Option<ExtensionSignBytes> {
         match self {
             Self::Vote(vote) => vote.extension_sign_bytes(),
-            Self::Proposal(_) | Self::Tezos(_) => None,
+            Self::Proposal(_) | Self::Tezos(_) | Self::Generic(_) => None,
         }
     }
 }

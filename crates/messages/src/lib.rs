@@ -9,6 +9,7 @@
 mod classes;
 pub mod cometbft;
 pub mod ethereum;
+pub mod generic;
 pub mod tezos;
 
 pub use classes::{BftMessage, Slashable, Unslashable};

@@ -32,6 +32,7 @@ const MESSAGES: &str = "interlock-messages";
 const PERMIT: &str = "interlock-permit";
 const GATE: &str = "interlock-gate";
 const KEYSTORES: &str = "interlock-keystores";
+const LEASE: &str = "interlock-lease";
 const HISTORY: &str = "interlock-history";
 const PRIVVAL: &str = "interlock-privval";
 const DISK: &str = "interlock-disk";
@@ -60,7 +61,7 @@ const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 const STAND_IN: &str = "base2histogram";
 
-const ARROWS: [Arrow; 36] = [
+const ARROWS: [Arrow; 37] = [
     // Replaces an external crate, only for openraft.
     arrow(STAND_IN, &[], &[]),
     arrow(CORE, &[], &[]),
@@ -87,12 +88,14 @@ const ARROWS: [Arrow; 36] = [
         &[CORE, DISK, DOCUMENT, GATE, MESSAGES, SHARES, HOST, HTTP, CLIENT, HEALTH, PROTO, TELEMETRY, TLS],
         &[PRIVVAL, TESTKIT],
     ),
+    // Programs of users link this crate, so it has no key stores. It must not create permits.
+    arrow(LEASE, &[CORE, DOCUMENT, MESSAGES, GATE, DISK, HEALTH, HOST, CLIENT, PROTO, TELEMETRY], &[PRIVVAL]),
     // Not PERMIT and not SHARES: this crate must not create permits or sign.
     arrow(
         SIGNER,
         &[
             CORE, DOCUMENT, MESSAGES, HISTORY, GATE, KEYSTORES, PRIVVAL, DISK, HEALTH, HOST, HTTP, CLIENT,
-            PROTO, TELEMETRY, TLS,
+            PROTO, TELEMETRY, TLS, LEASE,
         ],
         &[NODE, STORE, SHARES, TOYCHAIN, TESTKIT, CHECKER],
     ),
@@ -145,7 +148,7 @@ const HOMES: [(&str, &[&str]); 10] = [
     // A program that links the second crate replaces the clock and the random numbers of its whole process.
     ("turmoil", &[HOST, TURMOIL]),
     ("mad-turmoil", &[TURMOIL]),
-    ("ed25519-dalek", &[GATE, KEYSTORES, SIGNER, PRIVVAL, TOYCHAIN, TESTKIT, CHECKER, FUZZ, SHARES]),
+    ("ed25519-dalek", &[GATE, KEYSTORES, LEASE, SIGNER, PRIVVAL, TOYCHAIN, TESTKIT, CHECKER, FUZZ, SHARES]),
 ];
 
 /// The feature of [`HOST`] for simulated hosts.

@@ -97,7 +97,7 @@ pub fn signer_code(error: &interlock_signer::StartError) -> &'static Code {
         }
         StartError::MetricsToken(error) => token_code(error, &codes::METRICS_TOKEN_WRONG),
         StartError::BakerHttps(_) => &codes::CONFIG_WRONG,
-        StartError::SignatureLog(_) | StartError::BakerPort { .. } | StartError::Random(_) => {
+        StartError::SignatureLog(_) | StartError::Port { .. } | StartError::Random(_) => {
             &codes::SIGNER_FAILED
         }
     }

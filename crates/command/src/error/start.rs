@@ -92,7 +92,7 @@ fn signer(error: &interlock_signer::StartError) -> bool {
         | StartError::OwnCosigner { .. }
         | StartError::Channels(_)
         | StartError::SignatureLog(_)
-        | StartError::BakerPort { .. }
+        | StartError::Port { .. }
         | StartError::BakerHttps(_)
         | StartError::Random(_) => false,
     }

@@ -15,6 +15,7 @@ use crate::position::PositionView;
 use crate::shutdown::{survive_hangup, wait_for_shutdown};
 use args::{SignerCommand, SignerEnrollArgs, SignerStartArgs};
 use interlock_client::Channels;
+use interlock_core::Position;
 use interlock_proto::Role;
 use interlock_signer::{Enrolled, EthereumSigner, Repinned, Signer, SignerConfig};
 use serde::Serialize;
@@ -39,7 +40,14 @@ struct EnrolledView {
     /// The signer signs nothing up to and including this height.
     floor_height: u64,
     /// The newest position that was approved before. Null: none.
-    approved: Option<PositionView>,
+    approved: Option<ApprovedView>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum ApprovedView {
+    Cometbft(PositionView),
+    Generic { numbers: [u64; 3] },
 }
 
 async fn enroll(args: &SignerEnrollArgs) -> Result<(), CommandError> {
@@ -78,7 +86,11 @@ async fn enroll(args: &SignerEnrollArgs) -> Result<(), CommandError> {
             key_name: key.to_string(),
             cluster_id: cluster.to_string(),
             floor_height,
-            approved: approved.map(PositionView::from),
+            approved: match approved {
+                Some(Position::Cometbft(position)) => Some(ApprovedView::Cometbft(position.into())),
+                Some(Position::Generic(numbers)) => Some(ApprovedView::Generic { numbers }),
+                _ => None,
+            },
         });
     }
     output::show(args.output, &views, |_| String::new())?;

@@ -22,6 +22,9 @@ use ripemd::Ripemd160;
 use sha2::{Digest as _, Sha256};
 use sha3::Keccak256;
 
+/// Longest generic public key. A BLS key in G2 has this length.
+pub const GENERIC_KEY_BYTES_MAX: usize = 96;
+
 /// A public key with its scheme.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SchemeKey {
@@ -36,9 +39,18 @@ pub enum SchemeKey {
     Bls12381([u8; 48]),
     /// A key of any type, as Tezos bakers sign.
     Tezos(interlock_messages::tezos::PublicKey),
+    /// The bytes and the length of a key whose scheme is unknown. No signature verifies with it.
+    Generic([u8; GENERIC_KEY_BYTES_MAX], u8),
 }
 
 impl SchemeKey {
+    /// `None`: there are no bytes, or too many.
+    pub fn generic(bytes: &[u8]) -> Option<Self> {
+        let mut padded = [0; GENERIC_KEY_BYTES_MAX];
+        padded.get_mut(..bytes.len())?.copy_from_slice(bytes);
+        Some(Self::Generic(padded, u8::try_from(bytes.len()).ok().filter(|length| *length > 0)?))
+    }
+
     /// Parses a point in one of the two forms of SEC 1. `None`: it is not on this curve.
     pub fn secp256k1(point: &[u8]) -> Option<Self> {
         let key = ecdsa::VerifyingKey::from_sec1_bytes(point).ok()?;
@@ -58,6 +70,7 @@ impl SchemeKey {
     pub fn of_chain(chain: &ChainIdentity, bytes: &[u8]) -> Option<Self> {
         match chain.protocol() {
             Protocol::Tezos => interlock_messages::tezos::PublicKey::from_bytes(bytes).map(Self::Tezos),
+            Protocol::Generic => Self::generic(bytes),
             _ => Self::from_bytes(bytes),
         }
     }
@@ -69,6 +82,7 @@ impl SchemeKey {
             Self::Secp256k1Ethereum(bytes) => bytes,
             Self::Bls12381(bytes) => bytes,
             Self::Tezos(key) => key.as_bytes(),
+            Self::Generic(bytes, length) => &bytes[..usize::from(*length)],
         }
     }
 
@@ -91,7 +105,7 @@ impl SchemeKey {
             Self::Ed25519(key) => Sha256::digest(key).first_chunk().copied(),
             Self::Secp256k1(key) => Some(Ripemd160::digest(Sha256::digest(key)).into()),
             Self::Secp256k1Ethereum(key) => Keccak256::digest(&key[1..]).last_chunk().copied(),
-            Self::Bls12381(_) | Self::Tezos(_) => None,
+            Self::Bls12381(_) | Self::Tezos(_) | Self::Generic(..) => None,
         }
     }
 
@@ -100,7 +114,7 @@ impl SchemeKey {
         match self {
             Self::Secp256k1(_) => Some(Sha256::digest(message).into()),
             Self::Secp256k1Ethereum(_) => Some(Keccak256::digest(message).into()),
-            Self::Ed25519(_) | Self::Bls12381(_) | Self::Tezos(_) => None,
+            Self::Ed25519(_) | Self::Bls12381(_) | Self::Tezos(_) | Self::Generic(..) => None,
         }
     }
 
@@ -157,6 +171,7 @@ impl SchemeKey {
                 (found == BLST_ERROR::BLST_SUCCESS).then_some(())
             }
             Self::Tezos(key) => tezos::verify(key, message, signature).then_some(()),
+            Self::Generic(..) => None,
         }
     }
 }

@@ -18,11 +18,11 @@ fn state() -> &'static Path {
 }
 
 fn at(height: u64, round: u32, step: Step, payload: u8) -> Mark {
-    Mark { position: Position { height, round, step }, payload: Digest([payload; 32]) }
+    Mark::new(Position { height, round, step }, Digest([payload; 32]))
 }
 
 fn of_baker(floor_height: u64) -> NewWatermark {
-    NewWatermark { by_kind: true, ..new_watermark(1, floor_height, None) }
+    NewWatermark { protocol: interlock_core::Protocol::Tezos, ..new_watermark(1, floor_height, None) }
 }
 
 fn enrolled_baker() -> SimDisk {
@@ -97,7 +97,7 @@ fn a_mark_that_cannot_be_taken_back_stops_the_key() {
 
 #[test]
 fn a_guard_cluster_knows_enough_only_if_it_excludes_every_mark_and_the_floor() {
-    let position = |height| Some(Excess::Position(mark(height, 1).position));
+    let position = |height| Some(Excess::Position(mark(height, 1).exact()));
     let height = |height| Some(Excess::Height(height));
     let (proposal, prevote) = (at(8, 0, Step::Proposal, 1), |height| Some(mark(height, 1)));
     // Our signature, our pending mark, the floor and the approval of the guard cluster.

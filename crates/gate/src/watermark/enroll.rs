@@ -2,8 +2,7 @@
 
 use super::file::{RECORD_MAX_BYTES, Record, Votes};
 use super::{Mark, Watermark, WatermarkError, path_of};
-use interlock_core::cometbft::Position;
-use interlock_core::{ChainId, ClusterId, KeyId, KeyName, SignerId};
+use interlock_core::{ChainId, ClusterId, KeyId, KeyName, Position, Protocol, SignerId};
 use interlock_disk::{Disk, RecordError, RecordFile};
 use std::path::Path;
 
@@ -17,8 +16,8 @@ pub struct NewWatermark {
     pub floor_height: u64,
     /// The newest position that the guard cluster approved. It counts as signed.
     pub approved: Option<Mark>,
-    /// Whether each kind of message advances independently of the others, as for Tezos.
-    pub by_kind: bool,
+    /// For Tezos, each kind of message advances independently of the others.
+    pub protocol: Protocol,
 }
 
 /// How far a local watermark is above the record of a guard cluster.
@@ -47,7 +46,8 @@ impl Watermark {
         name: &KeyName,
         new_watermark: NewWatermark,
     ) -> Result<(), WatermarkError> {
-        let NewWatermark { signer, cluster, key, floor_height, approved, by_kind } = new_watermark;
+        let NewWatermark { signer, cluster, key, floor_height, approved, protocol } = new_watermark;
+        let by_kind = protocol == Protocol::Tezos;
         let pending = None;
         let window_height = None;
         let signer = Some(signer);
@@ -66,6 +66,7 @@ impl Watermark {
             chain_id,
             may_have_signed_height,
             votes: by_kind.then(Votes::default),
+            is_generic: (protocol == Protocol::Generic).then_some(true),
         };
         let (version, bytes) = record.encode();
         match RecordFile::create(disk, path, version, &bytes, RECORD_MAX_BYTES) {
@@ -111,7 +112,7 @@ impl Watermark {
         record.cluster = new_watermark.cluster;
         record.signer = Some(new_watermark.signer);
         if let Some(approved) = new_watermark.approved.filter(|mark| mark.payload != Mark::NO_PAYLOAD)
-            && record.signed.is_none_or(|signed| approved.position > signed.position)
+            && record.signed.is_none_or(|signed| approved.exact() > signed.exact())
         {
             record.signed = Some(approved);
         }
@@ -127,16 +128,17 @@ impl Watermark {
             return Some(Excess::Height(self.reach_height()))
                 .filter(|_| self.reach_height() > guard.floor_height);
         }
-        let newest = self.record.all_marks().map(|mark| mark.position).max();
-        let approved = guard.approved.map(|mark| mark.position);
-        let newest = newest
-            .filter(|newest| newest.height > guard.floor_height && approved.is_none_or(|at| at < *newest));
+        let approved = guard.approved;
+        let newest = self.record.all_marks().max_by_key(Mark::exact).filter(|newest| {
+            newest.position.height > guard.floor_height
+                && approved.is_none_or(|at| at.exact() < newest.exact())
+        });
         // Our floor may cover signatures of other signers. If the guard cluster does not have that floor, it does not
         // exclude them.
-        let is_floor_known =
-            floor_height <= guard.floor_height || approved.is_some_and(|at| at.height > floor_height);
+        let is_floor_known = floor_height <= guard.floor_height
+            || approved.is_some_and(|at| at.position.height > floor_height);
         match newest {
-            Some(newest) if newest.height > floor_height => Some(Excess::Position(newest)),
+            Some(newest) if newest.position.height > floor_height => Some(Excess::Position(newest.exact())),
             _ => (!is_floor_known).then_some(Excess::Height(floor_height)),
         }
     }
@@ -148,7 +150,8 @@ impl Watermark {
         name: &KeyName,
         new_watermark: NewWatermark,
     ) -> Result<bool, WatermarkError> {
-        let NewWatermark { signer, cluster, key, floor_height, approved, by_kind } = new_watermark;
+        let NewWatermark { signer, cluster, key, floor_height, approved, protocol } = new_watermark;
+        let by_kind = protocol == Protocol::Tezos;
         let Record { signed, pending, .. } = self.record;
         if by_kind && self.record.all_marks().next().is_some() {
             return Ok(false);
@@ -173,6 +176,7 @@ impl Watermark {
             chain_id: self.record.chain_id.clone(),
             may_have_signed_height: Some(may_have_signed),
             votes: by_kind.then(Votes::default),
+            is_generic: self.record.is_generic,
         };
         self.replace(name, record)?;
         Ok(true)

@@ -53,7 +53,7 @@ pub enum WatermarkError {
     )]
     SeveralSigners { signer: SignerId, file: PathBuf, other: SignerId, other_file: PathBuf },
     #[error(
-        "the local watermark of key {name} belongs to key {found}, but key file and chain ID give {configured}; correct key_file or chain_id"
+        "the local watermark of key {name} belongs to key {found}, but signer.toml gives {configured}; correct chain_id, and key_file or public_key"
     )]
     OtherKey { name: KeyName, found: KeyId, configured: KeyId, enrolled_chain: Option<ChainId> },
 }
@@ -62,11 +62,11 @@ pub enum WatermarkError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LocalRefusal {
     #[error("S7 local watermark: {asked} is not above the floor, height {floor_height}")]
-    BelowFloor { floor_height: u64, asked: Position },
+    BelowFloor { floor_height: u64, asked: AnyPosition },
     #[error("S7 local watermark: {asked} is below {newest}, which this signer may have signed")]
-    Below { newest: Position, asked: Position },
+    Below { newest: AnyPosition, asked: AnyPosition },
     #[error("S7 local watermark: double sign: at {at} this signer may have signed {recorded}, not {asked}")]
-    Conflict { at: Position, recorded: Digest, asked: Digest },
+    Conflict { at: AnyPosition, recorded: Digest, asked: Digest },
     #[error("S7 local watermark: {asked} conflicts with {newest}, which this signer may have signed")]
     Slashable { newest: AnyPosition, asked: AnyPosition },
     #[error(

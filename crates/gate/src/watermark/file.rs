@@ -53,6 +53,9 @@ pub(crate) struct Record {
     /// then those of its blocks. `None`: all messages of the chain have one order.
     #[n(9)]
     pub(crate) votes: Option<Votes>,
+    /// Absent in the files of all other keys, so that these stay as older releases wrote them.
+    #[n(10)]
+    pub(crate) is_generic: Option<bool>,
 }
 
 /// The newest marks of messages that have one order.

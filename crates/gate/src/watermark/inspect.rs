@@ -7,6 +7,7 @@ use super::validators::{self, JournalContent, MarksError};
 use super::{Mark, WatermarkError, renamed};
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Step};
 use interlock_core::ethereum::EthereumRecord;
+use interlock_core::generic::GenericClaim;
 use interlock_core::tezos::{LevelRound, TezosClaim};
 use interlock_core::{ChainIdentity, Claim, ClusterId, KeyId, SignerId};
 use interlock_disk::Disk;
@@ -38,6 +39,9 @@ pub fn read_watermark(disk: &dyn Disk, path: &Path) -> Result<FoundWatermark, Wa
     let record = read_file(disk, path)?;
     let (claim, chain) = match record.votes {
         Some(_) => (Claim::Tezos(tezos_claim(&record)), record.chain_id.map(ChainIdentity::Tezos)),
+        None if record.is_generic == Some(true) => {
+            (generic_claim(&record), record.chain_id.map(ChainIdentity::Generic))
+        }
         None => (cometbft_claim(&record), record.chain_id.map(ChainIdentity::Cometbft)),
     };
     let Record { cluster, key, signer, .. } = record;
@@ -53,12 +57,20 @@ pub(super) fn read_file(disk: &dyn Disk, path: &Path) -> Result<Record, Watermar
 /// The newest mark keeps its payload, because the chain may wait for this message.
 fn cometbft_claim(record: &Record) -> Claim {
     let mut claim = Claim::Cometbft(CometbftClaim::floor(record.floor_height));
-    for Mark { position, payload } in record.all_marks() {
+    for Mark { position, payload, .. } in record.all_marks() {
         let pending = Some(payload).filter(|payload| *payload != Mark::NO_PAYLOAD);
         let signed = Some(ClaimedMessage { pending, ..ClaimedMessage::at(position) });
         claim.join(&Claim::Cometbft(CometbftClaim { floor_height: 0, signed }));
     }
     claim
+}
+
+fn generic_claim(record: &Record) -> Claim {
+    let newest = record.all_marks().filter_map(|mark| mark.numbers).max();
+    Claim::Generic(GenericClaim {
+        floor_height: Some(record.floor_height).filter(|floor| *floor > 0),
+        newest,
+    })
 }
 
 /// Each kind has its own position, so a chain that needs the key continues in the next round.

@@ -21,8 +21,8 @@ fn whatever_a_signer_leaves_is_read_for_all_its_keys() {
             cluster: ClusterId([1; 16]),
             key: KeyId([4; 32]),
             floor_height,
-            approved: Some(Mark { position, payload: Digest([1; 32]) }),
-            by_kind: false,
+            approved: Some(Mark::new(position, Digest([1; 32]))),
+            protocol: interlock_core::Protocol::Cometbft,
         };
         let name = KeyName::parse(name).unwrap();
         Watermark::create(&disk, state, &name, new_watermark).unwrap();
@@ -83,7 +83,9 @@ fn whatever_a_signer_leaves_is_read_for_all_its_keys() {
 /// Writes a watermark into the root directory. Its newest position is a prevote at `height`.
 fn write(disk: &SimDisk, file: &str, key: u8, (floor_height, height): (u64, Option<u64>), by_kind: bool) {
     let approved = height.map(|height| mark(height, 1));
-    let content = NewWatermark { key: KeyId([key; 32]), by_kind, ..new_watermark(7, floor_height, approved) };
+    let protocol = if by_kind { interlock_core::Protocol::Tezos } else { interlock_core::Protocol::Cometbft };
+    let content =
+        NewWatermark { key: KeyId([key; 32]), protocol, ..new_watermark(7, floor_height, approved) };
     Watermark::create_at(disk, &root().join(file), &name(), content).unwrap();
 }
 

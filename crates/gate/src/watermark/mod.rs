@@ -37,8 +37,9 @@ use crate::key::Signed;
 use crate::pending::{NewestPending, Pending};
 use file::{Durable, FORMAT_NEWEST, Marks, Record};
 use interlock_core::cometbft::Position;
-use interlock_core::{ClusterId, Digest, KeyId, KeyName};
+use interlock_core::{ClusterId, Digest, Intent, KeyId, KeyName, Position as AnyPosition};
 use interlock_disk::{Disk, RecordError, RecordFile};
+use interlock_messages::generic::progress;
 use interlock_messages::{BftMessage, Slashable};
 use minicbor::{Decode, Encode};
 use std::ops::DerefMut;
@@ -52,17 +53,36 @@ pub struct Mark {
     pub position: Position,
     #[n(1)]
     pub payload: Digest,
+    /// The exact position of a generic message. `position` is then only its [`progress`].
+    #[n(2)]
+    numbers: Option<[u64; 3]>,
 }
 
 impl Mark {
     /// The payload of a position that the guard cluster imported without one. No message has it, so nothing is signed
     /// there.
     pub const NO_PAYLOAD: Digest = Digest([0; 32]);
+
+    pub const fn new(position: Position, payload: Digest) -> Self {
+        Self { position, payload, numbers: None }
+    }
+
+    pub fn generic(numbers: [u64; 3], payload: Digest) -> Self {
+        Self { position: progress(numbers), payload, numbers: Some(numbers) }
+    }
+
+    /// The position by which marks are compared.
+    pub fn exact(&self) -> AnyPosition {
+        self.numbers.map_or(AnyPosition::Cometbft(self.position), AnyPosition::Generic)
+    }
 }
 
 impl From<&BftMessage> for Mark {
     fn from(message: &BftMessage) -> Self {
-        Self { position: message.position(), payload: message.intent().payload() }
+        match message.intent() {
+            Intent::Generic(intent) => Self::generic(intent.position, intent.payload),
+            intent => Self::new(message.position(), intent.payload()),
+        }
     }
 }
 
@@ -149,18 +169,18 @@ impl Watermark {
         let mut known = false;
         let Marks { signed, pending } = self.record.marks(asked.position.step);
         for mark in signed.into_iter().chain(pending) {
-            if asked.position < mark.position {
-                return Err(LocalRefusal::Below { newest: mark.position, asked: asked.position });
+            if asked.exact() < mark.exact() {
+                return Err(LocalRefusal::Below { newest: mark.exact(), asked: asked.exact() });
             }
-            if asked.position == mark.position && asked.payload != mark.payload {
+            if asked.exact() == mark.exact() && asked.payload != mark.payload {
                 let recorded = mark.payload;
-                return Err(LocalRefusal::Conflict { at: asked.position, recorded, asked: asked.payload });
+                return Err(LocalRefusal::Conflict { at: asked.exact(), recorded, asked: asked.payload });
             }
             known |= asked == mark;
         }
         if !known && asked.position.height <= self.record.floor_height {
             let floor_height = self.record.floor_height;
-            return Err(LocalRefusal::BelowFloor { floor_height, asked: asked.position });
+            return Err(LocalRefusal::BelowFloor { floor_height, asked: asked.exact() });
         }
         Ok(())
     }
@@ -273,7 +293,7 @@ pub struct Summary {
 /// Reads a watermark file without writing to it.
 pub fn read_record(disk: &dyn Disk, path: &Path) -> Result<Summary, WatermarkError> {
     let record = inspect::read_file(disk, path)?;
-    let newest = record.all_marks().max_by_key(|mark| mark.position);
+    let newest = record.all_marks().max_by_key(Mark::exact);
     let Record { cluster, key, floor_height, .. } = record;
     Ok(Summary { cluster, key, floor_height, newest })
 }

@@ -10,7 +10,7 @@ pub(super) const KEY: KeyId = KeyId([4; 32]);
 pub(super) const FLOOR: u64 = 5;
 
 pub(super) const fn mark(height: u64, payload: u8) -> Mark {
-    Mark { position: Position { height, round: 0, step: Step::Prevote }, payload: Digest([payload; 32]) }
+    Mark::new(Position { height, round: 0, step: Step::Prevote }, Digest([payload; 32]))
 }
 
 pub(super) fn name() -> KeyName {
@@ -19,7 +19,14 @@ pub(super) fn name() -> KeyName {
 
 pub(super) fn new_watermark(cluster: u8, floor_height: u64, approved: Option<Mark>) -> NewWatermark {
     let (signer, cluster) = (SignerId::parse("alpha").unwrap(), ClusterId([cluster; 16]));
-    NewWatermark { signer, cluster, key: KEY, floor_height, approved, by_kind: false }
+    NewWatermark {
+        signer,
+        cluster,
+        key: KEY,
+        floor_height,
+        approved,
+        protocol: interlock_core::Protocol::Cometbft,
+    }
 }
 
 pub(super) fn enrolled(approved: Option<Mark>) -> SimDisk {
@@ -341,12 +348,9 @@ fn a_watermark_says_whose_it_is_once_that_signer_has_started() {
 fn kinds_of_a_tezos_key_advance_independently_and_survive_a_restart() {
     let disk = SimDisk::new();
     disk.create_dir(Path::new("/state")).unwrap();
-    let by_kind = NewWatermark { by_kind: true, ..new_watermark(1, FLOOR, None) };
+    let by_kind = NewWatermark { protocol: interlock_core::Protocol::Tezos, ..new_watermark(1, FLOOR, None) };
     Watermark::create(&disk, Path::new("/state"), &name(), by_kind).unwrap();
-    let at = |height, step, payload| Mark {
-        position: Position { height, round: 0, step },
-        payload: Digest([payload; 32]),
-    };
+    let at = |height, step, payload| Mark::new(Position { height, round: 0, step }, Digest([payload; 32]));
     let mut watermark = open(&disk);
     assert!(matches!(watermark.check(at(5, Step::Precommit, 1)), Err(LocalRefusal::BelowFloor { .. })));
     run(&mut watermark, at(9, Step::Proposal, 1), End::Signed);
@@ -359,7 +363,10 @@ fn kinds_of_a_tezos_key_advance_independently_and_survive_a_restart() {
         assert!(is_conflict(at(8, Step::Prevote, 2)), "it may have been signed");
         assert!(matches!(watermark.check(at(7, Step::Precommit, 1)), Err(LocalRefusal::Below { .. })));
         assert_eq!((watermark.check(at(8, Step::Prevote, 1)), watermark.reach_height()), (Ok(()), 9));
-        let guard = |floor_height| NewWatermark { by_kind: true, ..new_watermark(2, floor_height, None) };
+        let guard = |floor_height| NewWatermark {
+            protocol: interlock_core::Protocol::Tezos,
+            ..new_watermark(2, floor_height, None)
+        };
         assert_eq!(
             (watermark.excess(&guard(8)), watermark.excess(&guard(9))),
             (Some(Excess::Height(9)), None)

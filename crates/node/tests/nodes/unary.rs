@@ -337,3 +337,21 @@ async fn a_process_with_a_session_may_renew_as_well() {
     })
     .await;
 }
+
+/// Bug: the leader waited for a drain that it could not request, and each drill failed.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_planned_failover_says_that_a_holder_without_a_session_was_not_drained() {
+    let cluster = cluster(PATIENT_MS).await;
+    let key = add_key(&cluster).await;
+    let (alpha, beta) = (Caller::new(&cluster, "alpha", &key), Caller::new(&cluster, "beta", &key));
+    alpha.lease(0).await;
+    let request = v1::FailoverRequest { name: "val".into(), reason: "drill".into(), ..Default::default() };
+    let moved = committed(async || {
+        alpha.renew(true).await;
+        beta.renew(true).await;
+        cluster.operator(cluster.leader().await).failover(request.clone()).await
+    });
+    let moved = moved.await;
+    assert_eq!((moved.drain(), moved.drain_ms), (v1::DrainOutcome::NotAsked, None));
+    assert_eq!(beta.holder(true).await.as_deref(), Some("beta"));
+}

@@ -5,4 +5,5 @@
 //! and the record of earlier signatures belong elsewhere.
 
 pub(crate) mod cometbft;
+pub(crate) mod generic;
 pub(crate) mod tezos;

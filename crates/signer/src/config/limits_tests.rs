@@ -58,6 +58,7 @@ fn each_time_has_its_own_range() {
         ("probe_timeout_ms", 50, 60_000),
         ("key_store_timeout_ms", 10, 4_000),
         ("restart_after_ms", 50, 86_400_000),
+        ("program_timeout_ms", 200, 600_000),
     ] {
         for value in [min, max, max + 1].into_iter().chain(min.checked_sub(1)) {
             let mut times =
@@ -65,7 +66,7 @@ fn each_time_has_its_own_range() {
             times.insert(field, value);
             let config = parse(&format!("{}[timing]\n{}", key("a", 1), toml::to_string(&times).unwrap()));
             let expected =
-                (value < min || value > max).then_some(ConfigError::Timing { field, value, min, max });
+                (value < min || value > max).then_some(TimingError { field, value, min, max }.into());
             assert_eq!(config.check().err(), expected, "{field} = {value}");
         }
     }

@@ -5,25 +5,27 @@
 
 mod cosigners;
 mod ethereum;
+mod generic;
 mod listen;
 mod rpc_address;
 mod tezos;
-mod timing;
 
 pub use cosigners::CosignerConfig;
 pub(crate) use ethereum::{Clients, HttpsFiles};
 pub use ethereum::{EthereumConfig, HttpsConfig};
+pub use generic::{GenericConfig, LocalAddress};
 pub use interlock_keystores::{
     AwsSecrets as AwsSecretsConfig, AzureSecrets as AzureSecretsConfig, GoogleSecrets as GoogleSecretsConfig,
 };
+pub use interlock_lease::timing::{Timing, TimingError, Undecided};
 pub use listen::{Listen, Metrics};
 pub(crate) use rpc_address::target_of;
 pub use tezos::TezosConfig;
-pub use timing::Timing;
 
 use interlock_client::{GuardEndpoint, TlsFiles};
 use interlock_core::{ChainId, ChainIdentity, KeyName, NodeName};
-use interlock_keystores::{KeyFile, KeyPlace, OctezKey};
+use interlock_keystores::{KeyFile, KeyPlace, OctezKey, ProgramKey};
+use interlock_lease::open::GenericKey;
 use interlock_privval::Address;
 use serde::{Deserialize, Deserializer};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,6 +58,8 @@ pub struct SignerConfig {
     pub ethereum: Option<EthereumConfig>,
     /// Serves the bakers of Tezos keys.
     pub tezos: Option<TezosConfig>,
+    /// Serves the programs of generic keys.
+    pub generic: Option<GenericConfig>,
     /// Timing; every field has a default.
     #[serde(default)]
     pub timing: Timing,
@@ -98,6 +102,7 @@ struct KeyFields {
     protocol: KeyProtocol,
     key_file: Option<PathBuf>,
     store: Option<KeyPlace>,
+    public_key: Option<GenericKey>,
     #[serde(default)]
     undecided: Undecided,
     #[serde(rename = "node", default)]
@@ -113,14 +118,27 @@ pub enum KeyProtocol {
     Cometbft,
     /// Bakers send requests to the address in `[tezos]`.
     Tezos,
+    /// A program keeps the key. It asks for permits at the address in `[generic]`, or through the library.
+    Generic,
 }
 
 impl TryFrom<KeyFields> for KeyConfig {
     type Error = String;
 
     fn try_from(fields: KeyFields) -> Result<Self, String> {
-        let KeyFields { name, chain_id, protocol, key_file, store, undecided, nodes } = fields;
-        let place = match (key_file, store) {
+        let KeyFields { name, chain_id, protocol, key_file, store, public_key, undecided, nodes } = fields;
+        let is_generic = protocol == KeyProtocol::Generic;
+        if is_generic != public_key.is_some() {
+            return Err(format!("key {name}: give `public_key` together with protocol = \"generic\""));
+        }
+        let has_others = key_file.is_some() || store.is_some() || undecided != Undecided::default();
+        if is_generic && (has_others || !nodes.is_empty()) {
+            return Err(format!(
+                "key {name} stays in its program: remove `key_file`, `undecided`, [key.store] and [[key.node]]"
+            ));
+        }
+        let in_program = public_key.map(|GenericKey(key)| KeyPlace::Program(ProgramKey(key)));
+        let place = match (key_file, store.or(in_program)) {
             (Some(path), None) if protocol == KeyProtocol::Tezos => KeyPlace::Octez(OctezKey::of_file(path)),
             (Some(path), None) => KeyPlace::File(KeyFile(path)),
             (None, Some(place)) => place,
@@ -140,6 +158,7 @@ impl KeyConfig {
         match self.protocol {
             KeyProtocol::Cometbft => ChainIdentity::Cometbft(self.chain_id.clone()),
             KeyProtocol::Tezos => ChainIdentity::Tezos(self.chain_id.clone()),
+            KeyProtocol::Generic => ChainIdentity::Generic(self.chain_id.clone()),
         }
     }
 
@@ -155,20 +174,6 @@ impl KeyConfig {
             _ => None,
         }
     }
-}
-
-/// How to answer a validator node if the guard cluster is unavailable, or if the outcome is unknown. With either value,
-/// nothing is signed.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Undecided {
-    /// Refuse immediately. The vote is lost, and the node continues with its chain.
-    #[default]
-    Refuse,
-    /// Send no answer, and hold the request while the node waits. The node then asks again, 50 times in all. Its
-    /// consensus stands still meanwhile. Use this if the chain stands still without the vote of this key, because a
-    /// node never asks again after a refusal.
-    AskAgain,
 }
 
 /// `[[key.node]]`: one validator node, which the signer dials.
@@ -226,9 +231,11 @@ pub enum ConfigError {
     Tezos { problem: String },
     #[error("key {key}: {problem}")]
     TezosKey { key: KeyName, problem: String },
-    /// A timing value outside its range.
-    #[error("timing.{field} is {value}: use {min} to {max}")]
-    Timing { field: &'static str, value: u64, min: u64, max: u64 },
+    /// The `[generic]` section is wrong, or does not fit the keys.
+    #[error("[generic]: {problem}")]
+    Generic { problem: &'static str },
+    #[error(transparent)]
+    Timing(#[from] TimingError),
 }
 
 impl SignerConfig {
@@ -244,6 +251,9 @@ impl SignerConfig {
         }
         if let Some(tezos) = &mut self.tezos {
             tezos.resolve_paths(directory);
+        }
+        if let Some(GenericConfig { listen: LocalAddress::Unix(path) }) = &mut self.generic {
+            *path = directory.join(&*path);
         }
         if let Some(token_file) = &mut self.metrics.token_file {
             *token_file = directory.join(&*token_file);
@@ -267,6 +277,7 @@ impl SignerConfig {
             match key.protocol {
                 KeyProtocol::Cometbft => check_nodes(key)?,
                 KeyProtocol::Tezos => tezos::check_key(key)?,
+                KeyProtocol::Generic => {}
             }
         }
         check_shared_nodes(&self.keys)?;
@@ -280,7 +291,8 @@ impl SignerConfig {
         check_region(self.region.as_deref())?;
         self.listen.check()?;
         cosigners::check(self)?;
-        self.timing.check()
+        generic::check(self)?;
+        Ok(self.timing.check()?)
     }
 }
 
@@ -426,10 +438,19 @@ mod tests {
         let with_password = "name = \"node-a\"\nrpc_address = \"http://monitor:secret@127.0.0.1:26657\"";
         parse(&GOOD.replace("name = \"node-a\"", with_password)).unwrap().check().unwrap();
         let timing = |line: &str| refused("[tls]", &format!("[timing]\n{line}\n[tls]"));
-        assert!(matches!(timing("redial_ms = 501"), ConfigError::Timing { field: "redial_ms", .. }));
-        assert!(matches!(timing("hold_ms = 1001"), ConfigError::Timing { field: "hold_ms", max: 1_000, .. }));
-        assert!(matches!(timing("probe_timeout_ms = 0"), ConfigError::Timing { min: 50, .. }));
-        assert!(matches!(timing("answer_deadline_ms = 4001"), ConfigError::Timing { max: 4_000, .. }));
+        assert!(matches!(
+            timing("redial_ms = 501"),
+            ConfigError::Timing(TimingError { field: "redial_ms", .. })
+        ));
+        assert!(matches!(
+            timing("hold_ms = 1001"),
+            ConfigError::Timing(TimingError { field: "hold_ms", max: 1_000, .. })
+        ));
+        assert!(matches!(timing("probe_timeout_ms = 0"), ConfigError::Timing(TimingError { min: 50, .. })));
+        assert!(matches!(
+            timing("answer_deadline_ms = 4001"),
+            ConfigError::Timing(TimingError { max: 4_000, .. })
+        ));
 
         let listen = |line: &str| refused("[tls]", &format!("[listen]\n{line}\n[tls]"));
         assert!(matches!(listen("http = '0.0.0.0:7404'"), ConfigError::PlainHttp { .. }));

@@ -18,15 +18,14 @@ use crate::run::{Sections, StartError, lock_state_dir, open, open_certificate, o
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_client::{CallLimits, Channels, GetKeyError, KeySelector, LeaderClient, Repeat, get_key};
-use interlock_core::cometbft::Position;
-use interlock_core::{ChainId, ClusterId, Digest, KeyName, SignerId};
+use interlock_core::{ChainId, ClusterId, Digest, KeyName, Position, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, RealDisk};
 use interlock_gate::SchemeKey;
 use interlock_gate::watermark::{
     Mark, NewWatermark, Watermark, WatermarkError, path_of, share_path_of, take_over,
 };
 use interlock_keystores::StoredKey;
-use interlock_proto::{ConversionError, position_from_wire, v1};
+use interlock_proto::{ConversionError, any_position_from_wire, position_from_wire, v1};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -274,25 +273,28 @@ fn new_watermark(
         return Err(EnrollError::NotRegistered { key, signer, registered });
     }
     let malformed = |source| EnrollError::Malformed { key: key.name.clone(), source };
-    let approved = match &wire.approved {
-        None => None,
-        Some(position) => {
-            let payload = approved_payload(&wire.approved_payload).map_err(malformed)?;
-            let position = position_from_wire(position).map_err(malformed)?;
-            Some(Mark { position, payload })
-        }
-    };
+    let approved = approved_mark(wire).map_err(malformed)?;
     let by_kind = key.protocol == KeyProtocol::Tezos;
     let floor_height = floor_of(wire, by_kind);
     let enrolled = Enrolled {
         key: key.name.clone(),
         cluster,
         floor_height,
-        approved: approved.map(|mark| mark.position),
+        approved: approved.map(|mark| mark.exact()),
         taken_over: None,
     };
     let (key, signer) = (ours.id(), signer.clone());
-    Ok((NewWatermark { signer, cluster, key, floor_height, approved, by_kind }, enrolled))
+    Ok((NewWatermark { signer, cluster, key, floor_height, approved, protocol: ours.protocol() }, enrolled))
+}
+
+/// The newest approval of a key whose messages have one order.
+fn approved_mark(wire: &v1::Key) -> Result<Option<Mark>, ConversionError> {
+    if let Some(position) = &wire.approved {
+        return Ok(Some(Mark::new(position_from_wire(position)?, approved_payload(&wire.approved_payload)?)));
+    }
+    let Some(v1::Mark { position: Some(position), payload }) = wire.marks.first() else { return Ok(None) };
+    let Position::Generic(numbers) = any_position_from_wire(Some(position))? else { return Ok(None) };
+    Ok(Some(Mark::generic(numbers, approved_payload(payload.as_deref().unwrap_or_default())?)))
 }
 
 /// The highest height that this signer must never sign. It covers what the guard cluster excludes, and the heights that

@@ -14,8 +14,8 @@ use super::{
 use crate::config::SignerConfig;
 use crate::run::open_shares;
 use interlock_client::{GetKeyError, KeyState};
-use interlock_core::ClusterId;
 use interlock_core::text::word;
+use interlock_core::{ClusterId, Position, Protocol};
 use interlock_disk::{Disk, RealDisk};
 use interlock_gate::watermark::{Excess, NewWatermark, Watermark};
 use interlock_history::cometbft::{StateForm, write_state_file};
@@ -104,7 +104,7 @@ fn check(
         return Ok(None);
     }
     // No signer signs with a retired key again, and its watermark in the guard cluster cannot be raised.
-    let by_kind = new_watermark.by_kind;
+    let by_kind = new_watermark.protocol == Protocol::Tezos;
     match watermarks.iter().find_map(|watermark| watermark.excess(&new_watermark)).filter(|_| !is_retired) {
         None => Ok(Some((new_watermark, enrolled))),
         Some(excess) => Err(knows_less(&enrolled, excess, by_kind)),
@@ -116,10 +116,13 @@ fn knows_less(guard: &Enrolled, excess: Excess, by_kind: bool) -> EnrollError {
     let import = format!("interlock key import {} --reason \"signed before the restore\"", word(&key));
     let (ours, command) = match excess {
         // State exactly this position: a chain that waits for this key must be able to finish the height.
-        Excess::Position(position) => {
+        Excess::Position(Position::Cometbft(position)) => {
             let state: String =
                 write_state_file(StateForm::Cometbft, Some(position)).split_whitespace().collect();
             (position.to_string(), format!("echo '{state}' | {import} --cometbft-state /dev/stdin"))
+        }
+        Excess::Position(position) => {
+            (position.to_string(), format!("{import} --at-height {}", position.height()))
         }
         Excess::Height(level) if by_kind => {
             (format!("everything up to level {level}"), format!("{import} --at-level {level}"))
@@ -129,7 +132,7 @@ fn knows_less(guard: &Enrolled, excess: Excess, by_kind: bool) -> EnrollError {
         }
     };
     let guard = match guard.approved {
-        Some(approved) if approved.height > guard.floor_height => approved.to_string(),
+        Some(approved) if approved.height() > guard.floor_height => approved.to_string(),
         _ => format!("floor height {}", guard.floor_height),
     };
     EnrollError::KnowsLess { key, ours, guard, command }

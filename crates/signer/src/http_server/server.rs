@@ -12,10 +12,12 @@ use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use interlock_host::{Listener, Slots, Stream};
 use std::convert::Infallible;
+use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -127,9 +129,35 @@ fn with_single_slashes(path: &str) -> String {
     single
 }
 
+/// A TCP port, or a Unix socket.
+pub(crate) trait Accept: Send + Sync {
+    type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
+
+    fn next(&self) -> impl Future<Output = io::Result<Self::Stream>> + Send;
+}
+
+impl Accept for Listener {
+    type Stream = Stream;
+
+    async fn next(&self) -> io::Result<Stream> {
+        let (stream, _) = self.accept().await?;
+        // An answer is one small write. It must not wait for the acknowledgement of an earlier write.
+        let _best_effort = stream.set_nodelay(true);
+        Ok(stream)
+    }
+}
+
+impl Accept for UnixListener {
+    type Stream = UnixStream;
+
+    async fn next(&self) -> io::Result<UnixStream> {
+        Ok(self.accept().await?.0)
+    }
+}
+
 /// An open port.
-pub(crate) struct Server {
-    pub(crate) listener: Listener,
+pub(crate) struct Server<L = Listener> {
+    pub(crate) listener: L,
     pub(crate) https: Option<TlsAcceptor>,
     pub(crate) hosts: Hosts,
     pub(crate) origins: Origins,
@@ -137,7 +165,7 @@ pub(crate) struct Server {
     pub(crate) idle: Duration,
 }
 
-impl Server {
+impl<L: Accept> Server<L> {
     /// Answers requests until `stop` is true. Then completes the running requests.
     pub(crate) async fn run(self, handler: Arc<impl Handler>, stop: watch::Receiver<bool>) {
         self.run_with(CONNECTIONS_MAX, handler, stop).await;
@@ -154,10 +182,10 @@ impl Server {
         let (hosts, origins) = (Arc::new(hosts), Arc::new(origins));
         let mut connections = JoinSet::new();
         loop {
-            let ((stream, _), slot) = tokio::select! {
+            let (stream, slot) = tokio::select! {
                 () = stopped(&mut stop) => break,
                 Some(_) = connections.join_next() => continue,
-                accepted = slots.accept(|| listener.accept()) => accepted,
+                accepted = slots.accept(|| listener.next()) => accepted,
             };
             let connection = Connection {
                 handler: Arc::clone(&handler),
@@ -189,9 +217,12 @@ struct Connection<H> {
 }
 
 impl<H: Handler> Connection<H> {
-    async fn open(self, stream: Stream, https: Option<TlsAcceptor>, stop: watch::Receiver<bool>) {
-        // An answer is one small write. It must not wait for the acknowledgement of an earlier write.
-        let _best_effort = stream.set_nodelay(true);
+    async fn open<S: AsyncRead + AsyncWrite + Unpin + Send>(
+        self,
+        stream: S,
+        https: Option<TlsAcceptor>,
+        stop: watch::Receiver<bool>,
+    ) {
         let Some(https) = https else { return self.serve(stream, stop).await };
         match timeout(HANDSHAKE_TIMEOUT, https.accept(stream)).await {
             Ok(Ok(stream)) => self.serve(stream, stop).await,

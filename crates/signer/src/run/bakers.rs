@@ -34,7 +34,8 @@ impl BakerPort {
             list_known_keys: tezos.allow_list_known_keys,
             prove_possession: tezos.allow_to_prove_possession,
         };
-        let failed = |source| StartError::BakerPort { address: tezos.listen, source };
+        let failed =
+            |source| StartError::Port { section: "tezos", address: tezos.listen.to_string(), source };
         let listener = Listener::bind(tezos.listen).await.map_err(failed)?;
         // With port 0, the system chooses one.
         let address = listener.local_addr().map_err(failed)?;

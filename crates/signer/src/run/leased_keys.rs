@@ -34,7 +34,7 @@ impl KeysPage for LeasedKeys {
             keys.catching_up += usize::from(health.catching_up);
             match signer.health.fault() {
                 Some(Fault::Watermark) => keys.watermark_failed += 1,
-                Some(_) if signer.key.split().is_some() => keys.too_few_cosigners += 1,
+                Some(_) if signer.is_split => keys.too_few_cosigners += 1,
                 Some(_) => keys.store_failed += 1,
                 None => {}
             }
@@ -94,7 +94,7 @@ impl KeysPage for LeasedKeys {
             key.chain_height
         });
         gauge("interlock_signer_window_height", "Last height of the open reserved window.", &|signer, _| {
-            signer.state.try_lock().ok()?.window.up_to_height()
+            signer.window_height()
         });
         self.cosigning.show(page);
     }

@@ -7,43 +7,43 @@ pub(crate) mod noise_key;
 mod open;
 mod page;
 mod process;
+mod programs;
 mod share_commands;
 mod split_keys;
 
-pub(crate) use open::{
-    Sections, check_process, lock_state_dir, open, open_certificate, open_key, open_shares,
-};
-pub use open::{StartError, StateDirError, check_start};
+pub use interlock_lease::start::StateDirError;
+pub(crate) use interlock_lease::start::lock_state_dir;
+pub(crate) use open::{Sections, check_process, open, open_certificate, open_key, open_shares};
+pub use open::{StartError, check_start};
 pub(crate) use page::KeysPage;
 pub(crate) use process::{LocalState, Process};
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
 use crate::adapter::cometbft::{ChainWatch, CometAdapter};
 use crate::config::{KeyConfig, KeyProtocol, NodeConfig, SignerConfig};
-use crate::health::{KeyBoard, Probe, Reporter, WatermarkLost, boards};
-use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SigningState};
+use crate::health::WatermarkLost;
+use crate::sign::LeasedSigner;
 use bakers::BakerPort;
-use interlock_client::{Channels, SessionIdentity, SessionSettings, Sessions, Window};
-use interlock_core::{Holder, KeyId};
+use interlock_client::{Channels, SessionSettings, Sessions};
+use interlock_core::Holder;
 use interlock_disk::{Disk, RealDisk};
+use interlock_gate::Key;
 use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
-use interlock_keystores::keep_token;
+use interlock_keystores::{StoredKey, keep_token};
+use interlock_lease::start::{self, KeyToStart, Start, Started};
 use leased_keys::LeasedKeys;
 use open::{OpenKey, one_cluster, open_keys, open_private_key};
+use programs::ProgramPort;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, watch};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
-/// If a session acknowledges nothing for this long, the signer dials that guard node again.
-const SESSION_STALL: Duration = Duration::from_millis(2_000);
 /// At shutdown, running requests get this much time.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(5_000);
-/// At shutdown, the signer tries for this long to return the lease of each key.
-const RELEASE_TIMEOUT: Duration = Duration::from_millis(2_000);
 
 /// After a local watermark failed, the process checks this often whether it can end.
 const LOOK_FOR_END_EVERY: Duration = Duration::from_secs(1);
@@ -55,6 +55,8 @@ pub struct Signer {
     disk: Arc<dyn Disk>,
     config: SignerConfig,
     signers: Vec<Arc<LeasedSigner>>,
+    /// The key stores, in the order of `signers`.
+    stored: Vec<StoredKey>,
     lost: Arc<watch::Sender<Option<WatermarkLost>>>,
     /// The connections to the validator nodes of each key, in the order of `signers`.
     adapters: Vec<JoinSet<()>>,
@@ -89,18 +91,34 @@ impl Signer {
         let mut process = local.connect(config, cluster, signature_log)?;
         tracing::info!(holder = %process.me, %cluster, keys = keys.len(), "signer starts");
         let bakers = BakerPort::open(config).await?;
+        let programs = ProgramPort::open(config).await?;
         let shares = keys.iter_mut().map(|key| key.shares.take()).collect();
-        let SignerParts { sessions, signers, lost } = assemble(config, &process, keys);
-        start_background(&*disk, config, &sessions, &signers, &mut process.background)?;
-        let cosigning = split_keys::connect(config, &mut process, &signers, &sessions.open(), shares)?;
+        let stored: Vec<StoredKey> = keys.iter().map(|key| key.key.clone()).collect();
+        let Started { sessions, signers, lost } = start_keys(&*disk, config, &mut process, keys)?;
+        start_background(config, &signers, &stored, &mut process.background);
+        let cosigning =
+            split_keys::connect(config, &mut process, &signers, &stored, &sessions.open(), shares)?;
         process.serve_page(
             config,
             LeasedKeys { signers: signers.clone(), sessions: sessions.open(), cosigning },
         );
         let stopped = process.stop.subscribe();
         let mut adapters = start_adapters(&*disk, config, &signers, &stopped)?;
+        if let Some(port) = programs {
+            port.serve(config, &signers, &mut adapters, stopped.clone());
+        }
         let baker_address = bakers.map(|port| port.serve(&signers, &mut adapters, stopped));
-        Ok(Self { disk, config: config.clone(), signers, lost, adapters, sessions, baker_address, process })
+        Ok(Self {
+            disk,
+            config: config.clone(),
+            signers,
+            stored,
+            lost,
+            adapters,
+            sessions,
+            baker_address,
+            process,
+        })
     }
 
     /// The address for bakers. `None`: this signer has no Tezos key.
@@ -156,10 +174,11 @@ impl Signer {
     async fn would_start(&self) -> bool {
         let (disk, config) = (Arc::clone(&self.disk), self.config.clone());
         let signers = self.signers.clone();
+        let stored = self.stored.clone();
         let state_lock = Arc::clone(&self.process.state_lock);
         let look = move || {
             let _state_lock = state_lock;
-            is_startable(&*disk, &config, &signers)
+            is_startable(&*disk, &config, &signers, &stored)
         };
         interlock_host::blocking(look).await.unwrap_or(false)
     }
@@ -182,13 +201,11 @@ async fn leave(signer: Arc<LeasedSigner>, mut adapters: JoinSet<()>) {
         tracing::warn!(key = %signer.name, "request timeout at shutdown; connection dropped");
         adapters.shutdown().await;
     }
-    if let Some(epoch) = signer.lease() {
-        signer.give_back_at_exit(epoch, Instant::now() + RELEASE_TIMEOUT).await;
-    }
+    signer.leave().await;
 }
 
 pub(crate) fn session_settings(config: &SignerConfig) -> SessionSettings {
-    SessionSettings { heartbeat_interval: config.timing.heartbeat_interval(), stall_timeout: SESSION_STALL }
+    start::session_settings(&config.timing)
 }
 
 fn random<const N: usize>() -> Result<[u8; N], StartError> {
@@ -202,11 +219,16 @@ fn random<const N: usize>() -> Result<[u8; N], StartError> {
 /// Failed watermarks are opened like at a start, which writes to them. That is safe, because this process never writes
 /// to them again. The others are only read, because this process still writes to them. During such a write, a file may
 /// look damaged. At the next check it is whole again.
-fn is_startable(disk: &dyn Disk, config: &SignerConfig, signers: &[Arc<LeasedSigner>]) -> bool {
-    let would_open = |(key, signer): (&KeyConfig, &Arc<LeasedSigner>)| {
+fn is_startable(
+    disk: &dyn Disk,
+    config: &SignerConfig,
+    signers: &[Arc<LeasedSigner>],
+    stored: &[StoredKey],
+) -> bool {
+    let would_open = |((key, signer), stored): ((&KeyConfig, &Arc<LeasedSigner>), &StoredKey)| {
         // A start needs only the share file of a split key, and no trial signature.
-        let is_split = signer.key.split().is_some();
-        let public = match signer.key.store_works().filter(|_| !is_split) {
+        let is_split = signer.is_split;
+        let public = match stored.store_works().filter(|_| !is_split) {
             // The key store is not opened a second time, because many devices allow only one connection.
             Some(works) if *works.borrow() => signer.key.id(),
             Some(_) => return false,
@@ -221,85 +243,59 @@ fn is_startable(disk: &dyn Disk, config: &SignerConfig, signers: &[Arc<LeasedSig
                 && read_record(disk, &share_path_of(&config.state_dir, &key.name)).is_ok()
         } else if signer.health.is_lost() {
             Watermark::open(disk, &config.state_dir, &key.name, public).is_ok()
-                && open_shares(disk, config, key, &signer.key).is_ok()
+                && open_shares(disk, config, key, stored).is_ok()
         } else {
             let found = read_record(disk, &path_of(&config.state_dir, &key.name));
             found.is_ok_and(|found| found.key == public)
         }
     };
-    config.keys.iter().zip(signers).all(would_open) && config.tls.load().is_ok()
+    config.keys.iter().zip(signers).zip(stored).all(would_open) && config.tls.load().is_ok()
 }
 
-struct SignerParts {
-    sessions: Sessions,
-    signers: Vec<Arc<LeasedSigner>>,
-    lost: Arc<watch::Sender<Option<WatermarkLost>>>,
-}
-
-fn assemble(config: &SignerConfig, process: &Process, keys: Vec<OpenKey<'_>>) -> SignerParts {
-    let Process { me, leader, guard, signature_log, state_lock, .. } = process;
-    let cluster = guard.cluster();
-    let ids: Vec<KeyId> = keys.iter().map(|key| key.key.id()).collect();
-    let reporter = Reporter::default();
-    let (boards, health) = boards(&ids, &reporter);
-    let region = config.region.clone().unwrap_or_default();
-    let identity = SessionIdentity { cluster, incarnation: me.incarnation, keys: ids, region };
-    let sessions = Sessions::start_reporting(
-        leader.clone(),
-        identity,
-        session_settings(config),
-        health,
-        reporter.sender(),
-    );
-    let (lost, metrics) = (Arc::new(watch::channel(None).0), Arc::new(SignMetrics::default()));
-    let signer = |(key, board): (OpenKey<'_>, KeyBoard)| {
-        let view = sessions.view(key.key.id()).expect("a view exists for every key given to the sessions");
-        let window = Window::new(cluster, key.key.id(), me.clone());
-        let state = |watermark| SigningState { watermark, window, unsettled: None };
-        let protocol = key.config.chain().protocol();
-        Arc::new(LeasedSigner {
-            name: key.config.name.clone(),
-            protocol,
-            chain_id: key.config.chain_id.clone(),
-            has_nodes: key.config.protocol == KeyProtocol::Tezos || !key.config.nodes.is_empty(),
-            key: key.key,
-            state: Arc::new(Mutex::new(state(key.watermark))),
-            drain_gate: Arc::new(DrainGate::new()),
-            extending: Extending::default(),
-            guard: guard.clone(),
-            me: me.clone(),
-            view,
-            health: board,
-            metrics: KeyMetrics::new(&metrics, protocol),
-            lost: Arc::clone(&lost),
-            signature_log: signature_log.clone(),
-            timing: config.timing.of(protocol),
-            undecided: key.config.undecided,
-            state_lock: Arc::downgrade(state_lock),
-        })
-    };
-    let signers = keys.into_iter().zip(boards).map(signer).collect();
-    SignerParts { sessions, signers, lost }
-}
-
-/// Starts the background tasks: drain orders, health of key stores, state of the chains, and the disk probe.
-fn start_background(
+fn start_keys(
     disk: &dyn Disk,
     config: &SignerConfig,
-    sessions: &Sessions,
+    process: &mut Process,
+    keys: Vec<OpenKey<'_>>,
+) -> Result<Started, StateDirError> {
+    let Process { me, leader, guard, signature_log, state_lock, background, .. } = process;
+    let to_start = |OpenKey { config, key, watermark, .. }| KeyToStart {
+        name: config.name.clone(),
+        chain_id: config.chain_id.clone(),
+        key: Key::clone(&key),
+        watermark,
+        is_split: key.split().is_some(),
+        has_nodes: config.protocol != KeyProtocol::Cometbft || !config.nodes.is_empty(),
+        undecided: config.undecided,
+    };
+    let start = Start {
+        me,
+        leader,
+        guard,
+        region: config.region.clone(),
+        timing: config.timing,
+        state_dir: &config.state_dir,
+        state_lock,
+        signature_log: signature_log.clone(),
+    };
+    start.run(disk, keys.into_iter().map(to_start).collect(), background)
+}
+
+/// Starts the background tasks: health of key stores, and state of the chains.
+fn start_background(
+    config: &SignerConfig,
     signers: &[Arc<LeasedSigner>],
+    stored: &[StoredKey],
     background: &mut JoinSet<()>,
-) -> Result<(), StartError> {
-    for (key, signer) in config.keys.iter().zip(signers) {
-        let orders = sessions.drain(signer.key.id()).expect("every key given to the sessions can be drained");
-        background.spawn(Arc::clone(signer).follow_drains(orders));
-        if let Some(works) = signer.key.store_works() {
+) {
+    for ((key, signer), stored) in config.keys.iter().zip(signers).zip(stored) {
+        if let Some(works) = stored.store_works() {
             background.spawn(signer.health.clone().follow_store(works));
             let board = signer.health.clone();
             background
                 .spawn(keep_token(signer.name.clone(), key.place.clone(), move |at| board.token_expires(at)));
         }
-        if let Some(split) = signer.key.split() {
+        if let Some(split) = stored.split() {
             background.spawn(signer.health.clone().follow_shares(split.shares()));
         }
         if !signer.has_nodes {
@@ -309,11 +305,6 @@ fn start_background(
             background.spawn(watch.run());
         }
     }
-    let boards = signers.iter().map(|signer| signer.health.clone()).collect();
-    let (every, patience) = (config.timing.probe_interval(), config.timing.probe_timeout());
-    let probe = Probe::open(disk, &config.state_dir, boards, every, patience).map_err(StateDirError::Disk)?;
-    background.spawn(probe.run());
-    Ok(())
 }
 
 fn start_adapters(

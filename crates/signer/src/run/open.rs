@@ -7,32 +7,16 @@ use crate::sign::SignatureLogError;
 use interlock_client::{Channels, ChannelsError, TlsError, TlsMaterial};
 use interlock_core::text::word;
 use interlock_core::{ChainId, ClusterId, KeyId, KeyName, SignerId};
-use interlock_disk::{DirectoryLock, Disk, DiskError, LockError};
+use interlock_disk::Disk;
+use interlock_gate::Key;
 use interlock_gate::watermark::{Watermark, WatermarkError, share_path_of};
-use interlock_keystores::{KeyError, Known, StoredKey};
-use interlock_proto::{Identity, Role};
+use interlock_keystores::{KeyError, KeyPlace, Known, ProgramKey, StoredKey};
+use interlock_lease::start::{StateDirError, signer_name};
 use interlock_telemetry::http::{Token, TokenError};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::time::Instant;
 use tokio_rustls::TlsAcceptor;
-
-const LOCK_FILE: &str = "lock";
-
-/// Why the state directory cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum StateDirError {
-    #[error("the state directory {} does not exist; run `interlock signer enroll` once", path.display())]
-    Missing { path: PathBuf },
-    /// Another process uses it, or the lock cannot be taken.
-    #[error(transparent)]
-    Lock(#[from] LockError),
-    /// It cannot be read.
-    #[error(transparent)]
-    Disk(#[from] DiskError),
-}
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -79,20 +63,12 @@ pub enum StartError {
     SignatureLog(#[from] SignatureLogError),
     #[error("metrics.token_file: {0}")]
     MetricsToken(#[from] TokenError),
-    #[error("[tezos]: cannot listen on {address}: {source}")]
-    BakerPort { address: SocketAddr, source: io::Error },
+    #[error("[{section}]: cannot listen on {address}: {source}")]
+    Port { section: &'static str, address: String, source: io::Error },
     #[error("[tezos.https]: {0}")]
     BakerHttps(#[from] HttpsError),
     #[error("the operating system gives no random bytes: {0}")]
     Random(getrandom::Error),
-}
-
-pub(crate) fn lock_state_dir(disk: &dyn Disk, path: &Path) -> Result<DirectoryLock, StateDirError> {
-    match disk.list(path) {
-        Ok(_) => Ok(disk.lock(&path.join(LOCK_FILE))?),
-        Err(error) if error.is_not_found() => Err(StateDirError::Missing { path: path.to_owned() }),
-        Err(error) => Err(error.into()),
-    }
 }
 
 /// Loads the certificate of this signer, and the signer name in it.
@@ -103,19 +79,18 @@ pub(crate) fn open_certificate(config: &SignerConfig) -> Result<(TlsMaterial, Si
     Ok((tls, signer))
 }
 
-/// The name in a signer's certificate.
-fn signer_name(identity: &Identity) -> Option<SignerId> {
-    // Every name in a certificate is a DNS label of at most 63 characters, and so a valid signer name.
-    SignerId::parse(&identity.name).ok().filter(|_| identity.role == Role::Signer)
-}
-
 /// Opens the private key of one of the configured keys, like [`StoredKey::open`].
 pub(super) fn open_private_key(
     config: &SignerConfig,
     key: &KeyConfig,
     known: Option<Known>,
 ) -> Result<StoredKey, KeyError> {
-    StoredKey::open(&key.place, &key.chain(), config.timing.key_store_timeout(), known)
+    match &key.place {
+        KeyPlace::Program(ProgramKey(public_key)) => {
+            Ok(Key::in_program(*public_key, key.chain_id.clone()).into())
+        }
+        place => StoredKey::open(place, &key.chain(), config.timing.key_store_timeout(), known),
+    }
 }
 
 pub(crate) fn open_key(config: &SignerConfig, key: &KeyConfig) -> Result<StoredKey, StartError> {
@@ -150,7 +125,10 @@ pub fn check_start(config: &SignerConfig) -> Result<usize, StartError> {
     open_baker_https(config)?;
     let (mut sections, mut in_stores) = (Sections::default(), 0);
     for key in &config.keys {
-        let opened = StoredKey::open_here(&key.place, &key.chain());
+        let opened = match &key.place {
+            KeyPlace::Program(_) => open_private_key(config, key, None).map(Some),
+            place => StoredKey::open_here(place, &key.chain()),
+        };
         match opened.map_err(|source| StartError::Key { key: key.name.clone(), source })? {
             Some(opened) => sections.add(&key.name, opened.id())?,
             None => in_stores += 1,
@@ -233,7 +211,7 @@ pub(super) fn open_keys<'a>(
         sections.add(&key_config.name, key.id())?;
         let mut watermark = watermark?;
         watermark.belong_to(&key_config.name, signer, &key_config.chain_id)?;
-        if !key.is_in_memory() {
+        if key.store_works().is_some() {
             note(disk, config, key_config, key.public_key());
         }
         let shares = open_shares(disk, config, key_config, &key)?;

@@ -1,6 +1,7 @@
 //! The start of a signer for any chain. Between its two steps, the caller opens its keys and their watermarks.
 
-use super::open::{StartError, lock_state_dir, open_certificate, open_token};
+use super::lock_state_dir;
+use super::open::{StartError, open_certificate, open_token};
 use super::page::{KeysPage, Site, serve};
 use crate::config::SignerConfig;
 use crate::sign::SignatureLog;

@@ -1,8 +1,8 @@
 //! The commands that an operator runs on all signers of a split key at the same time. They need no guard cluster and no
 //! enrollment.
 
-use super::open::{StartError, StateDirError, lock_state_dir, open_certificate, open_key};
 use super::split_keys::{cosigners_of, link_for_trials};
+use super::{StartError, StateDirError, lock_state_dir, open_certificate, open_key};
 use crate::config::{KeyConfig, SignerConfig};
 use interlock_client::TlsMaterial;
 use interlock_core::{KeyName, SignerId};

@@ -33,15 +33,16 @@ pub(super) fn connect(
     config: &SignerConfig,
     process: &mut Process,
     signers: &[Arc<LeasedSigner>],
+    stored: &[StoredKey],
     sessions: &GuardSessions,
     watermarks: Vec<Option<Watermark>>,
 ) -> Result<Cosigning, StartError> {
     let Process { me, tls, state_lock, background, .. } = process;
     let cosigners = cosigners_of(config, tls, &me.signer)?;
     let mut keys: BTreeMap<KeyId, Arc<SplitKey>> = BTreeMap::new();
-    for (signer, watermark) in signers.iter().zip(watermarks) {
-        let describe = keep_describing(signer.guard.clone(), signer.key.id(), signer.key.split().cloned());
-        let (Some(split), Some(watermark)) = (signer.key.split(), watermark) else {
+    for ((signer, stored), watermark) in signers.iter().zip(stored).zip(watermarks) {
+        let describe = keep_describing(signer.guard.clone(), signer.key.id(), stored.split().cloned());
+        let (Some(split), Some(watermark)) = (stored.split(), watermark) else {
             // Only a key that can be split may have had a share.
             if matches!(signer.key.public_key(), SchemeKey::Ed25519(_)) {
                 background.spawn(describe);

@@ -92,7 +92,14 @@ fn a_stored_public_key_counts_only_beside_the_watermark_of_the_same_key() {
     assert_eq!(recalled(&disk), None, "it is not enrolled");
     let (signer, key) = ("alpha".parse().unwrap(), KeyId::of(&section.chain(), &ours.to_core()));
     let (cluster, floor_height) = (ClusterId([1; 16]), 4);
-    let content = NewWatermark { signer, cluster, key, floor_height, approved: None, by_kind: false };
+    let content = NewWatermark {
+        signer,
+        cluster,
+        key,
+        floor_height,
+        approved: None,
+        protocol: interlock_core::Protocol::Cometbft,
+    };
     Watermark::create(&disk, &config.state_dir, &section.name, content).unwrap();
     for wrong in [other, SchemeKey::Secp256k1([2; 33])] {
         note(&disk, &config, section, &wrong);

@@ -7,15 +7,13 @@
 //! Validator clients request some signatures in bulk: tens of thousands at once, long before they are needed. Separate
 //! threads sign these. The threads pause while blocks and attestations are being signed.
 
-use super::approve::{Record, approve};
-use super::metrics::SignMetrics;
-use super::{ANSWER_MARGIN, Refused, finish_by};
 use interlock_client::{GuardClient, Refusal, unix_seconds};
 use interlock_core::ethereum::{EthereumIntent, EthereumRecord};
 use interlock_core::{Epoch, KeyId};
 use interlock_gate::watermark::{LocalRefusal, LockedWatermark, SharedWatermark, SharedWatermarks};
 use interlock_gate::{Key, Pending};
 use interlock_host::{Worker, processors, rest, yield_to_others};
+use interlock_lease::sign::{ANSWER_MARGIN, Record, Refused, SignMetrics, approve, finish_by};
 use interlock_messages::Unslashable;
 use interlock_messages::ethereum::{AHEAD_MAX_S, Network, SlashableMessage, UnslashableMessage};
 use interlock_telemetry::metrics::Histogram;

@@ -8,6 +8,7 @@ mod enrolled;
 mod ethereum;
 mod health;
 mod key_stores;
+mod programs;
 mod rig;
 mod secp256k1;
 mod several;

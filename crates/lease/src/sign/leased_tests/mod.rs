@@ -7,8 +7,8 @@ mod windows;
 use super::{
     DrainGate, Extending, KeyMetrics, LeasedSigner, Refused, SignMetrics, SignatureLog, SigningState,
 };
-use crate::config::{Timing, Undecided};
 use crate::health::boards;
+use crate::timing::{Timing, Undecided};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::{Answer, CLUSTER, FakeGuard, PATIENCE};
 use interlock_client::{Channels, DrainOrder, GuardClient, KeyHealth, KeyView, LeaderClient, Window};
@@ -99,7 +99,7 @@ impl World {
             key,
             floor_height: FLOOR,
             approved: None,
-            by_kind: false,
+            protocol: Protocol::Cometbft,
         };
         Watermark::create(&disk, Path::new("/"), &name, content).unwrap();
         let syncs = Arc::new(Gate::default());
@@ -116,10 +116,11 @@ impl World {
             name,
             protocol: Protocol::Cometbft,
             chain_id,
-            key: ours.into(),
+            key: ours,
+            is_split: false,
             has_nodes: true,
             state: Arc::new(Mutex::new(state)),
-            drain_gate: Arc::new(DrainGate::new()),
+            drain_gate: Arc::new(DrainGate::new(Protocol::Cometbft)),
             extending: Extending::default(),
             guard: GuardClient::new(leader, CLUSTER, me.incarnation, PATIENCE),
             me,

@@ -6,11 +6,13 @@
 //!
 //! Failover depends on that one value. Its cause, and the refused requests, go into the report for operators.
 
+mod presence;
 mod probe;
 mod reporter;
 
-pub(crate) use probe::Probe;
-pub(crate) use reporter::Reporter;
+pub use presence::Presence;
+pub use probe::Probe;
+pub use reporter::Reporter;
 
 use interlock_client::KeyHealth;
 use interlock_core::cometbft::Position;
@@ -23,11 +25,11 @@ use tokio::sync::watch;
 
 /// Reports the health of one key, in the list that all sessions send.
 #[derive(Debug, Clone)]
-pub(crate) struct KeyBoard {
+pub struct KeyBoard {
     board: Arc<watch::Sender<Vec<KeyHealth>>>,
     index: usize,
     key: KeyId,
-    pub(crate) reporter: Reporter,
+    pub reporter: Reporter,
     connections: Arc<AtomicUsize>,
     faults: Arc<Faults>,
 }
@@ -57,18 +59,15 @@ pub struct WatermarkLost {
 
 /// The state of the chain, as the validator nodes of a key report it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(crate) struct ChainHealth {
+pub struct ChainHealth {
     /// At least one node reports that it is catching up, and no node reports that it is in sync.
-    pub(crate) catching_up: bool,
+    pub catching_up: bool,
     /// The highest height that a node reports. `None`: no node reports one now.
-    pub(crate) height: Option<u64>,
+    pub height: Option<u64>,
 }
 
 /// A board for each key, in order, and the list that sessions watch.
-pub(crate) fn boards(
-    keys: &[KeyId],
-    reporter: &Reporter,
-) -> (Vec<KeyBoard>, watch::Receiver<Vec<KeyHealth>>) {
+pub fn boards(keys: &[KeyId], reporter: &Reporter) -> (Vec<KeyBoard>, watch::Receiver<Vec<KeyHealth>>) {
     let (sender, receiver) = watch::channel(keys.iter().copied().map(KeyHealth::fresh).collect());
     let board = Arc::new(sender);
     let of = |index: usize| KeyBoard {
@@ -104,7 +103,7 @@ impl KeyBoard {
     }
 
     /// Why the key is not healthy, apart from the disk.
-    pub(crate) fn fault(&self) -> Option<Fault> {
+    pub fn fault(&self) -> Option<Fault> {
         let Faults { watermark, key_store, absent, .. } = &*self.faults;
         match [watermark, key_store, absent].map(|fault| fault.load(Ordering::Acquire)) {
             [true, _, _] => Some(Fault::Watermark),
@@ -115,12 +114,12 @@ impl KeyBoard {
     }
 
     /// Reports that this signer has no validator node on purpose.
-    pub(crate) fn set_cosigner_only(&self) {
+    pub fn set_cosigner_only(&self) {
         self.reporter.change_key(self.key, |report| report.is_cosigner_only = true);
     }
 
     /// Reports how the cosigners answer, until the key is closed.
-    pub(crate) async fn follow_shares(self, mut shares: watch::Receiver<Shares>) {
+    pub async fn follow_shares(self, mut shares: watch::Receiver<Shares>) {
         loop {
             let now = shares.borrow_and_update().clone();
             self.reporter.change_key(self.key, |report| report.shares = Some(now));
@@ -131,12 +130,12 @@ impl KeyBoard {
     }
 
     /// Sets the watermark fault: this process cannot use the key any more.
-    pub(crate) fn unfit(&self) {
+    pub fn unfit(&self) {
         self.set_fault(&self.faults.watermark, true);
     }
 
     /// Reports that this process has no private key.
-    pub(crate) fn absent(&self) {
+    pub fn absent(&self) {
         self.faults.absent.store(true, Ordering::Release);
         self.set_fault(&self.faults.key_store, true);
     }
@@ -148,41 +147,46 @@ impl KeyBoard {
     }
 
     /// Whether the watermark fault is set, so this process cannot use the key any more.
-    pub(crate) fn is_lost(&self) -> bool {
+    pub fn is_lost(&self) -> bool {
         self.faults.watermark.load(Ordering::Acquire)
     }
 
     /// Notes that the share watermark failed, so this process never writes to it again.
-    pub(crate) fn lose_shares(&self) {
+    pub fn lose_shares(&self) {
         self.faults.shares.store(true, Ordering::Release);
     }
 
     /// Whether the share watermark failed.
-    pub(crate) fn has_lost_shares(&self) -> bool {
+    pub fn has_lost_shares(&self) -> bool {
         self.faults.shares.load(Ordering::Acquire)
     }
 
     /// The health that heartbeats report now.
-    pub(crate) fn now(&self) -> Option<KeyHealth> {
+    pub fn now(&self) -> Option<KeyHealth> {
         self.board.borrow().get(self.index).cloned()
     }
 
     /// Whether heartbeats report the key as healthy.
-    pub(crate) fn is_fit(&self) -> bool {
+    pub fn is_fit(&self) -> bool {
         self.board.borrow().get(self.index).is_some_and(|health| health.fit)
     }
 
     /// Reports whether the disk works. A key with a failed watermark stays unhealthy when the disk works again.
-    pub(crate) fn set_disk_works(&self, works: bool) {
+    pub fn set_disk_works(&self, works: bool) {
         self.reporter.change(|report| std::mem::replace(&mut report.disk_failed, !works) == works);
         self.set_fault(&self.faults.disk, !works);
     }
 
+    /// Reports whether the key store signs. For a generic key, its program is the key store.
+    pub(crate) fn set_store_works(&self, works: bool) {
+        self.set_fault(&self.faults.key_store, !works);
+    }
+
     /// Reports whether the key store signs, until the key store is closed.
-    pub(crate) async fn follow_store(self, mut works: watch::Receiver<bool>) {
+    pub async fn follow_store(self, mut works: watch::Receiver<bool>) {
         loop {
             let works_now = *works.borrow_and_update();
-            self.set_fault(&self.faults.key_store, !works_now);
+            self.set_store_works(works_now);
             if works.changed().await.is_err() {
                 return;
             }
@@ -190,7 +194,7 @@ impl KeyBoard {
     }
 
     /// Reports what the validator nodes say about their chain.
-    pub(crate) fn chain(&self, chain: ChainHealth) {
+    pub fn chain(&self, chain: ChainHealth) {
         self.change(|health| {
             health.catching_up = chain.catching_up;
             health.chain_height = chain.height;
@@ -198,29 +202,29 @@ impl KeyBoard {
     }
 
     /// Reports when an operator must have replaced the token for the key store, in seconds since 1970.
-    pub(crate) fn token_expires(&self, at: Option<i64>) {
+    pub fn token_expires(&self, at: Option<i64>) {
         self.change(|health| health.token_expires_at = at);
     }
 
     /// Reports the drained lease, under which nothing more is signed.
-    pub(crate) fn drained(&self, epoch: Option<Epoch>) {
+    pub fn drained(&self, epoch: Option<Epoch>) {
         self.change(|health| health.drained_epoch = epoch);
     }
 
     /// Reports that a node waits for this position, until the returned value is dropped.
-    pub(crate) fn waiting(&self, position: Position) -> Waiting {
+    pub fn waiting(&self, position: Position) -> Waiting {
         self.change(|health| health.waiting = Some(position));
         Waiting { board: self.clone(), position }
     }
 
     /// Reports the position that a node requested. The latest request counts, not the highest, so that a wrong height
     /// does not stay.
-    pub(crate) fn asked(&self, position: Position) {
+    pub fn asked(&self, position: Position) {
         self.change(|health| health.asked = Some(position));
     }
 
     /// Reports a signature that left this signer.
-    pub(crate) fn signed(&self, made: HolderSignature) {
+    pub fn signed(&self, made: HolderSignature) {
         let mut is_new_height = false;
         self.change(|health| {
             is_new_height = health.signed.is_none_or(|before| made.position.height > before.height);
@@ -233,7 +237,7 @@ impl KeyBoard {
     }
 
     /// Reports a connected validator node, until the returned value is dropped.
-    pub(crate) fn connected(&self) -> Connected {
+    pub fn connected(&self) -> Connected {
         self.connections.fetch_add(1, Ordering::AcqRel);
         self.change(|health| health.node_connected = true);
         Connected { board: self.clone() }
@@ -242,7 +246,7 @@ impl KeyBoard {
 
 /// Reports that a validator node waits for a signature, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Waiting {
+pub struct Waiting {
     board: KeyBoard,
     position: Position,
 }
@@ -256,7 +260,7 @@ impl Drop for Waiting {
 
 /// Counts a validator node as connected, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct Connected {
+pub struct Connected {
     board: KeyBoard,
 }
 

@@ -35,7 +35,7 @@ fn of_all_rules_only_those_about_the_lease_may_decide_differently_later() {
 
 #[test]
 fn a_refusal_of_the_local_watermark_is_final_unless_its_disk_failed() {
-    let (at, slot, payload) = (mark(5, 1).position, Position::EthereumBlock { slot: 5 }, Digest([1; 32]));
+    let (at, slot, payload) = (mark(5, 1).exact(), Position::EthereumBlock { slot: 5 }, Digest([1; 32]));
     for (refusal, name) in [
         (LocalRefusal::BelowFloor { floor_height: 5, asked: at }, "BelowFloor"),
         (LocalRefusal::Below { newest: at, asked: at }, "Below"),

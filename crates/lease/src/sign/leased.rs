@@ -1,4 +1,4 @@
-//! Signs for one CometBFT or Tezos key, and answers each request before its deadline.
+//! Signs for one CometBFT, Tezos or generic key, and answers each request before its deadline.
 
 use super::approve::approve;
 use super::drain_gate::{DrainGate, InFlight};
@@ -8,15 +8,14 @@ use super::signature_log::{SignatureLog, kind_of};
 use super::signing_state::{Asking, SigningState};
 use super::window::{Extending, HeldLease};
 use super::{ANSWER_MARGIN, Refused, finish_by, is_about_the_lease};
-use crate::config::{Timing, Undecided};
 use crate::health::{KeyBoard, WatermarkLost};
+use crate::timing::{Timing, Undecided};
 use interlock_client::{GuardClient, KeyView, Permit};
 use interlock_core::cometbft::Position;
 use interlock_core::{ChainId, Holder, Intent, KeyName, Protocol, Rule};
 use interlock_disk::DirectoryLock;
 use interlock_gate::watermark::{LocalRefusal, Mark};
-use interlock_gate::{Pending, Signed};
-use interlock_keystores::StoredKey;
+use interlock_gate::{Key, Pending, Signed};
 use interlock_messages::{BftMessage, Unslashable};
 use interlock_proto::HolderSignature;
 use std::sync::{Arc, Weak};
@@ -30,28 +29,29 @@ const NEAR_HEIGHTS: u64 = 8;
 
 /// Everything that signs for one key that has a lease, or can get one at any time.
 #[derive(Debug)]
-pub(crate) struct LeasedSigner {
-    pub(crate) name: KeyName,
-    pub(crate) protocol: Protocol,
-    pub(crate) chain_id: ChainId,
-    pub(crate) key: StoredKey,
+pub struct LeasedSigner {
+    pub name: KeyName,
+    pub protocol: Protocol,
+    pub chain_id: ChainId,
+    pub key: Key,
+    pub is_split: bool,
     /// Without a validator node, this signer only gives its share of the key.
-    pub(crate) has_nodes: bool,
+    pub has_nodes: bool,
     /// One request locks it at a time, from the check of the local watermark to the signature.
     pub(crate) state: Arc<Mutex<SigningState>>,
     pub(crate) drain_gate: Arc<DrainGate>,
     pub(crate) extending: Extending,
-    pub(crate) guard: GuardClient,
+    pub guard: GuardClient,
     pub(crate) me: Holder,
-    pub(crate) view: watch::Receiver<Option<KeyView>>,
-    pub(crate) health: KeyBoard,
-    pub(crate) metrics: KeyMetrics,
+    pub view: watch::Receiver<Option<KeyView>>,
+    pub health: KeyBoard,
+    pub metrics: KeyMetrics,
     /// Shared by all keys of the process: the first local watermark that failed.
     pub(crate) lost: Arc<watch::Sender<Option<WatermarkLost>>>,
     /// `--signature-signature_log`: each signature is written there before it leaves this process.
     pub(crate) signature_log: Option<Arc<SignatureLog>>,
     pub(crate) timing: Timing,
-    pub(crate) undecided: Undecided,
+    pub undecided: Undecided,
     /// Each write holds this lock. So a write that hangs cannot end after another process has started.
     pub(crate) state_lock: Weak<DirectoryLock>,
 }
@@ -76,7 +76,7 @@ pub(crate) struct SignatureFound {
 /// What this signer reports to the guard cluster about an answer. The answer is sent first, because the report wakes
 /// sessions that would delay it.
 #[derive(Debug, Clone)]
-pub(crate) struct SignedReport {
+pub struct SignedReport {
     asked: Position,
     /// The signature, if this process made one.
     made: Option<HolderSignature>,
@@ -86,14 +86,14 @@ pub(crate) struct SignedReport {
 
 impl SignedReport {
     /// The same report without the signature, because the answer did not reach the validator node.
-    pub(crate) fn without_signature(self) -> Self {
+    pub fn without_signature(self) -> Self {
         Self { made: None, ..self }
     }
 }
 
 impl LeasedSigner {
     /// Signs the message, or returns the reason for not signing.
-    pub(crate) async fn sign(
+    pub async fn sign(
         self: &Arc<Self>,
         message: Arc<BftMessage>,
     ) -> (Result<HolderSignature, Refused>, SignedReport) {
@@ -133,22 +133,27 @@ impl LeasedSigner {
     }
 
     /// Counts and reports a request for a signature that cannot be parsed, such as one for another chain.
-    pub(crate) fn report_malformed(&self, problem: &impl ToString) {
+    pub fn report_malformed(&self, problem: &impl ToString) {
         self.metrics.all.malformed();
         self.health.reporter.add_refusal(self.key.id(), None, false, &problem.to_string());
     }
 
     /// Whether the key was stopped when this refusal was made. An operator can let it sign again.
-    pub(crate) fn is_stopped(&self, refused: &Refused) -> bool {
+    pub fn is_stopped(&self, refused: &Refused) -> bool {
         let by_rule = matches!(refused, Refused::Denied(refusal) if refusal.is(Rule::KeyActive));
         by_rule || self.view.borrow().as_ref().is_some_and(|view| !view.active)
     }
 
     /// Waits until the key may sign, as far as this process knows.
-    pub(crate) async fn active(&self) {
+    pub async fn active(&self) {
         let mut view = self.view.clone();
         // If the sender is gone, this process stops.
         let _gone = view.wait_for(|view| view.as_ref().is_none_or(|view| view.active)).await;
+    }
+
+    /// The last height of the open reserved window. `None` also while a request has the state.
+    pub fn window_height(&self) -> Option<u64> {
+        self.state.try_lock().ok()?.window.up_to_height()
     }
 
     /// The deadline of work that starts now.
@@ -157,7 +162,7 @@ impl LeasedSigner {
     }
 
     /// Reports an answer to the guard cluster.
-    pub(crate) fn report_signed(&self, report: SignedReport) {
+    pub fn report_signed(&self, report: SignedReport) {
         if report.is_unreported {
             self.health.asked(report.asked);
         }
@@ -241,7 +246,7 @@ impl LeasedSigner {
             state.lose_window(other);
         }
         // Cosigners give no share for messages that the guard cluster has not approved, so a split key has no window.
-        let may_reserve = |held: &HeldLease| held.epoch == epoch && self.key.split().is_none();
+        let may_reserve = |held: &HeldLease| held.epoch == epoch && !self.is_split;
         let ahead = self.held().filter(may_reserve).map_or(0, |held| held.ahead);
         let held = HeldLease { epoch, ahead };
         if !state.window.covers(epoch, height) && (ahead > 0 || state.may_have_window(epoch)) {
@@ -304,11 +309,16 @@ impl LeasedSigner {
         Ok(SignatureFound { signature, is_own: true })
     }
 
+    /// Whether this process holds the lease of an active key, and no drain has ended its use.
+    pub(crate) fn may_sign(&self) -> bool {
+        let held_back = self.drain_gate.state().borrow().held_back;
+        self.held().is_some_and(|held| held_back < Some(held.epoch))
+    }
+
     /// Signs a message that needs no approval and belongs to no height. Only the holder of an active key signs it.
     /// Guard nodes report the lease to this process, so a disconnected signer learns of a failover later.
-    pub(crate) async fn sign_as_holder(&self, message: &Unslashable) -> Result<Vec<u8>, Refused> {
-        let held_back = self.drain_gate.state().borrow().held_back;
-        if self.held().is_none_or(|held| held_back >= Some(held.epoch)) {
+    pub async fn sign_as_holder(&self, message: &Unslashable) -> Result<Vec<u8>, Refused> {
+        if !self.may_sign() {
             let rule = Rule::HolderMatches;
             let text = format!("{rule}: only the holder signs raw bytes, and this signer is not the holder");
             return Err(Refused::NoLease { text, may_change: true });
@@ -378,9 +388,9 @@ impl LeasedSigner {
         }
     }
 
-    /// Reports the key as not healthy until this process ends. [`crate::Signer::lost`] then decides when the process
+    /// Reports the key as not healthy until this process ends. The signer then decides when the process
     /// should end.
-    pub(crate) fn lose_watermark(&self, reason: &str) {
+    pub fn lose_watermark(&self, reason: &str) {
         self.health.unfit();
         self.lost.send_if_modified(|lost| {
             let is_first = lost.is_none();

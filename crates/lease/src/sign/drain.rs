@@ -7,13 +7,14 @@
 //! - The newest signature is a precommit, and no request is in progress.
 //! - No request came under this lease yet.
 //! - A node asks for a higher height.
+//! - The key is generic, and no request is in progress. Only its program knows which message ends a height.
 //!
 //! From then on, requests wait as on a standby. An order has a time limit. This module affects only availability, never
 //! safety: other code decides who may sign, in any state of a drain.
 
 use interlock_client::DrainOrder;
-use interlock_core::Epoch;
 use interlock_core::cometbft::{Position, Step};
+use interlock_core::{Epoch, Protocol};
 use tokio::time::Instant;
 
 /// A drain order in force.
@@ -36,6 +37,7 @@ pub(crate) struct Drain {
     order: Option<ActiveOrder>,
     /// This process never signs again under leases up to this one.
     left: Option<Epoch>,
+    is_generic: bool,
 }
 
 /// What waiting requests and the session need to know.
@@ -50,6 +52,10 @@ pub(crate) struct DrainState {
 }
 
 impl Drain {
+    pub(crate) fn new(protocol: Protocol) -> Self {
+        Self { is_generic: protocol == Protocol::Generic, ..Self::default() }
+    }
+
     /// Takes a drain order of the guard cluster. Ignores it if it has expired, or if this process does not hold that
     /// lease now.
     pub(crate) fn order(&mut self, order: DrainOrder, held: Option<Epoch>, now: Instant) {
@@ -128,7 +134,7 @@ impl Drain {
     }
 
     fn note_finished_height(&mut self) {
-        let height_is_over = self.height_is_over();
+        let height_is_over = self.is_generic || self.height_is_over();
         if let Some(order) = &mut self.order {
             let untouched = self.epoch != Some(order.epoch);
             order.is_over |= self.in_progress == 0 && (untouched || height_is_over);

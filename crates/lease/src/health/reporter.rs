@@ -7,15 +7,15 @@ use tokio::sync::watch;
 
 /// Changes the report that all sessions send. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Reporter(watch::Sender<SignerReport>);
+pub struct Reporter(watch::Sender<SignerReport>);
 
 impl Reporter {
-    pub(crate) fn sender(&self) -> watch::Sender<SignerReport> {
+    pub fn sender(&self) -> watch::Sender<SignerReport> {
         self.0.clone()
     }
 
     /// `change` returns whether it changed something.
-    pub(crate) fn change(&self, change: impl FnOnce(&mut SignerReport) -> bool) {
+    pub fn change(&self, change: impl FnOnce(&mut SignerReport) -> bool) {
         self.0.send_if_modified(change);
     }
 
@@ -24,12 +24,12 @@ impl Reporter {
     }
 
     /// `position` is `None` for a malformed request.
-    pub(crate) fn add_refusal(&self, key: KeyId, position: Option<Position>, is_late: bool, text: &str) {
+    pub fn add_refusal(&self, key: KeyId, position: Option<Position>, is_late: bool, text: &str) {
         self.change_key(key, |report| report.refusals.get_or_insert_default().add(position, is_late, text));
     }
 
     /// Call this when the key has signed a new height, or when another signer holds its lease.
-    pub(crate) fn forget_refusals(&self, key: KeyId) {
+    pub fn forget_refusals(&self, key: KeyId) {
         let has_refusals = self.0.borrow().keys.get(&key).is_some_and(|report| report.refusals.is_some());
         if has_refusals {
             self.change_key(key, |report| report.refusals = None);
@@ -37,7 +37,7 @@ impl Reporter {
     }
 
     /// The facts for a probe, without those about keys and certificates.
-    pub(crate) fn probe_facts(&self, sessions: &GuardSessions) -> SignerProbeFacts {
+    pub fn probe_facts(&self, sessions: &GuardSessions) -> SignerProbeFacts {
         let (nodes, report) = (sessions.read(), self.0.borrow());
         SignerProbeFacts {
             sessions: (nodes.iter().filter(|(_, is_open)| *is_open).count(), nodes.len()),

@@ -1,37 +1,37 @@
-//! Whether a key has a baker. Bakers do not stay connected, so their requests show it.
+//! Whether a key has a client. Bakers and the programs of generic keys do not stay connected, so their requests show
+//! it.
 
 use crate::health::KeyBoard;
-use std::future::Future;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// A baker that asks for nothing for this long is gone. A small baker may have no rights for several minutes.
-const SILENCE_MAX: Duration = Duration::from_secs(600);
-
 #[derive(Debug)]
-pub(crate) struct Presence {
+pub struct Presence {
     board: KeyBoard,
     requests: watch::Sender<()>,
+    /// A client that asks for nothing for this long is gone.
+    silence_max: Duration,
 }
 
 impl Presence {
-    pub(super) fn new(board: KeyBoard) -> Self {
-        Self { board, requests: watch::channel(()).0 }
+    pub fn new(board: KeyBoard, silence_max: Duration) -> Self {
+        Self { board, requests: watch::channel(()).0, silence_max }
     }
 
-    /// Notes a request of a baker.
-    pub(super) fn note(&self) {
+    /// Notes a request of a client.
+    pub fn note(&self) {
         self.requests.send_replace(());
     }
 
-    /// Reports a connected node while a baker asks. Ends with `self`.
-    pub(crate) fn follow(&self) -> impl Future<Output = ()> + Send + use<> {
+    /// Reports a connected node while a client asks. Ends with `self`.
+    pub fn follow(&self) -> impl Future<Output = ()> + Send + use<> {
         let (board, mut requests) = (self.board.clone(), self.requests.subscribe());
+        let silence_max = self.silence_max;
         async move {
             while requests.changed().await.is_ok() {
                 let _connected = board.connected();
-                while let Ok(Ok(())) = timeout(SILENCE_MAX, requests.changed()).await {}
+                while let Ok(Ok(())) = timeout(silence_max, requests.changed()).await {}
             }
         }
     }
@@ -43,11 +43,13 @@ mod tests {
     use crate::health::boards;
     use interlock_core::KeyId;
 
+    const SILENCE_MAX: Duration = Duration::from_secs(600);
+
     #[tokio::test(start_paused = true)]
     async fn a_key_has_a_baker_while_one_asks() {
         let (mut boards, _health) = boards(&[KeyId([1; 32])], &Default::default());
         let board = boards.remove(0);
-        let presence = Presence::new(board.clone());
+        let presence = Presence::new(board.clone(), SILENCE_MAX);
         let following = tokio::spawn(presence.follow());
         let connected = || board.now().unwrap().node_connected;
         let pass = tokio::time::sleep;

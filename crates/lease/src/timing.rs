@@ -1,6 +1,5 @@
-//! `[timing]` of `signer.toml`.
+//! `[timing]` of `signer.toml`, and what happens when the time is over.
 
-use super::ConfigError;
 use interlock_core::Protocol;
 use serde::Deserialize;
 use std::time::Duration;
@@ -34,6 +33,32 @@ pub struct Timing {
     pub key_store_timeout_ms: u64,
     /// If a watermark could not be written while other keys sign, the process waits at least this long before it ends.
     pub restart_after_ms: u64,
+    /// If the program of a generic key makes no call for this long, it counts as gone.
+    pub program_timeout_ms: u64,
+}
+
+/// How to answer a validator node if the guard cluster is unavailable, or if the outcome is unknown. With either value,
+/// nothing is signed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Undecided {
+    /// Refuse immediately. The vote is lost, and the node continues with its chain.
+    #[default]
+    Refuse,
+    /// Send no answer, and hold the request while the node waits. The node then asks again, 50 times in all. Its
+    /// consensus stands still meanwhile. Use this if the chain stands still without the vote of this key, because a
+    /// node never asks again after a refusal.
+    AskAgain,
+}
+
+/// A timing value outside its range.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("timing.{field} is {value}: use {min} to {max}")]
+pub struct TimingError {
+    pub field: &'static str,
+    pub value: u64,
+    pub min: u64,
+    pub max: u64,
 }
 
 impl Default for Timing {
@@ -48,6 +73,7 @@ impl Default for Timing {
             probe_timeout_ms: 1_000,
             key_store_timeout_ms: 1_000,
             restart_after_ms: 60_000,
+            program_timeout_ms: 3_000,
         }
     }
 }
@@ -59,27 +85,31 @@ impl Timing {
         Self { hold_ms: self.hold_ms + extra, answer_deadline_ms: self.answer_deadline_ms + extra, ..self }
     }
 
-    pub(crate) fn heartbeat_interval(&self) -> Duration {
+    pub fn heartbeat_interval(&self) -> Duration {
         Duration::from_millis(self.heartbeat_interval_ms)
     }
 
-    pub(crate) fn attempt_timeout(&self) -> Duration {
+    pub fn attempt_timeout(&self) -> Duration {
         Duration::from_millis(self.attempt_timeout_ms)
     }
 
-    pub(crate) fn probe_interval(&self) -> Duration {
+    pub fn probe_interval(&self) -> Duration {
         Duration::from_millis(self.probe_interval_ms)
     }
 
-    pub(crate) fn probe_timeout(&self) -> Duration {
+    pub fn probe_timeout(&self) -> Duration {
         Duration::from_millis(self.probe_timeout_ms)
     }
 
-    pub(crate) fn key_store_timeout(&self) -> Duration {
+    pub fn key_store_timeout(&self) -> Duration {
         Duration::from_millis(self.key_store_timeout_ms)
     }
 
-    pub(super) fn check(&self) -> Result<(), ConfigError> {
+    pub fn program_timeout(&self) -> Duration {
+        Duration::from_millis(self.program_timeout_ms)
+    }
+
+    pub fn check(&self) -> Result<(), TimingError> {
         let fields = [
             ("heartbeat_interval_ms", self.heartbeat_interval_ms, 10, 1_000),
             ("answer_deadline_ms", self.answer_deadline_ms, 200, ANSWER_DEADLINE_MAX_MS),
@@ -90,10 +120,11 @@ impl Timing {
             ("probe_timeout_ms", self.probe_timeout_ms, 50, 60_000),
             ("key_store_timeout_ms", self.key_store_timeout_ms, 10, ANSWER_DEADLINE_MAX_MS),
             ("restart_after_ms", self.restart_after_ms, 50, 86_400_000),
+            ("program_timeout_ms", self.program_timeout_ms, 200, 600_000),
         ];
         for (field, value, min, max) in fields {
             if !(min..=max).contains(&value) {
-                return Err(ConfigError::Timing { field, value, min, max });
+                return Err(TimingError { field, value, min, max });
             }
         }
         Ok(())

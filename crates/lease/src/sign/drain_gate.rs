@@ -5,8 +5,8 @@
 
 use super::drain::{Drain, DrainState};
 use interlock_client::DrainOrder;
-use interlock_core::Epoch;
 use interlock_core::cometbft::Position;
+use interlock_core::{Epoch, Protocol};
 use interlock_host::Mutex;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -27,8 +27,8 @@ pub(crate) struct InFlight {
 }
 
 impl DrainGate {
-    pub(crate) fn new() -> Self {
-        let drain = Drain::default();
+    pub(crate) fn new(protocol: Protocol) -> Self {
+        let drain = Drain::new(protocol);
         let state = watch::channel(drain.state()).0;
         Self { drain: Mutex::new(drain), state }
     }

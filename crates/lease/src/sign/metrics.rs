@@ -1,6 +1,6 @@
 //! Counts what a signer does. These are atomics: no request waits for a reader, and nothing is allocated.
 //!
-//! This module makes no decisions, and [`crate::run`] formats the metrics.
+//! This module makes no decisions, and the signer formats the metrics.
 
 use crate::sign::{Refused, SignatureFound};
 use interlock_core::cometbft::{Position, Step};
@@ -78,15 +78,15 @@ fn local_reason(refusal: &LocalRefusal) -> usize {
 
 /// Metrics of all keys together.
 #[derive(Debug)]
-pub(crate) struct SignMetrics {
+pub struct SignMetrics {
     outcomes: [Counter; Outcome::ALL.len()],
     /// By the position of the rule in [`Rule::ALL`].
     by_rule: Vec<Counter>,
     by_watermark: [Counter; LOCAL_REASONS.len()],
     /// Time from the request to the signature.
-    pub(crate) signed: Histogram,
+    pub signed: Histogram,
     /// Duration of one durable change of a local watermark, measured from the request for it.
-    pub(crate) watermark_written: Histogram,
+    pub watermark_written: Histogram,
 }
 
 impl Default for SignMetrics {
@@ -107,12 +107,12 @@ impl SignMetrics {
     }
 
     /// Counts an invalid request.
-    pub(crate) fn malformed(&self) {
+    pub fn malformed(&self) {
         self.ended(Outcome::Malformed);
     }
 
     /// Counts the result of a request for a key without a lease, and its duration.
-    pub(crate) fn decided<T>(&self, result: &Result<T, Refused>, took: Duration) {
+    pub fn decided<T>(&self, result: &Result<T, Refused>, took: Duration) {
         match result {
             Ok(_) => {
                 self.ended(Outcome::Signed);
@@ -135,12 +135,12 @@ impl SignMetrics {
         }
     }
 
-    pub(crate) fn outcomes(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
+    pub fn outcomes(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
         Outcome::ALL.iter().map(|(outcome, label)| (*label, self.outcomes[*outcome as usize].get()))
     }
 
     /// Refusals by number and name of the rule; those of the local watermark are S7.
-    pub(crate) fn refusals(&self) -> impl Iterator<Item = (String, &'static str, u64)> + '_ {
+    pub fn refusals(&self) -> impl Iterator<Item = (String, &'static str, u64)> + '_ {
         let rules = Rule::ALL.iter().zip(&self.by_rule);
         let rules = rules.map(|(rule, count)| (format!("R{}", rule.number()), rule.name(), count.get()));
         let here = LOCAL_REASONS.iter().zip(&self.by_watermark);
@@ -149,11 +149,11 @@ impl SignMetrics {
 }
 
 #[derive(Debug)]
-pub(crate) struct KeyMetrics {
-    pub(crate) all: Arc<SignMetrics>,
+pub struct KeyMetrics {
+    pub all: Arc<SignMetrics>,
     /// Signatures by kind, in the order of `kinds`.
     signatures: [Counter; 3],
-    kinds: [&'static str; 3],
+    kinds: &'static [&'static str],
 }
 
 /// Kinds of signatures, one for each step.
@@ -162,7 +162,11 @@ const TEZOS_KINDS: [&str; 3] = ["block", "preattestation", "attestation"];
 
 impl KeyMetrics {
     pub(crate) fn new(all: &Arc<SignMetrics>, protocol: Protocol) -> Self {
-        let kinds = if protocol == Protocol::Tezos { TEZOS_KINDS } else { KINDS };
+        let kinds: &[_] = match protocol {
+            Protocol::Tezos => &TEZOS_KINDS,
+            Protocol::Generic => &["message"],
+            _ => &KINDS,
+        };
         Self { all: Arc::clone(all), signatures: Default::default(), kinds }
     }
 
@@ -176,7 +180,7 @@ impl KeyMetrics {
                     Step::Prevote => 1,
                     Step::Precommit => 2,
                 };
-                self.signatures[kind].add_one();
+                self.signatures[kind % self.kinds.len()].add_one();
                 self.all.ended(Outcome::Signed);
                 self.all.signed.observe(took);
             }
@@ -185,7 +189,7 @@ impl KeyMetrics {
     }
 
     /// Signatures by kind.
-    pub(crate) fn signatures(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
+    pub fn signatures(&self) -> impl Iterator<Item = (&'static str, u64)> + '_ {
         self.kinds.iter().zip(&self.signatures).map(|(kind, count)| (*kind, count.get()))
     }
 }

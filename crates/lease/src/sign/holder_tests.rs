@@ -1,7 +1,6 @@
 //! A signature fits only the message that was signed.
 
 use super::*;
-use crate::adapter::cometbft::signed_reply;
 use ed25519_dalek::{Signer as _, SigningKey};
 use interlock_core::{ChainId, NodeName};
 use interlock_messages::cometbft::{parse_sign_proposal, parse_sign_vote};
@@ -79,7 +78,18 @@ fn reply(made: &HolderSignature, asked: &BftMessage) -> Option<Message> {
 
 fn reply_of(key: &SigningKey, made: &HolderSignature, asked: &BftMessage) -> Option<Message> {
     let key = SchemeKey::Ed25519(key.verifying_key().to_bytes());
-    fitting(made.clone(), asked, &key).map(|signature| signed_reply(asked, &signature).unwrap())
+    let HolderSignature { signature, timestamp, extension_signature, .. } =
+        fitting(made.clone(), asked, &key)?;
+    let extension = Some(extension_signature.as_slice()).filter(|bytes| !bytes.is_empty());
+    Some(match asked {
+        BftMessage::Vote(vote) => {
+            Message::SignedVoteResponse(vote.reply(&signature, extension, timestamp).unwrap())
+        }
+        BftMessage::Proposal(proposal) => {
+            Message::SignedProposalResponse(proposal.reply(&signature).unwrap())
+        }
+        other => panic!("{other:?}"),
+    })
 }
 
 #[test]

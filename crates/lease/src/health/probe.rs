@@ -21,7 +21,7 @@ const PROBE_FILE: &str = "probe";
 
 /// The file that is written, and the keys whose health depends on it.
 #[derive(Debug)]
-pub(crate) struct Probe {
+pub struct Probe {
     file: Arc<dyn DiskFile>,
     boards: Vec<KeyBoard>,
     every: Duration,
@@ -34,7 +34,7 @@ pub(crate) struct Probe {
 
 impl Probe {
     /// Opens the file of the probe in a state directory, or creates it. Its content means nothing, so it may be lost.
-    pub(crate) fn open(
+    pub fn open(
         disk: &dyn Disk,
         state_dir: &Path,
         boards: Vec<KeyBoard>,
@@ -50,7 +50,7 @@ impl Probe {
     }
 
     /// Probes until its task is aborted.
-    pub(crate) async fn run(mut self) {
+    pub async fn run(mut self) {
         let mut ticks = interval(self.every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

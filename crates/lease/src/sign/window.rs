@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 /// A lease of this process, as the guard nodes last reported it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct HeldLease {
+pub struct HeldLease {
     pub(crate) epoch: Epoch,
     /// How many heights above a request may be reserved.
     pub(crate) ahead: u64,
@@ -43,7 +43,7 @@ impl Drop for Extension {
 
 impl LeasedSigner {
     /// The lease, if this process holds it and the key is active.
-    pub(crate) fn held(&self) -> Option<HeldLease> {
+    pub fn held(&self) -> Option<HeldLease> {
         let view = self.view.borrow();
         let view = view.as_ref().filter(|view| view.active && view.holder.as_ref() == Some(&self.me))?;
         Some(HeldLease { epoch: view.epoch, ahead: view.window_heights })

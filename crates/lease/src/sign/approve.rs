@@ -10,7 +10,7 @@ use interlock_client::{ApproveOutcome, Permit, Refusal};
 use interlock_gate::Pending;
 
 /// The signer's own record of one request: the locked state of a key with a lease, or the journal of many keys.
-pub(super) trait Record: Sized + Send {
+pub trait Record: Sized + Send {
     /// Makes the mark durable, as pending. Without the result, nothing is signed.
     fn begin(self) -> impl Future<Output = Result<(Self, Pending), Refused>> + Send;
 
@@ -24,7 +24,7 @@ pub(super) trait Record: Sized + Send {
 }
 
 /// Returns the permit once the mark is on disk. After an unknown outcome, the mark stays there.
-pub(super) async fn approve<R: Record>(
+pub async fn approve<R: Record>(
     record: R,
     is_far: bool,
     approval: impl Future<Output = ApproveOutcome> + Send,

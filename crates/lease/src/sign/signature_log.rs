@@ -58,7 +58,7 @@ struct EthereumLine<'a> {
 }
 
 #[derive(Debug)]
-pub(crate) struct SignatureLog {
+pub struct SignatureLog {
     path: PathBuf,
     file: Mutex<File>,
     me: Holder,
@@ -84,13 +84,13 @@ fn now_unix_ns() -> u128 {
 }
 
 impl SignatureLog {
-    pub(crate) fn open(path: &Path, me: Holder) -> Result<Self, SignatureLogError> {
+    pub fn open(path: &Path, me: Holder) -> Result<Self, SignatureLogError> {
         let file = OpenOptions::new().append(true).create(true).open(path);
         let file = file.map_err(|source| SignatureLogError { path: path.to_owned(), source })?;
         Ok(Self { path: path.to_owned(), file: Mutex::new(file), me })
     }
 
-    pub(crate) fn record(
+    pub fn record(
         &self,
         chain_id: &ChainId,
         kind: &'static str,
@@ -112,7 +112,7 @@ impl SignatureLog {
         self.append(&line)
     }
 
-    pub(crate) fn record_ethereum(
+    pub fn record_ethereum(
         &self,
         public_key: &PublicKey,
         intent: &EthereumIntent,

@@ -15,10 +15,12 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 /// If the guard cluster was not reached, the next attempt to return the lease follows after this pause.
 const GIVE_BACK_AGAIN: Duration = Duration::from_millis(100);
+/// At shutdown, the signer tries for this long to return the lease of each key.
+const RELEASE_TIMEOUT: Duration = Duration::from_millis(2_000);
 
 impl LeasedSigner {
     /// The lease that this process holds, as far as it knows. The key may be inactive, for example frozen.
-    pub(crate) fn lease(&self) -> Option<Epoch> {
+    pub fn lease(&self) -> Option<Epoch> {
         let view = self.view.borrow();
         view.as_ref().filter(|view| view.holder.as_ref() == Some(&self.me)).map(|view| view.epoch)
     }
@@ -76,8 +78,14 @@ impl LeasedSigner {
         }
     }
 
-    /// Returns a lease because the process ends.
-    pub(crate) async fn give_back_at_exit(self: Arc<Self>, epoch: Epoch, deadline: Instant) {
+    /// Returns the lease, if this process holds it, because the process ends.
+    pub async fn leave(self: Arc<Self>) {
+        if let Some(epoch) = self.lease() {
+            self.give_back_at_exit(epoch, Instant::now() + RELEASE_TIMEOUT).await;
+        }
+    }
+
+    pub(super) async fn give_back_at_exit(self: Arc<Self>, epoch: Epoch, deadline: Instant) {
         if self.drain_gate.has_left(epoch) {
             // A drain returns it already, and knows what was signed in the window.
             let mut view = self.view.clone();
