@@ -175,8 +175,9 @@ impl OneFailoverView {
         } else if let Some(missed @ 1..) = missed {
             Some(format!("{missed} heights were missed before {to} signed"))
         } else {
-            let finished = matches!(moved.drain, DrainOutcome::Finished | DrainOutcome::GaveBack);
-            (!finished).then(|| format!("{from} {}", drain_text(moved)))
+            // A holder that only uses `Renew` cannot be asked. The report says so, and has the missed heights.
+            let is_in_order = [DrainOutcome::Finished, DrainOutcome::GaveBack, DrainOutcome::NotAsked];
+            (!is_in_order.contains(&moved.drain)).then(|| format!("{from} {}", drain_text(moved)))
         };
         Self {
             from: from.to_owned(),
