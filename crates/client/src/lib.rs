@@ -26,6 +26,7 @@ mod reserve;
 mod session;
 mod together;
 mod view;
+mod witness;
 
 pub use approve::{ApproveOutcome, BatchItem};
 pub use channels::{Channels, ChannelsError, GUARD_NODES_MAX};

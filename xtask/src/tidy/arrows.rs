@@ -51,6 +51,7 @@ const CHAOS: &str = "interlock-chaos";
 const BENCH: &str = "interlock-bench";
 const TELEMETRY: &str = "interlock-telemetry";
 const HTTP: &str = "interlock-http";
+const WITNESS: &str = "interlock-witness";
 const COMPARE: &str = "interlock-compare";
 const TLS: &str = "interlock-tls";
 const FUZZ: &str = "interlock-fuzz";
@@ -60,7 +61,7 @@ const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 const STAND_IN: &str = "base2histogram";
 
-const ARROWS: [Arrow; 36] = [
+const ARROWS: [Arrow; 37] = [
     // Replaces an external crate, only for openraft.
     arrow(STAND_IN, &[], &[]),
     arrow(CORE, &[], &[]),
@@ -87,12 +88,14 @@ const ARROWS: [Arrow; 36] = [
         &[CORE, DISK, DOCUMENT, GATE, MESSAGES, SHARES, HOST, HTTP, CLIENT, HEALTH, PROTO, TELEMETRY, TLS],
         &[PRIVVAL, TESTKIT],
     ),
+    // Not GATE, KEYSTORES or CLIENT: it reads what strangers send, so it must not sign or ask for approvals.
+    arrow(WITNESS, &[CORE, MESSAGES, PRIVVAL, PROTO, HTTP], &[]),
     // Not PERMIT and not SHARES: this crate must not create permits or sign.
     arrow(
         SIGNER,
         &[
             CORE, DOCUMENT, MESSAGES, HISTORY, GATE, KEYSTORES, PRIVVAL, DISK, HEALTH, HOST, HTTP, CLIENT,
-            PROTO, TELEMETRY, TLS,
+            PROTO, TELEMETRY, TLS, WITNESS,
         ],
         &[NODE, STORE, SHARES, TOYCHAIN, TESTKIT, CHECKER],
     ),
@@ -137,7 +140,7 @@ const ARROWS: [Arrow; 36] = [
 const HOMES: [(&str, &[&str]); 10] = [
     ("openraft", &[STORE, NODE]),
     ("sled", &[STORE]),
-    ("prost", &[PROTO, PRIVVAL, COMPARE, FUZZ]),
+    ("prost", &[PROTO, PRIVVAL, WITNESS, COMPARE, FUZZ]),
     ("tonic-prost", &[PROTO, COMPARE]),
     ("tonic-prost-build", &[PROTO]),
     ("protox", &[PROTO, NODE]),

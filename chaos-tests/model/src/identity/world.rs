@@ -100,6 +100,7 @@ impl IdentitySetting {
             removed_version: None,
             old_history: None,
             shares: None,
+            is_starting: false,
         }
     }
 }

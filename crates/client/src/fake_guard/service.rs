@@ -355,6 +355,10 @@ impl Guard for Service {
         Err(Status::unimplemented("like a guard node of an older release"))
     }
 
+    async fn witness(&self, _: Request<v1::WitnessRequest>) -> Result<Response<v1::WitnessResponse>, Status> {
+        Err(Status::unimplemented("like a guard node of an older release"))
+    }
+
     async fn get_key(
         &self,
         request: Request<v1::GetKeyRequest>,

@@ -36,7 +36,7 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 53] = [
+pub(crate) const METHODS: [Method; 54] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
@@ -61,6 +61,7 @@ pub(crate) const METHODS: [Method; 53] = [
     method("/interlock.v1.Guard/Reserve", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Session", SIGNER, Kind::Stream),
     method("/interlock.v1.Guard/SetShare", SIGNER, Kind::Plain),
+    method("/interlock.v1.Guard/Witness", SIGNER, Kind::Plain),
     method("/interlock.v1.Membership/ChangeMembers", CHANGE, Kind::Plain),
     method("/interlock.v1.Membership/Members", MEMBERS, Kind::Plain),
     method("/interlock.v1.Membership/TransferLeader", CHANGE, Kind::Plain),

@@ -63,6 +63,7 @@ pub(crate) fn record(holder: Option<Holder>, approved_height: Option<u64>) -> Ke
         removed_version: None,
         old_history: None,
         shares: None,
+        is_starting: false,
     }
 }
 

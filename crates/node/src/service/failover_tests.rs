@@ -28,6 +28,7 @@ fn record(state: KeyState) -> KeyRecord {
         removed_version: None,
         old_history: None,
         shares: None,
+        is_starting: false,
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::admission::caller::{caller, calling_signer};
 use crate::service::answer::{Changed, changed, malformed, no_verdict, unexpected_verdict};
 use crate::service::session::{self, SessionStream};
-use crate::service::{Shared, approve_batch, operator, report, split_keys, unary};
+use crate::service::{Shared, approve_batch, operator, report, split_keys, unary, witness};
 use interlock_core::text::word;
 use interlock_core::{Action, Command, Epoch, Holder, Verdict};
 use interlock_proto::v1::guard_server::Guard;
@@ -158,6 +158,14 @@ impl Guard for GuardService {
     ) -> Result<Response<v1::SetShareResponse>, Status> {
         let signer = calling_signer(&request)?;
         split_keys::set_share(&self.shared, signer, request.get_ref()).await.map(Response::new)
+    }
+
+    async fn witness(
+        &self,
+        request: Request<v1::WitnessRequest>,
+    ) -> Result<Response<v1::WitnessResponse>, Status> {
+        let signer = calling_signer(&request)?;
+        witness::serve(&self.shared, signer, request.get_ref()).await.map(Response::new)
     }
 
     async fn get_key(

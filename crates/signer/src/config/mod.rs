@@ -6,9 +6,9 @@
 mod cosigners;
 mod ethereum;
 mod listen;
-mod rpc_address;
 mod tezos;
 mod timing;
+mod witness;
 
 pub use cosigners::CosignerConfig;
 pub(crate) use ethereum::{Clients, HttpsFiles};
@@ -17,9 +17,9 @@ pub use interlock_keystores::{
     AwsSecrets as AwsSecretsConfig, AzureSecrets as AzureSecretsConfig, GoogleSecrets as GoogleSecretsConfig,
 };
 pub use listen::{Listen, Metrics};
-pub(crate) use rpc_address::target_of;
 pub use tezos::TezosConfig;
 pub use timing::Timing;
+pub use witness::{OnForeign, WitnessConfig};
 
 use interlock_client::{GuardEndpoint, TlsFiles};
 use interlock_core::{ChainId, ChainIdentity, KeyName, NodeName};
@@ -84,6 +84,7 @@ pub struct KeyConfig {
     pub undecided: Undecided,
     /// Validator nodes to sign for. A signer without any can still help others with its share of a split key.
     pub nodes: Vec<NodeConfig>,
+    pub witness: Option<WitnessConfig>,
 }
 
 /// The fields as they are in the file.
@@ -102,6 +103,7 @@ struct KeyFields {
     undecided: Undecided,
     #[serde(rename = "node", default)]
     nodes: Vec<NodeConfig>,
+    witness: Option<WitnessConfig>,
 }
 
 /// How the validator nodes of a key request signatures.
@@ -119,7 +121,7 @@ impl TryFrom<KeyFields> for KeyConfig {
     type Error = String;
 
     fn try_from(fields: KeyFields) -> Result<Self, String> {
-        let KeyFields { name, chain_id, protocol, key_file, store, undecided, nodes } = fields;
+        let KeyFields { name, chain_id, protocol, key_file, store, undecided, nodes, witness } = fields;
         let place = match (key_file, store) {
             (Some(path), None) if protocol == KeyProtocol::Tezos => KeyPlace::Octez(OctezKey::of_file(path)),
             (Some(path), None) => KeyPlace::File(KeyFile(path)),
@@ -131,7 +133,7 @@ impl TryFrom<KeyFields> for KeyConfig {
                 return Err(format!("key {name} has both `key_file` and [key.store]: remove one of them"));
             }
         };
-        Ok(Self { name, chain_id, protocol, place, undecided, nodes })
+        Ok(Self { name, chain_id, protocol, place, undecided, nodes, witness })
     }
 }
 
@@ -182,7 +184,7 @@ pub struct NodeConfig {
     #[serde(deserialize_with = "parsed")]
     pub address: Address,
     /// Its RPC address, `http://HOST:PORT` or `https://HOST`. The signer asks there whether the node has caught up with
-    /// its chain. Without this setting, it does not ask.
+    /// its chain, and watches the signatures of the key. Without this setting, it does not ask.
     #[serde(default)]
     pub rpc_address: Option<String>,
 }
@@ -226,6 +228,8 @@ pub enum ConfigError {
     Tezos { problem: String },
     #[error("key {key}: {problem}")]
     TezosKey { key: KeyName, problem: String },
+    #[error("key {key}: [key.witness]: {problem}")]
+    Witness { key: KeyName, problem: String },
     /// A timing value outside its range.
     #[error("timing.{field} is {value}: use {min} to {max}")]
     Timing { field: &'static str, value: u64, min: u64, max: u64 },
@@ -264,6 +268,7 @@ impl SignerConfig {
             if !keys.insert(&key.name) {
                 return Err(ConfigError::DuplicateKey { key: key.name.clone() });
             }
+            witness::check(key)?;
             match key.protocol {
                 KeyProtocol::Cometbft => check_nodes(key)?,
                 KeyProtocol::Tezos => tezos::check_key(key)?,
@@ -316,7 +321,7 @@ fn check_nodes(key: &KeyConfig) -> Result<(), ConfigError> {
     }
     for node in &key.nodes {
         if let Some(address) = &node.rpc_address {
-            rpc_address::check(address).map_err(|problem| {
+            interlock_witness::address::check(address).map_err(|problem| {
                 let (key, node) = (key.name.clone(), node.name.clone());
                 ConfigError::RpcAddress { key, node, problem }
             })?;

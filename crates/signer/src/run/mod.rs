@@ -18,8 +18,8 @@ pub(crate) use page::KeysPage;
 pub(crate) use process::{LocalState, Process};
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
-use crate::adapter::cometbft::{ChainWatch, CometAdapter};
-use crate::config::{KeyConfig, KeyProtocol, NodeConfig, SignerConfig};
+use crate::adapter::cometbft;
+use crate::config::{KeyConfig, KeyProtocol, SignerConfig};
 use crate::health::{KeyBoard, Probe, Reporter, WatermarkLost, boards};
 use crate::sign::{DrainGate, Extending, KeyMetrics, LeasedSigner, SignMetrics, SigningState};
 use bakers::BakerPort;
@@ -282,7 +282,7 @@ fn assemble(config: &SignerConfig, process: &Process, keys: Vec<OpenKey<'_>>) ->
     SignerParts { sessions, signers, lost }
 }
 
-/// Starts the background tasks: drain orders, health of key stores, state of the chains, and the disk probe.
+/// Starts the background tasks: drain orders, health of key stores, and the disk probe.
 fn start_background(
     disk: &dyn Disk,
     config: &SignerConfig,
@@ -305,9 +305,6 @@ fn start_background(
         if !signer.has_nodes {
             signer.health.set_cosigner_only();
         }
-        if let Some(watch) = ChainWatch::new(key, signer.health.clone()) {
-            background.spawn(watch.run());
-        }
     }
     let boards = signers.iter().map(|signer| signer.health.clone()).collect();
     let (every, patience) = (config.timing.probe_interval(), config.timing.probe_timeout());
@@ -323,17 +320,8 @@ fn start_adapters(
     stop: &watch::Receiver<bool>,
 ) -> Result<Vec<JoinSet<()>>, StartError> {
     let connection_key = Arc::new(noise_key::open(disk, config)?);
-    let open = |(key, signer): (&KeyConfig, &Arc<LeasedSigner>)| {
-        let adapter = |node: &NodeConfig| CometAdapter {
-            signer: Arc::clone(signer),
-            node: node.name.clone(),
-            address: node.address.clone(),
-            connection_key: Arc::clone(&connection_key),
-            redial: Duration::from_millis(config.timing.redial_ms),
-            stop: stop.clone(),
-        };
-        key.nodes.iter().map(|node| adapter(node).run()).collect()
-    };
+    let redial = Duration::from_millis(config.timing.redial_ms);
+    let open = |(key, signer)| cometbft::start(key, signer, &connection_key, redial, stop);
     Ok(config.keys.iter().zip(signers).map(open).collect())
 }
 

@@ -137,6 +137,7 @@ fn change(action: &Action) -> Option<Change> {
         | Action::Handover { .. }
         | Action::Approve { .. }
         | Action::Reserve { .. }
+        | Action::Witness { .. }
         | Action::Report { claim: None, .. } => return None,
     })
 }

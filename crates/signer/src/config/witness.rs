@@ -1,0 +1,50 @@
+//! `[key.witness]`: what a signer does about the signatures of a key that its chain shows.
+
+use super::{ConfigError, KeyConfig, KeyProtocol, NODES_PER_KEY_MAX};
+use interlock_witness::address::target_of;
+use serde::Deserialize;
+
+const WAIT_BLOCKS_MAX: usize = 100;
+
+/// Each validator node with an `rpc_address` is watched, also without this section.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct WitnessConfig {
+    /// Further nodes of the chain. They see votes that the validator nodes miss.
+    pub rpc_addresses: Vec<String>,
+    pub on_foreign: OnForeign,
+    /// A key that was added, unfrozen or restored begins after this many blocks without a signature of it.
+    pub wait_blocks: usize,
+}
+
+/// What a signature causes that the guard cluster did not allow.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OnForeign {
+    #[default]
+    Alarm,
+    /// The alarm, and the key is frozen.
+    Freeze,
+}
+
+pub(super) fn check(key: &KeyConfig) -> Result<(), ConfigError> {
+    let Some(WitnessConfig { rpc_addresses, wait_blocks, .. }) = &key.witness else { return Ok(()) };
+    let is_blind = rpc_addresses.is_empty() && key.nodes.iter().all(|node| node.rpc_address.is_none());
+    let problem = match rpc_addresses.iter().find_map(|address| target_of(address).err()) {
+        _ if key.protocol != KeyProtocol::Cometbft => {
+            "it applies only to CometBFT keys: remove it".to_owned()
+        }
+        Some(problem) => format!("rpc_addresses: {problem}"),
+        None if rpc_addresses.len() > NODES_PER_KEY_MAX => {
+            format!("give at most {NODES_PER_KEY_MAX} rpc_addresses")
+        }
+        None if *wait_blocks > WAIT_BLOCKS_MAX => {
+            format!("wait_blocks is {wait_blocks}: use 0 to {WAIT_BLOCKS_MAX}")
+        }
+        None if *wait_blocks > 0 && is_blind => {
+            "wait_blocks needs a node to read: give rpc_addresses".to_owned()
+        }
+        None => return Ok(()),
+    };
+    Err(ConfigError::Witness { key: key.name.clone(), problem })
+}
