@@ -32,3 +32,4 @@ mod support;
 mod unary;
 mod webhook;
 mod windows;
+mod witness;
