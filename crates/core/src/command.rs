@@ -3,13 +3,14 @@
 
 use crate::book::{
     RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL, RULES_WITH_REPORTS,
-    RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS,
+    RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_WITNESS,
 };
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Claim, Intent, Watermark};
 use crate::key::{ChainIdentity, Policy, PublicKey};
 use crate::split::HeldShare;
 use crate::text::{KeyName, Reason, SignerId};
+use crate::witness::Witnessed;
 use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
@@ -219,6 +220,14 @@ pub enum Action {
         #[n(1)]
         share: Option<HeldShare>,
     },
+    /// Puts into the audit trail what the witness of a signer has seen on the chain (R29).
+    #[n(18)]
+    Witness {
+        #[n(0)]
+        signer: SignerId,
+        #[n(1)]
+        seen: Witnessed,
+    },
 }
 
 fn is_empty(signers: &&Vec<SignerId>) -> bool {
@@ -262,7 +271,8 @@ impl Action {
             | Self::SetAutomation { .. }
             | Self::Remove { .. }
             | Self::Report { .. }
-            | Self::SetShare { .. } => None,
+            | Self::SetShare { .. }
+            | Self::Witness { .. } => None,
         }
     }
 
@@ -275,6 +285,7 @@ impl Action {
             Self::AddKey(add) => add.rules_needed(),
             Self::Report { .. } => RULES_WITH_REPORTS,
             Self::SetShare { .. } => RULES_WITH_SPLITS,
+            Self::Witness { .. } => RULES_WITH_WITNESS,
             Self::LiftQuarantine { lost_signers, .. } if !lost_signers.is_empty() => RULES_WITH_REPORTS,
             Self::LiftQuarantine { never_in_old_cluster: true, .. } => RULES_WITH_OLD_CLUSTER,
             Self::SetPolicy { policy, .. } => policy.rules_needed(),

@@ -51,6 +51,7 @@ pub(crate) fn record() -> KeyRecord {
         removed_version: None,
         old_history: None,
         shares: None,
+        is_starting: false,
     }
 }
 

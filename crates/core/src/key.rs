@@ -343,6 +343,10 @@ pub struct KeyRecord {
     /// `None`: no signer says that it has a share of the key.
     #[n(15)]
     pub shares: Option<Box<crate::HeldShares>>,
+    /// Nothing was approved or reserved since the key was added, or its state changed. Its signers can then look at the
+    /// chain before they sign. No rule reads this. Always `false` before rule version 7.
+    #[cbor(n(16), skip_if = "core::ops::Not::not")]
+    pub is_starting: bool,
 }
 
 /// See [`KeyRecord::old_history`].

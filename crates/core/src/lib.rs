@@ -41,6 +41,7 @@ pub mod text;
 pub mod tezos;
 pub mod verdict;
 pub mod window;
+pub mod witness;
 
 pub use audit::AuditChain;
 pub use book::Book;

@@ -82,6 +82,8 @@ rules! {
     27 AutomationRuns,
     /// R28 A split key has no windows, and keeps the signers that it needs.
     28 SplitKept,
+    /// R29 What a witness has seen on the chain is recorded, and changes nothing.
+    29 Witnessed,
     /// R30 A key is added once, by an explicit command.
     30 KeyNew,
     /// R31 A key's name is unique in its cluster.

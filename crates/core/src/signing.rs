@@ -31,6 +31,7 @@ pub(crate) fn approve(
     }
     let approved = judge_and_advance(&mut record.watermark, record.policy, context, intent)?;
     record.unused = None;
+    record.is_starting = false;
     Ok(approved)
 }
 
@@ -95,6 +96,7 @@ pub(crate) fn reserve(
     let holder = record.holder.clone().ok_or(Denial::Broken { invariant: Invariant::WindowSettled })?;
     record.window_height = Some(reserved);
     record.unused = None;
+    record.is_starting = false;
     Ok(Verdict::Reserved(Reserved {
         cluster: context.cluster,
         key: context.key,

@@ -222,6 +222,7 @@ fn every_rule_that_refuses_has_a_text() {
         Rule::WindowReserved,
         Rule::LeaseGranted,
         Rule::LeaseReleased,
+        Rule::Witnessed,
         Rule::KeyChanged,
         Rule::RulesRaised,
     ];

@@ -1,6 +1,7 @@
 //! Judges one key by its outcomes: its last signature, its refusals, and the height of its chain.
 
 use crate::assessment::FirstSeen;
+use crate::chain::{ChainFacts, assess_chain};
 use crate::problem::{Kind, Problem, Severity, Subject};
 use crate::report::Refusals;
 use crate::rhythm::{Rhythm, SILENCE_MIN};
@@ -50,6 +51,8 @@ pub struct KeyFacts<'a> {
     pub reported: Option<Signature>,
     /// The newest height that a validator node reports.
     pub chain_height: Option<u64>,
+    /// `None`: no witness has reported about the key, or this node is not the leader.
+    pub chain: Option<&'a ChainFacts>,
     /// The refusals of the approval rules, for signers that report none.
     pub denials: Option<&'a Refusals>,
     /// The alarm about a signature without an approval.
@@ -173,8 +176,10 @@ impl KeyHistory {
         };
         problems.extend(facts.unapproved.map(|text| Problem::critical(Kind::SignedUnapproved, &key, text)));
         let explains = |problem: &Problem| {
-            problem.severity == Severity::Critical || problem.kind == Kind::HolderNotHeard
+            let is_cause = !matches!(problem.kind, Kind::ForeignSignature | Kind::MissingBlocks);
+            problem.severity == Severity::Critical && is_cause || problem.kind == Kind::HolderNotHeard
         };
+        problems.extend(assess_chain(facts, &key, problems.iter().any(explains)));
         let is_explained = facts.viewpoint == Viewpoint::Detached || problems.iter().any(explains);
         if is_explained {
             self.rhythm.interrupt();

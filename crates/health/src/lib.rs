@@ -15,6 +15,7 @@
 
 mod answers;
 mod assessment;
+mod chain;
 mod cluster;
 mod key;
 mod probe;
@@ -27,6 +28,7 @@ mod signers;
 
 pub use answers::{AnswerFacts, Confirmation, NodeAnswer, assess_answers};
 pub use assessment::{Assessment, FirstSeen, LISTED_MAX};
+pub use chain::{ChainFacts, Standing};
 pub use cluster::{ClusterFacts, ClusterHealth, MemberFacts, assess_cluster};
 pub use key::{Activity, Heights, KeyFacts, KeyHealth, KeyHistory, Signature, Viewpoint};
 pub use probe::{

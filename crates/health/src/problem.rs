@@ -81,9 +81,12 @@ kinds! {
     OlderRelease "older_release" None "docs/operating/upgrading.md",
     // The kinds of keys: see `Kind::is_about_key`.
     SignedUnapproved "signed_unapproved" None "InterlockAlarm",
+    ForeignSignature "foreign_signature" Alarm "docs/operating/witness.md",
     Frozen "frozen" None "InterlockKeyStopped",
     Quarantined "quarantined" None "InterlockKeyStopped",
     FutureWatermark "future_watermark" None "docs/operating/on-call.md",
+    Jailed "jailed" Alarm "docs/operating/witness.md",
+    Waiting "waiting" None "docs/operating/witness.md",
     TooFewShares "too_few_shares" Alarm "InterlockSharesMissing",
     NoHolder "no_holder" None "InterlockHolderInTrouble",
     HolderGone "holder_gone" None "InterlockHolderInTrouble",
@@ -96,6 +99,9 @@ kinds! {
     Refused "refused" Alarm "InterlockVotesRefused",
     NotVoting "not_voting" Alarm "InterlockNotVoting",
     Silent "silent" Alarm "InterlockKeySilent",
+    MissingBlocks "missing_blocks" Alarm "docs/operating/witness.md",
+    NotInSet "not_in_set" None "docs/operating/witness.md",
+    WitnessBlind "witness_blind" Warning "docs/operating/witness.md",
     SharesMissing "shares_missing" Warning "InterlockSharesMissing",
     NoStandby "no_standby" Warning "InterlockNoStandby",
     OldDefaults "old_defaults" Warning "docs/operating/tezos.md",
@@ -193,6 +199,7 @@ impl Problem {
     /// Whether it has lasted long enough for a message to the webhook.
     pub fn is_due(&self) -> bool {
         match self.kind.delivery() {
+            _ if self.kind == Kind::ForeignSignature => true,
             Delivery::Alarm => self.lasted >= Some(ALARM_AFTER),
             Delivery::Warning => self.lasted >= Some(WARNING_AFTER),
             Delivery::None => false,

@@ -210,6 +210,22 @@ impl Client {
         Ok(Answer { status, retry_after, body })
     }
 
+    /// Sends a request that changes the protocol of a new connection. The caller limits all that follows.
+    ///
+    /// # Errors
+    /// If the server does not agree in time.
+    pub async fn upgrade(
+        &self,
+        request: Request,
+    ) -> Result<impl AsyncRead + AsyncWrite + Unpin + use<>, HttpError> {
+        let upgrade = async {
+            let mut connection = self.connect().await?;
+            let answer = self.ask_on(&mut connection, request).await?;
+            Ok(TokioIo::new(hyper::upgrade::on(answer).await?))
+        };
+        timeout(self.timeout, upgrade).await.unwrap_or(Err(HttpError::TimedOut(self.timeout)))
+    }
+
     async fn ask(&self, request: Request) -> Result<(Connection, Response<Incoming>), HttpError> {
         self.idle.lock().retain(|(_, since)| since.elapsed() < IDLE_MAX);
         let idle = self.idle.lock().pop();
@@ -316,7 +332,7 @@ where
     let mut exchange = JoinSet::new();
     exchange.spawn(async move {
         // The request itself reports the error.
-        let _ended = connection.await;
+        let _ended = connection.with_upgrades().await;
     });
     Ok(Connection { requests, _exchange: exchange })
 }

@@ -1,5 +1,6 @@
 //! Converts audit records between the store and the API. No approval rule reads these.
 
+use interlock_core::witness::{Run, Witnessed};
 use interlock_core::{Action, Command, Grounds, Verdict};
 use interlock_proto::v1;
 use interlock_store::{AuditRecord, AuditSummary, StoredRecord, codec};
@@ -85,6 +86,7 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
         Action::Report { signer, claim: None } => format!("report of {signer}: no further local watermark"),
         Action::SetShare { signer, share: Some(share) } => format!("signer {signer} has share {}", share.id),
         Action::SetShare { signer, share: None } => format!("signer {signer} has the whole key"),
+        Action::Witness { signer, seen } => format!("witness {signer} saw {}", witnessed(seen)),
         Action::SetAutomation { paused: Some(_), reason, .. } => {
             format!("pause automatic failover ({reason})")
         }
@@ -95,6 +97,24 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
         Verdict::Denied(denial) => format!("{asked}: refused, {denial}"),
         verdict => format!("{asked}: {}", verdict.rule()),
     }
+}
+
+fn witnessed(seen: &Witnessed) -> String {
+    match seen {
+        Witnessed::Blocks(runs) => {
+            let run =
+                |run: &Run| format!("{} {} from height {}", run.count, run.outcome.label(), run.first_height);
+            runs.iter().map(run).collect::<Vec<_>>().join(", ")
+        }
+        Witnessed::ForeignVote { position, sign_bytes, signature } => {
+            format!("a foreign signature at {position}: {} over {}", hex(signature), hex(sign_bytes))
+        }
+        Witnessed::Live { epoch } => format!("the validator live in epoch {epoch} without an approval"),
+    }
+}
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The time of day, for display only. No decision depends on it.
+//! The time of day, for display and for witnesses. No approval depends on it.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 

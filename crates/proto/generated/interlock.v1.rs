@@ -253,6 +253,9 @@ pub struct Key {
     /// What the signers say about their shares. The key is split if there are at least two.
     #[prost(message, repeated, tag = "36")]
     pub shares: ::prost::alloc::vec::Vec<HeldShare>,
+    /// Nothing was approved or reserved since the key was added, or its state changed. False before rule version 7.
+    #[prost(bool, tag = "37")]
+    pub starting: bool,
 }
 /// The public part of one share of a split key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -301,6 +304,28 @@ pub struct KeyActivity {
     pub shares_answering: ::core::option::Option<u32>,
     #[prost(uint32, optional, tag = "7")]
     pub shares: ::core::option::Option<u32>,
+    /// Absent: no witness has reported about the key.
+    #[prost(message, optional, tag = "8")]
+    pub chain: ::core::option::Option<ChainActivity>,
+}
+/// What the chain shows of a key, in the newest blocks that a witness saw: at most 100.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChainActivity {
+    /// "in_set", "not_in_set", "jailed" or "tombstoned". Absent: unknown.
+    #[prost(string, optional, tag = "1")]
+    pub standing: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, tag = "2")]
+    pub signed: u32,
+    #[prost(uint32, tag = "3")]
+    pub missed: u32,
+    /// A signer signed, but the commit lacks the vote.
+    #[prost(uint32, tag = "4")]
+    pub not_included: u32,
+    /// The commit has the signature of a copy of the key.
+    #[prost(uint32, tag = "5")]
+    pub foreign: u32,
+    #[prost(uint64, optional, tag = "6")]
+    pub newest_height: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyTrouble {
@@ -1268,6 +1293,112 @@ pub struct SetShareResponse {
     #[prost(message, optional, tag = "1")]
     pub key: ::core::option::Option<Key>,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct WitnessRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub cluster_id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(oneof = "witness_request::Seen", tags = "2, 3")]
+    pub seen: ::core::option::Option<witness_request::Seen>,
+}
+/// Nested message and enum types in `WitnessRequest`.
+pub mod witness_request {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Seen {
+        #[prost(message, tag = "2")]
+        Chain(super::ChainReport),
+        #[prost(message, tag = "3")]
+        Live(super::LiveReport),
+    }
+}
+/// What the nodes of a CometBFT chain show about one key.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChainReport {
+    #[prost(bytes = "vec", tag = "1")]
+    pub key_id: ::prost::alloc::vec::Vec<u8>,
+    /// A foreign signature freezes the key. Otherwise it only raises an alarm.
+    #[prost(bool, tag = "2")]
+    pub freeze: bool,
+    /// At most 1000.
+    #[prost(message, repeated, tag = "3")]
+    pub votes: ::prost::alloc::vec::Vec<SeenVote>,
+    /// By rising height, at most 1000. The caller repeats a block until a call with `record` has succeeded.
+    #[prost(message, repeated, tag = "4")]
+    pub blocks: ::prost::alloc::vec::Vec<SeenBlock>,
+    /// Put the blocks into the audit trail. Before rule version 7, they are dropped.
+    #[prost(bool, tag = "5")]
+    pub record: bool,
+    /// The newest height that a node has, and the standing of the validator there.
+    #[prost(uint64, tag = "6")]
+    pub height: u64,
+    #[prost(enumeration = "Standing", tag = "7")]
+    pub standing: i32,
+    /// Why the caller does not begin to sign, for people.
+    #[prost(string, optional, tag = "8")]
+    pub waiting: ::core::option::Option<::prost::alloc::string::String>,
+    /// Why the caller cannot read the chain, for people.
+    #[prost(string, optional, tag = "9")]
+    pub blind: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A vote with a signature of the key. The caller has verified it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SeenVote {
+    #[prost(message, optional, tag = "1")]
+    pub position: ::core::option::Option<CometbftPosition>,
+    #[prost(message, optional, tag = "2")]
+    pub content: ::core::option::Option<VoteContent>,
+    /// What the caller has signed at this position. Absent: nothing that it remembers.
+    #[prost(message, optional, tag = "3")]
+    pub own: ::core::option::Option<VoteContent>,
+    /// At most 512 bytes.
+    #[prost(bytes = "vec", tag = "4")]
+    pub sign_bytes: ::prost::alloc::vec::Vec<u8>,
+    /// At most 65 bytes.
+    #[prost(bytes = "vec", tag = "5")]
+    pub signature: ::prost::alloc::vec::Vec<u8>,
+    /// The commit of its height has it.
+    #[prost(bool, tag = "6")]
+    pub in_commit: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VoteContent {
+    /// As in CometbftIntent.
+    #[prost(bytes = "vec", tag = "1")]
+    pub payload: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub timestamp: ::core::option::Option<Timestamp>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SeenBlock {
+    #[prost(uint64, tag = "1")]
+    pub height: u64,
+    /// The time in its header.
+    #[prost(int64, tag = "2")]
+    pub unix_seconds: i64,
+    #[prost(enumeration = "BlockOutcome", tag = "3")]
+    pub outcome: i32,
+}
+/// Ethereum keys that a beacon node calls live in one epoch. This has no proof, so it never freezes a key.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LiveReport {
+    #[prost(uint64, tag = "1")]
+    pub epoch: u64,
+    #[prost(uint64, tag = "2")]
+    pub first_slot: u64,
+    /// At most 1000. Keys that the caller is not registered for are ignored.
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    pub key_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WitnessResponse {
+    /// The keys of this request that something else signs with.
+    #[prost(bytes = "vec", repeated, tag = "1")]
+    pub foreign_key_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Of the key in a ChainReport, as in Key.
+    #[prost(bool, tag = "2")]
+    pub active: bool,
+    #[prost(bool, tag = "3")]
+    pub starting: bool,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum KeyFault {
@@ -1337,6 +1468,81 @@ impl ShareAnswer {
             "SHARE_ANSWER_REFUSED" => Some(Self::Refused),
             "SHARE_ANSWER_INVALID" => Some(Self::Invalid),
             "SHARE_ANSWER_MISMATCH" => Some(Self::Mismatch),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum BlockOutcome {
+    Unspecified = 0,
+    NotInSet = 1,
+    Missed = 2,
+    /// The caller signed a precommit of this height, but the commit lacks it.
+    NotIncluded = 3,
+    /// Also a vote for nil.
+    Signed = 4,
+}
+impl BlockOutcome {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "BLOCK_OUTCOME_UNSPECIFIED",
+            Self::NotInSet => "BLOCK_OUTCOME_NOT_IN_SET",
+            Self::Missed => "BLOCK_OUTCOME_MISSED",
+            Self::NotIncluded => "BLOCK_OUTCOME_NOT_INCLUDED",
+            Self::Signed => "BLOCK_OUTCOME_SIGNED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "BLOCK_OUTCOME_UNSPECIFIED" => Some(Self::Unspecified),
+            "BLOCK_OUTCOME_NOT_IN_SET" => Some(Self::NotInSet),
+            "BLOCK_OUTCOME_MISSED" => Some(Self::Missed),
+            "BLOCK_OUTCOME_NOT_INCLUDED" => Some(Self::NotIncluded),
+            "BLOCK_OUTCOME_SIGNED" => Some(Self::Signed),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Standing {
+    /// Unknown.
+    Unspecified = 0,
+    InSet = 1,
+    NotInSet = 2,
+    /// For downtime.
+    Jailed = 3,
+    /// For a double sign.
+    Tombstoned = 4,
+}
+impl Standing {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "STANDING_UNSPECIFIED",
+            Self::InSet => "STANDING_IN_SET",
+            Self::NotInSet => "STANDING_NOT_IN_SET",
+            Self::Jailed => "STANDING_JAILED",
+            Self::Tombstoned => "STANDING_TOMBSTONED",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "STANDING_UNSPECIFIED" => Some(Self::Unspecified),
+            "STANDING_IN_SET" => Some(Self::InSet),
+            "STANDING_NOT_IN_SET" => Some(Self::NotInSet),
+            "STANDING_JAILED" => Some(Self::Jailed),
+            "STANDING_TOMBSTONED" => Some(Self::Tombstoned),
             _ => None,
         }
     }
@@ -1684,6 +1890,32 @@ pub mod guard_client {
                 .insert(GrpcMethod::new("interlock.v1.Guard", "SetShare"));
             self.inner.unary(req, path, codec).await
         }
+        /// Says what the caller has seen on a chain. The leader judges it, and can freeze the key. No approval depends on it.
+        /// Asking again is harmless.
+        pub async fn witness(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WitnessRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::WitnessResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Guard/Witness",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Guard", "Witness"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1777,6 +2009,12 @@ pub mod guard_server {
             tonic::Response<super::SetShareResponse>,
             tonic::Status,
         >;
+        /// Says what the caller has seen on a chain. The leader judges it, and can freeze the key. No approval depends on it.
+        /// Asking again is harmless.
+        async fn witness(
+            &self,
+            request: tonic::Request<super::WitnessRequest>,
+        ) -> std::result::Result<tonic::Response<super::WitnessResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct GuardServer<T> {
@@ -2274,6 +2512,49 @@ pub mod guard_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = SetShareSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Guard/Witness" => {
+                    #[allow(non_camel_case_types)]
+                    struct WitnessSvc<T: Guard>(pub Arc<T>);
+                    impl<T: Guard> tonic::server::UnaryService<super::WitnessRequest>
+                    for WitnessSvc<T> {
+                        type Response = super::WitnessResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WitnessRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Guard>::witness(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WitnessSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

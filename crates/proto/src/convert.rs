@@ -184,6 +184,7 @@ pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
         // The condition comes from the sessions, not from the record.
         condition: None,
         shared: record.policy.shared,
+        starting: record.is_starting,
         also_frozen: match &record.state {
             KeyState::Quarantined { frozen, .. } => frozen.as_ref().map(ToString::to_string),
             KeyState::Active | KeyState::Frozen { .. } | KeyState::Retired { .. } => None,

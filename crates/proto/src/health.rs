@@ -23,7 +23,7 @@ fn to_wire<T: PartialEq + Copy, W: Into<i32> + Copy>(table: &[(T, W)], value: Op
 }
 
 /// `None` also for a value of a later release.
-fn from_wire<T: Copy, W: Into<i32> + Copy>(table: &[(T, W)], wire: i32) -> Option<T> {
+pub(crate) fn from_wire<T: Copy, W: Into<i32> + Copy>(table: &[(T, W)], wire: i32) -> Option<T> {
     table.iter().find(|(_, known)| (*known).into() == wire).map(|(value, _)| *value)
 }
 

@@ -101,6 +101,8 @@ pub(crate) struct ActivityView {
     /// Null for a key that is not split.
     shares_answering: Option<u32>,
     shares: Option<u32>,
+    /// Null: no witness has reported about the key.
+    pub(crate) chain: Option<ChainView>,
     #[serde(skip)]
     reports_signatures: bool,
     #[serde(skip)]
@@ -114,6 +116,7 @@ impl ActivityView {
             idle: wire.idle,
             shares_answering: wire.shares_answering,
             shares: wire.shares,
+            chain: wire.chain.clone().map(ChainView::read),
             reports_signatures: wire.reports_signatures,
             signed: wire.signed.as_ref().map(PositionView::read).transpose()?,
         })
@@ -121,6 +124,40 @@ impl ActivityView {
 
     pub(crate) fn shares_text(&self) -> Option<String> {
         Some(format!("{} of {} shares answer", self.shares_answering?, self.shares?))
+    }
+}
+
+/// The newest blocks that a witness saw.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub(crate) struct ChainView {
+    standing: Option<String>,
+    signed: u32,
+    missed: u32,
+    not_included: u32,
+    foreign: u32,
+    newest_height: Option<u64>,
+}
+
+impl ChainView {
+    fn read(wire: v1::ChainActivity) -> Self {
+        let v1::ChainActivity { standing, signed, missed, not_included, foreign, newest_height } = wire;
+        Self { standing, signed, missed, not_included, foreign, newest_height }
+    }
+
+    /// `None`: no block was seen with the key in the validator set.
+    pub(crate) fn short_text(&self) -> Option<String> {
+        let all: u64 =
+            [self.signed, self.missed, self.not_included, self.foreign].map(u64::from).iter().sum();
+        (all > 0).then(|| format!("in {} of {all} blocks", self.signed))
+    }
+
+    fn text(&self) -> String {
+        let Self { signed, missed, not_included, foreign, .. } = self;
+        let standing = self.standing.as_deref().unwrap_or("unknown standing").replace('_', " ");
+        let Some(height) = self.newest_height else { return format!("{standing}; no block seen") };
+        format!(
+            "{standing}; up to height {height}: {signed} signed, {missed} missed, {not_included} not included, {foreign} foreign"
+        )
     }
 }
 
@@ -284,7 +321,11 @@ impl KeyView {
 
     /// Whether problems of its signers prevent it from signing.
     pub(crate) fn cannot_sign(&self) -> bool {
-        self.health.as_deref() == Some(CRITICAL)
+        let signs_on = [Kind::ForeignSignature, Kind::MissingBlocks].map(Kind::label);
+        self.troubles
+            .iter()
+            .flatten()
+            .any(|trouble| trouble.severity == CRITICAL && !signs_on.contains(&&*trouble.kind))
     }
 
     /// Whether the node reports a problem of this kind.
@@ -371,7 +412,9 @@ pub(crate) fn render_key(key: &KeyView) -> String {
         ("version", key.version.to_string()),
     ];
     let split = key.split.as_ref().map(|split| ("split", split.text()));
-    lines.iter().chain(&split).map(|(name, value)| format!("{name:<12}  {value}\n")).collect()
+    let chain =
+        key.activity.as_ref().and_then(|activity| Some(("on chain", activity.chain.as_ref()?.text())));
+    lines.iter().chain(&split).chain(&chain).map(|(name, value)| format!("{name:<12}  {value}\n")).collect()
 }
 
 /// Tezos has a text form of its own.

@@ -53,6 +53,7 @@ pub(super) fn plan(args: &SetupArgs, signers: &[SignerArg]) -> Result<Keys, CliE
                 |row: &&Row| row.chain_id.as_ref() == Some(id) && row.signer.as_ref() == Some(signer);
             *text += &format!("\n[[key]]\nname = {}\nchain_id = {}\n{place}", quoted(&name), quoted(id));
             *text += &config_files::nodes(signer, nodes.iter().filter(is_own), args.is_one_validator());
+            *text += config_files::WITNESS;
         }
     }
     Ok(Keys { sections, is_split: chains.iter().any(|(_, is_split)| *is_split), nodes, remarks: old.remarks })

@@ -180,6 +180,8 @@ impl KeyView {
             state.extend(activity.idle.then_some(", idle"));
             state.extend(activity.shares_text().map(|shares| format!(", {shares}")));
             signature.extend(activity.signed_ms_ago.map(|ms| format!(", {} ago", age(ms))));
+            signature
+                .extend(activity.chain.as_ref().and_then(|chain| Some(format!(", {}", chain.short_text()?))));
         }
         let standbys = if self.standbys.is_empty() { "none".to_owned() } else { self.standbys.join(", ") };
         [self.key_name.clone(), state, holder, standbys, signature]

@@ -22,7 +22,7 @@ use crate::shared::Pool;
 use crate::signing::{self, LeaseContext};
 use crate::text::KeyName;
 use crate::verdict::{Approved, Verdict};
-use crate::{lease, operator, split};
+use crate::{lease, operator, split, witness};
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use core::ops::Bound;
@@ -42,7 +42,8 @@ pub const RULES_OLDEST: u32 = 1;
 ///   key that leaves its identity lease is frozen.
 /// - 6: a key added after a restore needs a statement about the old cluster; Ethereum epochs are compared with epochs.
 /// - 7: a restored cluster stores its evidence, and waits for the reports of signers; the cluster knows split keys; a
-///   returned watermark must be above the floor; Tezos keys can be shared, and begin at any level if they never signed.
+///   returned watermark must be above the floor; Tezos keys can be shared, and begin at any level if they never signed;
+///   witnesses are recorded, and a record says whether its key is starting.
 pub const RULES_NEWEST: u32 = 7;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
@@ -70,6 +71,8 @@ pub const RULES_WITH_SPLITS: u32 = 7;
 pub(crate) const RULES_WITH_RETURNS_ABOVE_FLOOR: u32 = 7;
 /// A Tezos key can be shared. If it has no signing history, its first approval can have any level.
 pub const RULES_WITH_BAKERS: u32 = 7;
+/// The reports of witnesses are recorded, and a record says whether its key is starting.
+pub const RULES_WITH_WITNESS: u32 = 7;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -208,6 +211,7 @@ impl Book {
                 let context =
                     |epoch| LeaseContext { cluster, key: command.key, epoch, at, rules: settings.rules() };
                 let verdict = change(&mut next, action, context, &settings)?;
+                next.is_starting |= next.state != record.state && settings.rules() >= RULES_WITH_WITNESS;
                 invariant::check(&record, &next).map_err(|invariant| Denial::Broken { invariant })?;
                 if let Some(evidence) = &mut self.evidence {
                     evidence.change(command.key, action, &record, &next)?;
@@ -256,6 +260,7 @@ impl Book {
             evidence.raise(key, add, &mut watermark, self.rules())?;
         }
         let mut record = new_record(add, watermark);
+        record.is_starting = self.rules() >= RULES_WITH_WITNESS;
         self.continue_old_cluster(key, add, &mut record)?;
         self.continue_removed(key, &mut record);
         let version = record.version;
@@ -351,6 +356,7 @@ fn change(
             operator::set_signers(record, *expected_version, signers)
         }
         Action::SetShare { signer, share } => split::set_share(record, signer, *share, settings),
+        Action::Witness { signer, seen: _ } => witness::accept(record, signer, settings),
         Action::Retire { expected_version, reason } => operator::retire(record, *expected_version, reason),
         Action::LiftQuarantine { expected_version, attestation: _, never_in_old_cluster, lost_signers } => {
             if !lost_signers.is_empty() {
@@ -386,6 +392,7 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
         removed_version: None,
         old_history: None,
         shares: None,
+        is_starting: false,
     }
 }
 

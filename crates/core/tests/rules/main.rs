@@ -18,4 +18,5 @@ mod reports;
 mod split;
 mod steps;
 mod tezos;
+mod witness;
 mod world;

@@ -53,7 +53,7 @@ fn run(keys: [u8; 2], prepared: Option<(u64, bool, bool)>, steps: &[Step]) -> BT
     world.reached
 }
 
-fn seed() -> [u8; 32] {
+pub(crate) fn seed() -> [u8; 32] {
     let number: u64 = std::env::var("INTERLOCK_PROPERTY_SEED").map_or(0, |text| text.parse().unwrap());
     let mut seed = [0; 32];
     seed[..8].copy_from_slice(&number.to_be_bytes());
@@ -76,8 +76,8 @@ fn random_commands_get_the_verdicts_of_the_oracle() {
         Ok(())
     };
     runner.run(&(keys, prepared, steps), run).unwrap();
-    // `split.rs` has the random commands of split keys.
-    let elsewhere = [Rule::InvariantKept, Rule::SplitKept];
+    // `split.rs` has the random commands of split keys, and `witness.rs` those of witnesses.
+    let elsewhere = [Rule::InvariantKept, Rule::SplitKept, Rule::Witnessed];
     let all: BTreeSet<_> = Rule::ALL.iter().copied().filter(|rule| !elsewhere.contains(rule)).collect();
     assert_eq!(reached.into_inner(), all, "a rule that no sequence reaches is not tested");
 }

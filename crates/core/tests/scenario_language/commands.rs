@@ -40,6 +40,13 @@ impl World {
                         let claim = claim(self.names.protocol_of(&name), line, &mut self.names);
                         Action::Report { signer, claim: Some(claim) }
                     }
+                    "witness" => {
+                        let signer = signers(&line.word("a signer")).remove(0);
+                        Action::Witness {
+                            signer,
+                            seen: interlock_core::witness::Witnessed::Blocks(Vec::new()),
+                        }
+                    }
                     "share" => {
                         let signer = signers(&line.word("a signer")).remove(0);
                         let threshold = line.option("threshold").map(|text| text.parse().unwrap());

@@ -246,3 +246,40 @@ fn the_approvals_of_a_key_count_after_it_became_shared() {
     world.record.watermark = Watermark::Tezos(TezosRecord { attestation, ..TezosRecord::default() });
     assert_eq!(world.look().activity.last_signature.map(|position| position.height()), Some(900));
 }
+
+#[test]
+fn what_the_chain_shows_is_named_once() {
+    use interlock_core::witness::{Block, Outcome};
+    use interlock_health::{ChainFacts, Standing};
+    let in_set = |marks: &str| {
+        let outcome = |mark| if mark == '+' { Outcome::Signed } else { Outcome::NotIncluded };
+        let blocks = (1..).zip(marks.chars()).map(|(height, mark)| Block {
+            height,
+            unix_seconds: 0,
+            outcome: outcome(mark),
+        });
+        ChainFacts { blocks: blocks.collect(), standing: Some(Standing::InSet), ..ChainFacts::default() }
+    };
+    let (text, missing) = (|| Some("why".to_owned()), || in_set("++-+-+---"));
+    for (chain, fault, expected) in [
+        (in_set("-----++++++----"), None, vec![]),
+        (in_set("---------+"), None, vec![]),
+        (missing(), None, vec![Kind::MissingBlocks]),
+        (ChainFacts { waiting: text(), ..missing() }, None, vec![Kind::Waiting]),
+        (ChainFacts { standing: Some(Standing::Tombstoned), ..missing() }, None, vec![Kind::Jailed]),
+        (ChainFacts { standing: Some(Standing::NotInSet), ..missing() }, None, vec![Kind::NotInSet]),
+        (ChainFacts { standing: None, blind: text(), ..missing() }, None, vec![Kind::WitnessBlind]),
+        (
+            ChainFacts { foreign: text(), ..missing() },
+            Some(Fault::Frozen),
+            vec![Kind::ForeignSignature, Kind::Frozen],
+        ),
+    ] {
+        let mut world = World::new(KeyType::Cometbft);
+        world.duty();
+        (world.chain, world.fault, world.record.is_starting) = (Some(chain), fault, true);
+        let problems = world.look().problems;
+        assert_eq!(problems.iter().map(|problem| problem.kind).collect::<Vec<_>>(), expected);
+        assert!(problems.iter().all(|problem| problem.is_due() == (problem.kind == Kind::ForeignSignature)));
+    }
+}

@@ -112,6 +112,7 @@ pub(crate) struct World {
     pub(crate) has_silence_alarm: bool,
     pub(crate) signature: Option<Signature>,
     pub(crate) refusals: Option<Refusals>,
+    pub(crate) chain: Option<interlock_health::ChainFacts>,
     height: u64,
     first_seen: FirstSeen<(Kind, Subject)>,
 }
@@ -148,6 +149,7 @@ impl World {
             removed_version: None,
             old_history: None,
             shares: None,
+            is_starting: false,
         };
         Self {
             key_type,
@@ -159,6 +161,7 @@ impl World {
             has_silence_alarm: false,
             signature: None,
             refusals: None,
+            chain: None,
             height: 100,
             first_seen: FirstSeen::default(),
         }
@@ -231,6 +234,7 @@ impl World {
             chain_height: matches!(self.key_type, KeyType::Cometbft | KeyType::Split).then_some(self.height),
             denials: self.refusals.as_ref().filter(|refusals| refusals.text.starts_with('R')),
             unapproved: None,
+            chain: self.chain.as_ref(),
             has_silence_alarm: self.has_silence_alarm,
         };
         self.history.observe(&facts, self.now);

@@ -42,6 +42,7 @@ impl<'a> KeyLook<'a> {
             cluster.state.read(|applied| {
                 let is_all_paused = applied.state.book().settings().automation_paused().is_some();
                 let (mut histories, mut denials) = (self.monitor.memory.keys.lock(), findings.denials.lock());
+                let witnesses = self.monitor.memory.witnesses.lock();
                 let mut others = Vec::new();
                 for (key, record) in keys.iter().filter_map(|key| Some((*key, applied.state.key(*key)?))) {
                     let is_other =
@@ -55,7 +56,9 @@ impl<'a> KeyLook<'a> {
                     if history.observe(&facts, now) {
                         denials.remove(&key);
                     }
-                    let facts = KeyFacts { denials: denials.get(&key), ..facts };
+                    let witnessed = witnesses.get(&key).filter(|_| self.viewpoint == Viewpoint::Leader);
+                    let chain = witnessed.map(|witnessed| witnessed.facts(record, now));
+                    let facts = KeyFacts { denials: denials.get(&key), chain: chain.as_ref(), ..facts };
                     each(&facts, history.assess(&facts, now));
                 }
             });
@@ -77,6 +80,7 @@ impl<'a> KeyLook<'a> {
             reports_signatures: false,
             reported: None,
             chain_height: None,
+            chain: None,
             denials: None,
             unapproved: self.unapproved.get(&key).map(String::as_str),
             has_silence_alarm: self.silent_keys.contains(&key),
@@ -101,8 +105,10 @@ impl<'a> KeyLook<'a> {
         self.monitor.sessions.read(|table| Some(table.get(process)?.heard_at.elapsed()))
     }
 
-    /// Forgets the keys that were removed. `count` is the number of present keys.
+    /// Forgets the keys that were removed, and old reports of witnesses. `count` is the number of present keys.
     pub(super) fn forget_removed(&self, count: usize) {
+        let now = Instant::now();
+        self.monitor.memory.witnesses.lock().retain(|_, key| !key.is_stale(now));
         self.monitor.cluster.state.read(|applied| {
             let mut histories = self.monitor.memory.keys.lock();
             if histories.len() > count {

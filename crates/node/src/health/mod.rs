@@ -10,6 +10,7 @@ mod members;
 mod processes;
 #[cfg(test)]
 mod tests;
+pub(crate) mod witnessed;
 
 pub(crate) use disk_probe::DiskProbe;
 pub(crate) use keys::KeyLook;
@@ -58,6 +59,7 @@ pub(crate) struct Monitor {
 pub(crate) struct Memory {
     /// Lock it after the sessions and the state.
     keys: Mutex<HashMap<KeyId, KeyHistory>>,
+    pub(crate) witnesses: witnessed::Witnesses,
     /// Only one look runs at a time.
     looks: tokio::sync::Mutex<Looks>,
     /// The last result, and until when readers get it instead of a new look.
@@ -187,6 +189,7 @@ impl Monitor {
         tokio::select! {
             () = looking => {}
             () = self.disk.run() => {}
+            () = witnessed::follow_approvals(&self.cluster.state, &self.memory.witnesses) => {}
         }
         "health monitor stopped".to_owned()
     }

@@ -2,8 +2,9 @@
 
 use crate::health::{KEYS_AT_ONCE, KeyLook};
 use crate::service::Shared;
+use interlock_core::witness::Outcome;
 use interlock_core::{KeyId, KeyState, Position};
-use interlock_health::{Activity, KeyFacts, KeyHealth, Viewpoint};
+use interlock_health::{Activity, ChainFacts, KeyFacts, KeyHealth, Viewpoint};
 use interlock_proto::{millis, position_to_wire, v1};
 use std::collections::HashMap;
 
@@ -42,6 +43,19 @@ fn condition(facts: &KeyFacts<'_>, health: KeyHealth) -> v1::KeyCondition {
         idle: is_idle,
         shares_answering: shares.and_then(|(answering, _)| answering.try_into().ok()),
         shares: shares.and_then(|(_, all)| all.try_into().ok()),
+        chain: facts.chain.map(chain_activity),
     };
     v1::KeyCondition { troubles: troubles.collect(), activity: Some(activity) }
+}
+
+fn chain_activity(chain: &ChainFacts) -> v1::ChainActivity {
+    let count = |outcome| u32::try_from(chain.count(outcome)).unwrap_or(u32::MAX);
+    v1::ChainActivity {
+        standing: chain.standing.map(|standing| standing.label().to_owned()),
+        signed: count(Outcome::Signed),
+        missed: count(Outcome::Missed),
+        not_included: count(Outcome::NotIncluded),
+        foreign: count(Outcome::Foreign),
+        newest_height: chain.blocks.last().map(|block| block.height),
+    }
 }

@@ -31,6 +31,7 @@ mod session;
 mod split_keys;
 mod status;
 mod unary;
+mod witness;
 
 #[cfg(test)]
 mod candidates_tests;

@@ -41,6 +41,7 @@ const MATRIX: &str = "
     interlock.v1.Guard/Reserve                                       s
     interlock.v1.Guard/Session                                       s
     interlock.v1.Guard/SetShare                                      s
+    interlock.v1.Guard/Witness                                       s
     interlock.v1.Membership/ChangeMembers                            o
     interlock.v1.Membership/Members                                  nov
     interlock.v1.Membership/TransferLeader                           o

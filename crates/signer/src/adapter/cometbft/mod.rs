@@ -3,15 +3,14 @@
 //! The adapter itself answers pings and requests for the public key, immediately, even if the guard cluster is
 //! unavailable. If a peer sends invalid data, only its connection ends.
 
-mod chain_watch;
 mod request;
-pub mod rpc;
+mod witness;
 
-pub(crate) use chain_watch::ChainWatch;
+pub use interlock_witness::rpc;
 #[cfg(test)]
 pub(crate) use request::signed_reply;
 
-use crate::config::Undecided;
+use crate::config::{KeyConfig, NodeConfig, Undecided};
 use crate::health::Connected;
 use crate::sign::{LeasedSigner, Refused};
 use ed25519_dalek::SigningKey;
@@ -22,7 +21,9 @@ use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
+use witness::Witness;
 
 /// If a node already has a signer, it leaves other connections in its backlog without an answer.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(2_000);
@@ -34,18 +35,42 @@ const LOOKUP_PAUSE: Duration = Duration::from_millis(1_000);
 /// If a node does not read an answer for this long, it is gone.
 const SEND_TIMEOUT: Duration = Duration::from_millis(5_000);
 
+/// Starts the tasks of one key: one for each validator node, and its witness. They end after `stop` becomes true.
+pub(crate) fn start(
+    key: &KeyConfig,
+    signer: &Arc<LeasedSigner>,
+    connection_key: &Arc<SigningKey>,
+    redial: Duration,
+    stop: &watch::Receiver<bool>,
+) -> JoinSet<()> {
+    let (witness, watching) = Witness::new(key, signer, stop.clone()).unzip();
+    let adapter = |node: &NodeConfig| CometAdapter {
+        signer: Arc::clone(signer),
+        witness: witness.clone(),
+        node: node.name.clone(),
+        address: node.address.clone(),
+        connection_key: Arc::clone(connection_key),
+        redial,
+        stop: stop.clone(),
+    };
+    let mut tasks: JoinSet<()> = key.nodes.iter().map(|node| adapter(node).run()).collect();
+    tasks.extend(watching);
+    tasks
+}
+
 /// One node to sign for.
 #[derive(Debug)]
-pub(crate) struct CometAdapter {
-    pub(crate) signer: Arc<LeasedSigner>,
-    pub(crate) node: NodeName,
-    pub(crate) address: Address,
+struct CometAdapter {
+    signer: Arc<LeasedSigner>,
+    witness: Option<Witness>,
+    node: NodeName,
+    address: Address,
     /// Identifies this signer to the node. Over `noise://`, the node expects this key. A SecretConnection accepts any
     /// key.
-    pub(crate) connection_key: Arc<SigningKey>,
-    pub(crate) redial: Duration,
+    connection_key: Arc<SigningKey>,
+    redial: Duration,
     /// Becomes true when the process shuts down.
-    pub(crate) stop: watch::Receiver<bool>,
+    stop: watch::Receiver<bool>,
 }
 
 /// Why a connection ended.
@@ -69,7 +94,7 @@ enum ConnectionEnd {
 
 impl CometAdapter {
     /// Dials the node and serves it until the process shuts down. A running request is answered first.
-    pub(crate) async fn run(mut self) {
+    async fn run(mut self) {
         let (mut has_warned, mut refused) = (false, false);
         while !*self.stop.borrow() {
             let mut pause = self.redial;
@@ -184,13 +209,13 @@ impl CometAdapter {
     /// sooner.
     async fn answer_when_decided(&self, request: Message) -> Option<Outcome> {
         if self.signer.undecided == Undecided::Refuse {
-            return answer(&self.signer, request, &self.node).await;
+            return answer(self, request).await;
         }
         let began = Instant::now();
         let mut is_held = false;
         loop {
             let next = Instant::now() + self.redial;
-            let answer = answer(&self.signer, request.clone(), &self.node).await?;
+            let answer = answer(self, request.clone()).await?;
             let (key, node) = (&self.signer.name, &self.node);
             match &answer.reply {
                 Ok(_) => {

@@ -1,5 +1,6 @@
 //! One request of a CometBFT node: parse, sign, render.
 
+use super::CometAdapter;
 use crate::config::Undecided;
 use crate::sign::{LeasedSigner, Refused, SignedReport};
 use interlock_core::NodeName;
@@ -12,6 +13,7 @@ use interlock_privval::{
     Message, PingResponse, PubKeyResponse, PublicKey, PublicKeyKind, SignBytesRequest, SignBytesResponse,
 };
 use interlock_proto::HolderSignature;
+use interlock_witness::Start;
 use std::sync::Arc;
 
 /// The answer to a node, and what to report to the guard cluster afterwards.
@@ -43,17 +45,18 @@ pub(crate) fn signed_reply(message: &BftMessage, made: &HolderSignature) -> Resu
 }
 
 /// Returns the answer to a node. `None`: the message was not a request.
-pub(super) async fn answer(signer: &Arc<LeasedSigner>, request: Message, node: &NodeName) -> Option<Outcome> {
+pub(super) async fn answer(adapter: &CometAdapter, request: Message) -> Option<Outcome> {
+    let CometAdapter { signer, node, .. } = adapter;
     Some(match request {
         Message::PingRequest(_) => Message::PingResponse(PingResponse {}).into(),
         Message::PubKeyRequest(request) => public_key(signer, &request.chain_id, node).into(),
         Message::SignVoteRequest(request) => {
             let parsed = parse_sign_vote(&signer.chain_id, request, node).map(BftMessage::Vote);
-            sign(signer, RequestKind::Vote, parsed, node).await
+            sign(adapter, RequestKind::Vote, parsed).await
         }
         Message::SignProposalRequest(request) => {
             let parsed = parse_sign_proposal(&signer.chain_id, request, node).map(BftMessage::Proposal);
-            sign(signer, RequestKind::Proposal, parsed, node).await
+            sign(adapter, RequestKind::Proposal, parsed).await
         }
         // This always gets an answer. If the signer closed the connection instead, the node would ask 50 times while
         // its consensus waits.
@@ -63,17 +66,33 @@ pub(super) async fn answer(signer: &Arc<LeasedSigner>, request: Message, node: &
 }
 
 async fn sign(
-    signer: &Arc<LeasedSigner>,
+    adapter: &CometAdapter,
     kind: RequestKind,
     parsed: Result<BftMessage, RequestError>,
-    node: &NodeName,
 ) -> Outcome {
+    let CometAdapter { signer, witness, node, .. } = adapter;
     let message = match parsed {
         Ok(message) => Arc::new(message),
         Err(error) => return malformed(signer, kind, &error, node).into(),
     };
     let asked = message.position();
+    if let Some(witness) = witness {
+        // The failure detector does not learn of these requests, because a standby would wait just as long.
+        match witness.start().await {
+            Start::Now => {}
+            Start::Undecided(text) if signer.undecided == Undecided::AskAgain => {
+                return Outcome { reply: Err(Refused::NoLease { text, may_change: true }), report: None };
+            }
+            Start::Later(text) | Start::Undecided(text) => {
+                tracing::info!(key = %signer.name, %node, %asked, "sign request refused: {text}");
+                return error_reply(kind, &text).into();
+            }
+        }
+    }
     let (signed, report) = signer.sign(Arc::clone(&message)).await;
+    if let (Some(witness), Ok(made)) = (witness, &signed) {
+        witness.signed(&message, made.timestamp);
+    }
     let reply = signed.and_then(|made| signed_reply(&message, &made));
     let reply = match reply {
         Err(refused)

@@ -7,9 +7,11 @@
 //! This module only reads, and draws no conclusions. Every answer has a limit in time and length. Errors are text for
 //! people.
 
-use crate::config::target_of;
+use crate::address::target_of;
 use interlock_http::header::{ACCEPT, HeaderValue};
 use interlock_http::{Client, Request, Settings, StatusCode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::time::Duration;
 use time::OffsetDateTime;
@@ -50,7 +52,7 @@ pub async fn head(url: &str) -> Result<Head, String> {
 /// A client for one node. Its text form omits the path of the address, which may be a secret of the RPC provider.
 #[derive(Debug)]
 pub struct CometNode {
-    client: Client,
+    pub(crate) client: Client,
 }
 
 impl std::fmt::Display for CometNode {
@@ -127,7 +129,22 @@ impl CometNode {
         self.get(&format!("/validators?height={height}&page={page}&per_page=100")).await
     }
 
-    async fn get(&self, path: &str) -> Result<Value, String> {
+    pub(crate) async fn get(&self, path: &str) -> Result<Value, String> {
+        parse(self.body(path).await?.as_ref()).map(with_result)
+    }
+
+    /// Parses only the fields that `T` has.
+    pub(crate) async fn result<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
+        #[derive(Deserialize)]
+        struct Frame<T> {
+            result: Option<T>,
+        }
+        let body = self.body(path).await?;
+        let frame: Frame<T> = parse(body.as_ref())?;
+        frame.result.map_or_else(|| parse(body.as_ref()), Ok)
+    }
+
+    async fn body(&self, path: &str) -> Result<impl AsRef<[u8]>, String> {
         let request = Request::get(path).header(ACCEPT, HeaderValue::from_static("application/json"));
         let answer = self.client.send(request).await.map_err(|error| error.to_string())?;
         match answer.status {
@@ -137,11 +154,13 @@ impl CometNode {
             }
             other => return Err(format!("HTTP status {}", other.as_u16())),
         }
-        let body = answer.body.map_err(|error| error.to_string())?;
-        let body =
-            serde_json::from_slice(&body).map_err(|error| format!("its answer is not JSON: {error}"))?;
-        Ok(with_result(body))
+        answer.body.map_err(|error| error.to_string())
     }
+}
+
+pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(body)
+        .map_err(|error| format!("its answer is not JSON of the expected form: {error}"))
 }
 
 /// One field of an answer.
@@ -167,7 +186,7 @@ fn with_result(body: Value) -> Value {
     if has_frame { body } else { json!({ "result": body }) }
 }
 
-fn check_block_age(body: &Value) -> Result<(), String> {
+pub(crate) fn check_block_age(body: &Value) -> Result<(), String> {
     let block_time = field(body, "/result/sync_info/latest_block_time")?;
     let block_time = block_time.as_str().and_then(|text| OffsetDateTime::parse(text, &Rfc3339).ok());
     let age = OffsetDateTime::now_utc() - block_time.ok_or("its latest_block_time is not a time")?;
@@ -177,7 +196,7 @@ fn check_block_age(body: &Value) -> Result<(), String> {
     Ok(())
 }
 
-fn status_of(body: &Value) -> Result<NodeStatus, String> {
+pub(crate) fn status_of(body: &Value) -> Result<NodeStatus, String> {
     let chain_id = field(body, "/result/node_info/network")?.as_str().ok_or("its network is not a string")?;
     let catching_up = field(body, "/result/sync_info/catching_up")?.as_bool();
     let catching_up = catching_up.ok_or("its answer has no catching_up")?;

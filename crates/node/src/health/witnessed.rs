@@ -1,0 +1,148 @@
+//! What the leader remembers of the reports of witnesses. A new leader begins with nothing, and learns it again.
+
+use crate::wall_clock::unix_ms;
+use interlock_core::cometbft::Timestamp;
+use interlock_core::witness::{Approvals, Block, Judgement, Sighting};
+use interlock_core::{KeyId, KeyRecord, SignerId};
+use interlock_health::{ChainFacts, Standing};
+use interlock_host::Mutex;
+use interlock_store::StateHandle;
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::time::{Duration, Instant};
+use tokio::sync::broadcast::error::RecvError;
+
+/// A witness reads fewer blocks again when it starts, so these are not recorded twice.
+const BLOCKS_KEPT: usize = 256;
+const BLOCKS_SHOWN: usize = 100;
+/// A witness reports every second. After this time, what it said about the present no longer counts.
+const VIEW_LASTS: Duration = Duration::from_secs(10);
+/// How long a foreign signature is a problem, and a key without reports is remembered.
+const MEMORY_LASTS: Duration = Duration::from_secs(600);
+
+/// Lock it after the state.
+pub(crate) type Witnesses = Mutex<HashMap<KeyId, WitnessedKey>>;
+
+/// What one witness says about the present.
+#[derive(Debug)]
+pub(crate) struct ChainView {
+    pub(crate) at: Instant,
+    pub(crate) height: u64,
+    pub(crate) standing: Option<Standing>,
+    pub(crate) waiting: Option<String>,
+    pub(crate) blind: Option<String>,
+}
+
+#[derive(Debug)]
+struct Finding {
+    text: String,
+    /// When the last foreign signature was seen.
+    at: Instant,
+    /// A later version is the answer of an operator, and ends the finding.
+    version: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct WitnessedKey {
+    pub(crate) views: BTreeMap<SignerId, ChainView>,
+    approvals: Option<Approvals>,
+    /// Each with whether the audit trail has it. In the order of arrival, so that false heights do not stay.
+    blocks: VecDeque<(Block, bool)>,
+    finding: Option<Finding>,
+}
+
+impl WitnessedKey {
+    /// Judges each vote. `record` must be the applied one: call this inside [`StateHandle::read`].
+    pub(crate) fn judge(&mut self, record: &KeyRecord, votes: &[Sighting]) -> Vec<Judgement> {
+        self.approvals.take_if(|approvals| !approvals.fits(record));
+        let approvals = self.approvals.get_or_insert_with(|| Approvals::new(record, now()));
+        votes.iter().map(|vote| approvals.judge(record, vote)).collect()
+    }
+
+    /// Returns the blocks that the audit trail lacks, each with the greatest outcome that is known.
+    pub(crate) fn add_blocks(&mut self, blocks: &[Block]) -> Vec<Block> {
+        let mut unrecorded = Vec::new();
+        for block in blocks {
+            match self.blocks.iter_mut().rev().find(|(known, _)| known.height == block.height) {
+                Some((known, is_recorded)) => {
+                    if block.outcome > known.outcome {
+                        (*known, *is_recorded) = (*block, false);
+                    }
+                    unrecorded.extend((!*is_recorded).then_some(*known));
+                }
+                None => {
+                    self.blocks.push_back((*block, false));
+                    unrecorded.push(*block);
+                }
+            }
+        }
+        self.blocks.drain(..self.blocks.len().saturating_sub(BLOCKS_KEPT));
+        unrecorded
+    }
+
+    pub(crate) fn set_recorded(&mut self, blocks: &[Block]) {
+        for (known, is_recorded) in &mut self.blocks {
+            *is_recorded |= blocks.contains(known);
+        }
+    }
+
+    /// Keeps the first text while the finding lasts, because each new text is a new message of the webhook. `version`
+    /// is that of the record after the freeze, if there is one.
+    pub(crate) fn add_finding(&mut self, record: &KeyRecord, text: String, version: u64, at: Instant) {
+        let text = self.finding(record, at).unwrap_or(text);
+        self.finding = Some(Finding { text, at, version });
+    }
+
+    pub(crate) fn finding(&self, record: &KeyRecord, now: Instant) -> Option<String> {
+        let lasts = |it: &&Finding| record.version <= it.version && now.duration_since(it.at) < MEMORY_LASTS;
+        self.finding.as_ref().filter(lasts).map(|finding| finding.text.clone())
+    }
+
+    pub(super) fn is_stale(&self, now: Instant) -> bool {
+        let mut times = self.views.values().map(|view| view.at).chain(self.finding.as_ref().map(|it| it.at));
+        times.all(|at| now.duration_since(at) >= MEMORY_LASTS)
+    }
+
+    pub(super) fn facts(&self, record: &KeyRecord, now: Instant) -> ChainFacts {
+        let mut blocks: Vec<Block> = self.blocks.iter().map(|(block, _)| *block).collect();
+        blocks.sort_unstable_by_key(|block| block.height);
+        let views = || self.views.values().filter(|view| now.duration_since(view.at) < VIEW_LASTS);
+        let newest = views().filter(|view| view.standing.is_some()).max_by_key(|view| view.height);
+        let is_read = views().any(|view| view.blind.is_none());
+        ChainFacts {
+            blocks: blocks.split_off(blocks.len().saturating_sub(BLOCKS_SHOWN)),
+            standing: newest.and_then(|view| view.standing),
+            foreign: self.finding(record, now),
+            waiting: views().find_map(|view| view.waiting.clone()),
+            blind: views().find_map(|view| view.blind.clone()).filter(|_| !is_read),
+        }
+    }
+}
+
+/// A clock that is ahead only makes votes unknown. One that is behind leaves the judgement to the signing history.
+fn now() -> Timestamp {
+    let ms = unix_ms().and_then(|ms| i64::try_from(ms).ok()).unwrap_or(i64::MAX);
+    Timestamp { seconds: ms / 1000, nanos: i32::try_from(ms % 1000).unwrap_or(0) * 1_000_000 }
+}
+
+/// Passes each verdict to the approvals of its key, while the node runs.
+pub(super) async fn follow_approvals(state: &StateHandle, witnesses: &Witnesses) {
+    let (mut applied, mut chain) = (state.subscribe(), None);
+    loop {
+        let entry = match applied.recv().await {
+            Ok(entry) => entry,
+            Err(RecvError::Lagged(_)) => continue,
+            Err(RecvError::Closed) => return,
+        };
+        let mut keys = witnesses.lock();
+        // The audit chain shows each gap: after a lag, and after a snapshot of another node.
+        if chain != Some(entry.chain_before) {
+            keys.values_mut().for_each(|key| key.approvals = None);
+        }
+        chain = entry.chain.last().copied().or(Some(entry.chain_before));
+        for (command, verdict) in entry.batch.commands().iter().zip(&entry.verdicts.0) {
+            if let Some(approvals) = keys.get_mut(&command.key).and_then(|key| key.approvals.as_mut()) {
+                approvals.follow(verdict);
+            }
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! Takes the reports of witnesses. [`interlock_core::witness`] judges them. A foreign signature can freeze its key.
+
+use crate::audit_wire::hex;
+use crate::health::witnessed::{ChainView, WitnessedKey};
+use crate::service::Shared;
+use crate::service::answer::{malformed, no_verdict};
+use interlock_core::book::RULES_WITH_WITNESS;
+use interlock_core::witness::{
+    Block, Judgement, Outcome, REASON_PREFIX, Run, Sighting, Witnessed, was_idle_in,
+};
+use interlock_core::{Action, Command, KeyId, KeyRecord, KeyState, Protocol, Reason, SignerId};
+use interlock_health::one_line;
+use interlock_proto::v1::witness_request::Seen;
+use interlock_proto::{
+    WITNESSED_MAX, block_from_wire, cluster_id, key_id, sighting_from_wire, standing_from_wire, v1,
+};
+use std::time::Instant;
+use tonic::Status;
+
+/// One call of one signer.
+struct Call<'a> {
+    shared: &'a Shared,
+    signer: SignerId,
+}
+
+pub(super) async fn serve(
+    shared: &Shared,
+    signer: SignerId,
+    request: &v1::WitnessRequest,
+) -> Result<v1::WitnessResponse, Status> {
+    if cluster_id(&request.cluster_id).map_err(|error| malformed(&error))? != shared.local.cluster {
+        return Err(Status::failed_precondition("this is another guard cluster: enroll the signer again"));
+    }
+    let call = Call { shared, signer };
+    match &request.seen {
+        Some(Seen::Chain(report)) if report.votes.len().max(report.blocks.len()) <= WITNESSED_MAX => {
+            call.chain(report).await
+        }
+        Some(Seen::Live(report)) if report.key_ids.len() <= WITNESSED_MAX => call.live(report).await,
+        _ => Err(Status::invalid_argument(format!(
+            "give one report with at most {WITNESSED_MAX} of each part"
+        ))),
+    }
+}
+
+impl Call<'_> {
+    async fn chain(&self, report: &v1::ChainReport) -> Result<v1::WitnessResponse, Status> {
+        let key = key_id(&report.key_id).map_err(|error| malformed(&error))?;
+        let votes: Result<Vec<Sighting>, _> = report.votes.iter().map(sighting_from_wire).collect();
+        let votes = votes.map_err(|error| malformed(&error))?;
+        let (record, judgements) = self.judge(key, report, &votes).await?;
+        let judged = report.votes.iter().zip(&votes).zip(judgements);
+        let foreign: Vec<_> =
+            judged.filter(|(_, it)| *it == Judgement::Foreign).map(|(vote, _)| vote).collect();
+        let mut blocks: Vec<Block> = report.blocks.iter().filter_map(block_from_wire).collect();
+        for block in &mut blocks {
+            if foreign.iter().any(|(wire, vote)| wire.in_commit && vote.position.height == block.height) {
+                block.outcome = Outcome::Foreign;
+            }
+        }
+        let unrecorded =
+            self.shared.health.memory.witnesses.lock().entry(key).or_default().add_blocks(&blocks);
+        if let Some((wire, vote)) = foreign.first() {
+            self.raise_foreign(key, &record, wire, vote, report.freeze).await?;
+        }
+        if report.record && !unrecorded.is_empty() {
+            self.propose(self.entry(key, Witnessed::Blocks(Run::of(&unrecorded)))).await?;
+            self.shared.health.memory.witnesses.lock().entry(key).or_default().set_recorded(&unrecorded);
+        }
+        Ok(v1::WitnessResponse {
+            foreign_key_ids: foreign.first().map(|_| report.key_id.clone()).into_iter().collect(),
+            active: record.state == KeyState::Active,
+            starting: record.is_starting,
+        })
+    }
+
+    /// The usual report has no consequence, so the applied state is enough. Anything else needs a confirmed read,
+    /// because an old state lacks the newest approvals.
+    async fn judge(
+        &self,
+        key: KeyId,
+        report: &v1::ChainReport,
+        votes: &[Sighting],
+    ) -> Result<(KeyRecord, Vec<Judgement>), Status> {
+        let judge = || {
+            self.with_key(key, Protocol::Cometbft, |record, witnessed| {
+                witnessed.views.insert(self.signer.clone(), view(report));
+                (record.clone(), witnessed.judge(record, votes))
+            })
+        };
+        if let Some((record, judgements)) = self.shared.raft.is_leader().then(judge).flatten()
+            && !record.is_starting
+            && !judgements.contains(&Judgement::Foreign)
+        {
+            return Ok((record, judgements));
+        }
+        self.shared.linearizable().await?;
+        judge().ok_or_else(|| {
+            Status::permission_denied(format!("signer {} has no CometBFT key {key}", self.signer))
+        })
+    }
+
+    /// The freeze names the version that was judged. So it is refused if an operator has changed the key meanwhile.
+    async fn raise_foreign(
+        &self,
+        key: KeyId,
+        record: &KeyRecord,
+        wire: &v1::SeenVote,
+        vote: &Sighting,
+        freeze: bool,
+    ) -> Result<(), Status> {
+        let (position, freezes) = (vote.position, freeze && record.state == KeyState::Active);
+        let text = format!("a copy of the key signed {position}: find it and stop it");
+        let is_new = self.add_finding(key, record, text, record.version.saturating_add(freezes.into()));
+        let mut commands = Vec::new();
+        if freezes {
+            let signature = hex(&wire.signature);
+            let reason =
+                Reason::parse(&format!("{REASON_PREFIX}foreign signature at {position}: {signature}"));
+            let reason = reason.map_err(|error| Status::internal(error.to_string()))?;
+            commands.push(self.command(key, Action::Freeze { expected_version: record.version, reason }));
+        }
+        if freezes || is_new {
+            let (sign_bytes, signature) = (wire.sign_bytes.clone().into(), wire.signature.clone().into());
+            commands.extend(self.entry(key, Witnessed::ForeignVote { position, sign_bytes, signature }));
+            tracing::error!(key = %record.name, witness = %self.signer, %position, freezes, "foreign signature on the chain");
+        }
+        self.propose(commands).await
+    }
+
+    async fn live(&self, report: &v1::LiveReport) -> Result<v1::WitnessResponse, Status> {
+        let keys: Result<Vec<KeyId>, _> = report.key_ids.iter().map(|key| key_id(key)).collect();
+        let (keys, epoch) = (keys.map_err(|error| malformed(&error))?, report.epoch);
+        self.shared.linearizable().await?;
+        let (mut answer, mut commands) = (v1::WitnessResponse::default(), Vec::new());
+        for key in keys {
+            let idle = |record: &KeyRecord, _: &mut _| {
+                was_idle_in(record, epoch, report.first_slot).then(|| record.clone())
+            };
+            let Some(record) = self.with_key(key, Protocol::Ethereum, idle).flatten() else { continue };
+            let text =
+                format!("live in epoch {epoch} without an approval: find the copy of the key and stop it");
+            if self.add_finding(key, &record, text, record.version) {
+                commands.extend(self.entry(key, Witnessed::Live { epoch }));
+            }
+            answer.foreign_key_ids.push(key.0.to_vec());
+        }
+        self.propose(commands).await.map(|()| answer)
+    }
+
+    /// `None`: the signer has no such key.
+    fn with_key<T>(
+        &self,
+        key: KeyId,
+        of: Protocol,
+        read: impl FnOnce(&KeyRecord, &mut WitnessedKey) -> T,
+    ) -> Option<T> {
+        self.shared.state.read(|applied| {
+            let is_its =
+                |record: &&KeyRecord| record.is_registered(&self.signer) && record.chain.protocol() == of;
+            let record = applied.state.key(key).filter(is_its)?;
+            Some(read(record, self.shared.health.memory.witnesses.lock().entry(key).or_default()))
+        })
+    }
+
+    /// Returns whether the key had no finding.
+    fn add_finding(&self, key: KeyId, record: &KeyRecord, text: String, version: u64) -> bool {
+        let (mut keys, now) = (self.shared.health.memory.witnesses.lock(), Instant::now());
+        let witnessed = keys.entry(key).or_default();
+        let is_new = witnessed.finding(record, now).is_none();
+        witnessed.add_finding(record, text, version, now);
+        is_new
+    }
+
+    /// The command for the audit trail. `None`: the rule version in force has none.
+    fn entry(&self, key: KeyId, seen: Witnessed) -> Option<Command> {
+        let is_known = self.shared.state.read(|applied| applied.state.rule_version()) >= RULES_WITH_WITNESS;
+        is_known.then(|| self.command(key, Action::Witness { signer: self.signer.clone(), seen }))
+    }
+
+    fn command(&self, key: KeyId, action: Action) -> Command {
+        Command { cluster: self.shared.local.cluster, key, action }
+    }
+
+    async fn propose(&self, commands: impl IntoIterator<Item = Command>) -> Result<(), Status> {
+        let verdicts = self.shared.proposer.propose_each(commands.into_iter().collect()).await;
+        verdicts.into_iter().try_for_each(|verdict| verdict.map(drop)).map_err(no_verdict)
+    }
+}
+
+fn view(report: &v1::ChainReport) -> ChainView {
+    ChainView {
+        at: Instant::now(),
+        height: report.height,
+        standing: standing_from_wire(report.standing),
+        waiting: report.waiting.as_deref().map(one_line),
+        blind: report.blind.as_deref().map(one_line),
+    }
+}

@@ -1,0 +1,111 @@
+//! What real nodes do with the reports of witnesses. `core` tests the judgement itself.
+
+use crate::support::signer::{Signer, add_key, approved, committed, prevote};
+use crate::support::{Cluster, eventually};
+use interlock_core::Intent;
+use interlock_core::cometbft::Content;
+use interlock_proto::v1::{self, witness_request::Seen};
+use interlock_proto::{content_to_wire, not_committed_of, position_to_wire};
+use tonic::Code;
+
+/// A timestamp after the start of each leader.
+const LATER: i64 = 1 << 40;
+
+fn seen(height: u64, seconds: i64) -> v1::SeenVote {
+    let Intent::Cometbft(vote) = prevote(height, 1, seconds) else { unreachable!() };
+    v1::SeenVote {
+        position: Some(position_to_wire(vote.position)),
+        content: Some(content_to_wire(Content { payload: vote.payload, timestamp: vote.timestamp })),
+        sign_bytes: vec![0xcd; 512],
+        signature: vec![0xab; 65],
+        in_commit: true,
+        own: None,
+    }
+}
+
+fn request(cluster: &Cluster, key: &[u8], report: v1::ChainReport) -> v1::WitnessRequest {
+    let seen = Some(Seen::Chain(v1::ChainReport { key_id: key.to_vec(), ..report }));
+    v1::WitnessRequest { cluster_id: cluster.id.0.to_vec(), seen }
+}
+
+async fn tell(cluster: &Cluster, signer: &str, key: &[u8], report: v1::ChainReport) -> v1::WitnessResponse {
+    let request = request(cluster, key, report);
+    committed(async || cluster.signer(cluster.leader().await, signer).witness(request.clone()).await).await
+}
+
+async fn is_foreign(cluster: &Cluster, key: &[u8], vote: v1::SeenVote, freeze: bool) -> bool {
+    let report = v1::ChainReport { votes: vec![vote], freeze, ..Default::default() };
+    !tell(cluster, "beta", key, report).await.foreign_key_ids.is_empty()
+}
+
+async fn show(cluster: &Cluster, key: &[u8]) -> (v1::Key, bool) {
+    let request = v1::GetKeyRequest { selector: Some(v1::get_key_request::Selector::KeyId(key.to_vec())) };
+    let shown = committed(async || cluster.operator(cluster.leader().await).show_key(request.clone()).await);
+    let key = shown.await.key.unwrap();
+    let has_alarm = key.condition.iter().flat_map(|it| &it.troubles).any(|it| it.kind == "foreign_signature");
+    (key, has_alarm)
+}
+
+async fn raise_rules(cluster: &Cluster, count: usize) {
+    for _ in 0..count {
+        committed(async || cluster.operator(cluster.leader().await).raise_rules(v1::RaiseRulesRequest {}).await).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_foreign_vote_raises_an_alarm_freezes_on_request_and_is_recorded_from_rule_version_7_on() {
+    let cluster = Cluster::running().await;
+    raise_rules(&cluster, 5).await;
+    let key = add_key(&cluster).await;
+    let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    let epoch = alpha.wait_for_lease(1).await;
+    assert!(!tell(&cluster, "alpha", &key, v1::ChainReport::default()).await.starting, "not under rule version 6");
+    for height in 1..=3 {
+        approved(alpha.approve(&cluster, epoch, &prevote(height, 1, LATER)).await);
+        assert!(!is_foreign(&cluster, &key, seen(height, LATER), true).await, "ours");
+    }
+    assert!(!is_foreign(&cluster, &key, seen(9, 1), true).await, "from before the key came here");
+
+    let copy = request(&cluster, &key, v1::ChainReport { votes: vec![seen(9, LATER)], freeze: true, ..Default::default() });
+    let leader = cluster.leader().await;
+    assert!(not_committed_of(&cluster.signer((leader + 1) % 3, "beta").witness(copy.clone()).await.unwrap_err()).is_some());
+    assert_eq!(cluster.signer(leader, "gamma").witness(copy).await.unwrap_err().code(), Code::PermissionDenied);
+
+    eventually("a finding", async || is_foreign(&cluster, &key, seen(2, LATER + 1), false).await.then_some(())).await;
+    let (shown, has_alarm) = show(&cluster, &key).await;
+    assert_eq!((&*shown.state, has_alarm), ("active", true));
+    assert!(is_foreign(&cluster, &key, seen(4, LATER), true).await);
+    let (shown, has_alarm) = show(&cluster, &key).await;
+    let reason = format!("witness: foreign signature at height 4 round 0 prevote: {}", "ab".repeat(65));
+    assert_eq!((&*shown.state, shown.state_reason, has_alarm), ("frozen", reason, true));
+
+    raise_rules(&cluster, 1).await;
+    let unfreeze = v1::FreezeKeyRequest { key_id: key.clone(), expected_version: shown.version, reason: "found".into() };
+    committed(async || cluster.operator(cluster.leader().await).unfreeze_key(unfreeze.clone()).await).await;
+    let (shown, has_alarm) = show(&cluster, &key).await;
+    assert_eq!((&*shown.state, shown.starting, has_alarm), ("active", true, false));
+
+    let block = |height, outcome: v1::BlockOutcome| v1::SeenBlock { height, unix_seconds: 0, outcome: outcome.into() };
+    let blocks = [v1::BlockOutcome::Signed, v1::BlockOutcome::Signed, v1::BlockOutcome::Missed];
+    let blocks: Vec<_> = (5..).zip(blocks).map(|(height, outcome)| block(height, outcome)).collect();
+    let report = v1::ChainReport { blocks, record: true, ..Default::default() };
+    for signer in ["alpha", "beta"] {
+        tell(&cluster, signer, &key, report.clone()).await;
+    }
+    tell(&cluster, "beta", &key, v1::ChainReport { votes: vec![seen(6, LATER)], ..report }).await;
+    let records = eventually("three records", async || {
+        let tail = v1::AuditTailRequest { count: 100, key_id: Some(key.clone()) };
+        let records = cluster.operator(leader).audit_tail(tail).await.ok()?.into_inner().records;
+        let summaries: Vec<String> = records.into_iter().filter(|it| it.rule == 29).map(|it| it.summary).collect();
+        (summaries.len() >= 3).then_some(summaries)
+    });
+    let proof = format!("{} over {}", "ab".repeat(65), "cd".repeat(512));
+    let expected = [
+        "witness alpha saw 2 signed from height 5, 1 missed from height 7",
+        &format!("witness beta saw a foreign signature at height 6 round 0 prevote: {proof}"),
+        "witness beta saw 1 foreign from height 6",
+    ];
+    assert_eq!(records.await, expected.map(|text| format!("{text}: R29 Witnessed")));
+    let chain = show(&cluster, &key).await.0.condition.unwrap().activity.unwrap().chain.unwrap();
+    assert_eq!((chain.signed, chain.missed, chain.foreign, chain.newest_height), (1, 1, 1, Some(7)));
+}

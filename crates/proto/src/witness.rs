@@ -1,0 +1,70 @@
+//! Conversions of what witnesses report.
+
+use crate::convert::{bytes, required};
+use crate::health::from_wire;
+use crate::{ConversionError, position_from_wire, timestamp_from_wire, timestamp_to_wire, v1};
+use interlock_core::Digest;
+use interlock_core::cometbft::Content;
+use interlock_core::witness::{Block, Outcome, Sighting};
+use interlock_health::Standing;
+
+/// Most votes, blocks or keys of one `Witness` call.
+pub const WITNESSED_MAX: usize = 1000;
+const SIGN_BYTES_MAX: usize = 512;
+const SIGNATURE_BYTES_MAX: usize = 65;
+
+/// Only the leader says that a signature is foreign.
+const OUTCOMES: [(Outcome, v1::BlockOutcome); 4] = [
+    (Outcome::NotInSet, v1::BlockOutcome::NotInSet),
+    (Outcome::Missed, v1::BlockOutcome::Missed),
+    (Outcome::NotIncluded, v1::BlockOutcome::NotIncluded),
+    (Outcome::Signed, v1::BlockOutcome::Signed),
+];
+const STANDINGS: [(Standing, v1::Standing); 4] = [
+    (Standing::InSet, v1::Standing::InSet),
+    (Standing::NotInSet, v1::Standing::NotInSet),
+    (Standing::Jailed, v1::Standing::Jailed),
+    (Standing::Tombstoned, v1::Standing::Tombstoned),
+];
+
+/// `None`: only a later release knows its outcome.
+pub fn block_from_wire(wire: &v1::SeenBlock) -> Option<Block> {
+    Some(Block {
+        height: wire.height,
+        unix_seconds: wire.unix_seconds,
+        outcome: from_wire(&OUTCOMES, wire.outcome)?,
+    })
+}
+
+pub fn standing_from_wire(wire: i32) -> Option<Standing> {
+    from_wire(&STANDINGS, wire)
+}
+
+pub fn content_to_wire(content: Content) -> v1::VoteContent {
+    v1::VoteContent {
+        payload: content.payload.0.to_vec(),
+        timestamp: Some(timestamp_to_wire(content.timestamp)),
+    }
+}
+
+/// # Errors
+/// If a field is missing, or too long for the audit trail.
+pub fn sighting_from_wire(wire: &v1::SeenVote) -> Result<Sighting, ConversionError> {
+    let content = |wire: &v1::VoteContent| {
+        let timestamp = timestamp_from_wire(required("vote.timestamp", wire.timestamp.as_ref())?);
+        Ok(Content { payload: Digest(bytes("vote.payload", &wire.payload)?), timestamp })
+    };
+    for (field, len, expected) in [
+        ("vote.sign_bytes", wire.sign_bytes.len(), SIGN_BYTES_MAX),
+        ("vote.signature", wire.signature.len(), SIGNATURE_BYTES_MAX),
+    ] {
+        if len > expected {
+            return Err(ConversionError::Length { field, len, expected });
+        }
+    }
+    Ok(Sighting {
+        position: position_from_wire(required("vote.position", wire.position.as_ref())?)?,
+        content: content(required("vote.content", wire.content.as_ref())?)?,
+        own: wire.own.as_ref().map(content).transpose()?,
+    })
+}

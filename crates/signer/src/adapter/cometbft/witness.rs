@@ -1,0 +1,173 @@
+//! Connects the witness of a key ([`interlock_witness`]) to the guard cluster, the health of the key, and its requests.
+//!
+//! A request waits for the witness only while a key with `wait_blocks` is starting.
+
+use crate::config::{KeyConfig, OnForeign, WitnessConfig};
+use crate::health::ChainHealth;
+use crate::sign::LeasedSigner;
+use interlock_core::cometbft::{Content, Timestamp};
+use interlock_messages::BftMessage;
+use interlock_proto::v1::{self, witness_request::Seen};
+use interlock_witness::{Notes, Start, Subject};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+const REPORT_EVERY: Duration = Duration::from_secs(1);
+/// How often blocks go into the audit trail.
+const RECORD_EVERY: Duration = Duration::from_secs(30);
+const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// The wait after the guard cluster has refused a report.
+const REFUSED_PAUSE: Duration = Duration::from_secs(60);
+/// The time for the last report. The return of the lease waits for it.
+const LAST_CALL_TIMEOUT: Duration = Duration::from_millis(200);
+/// A request waits this long for a first look at the chain. A validator node gives up after 3 to 5 s.
+const LOOK_TIMEOUT: Duration = Duration::from_millis(2_500);
+
+/// Cheap to clone.
+#[derive(Debug, Clone)]
+pub(super) struct Witness {
+    signer: Arc<LeasedSigner>,
+    /// `None`: the key has no `[key.witness]`.
+    config: Option<Arc<WitnessConfig>>,
+    notes: watch::Sender<Notes>,
+}
+
+impl Witness {
+    /// The witness, and its task. `None`: the key has no RPC address.
+    pub(super) fn new(
+        key: &KeyConfig,
+        signer: &Arc<LeasedSigner>,
+        mut stop: watch::Receiver<bool>,
+    ) -> Option<(Self, impl Future<Output = ()> + use<>)> {
+        let own =
+            key.nodes.iter().filter_map(|node| Some((node.name.to_string(), node.rpc_address.clone()?)));
+        let mut nodes: Vec<(String, String)> = own.collect();
+        let own_count = nodes.len();
+        let further = key.witness.iter().flat_map(|witness| &witness.rpc_addresses);
+        nodes
+            .extend((1..).zip(further).map(|(number, url)| (format!("rpc_addresses {number}"), url.clone())));
+        let public = *signer.key.public_key();
+        let subject = Subject {
+            name: key.name.to_string(),
+            chain_id: key.chain_id.clone(),
+            address: public.address().filter(|_| !nodes.is_empty())?,
+            verify: Box::new(move |bytes, signature| public.verify(bytes, signature)),
+        };
+        let wait_blocks = key.witness.as_ref().map_or(0, |witness| witness.wait_blocks);
+        let notes = watch::Sender::new(Notes::new(nodes.len(), wait_blocks));
+        let witness = Self { signer: Arc::clone(signer), config: key.witness.clone().map(Arc::new), notes };
+        let running = witness.clone();
+        let task = async move {
+            let _followers = interlock_witness::watch(subject, nodes, &running.notes);
+            tokio::select! {
+                () = running.show_heights(own_count) => {}
+                () = running.keep_reporting() => {}
+                () = super::stopped(&mut stop) => {}
+            }
+            running.report(true, LAST_CALL_TIMEOUT).await;
+        };
+        Some((witness, task))
+    }
+
+    /// Whether the key may sign. A stopped key passes, because the approval rules refuse it with the better reason.
+    pub(super) async fn start(&self) -> Start {
+        let is_stopped = self.signer.view.borrow().as_ref().is_some_and(|view| !view.active);
+        if is_stopped || self.config.as_ref().is_none_or(|config| config.wait_blocks == 0) {
+            return Start::Now;
+        }
+        let mut notes = self.notes.subscribe();
+        let decided = notes.wait_for(|notes| !matches!(notes.start(), Start::Undecided(_)));
+        drop(timeout(LOOK_TIMEOUT, decided).await);
+        let start = self.notes.borrow().start();
+        if start == Start::Now {
+            self.notes.send_modify(Notes::begin);
+        }
+        start
+    }
+
+    /// Notes a signature that is about to leave this signer.
+    pub(super) fn signed(&self, message: &BftMessage, timestamp: Timestamp) {
+        if let BftMessage::Vote(vote) = message {
+            let content = Content { payload: vote.cometbft_intent().payload, timestamp };
+            self.notes.send_modify(|notes| notes.add_own(vote.position(), content));
+        }
+    }
+
+    /// Reports the state of the validator nodes. A node that does not answer is unknown, never "caught up".
+    async fn show_heights(&self, own_count: usize) {
+        let (mut notes, mut shown) = (self.notes.subscribe(), ChainHealth::default());
+        loop {
+            let heads: Vec<(u64, bool)> =
+                notes.borrow_and_update().heads(own_count, Instant::now()).collect();
+            let health = combined(&heads);
+            if std::mem::replace(&mut shown, health) != health {
+                self.signer.health.chain(health);
+            }
+            drop(timeout(REPORT_EVERY, notes.changed()).await);
+        }
+    }
+
+    async fn keep_reporting(&self) {
+        let (mut notes, mut recorded_at) = (self.notes.subscribe(), Instant::now());
+        loop {
+            let (began, record) = (Instant::now(), recorded_at.elapsed() >= RECORD_EVERY);
+            match self.report(record, CALL_TIMEOUT).await {
+                Some(pause) => sleep(pause).await,
+                None => {
+                    recorded_at = if record { began } else { recorded_at };
+                    drop(timeout_at(began + REPORT_EVERY, notes.wait_for(Notes::is_urgent)).await);
+                }
+            }
+        }
+    }
+
+    /// After a failure, returns the pause before the next report.
+    async fn report(&self, record: bool, limit: Duration) -> Option<Duration> {
+        let mut report = v1::ChainReport::default();
+        self.notes.send_modify(|notes| report = notes.report(record));
+        report.key_id = self.signer.key.id().0.to_vec();
+        report.freeze = self.config.as_ref().is_some_and(|config| config.on_foreign == OnForeign::Freeze);
+        // Earlier releases did not need the RPC of a node, so only a configured witness misses it.
+        report.blind = report.blind.filter(|_| self.config.is_some());
+        let request = v1::WitnessRequest { seen: Some(Seen::Chain(report.clone())), ..Default::default() };
+        let (answer, pause) = match self.signer.guard.witness(request, Instant::now() + limit).await {
+            Ok(Some(answer)) => (Some(answer), None),
+            Ok(None) => {
+                tracing::warn!(
+                    key = %self.signer.name,
+                    "no witness: the guard cluster runs an older release, or this signer is not registered for the key"
+                );
+                (Some(v1::WitnessResponse::default()), Some(REFUSED_PAUSE))
+            }
+            Err(_) => (None, Some(RETRY_AFTER)),
+        };
+        self.notes.send_modify(|notes| notes.answered(&report, answer.as_ref()));
+        pause
+    }
+}
+
+/// Combines the height of each node, and whether it is catching up. If no state is known, the result says nothing.
+fn combined(heads: &[(u64, bool)]) -> ChainHealth {
+    ChainHealth {
+        catching_up: !heads.is_empty() && heads.iter().all(|(_, catching_up)| *catching_up),
+        height: heads.iter().map(|(height, _)| *height).max(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_node_that_keeps_up_is_enough_and_silence_says_nothing() {
+        let health = |catching_up, height| ChainHealth { catching_up, height };
+        assert_eq!(combined(&[]), health(false, None));
+        assert_eq!(combined(&[(5, true)]), health(true, Some(5)));
+        assert_eq!(combined(&[(5, true), (9, false)]), health(false, Some(9)));
+        assert_eq!(combined(&[(5, true), (9, true)]), health(true, Some(9)));
+        assert_eq!(combined(&[(9, false), (5, true)]), health(false, Some(9)));
+    }
+}

@@ -1,0 +1,237 @@
+//! What the nodes of one key have shown, until the guard cluster knows it. It is pure, with time as data.
+
+use crate::wire::{SeenCommit, Verified};
+use interlock_core::cometbft::{Content, Position, Step};
+use interlock_proto::v1::{self, BlockOutcome, Standing};
+use interlock_proto::{WITNESSED_MAX, content_to_wire, position_to_wire};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Own signatures that are remembered: about 120 heights.
+const OWN_KEPT: usize = 256;
+const VOTES_KEPT: usize = 64;
+/// With this many blocks, a report is recorded before its time.
+const BLOCKS_DUE: usize = 100;
+/// An older status says nothing about the present height of a node.
+const HEAD_LASTS: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct NodeHead {
+    pub(crate) height: u64,
+    /// The oldest block that it keeps.
+    pub(crate) earliest: u64,
+    pub(crate) catching_up: bool,
+    /// Its newest block is old, or it has none.
+    pub(crate) stands_still: bool,
+    pub(crate) asked_at: Instant,
+}
+
+/// Each error says why the node cannot be read.
+#[derive(Debug, Clone)]
+pub(crate) struct NodeNotes {
+    pub(crate) head: Result<NodeHead, String>,
+    /// From its newest commit.
+    pub(crate) standing: Result<Standing, String>,
+    /// The chain cannot make a block without the key. `None`: unknown.
+    pub(crate) is_essential: Option<bool>,
+}
+
+/// Whether a key may begin to sign.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Start {
+    Now,
+    /// The chain goes on without the key. The text says what the key waits for.
+    Later(String),
+    /// The text says what is not known. A refusal could stop a chain that needs this vote.
+    Undecided(String),
+}
+
+#[derive(Debug)]
+pub struct Notes {
+    pub(crate) nodes: Vec<NodeNotes>,
+    /// What this signer has signed.
+    own: BTreeMap<Position, Content>,
+    /// Votes that may be of another signer, each with whether the guard cluster has got it.
+    votes: VecDeque<(Verified, bool)>,
+    /// The blocks that the audit trail may lack.
+    blocks: BTreeMap<u64, v1::SeenBlock>,
+    wait_blocks: usize,
+    /// The newest height with a signature of the key.
+    signed_height: u64,
+    /// New heights above it, at most `wait_blocks`.
+    quiet: BTreeSet<u64>,
+    /// As the guard cluster says. `None`: it has not answered yet.
+    is_starting: Option<bool>,
+    /// A request was let through. The key's own signatures must not start the wait again.
+    has_begun: bool,
+}
+
+impl Notes {
+    /// A starting key waits for `wait_blocks` new blocks without a signature of it.
+    pub fn new(nodes: usize, wait_blocks: usize) -> Self {
+        let head = Err("it has not answered yet".to_owned());
+        Self {
+            nodes: vec![NodeNotes { head, standing: Ok(Standing::Unspecified), is_essential: None }; nodes],
+            own: BTreeMap::new(),
+            votes: VecDeque::new(),
+            blocks: BTreeMap::new(),
+            wait_blocks,
+            signed_height: 0,
+            quiet: BTreeSet::new(),
+            is_starting: None,
+            has_begun: false,
+        }
+    }
+
+    /// The height of each of the first `count` nodes that has answered just now, and whether it is catching up.
+    pub fn heads(&self, count: usize, now: Instant) -> impl Iterator<Item = (u64, bool)> {
+        let heads = self.nodes.iter().take(count).flat_map(|node| &node.head);
+        heads.filter(move |head| now < head.asked_at + HEAD_LASTS).map(|head| (head.height, head.catching_up))
+    }
+
+    /// Notes a signature of this signer. Another vote at its position is reported again, because now it can be judged.
+    pub fn add_own(&mut self, position: Position, content: Content) {
+        self.own.insert(position, content);
+        if self.own.len() > OWN_KEPT {
+            self.own.pop_first();
+        }
+        for (vote, is_sent) in &mut self.votes {
+            *is_sent &= vote.position != position || vote.content == content;
+        }
+    }
+
+    pub(crate) fn add_vote(&mut self, vote: Verified) {
+        self.signed_height = self.signed_height.max(vote.position.height);
+        self.quiet.retain(|height| *height > self.signed_height);
+        if self.own.get(&vote.position) != Some(&vote.content)
+            && self.votes.iter().all(|(known, _)| *known != vote)
+        {
+            self.votes.push_back((vote, false));
+            self.votes.drain(..self.votes.len().saturating_sub(VOTES_KEPT));
+        }
+    }
+
+    pub(crate) fn add_commit(&mut self, height: u64, commit: SeenCommit, is_in_set: bool, is_new: bool) {
+        let is_own_precommit = |at: &Position| at.height == height && at.step == Step::Precommit;
+        let outcome = match commit.vote {
+            Some(_) => BlockOutcome::Signed,
+            None if !is_in_set => BlockOutcome::NotInSet,
+            None if self.own.keys().any(is_own_precommit) => BlockOutcome::NotIncluded,
+            None => BlockOutcome::Missed,
+        };
+        commit.vote.into_iter().for_each(|vote| self.add_vote(vote));
+        if is_new && height > self.signed_height && self.quiet.len() < self.wait_blocks {
+            self.quiet.insert(height);
+        }
+        let block = v1::SeenBlock { height, unix_seconds: commit.unix_seconds, outcome: outcome.into() };
+        let known = self.blocks.entry(height).or_insert(block);
+        known.outcome = known.outcome.max(block.outcome);
+        if self.blocks.len() > WITNESSED_MAX {
+            self.blocks.pop_first();
+        }
+    }
+
+    /// Whether a report must not wait for its time.
+    pub fn is_urgent(&self) -> bool {
+        self.votes.iter().any(|(vote, is_sent)| !is_sent && !vote.in_commit)
+    }
+
+    /// The next report, without the key and its settings. Pass its result to [`Self::answered`].
+    pub fn report(&mut self, record: bool) -> v1::ChainReport {
+        let unsent = self
+            .votes
+            .iter_mut()
+            .filter_map(|(vote, is_sent)| (!std::mem::replace(is_sent, true)).then_some(&*vote));
+        let votes = unsent.map(|vote| v1::SeenVote {
+            position: Some(position_to_wire(vote.position)),
+            content: Some(content_to_wire(vote.content)),
+            own: self.own.get(&vote.position).copied().map(content_to_wire),
+            sign_bytes: vote.sign_bytes.clone(),
+            signature: vote.signature.clone(),
+            in_commit: vote.in_commit,
+        });
+        let votes = votes.collect();
+        let newest = self.nodes.iter().flat_map(NodeNotes::present).max();
+        let (height, standing) = newest.unwrap_or_default();
+        v1::ChainReport {
+            votes,
+            blocks: self.blocks.values().copied().collect(),
+            record: record || self.blocks.len() >= BLOCKS_DUE,
+            height,
+            standing: standing.into(),
+            waiting: match self.start() {
+                Start::Later(text) | Start::Undecided(text) if self.is_starting == Some(true) => Some(text),
+                _ => None,
+            },
+            blind: self.blindness(),
+            ..v1::ChainReport::default()
+        }
+    }
+
+    /// `None`: the report may not have arrived.
+    pub fn answered(&mut self, report: &v1::ChainReport, answer: Option<&v1::WitnessResponse>) {
+        let Some(answer) = answer else {
+            return self.votes.iter_mut().for_each(|(_, is_sent)| *is_sent = false);
+        };
+        if report.record {
+            self.blocks.retain(|_, block| !report.blocks.contains(block));
+        }
+        self.is_starting = Some(answer.starting);
+        if !(answer.starting && answer.active) {
+            self.has_begun = false;
+            self.quiet.clear();
+        }
+    }
+
+    pub(crate) fn is_looking(&self) -> bool {
+        self.wait_blocks > 0 && self.is_starting != Some(false) && !self.has_begun
+    }
+
+    pub fn start(&self) -> Start {
+        if !self.is_looking() || self.quiet.len() >= self.wait_blocks {
+            return Start::Now;
+        }
+        let synced = || {
+            self.nodes
+                .iter()
+                .filter_map(|node| Some((node, node.head.as_ref().ok().filter(|head| !head.catching_up)?)))
+        };
+        let stands_still = synced().next().is_some() && synced().all(|(_, head)| head.stands_still);
+        if stands_still || synced().any(|(node, _)| node.is_essential == Some(true)) {
+            return Start::Now;
+        }
+        let text = format!("waits for {} blocks without a signature of this key", self.wait_blocks);
+        match self.blindness() {
+            _ if self.is_starting.is_none() => {
+                Start::Undecided("the guard cluster has not answered".to_owned())
+            }
+            Some(problem) => Start::Undecided(format!("{text}, but reads no chain node: {problem}")),
+            None if synced().all(|(node, _)| node.is_essential.is_none()) => Start::Undecided(text),
+            None => Start::Later(text),
+        }
+    }
+
+    /// Lets requests through until the key is stopped again.
+    pub fn begin(&mut self) {
+        self.has_begun |= self.is_looking();
+    }
+
+    /// Why the first node cannot be read, if no node can.
+    fn blindness(&self) -> Option<String> {
+        let problems: Option<Vec<&str>> = self.nodes.iter().map(|node| node.present().err()).collect();
+        problems?.first().map(|problem| (*problem).to_owned())
+    }
+}
+
+impl NodeNotes {
+    fn present(&self) -> Result<(u64, Standing), &str> {
+        let head = self.head.as_ref().map_err(String::as_str)?;
+        let standing = self.standing.as_ref().map_err(String::as_str)?;
+        if head.catching_up { Err("it is catching up") } else { Ok((head.height, *standing)) }
+    }
+}
+
+#[cfg(test)]
+#[path = "notes_tests.rs"]
+mod tests;

@@ -1,0 +1,131 @@
+//! What is reported, and when a key begins.
+
+use super::*;
+use crate::testing::{check, commit_json, vote_json};
+
+fn commit(height: u64, is_signed: bool) -> SeenCommit {
+    let number = height.cast_signed();
+    check(commit_json(number, is_signed.then(|| vote_json("c-1", number, true))), height).unwrap()
+}
+
+fn vote(height: u64) -> Verified {
+    Verified { in_commit: false, ..commit(height, true).vote.unwrap() }
+}
+
+fn head(catching_up: bool, stands_still: bool) -> Result<NodeHead, String> {
+    Ok(NodeHead { height: 10, earliest: 1, catching_up, stands_still, asked_at: Instant::now() })
+}
+
+fn answer(notes: &mut Notes, active: bool, starting: bool) {
+    let report = notes.report(false);
+    notes.answered(&report, Some(&v1::WitnessResponse { active, starting, ..Default::default() }));
+}
+
+/// A starting key on a chain that goes on without it.
+fn waiting() -> Notes {
+    let mut notes = Notes::new(2, 2);
+    (notes.nodes[0].head, notes.nodes[0].is_essential) = (head(false, false), Some(false));
+    assert!(matches!(notes.start(), Start::Undecided(_)), "the key may have begun long ago");
+    answer(&mut notes, true, true);
+    notes
+}
+
+fn waits(notes: &Notes) -> bool {
+    matches!(notes.start(), Start::Later(_))
+}
+
+#[test]
+fn a_key_begins_after_new_blocks_without_its_signature_and_waits_again_after_a_freeze() {
+    let mut notes = waiting();
+    for (height, is_signed, is_new) in
+        [(8, false, false), (9, false, false), (10, false, true), (11, true, true), (12, false, true)]
+    {
+        notes.add_commit(height, commit(height, is_signed), true, is_new);
+        assert!(waits(&notes), "{height}");
+    }
+    notes.add_vote(vote(14));
+    for height in [13, 14, 15, 15] {
+        notes.add_commit(height, commit(height, false), true, true);
+        assert!(
+            waits(&notes) && notes.report(false).waiting.is_some(),
+            "{height}: a node had a vote at height 14"
+        );
+    }
+    notes.add_commit(16, commit(16, false), true, true);
+    assert_eq!(notes.start(), Start::Now);
+    notes.begin();
+    notes.add_vote(vote(17));
+    answer(&mut notes, true, true);
+    assert_eq!(notes.start(), Start::Now, "its own vote, and an answer from before its approval");
+    (18..21).for_each(|height| notes.add_commit(height, commit(height, false), true, true));
+    answer(&mut notes, false, true);
+    answer(&mut notes, true, true);
+    assert!(waits(&notes));
+    answer(&mut notes, true, false);
+    assert_eq!(notes.start(), Start::Now, "another signer has begun");
+}
+
+#[test]
+fn a_key_does_not_wait_for_a_chain_that_waits_for_it() {
+    assert_eq!(Notes::new(1, 0).start(), Start::Now);
+    let with = |first, second, is_essential| {
+        let mut notes = waiting();
+        (notes.nodes[0].head, notes.nodes[1].head, notes.nodes[0].is_essential) =
+            (first, second, is_essential);
+        notes.start()
+    };
+    let (moving, still, down) = (|| head(false, false), || head(false, true), || Err("down".to_owned()));
+    assert_eq!(with(moving(), down(), Some(true)), Start::Now);
+    assert_eq!(with(still(), down(), Some(false)), Start::Now);
+    assert!(matches!(with(still(), moving(), Some(false)), Start::Later(_)), "only this node stands still");
+    for (first, is_essential) in [(down(), Some(true)), (head(true, true), Some(true)), (moving(), None)] {
+        assert!(matches!(with(first, down(), is_essential), Start::Undecided(_)));
+    }
+}
+
+#[test]
+fn a_vote_is_reported_until_it_arrives_and_again_when_our_own_contradicts_it() {
+    let mut notes = Notes::new(1, 0);
+    notes.add_own(vote(5).position, vote(5).content);
+    notes.add_vote(vote(5));
+    assert!(!notes.is_urgent());
+    notes.add_vote(vote(6));
+    let lost = notes.report(false);
+    notes.answered(&lost, None);
+    assert_eq!((lost.votes.len(), notes.report(false).votes), (1, lost.votes));
+    notes.add_vote(vote(6));
+    assert!(!notes.is_urgent(), "a second node has the same vote");
+    notes.add_own(vote(6).position, vote(5).content);
+    assert!(notes.is_urgent());
+    assert_eq!(notes.report(false).votes[0].own, Some(content_to_wire(vote(5).content)));
+}
+
+#[test]
+fn blocks_stay_until_they_are_recorded_and_the_greatest_outcome_counts() {
+    use BlockOutcome::{Missed, NotInSet, NotIncluded, Signed};
+    let mut notes = Notes::new(1, 0);
+    notes.add_own(vote(3).position, vote(3).content);
+    for (height, is_signed, is_in_set) in
+        [(1, false, false), (2, false, true), (3, false, true), (4, true, true), (4, false, true)]
+    {
+        notes.add_commit(height, commit(height, is_signed), is_in_set, true);
+    }
+    let outcomes =
+        |report: &v1::ChainReport| report.blocks.iter().map(v1::SeenBlock::outcome).collect::<Vec<_>>();
+    answer(&mut notes, true, false);
+    let recorded = notes.report(true);
+    assert_eq!(outcomes(&recorded), [NotInSet, Missed, NotIncluded, Signed]);
+    notes.add_commit(2, commit(2, true), true, true);
+    notes.answered(&recorded, Some(&v1::WitnessResponse::default()));
+    assert_eq!(outcomes(&notes.report(false)), [Signed]);
+}
+
+#[test]
+fn an_old_status_says_nothing_about_the_height() {
+    let notes = waiting();
+    assert_eq!(notes.heads(2, Instant::now()).collect::<Vec<_>>(), [(10, false)]);
+    assert_eq!(
+        (notes.heads(0, Instant::now()).count(), notes.heads(2, Instant::now() + HEAD_LASTS).count()),
+        (0, 0)
+    );
+}

@@ -1,0 +1,141 @@
+//! Reads votes from a node as they arrive, over a WebSocket (RFC 6455).
+//!
+//! A node cannot filter votes, so it sends hundreds for each block. They are read in bulk, and only the votes with our
+//! address are parsed. Source: `rpc/core/events.go` and `rpc/jsonrpc/server/ws_handler.go` of CometBFT.
+
+use crate::rpc::{CometNode, parse};
+use crate::wire::JsonVote;
+use interlock_http::Request;
+use interlock_http::header::{CONNECTION, HeaderValue, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
+use memchr::memmem;
+use serde_json::Value;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::time::{sleep, timeout};
+
+const SUBSCRIBE: &str =
+    r#"{"jsonrpc":"2.0","id":0,"method":"subscribe","params":{"query":"tm.event='Vote'"}}"#;
+/// The pause between reads. It bounds the work that a node can cause, and is the longest delay of a vote.
+const PAUSE: Duration = Duration::from_millis(50);
+/// The pause after a vote of the key, so that a node cannot keep a processor busy with signatures.
+const VOTE_PAUSE: Duration = Duration::from_millis(5);
+/// The most that one round reads: 5 MB a second.
+const READ_BYTES: usize = 256 * 1024;
+/// A vote can have a large extension.
+const MESSAGE_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// A node sends a ping every 27 s.
+const SILENCE_MAX: Duration = Duration::from_secs(60);
+/// An error has this word in its first bytes, where an event has `result`.
+const ERROR: (&[u8], usize) = (b"\"error\"", 64);
+
+const LAST_FRAME: u8 = 0x80;
+const MASKED: u8 = 0x80;
+const TEXT: u8 = 1;
+const CLOSE: u8 = 8;
+const PING: u8 = 9;
+const PONG: u8 = 10;
+
+/// Calls `each` for the votes that name this address. Returns why the stream ended.
+pub(crate) async fn read_votes(
+    node: &CometNode,
+    address: &str,
+    each: impl FnMut(JsonVote) -> Result<(), String>,
+) -> Result<(), String> {
+    // The key only keeps caches from answering, and proves nothing.
+    let request = Request::get("/websocket")
+        .header(CONNECTION, HeaderValue::from_static("Upgrade"))
+        .header(UPGRADE, HeaderValue::from_static("websocket"))
+        .header(SEC_WEBSOCKET_VERSION, HeaderValue::from_static("13"))
+        .header(SEC_WEBSOCKET_KEY, HeaderValue::from_static("aW50ZXJsb2NrIHdpdG5lcw=="));
+    let socket = node.client.upgrade(request).await.map_err(|error| error.to_string())?;
+    read_socket(socket, address, each).await
+}
+
+async fn read_socket(
+    mut socket: impl AsyncRead + AsyncWrite + Unpin,
+    address: &str,
+    mut each: impl FnMut(JsonVote) -> Result<(), String>,
+) -> Result<(), String> {
+    send(&mut socket, TEXT, SUBSCRIBE.as_bytes()).await?;
+    let (ours, mut unread, mut message) = (memmem::Finder::new(address), Vec::new(), Vec::new());
+    loop {
+        receive(&mut socket, &mut unread).await?;
+        let mut rest = unread.as_slice();
+        while let Some((first, payload, after)) = frame(rest) {
+            rest = after;
+            match first & !LAST_FRAME {
+                CLOSE => return Ok(()),
+                PING => send(&mut socket, PONG, payload.get(..125).unwrap_or(payload)).await?,
+                PONG => {}
+                _ if first & LAST_FRAME == 0 => message.extend(payload),
+                _ => {
+                    message.extend(payload);
+                    if memmem::find(message.get(..ERROR.1).unwrap_or(&message), ERROR.0).is_some() {
+                        return Err("it refused or canceled the subscription".to_owned());
+                    }
+                    if ours.find(&message).is_some() {
+                        vote_of(&message)
+                            .into_iter()
+                            .filter(|vote| vote.validator_address == address)
+                            .try_for_each(&mut each)?;
+                        sleep(VOTE_PAUSE).await;
+                    }
+                    message.clear();
+                }
+            }
+        }
+        unread.drain(..unread.len() - rest.len());
+        if unread.len() + message.len() > MESSAGE_BYTES_MAX {
+            return Err(format!("a message is longer than {MESSAGE_BYTES_MAX} bytes"));
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// Waits for bytes, and then takes all that have arrived. One read of TLS returns only a part of them.
+async fn receive(socket: &mut (impl AsyncRead + Unpin), unread: &mut Vec<u8>) -> Result<(), String> {
+    let mut limited = socket.take(READ_BYTES as u64);
+    match timeout(SILENCE_MAX, limited.read_buf(unread)).await {
+        Ok(Ok(1..)) => {}
+        Ok(_) => return Err("the connection ended".to_owned()),
+        Err(_) => return Err(format!("nothing arrived for {SILENCE_MAX:?}")),
+    }
+    // An error comes again in the next round.
+    tokio::select! {
+        biased;
+        _ = limited.read_to_end(unread) => {}
+        () = std::future::ready(()) => {}
+    }
+    Ok(())
+}
+
+fn vote_of(message: &[u8]) -> Option<JsonVote> {
+    let event: Value = parse(message).ok()?;
+    serde::Deserialize::deserialize(event.pointer("/result/data/value/Vote")?).ok()
+}
+
+/// The first byte of a frame, its payload, and the bytes after it. `None`: the frame is not complete yet.
+fn frame(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
+    let ([first, length], rest) = bytes.split_first_chunk()?;
+    let (length, rest) = match length {
+        126 => rest.split_first_chunk().map(|(length, rest)| (u16::from_be_bytes(*length).into(), rest))?,
+        127 => rest.split_first_chunk().map(|(length, rest)| (u64::from_be_bytes(*length), rest))?,
+        _ => (u64::from(*length), rest),
+    };
+    let (payload, rest) = rest.split_at_checked(length.try_into().ok()?)?;
+    Some((*first, payload, rest))
+}
+
+/// `payload` has at most 125 bytes. The mask is zero: it protects proxies from scripts in browsers.
+async fn send(socket: &mut (impl AsyncWrite + Unpin), opcode: u8, payload: &[u8]) -> Result<(), String> {
+    let frame = [&[LAST_FRAME | opcode, MASKED | payload.len() as u8, 0, 0, 0, 0], payload].concat();
+    let write = async {
+        socket.write_all(&frame).await?;
+        socket.flush().await
+    };
+    timeout(SILENCE_MAX, write).await.map_err(|_| "it reads nothing")?.map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+#[path = "stream_tests.rs"]
+mod tests;
