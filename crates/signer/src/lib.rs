@@ -23,8 +23,8 @@ pub use interlock_privval::Address;
 pub use adapter::cometbft::rpc as comet_rpc;
 pub use config::{
     AwsSecretsConfig, AzureSecretsConfig, ConfigError, CosignerConfig, EthereumConfig, GoogleSecretsConfig,
-    HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol, Listen, Metrics, NODES_PER_KEY_MAX, NodeConfig,
-    SignerConfig, TezosConfig, Timing, Undecided,
+    HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol, Listen, Metrics, NODES_PER_KEY_MAX, NodeConfig, OnForeign,
+    SignerConfig, TezosConfig, Timing, Undecided, WitnessConfig,
 };
 pub use doctor::{Finding, Severity, Surroundings, check_examined, examine, fork_warning};
 pub use enroll::{
