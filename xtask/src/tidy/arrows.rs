@@ -52,6 +52,7 @@ const CHAOS: &str = "interlock-chaos";
 const BENCH: &str = "interlock-bench";
 const TELEMETRY: &str = "interlock-telemetry";
 const HTTP: &str = "interlock-http";
+const WITNESS: &str = "interlock-witness";
 const COMPARE: &str = "interlock-compare";
 const TLS: &str = "interlock-tls";
 const FUZZ: &str = "interlock-fuzz";
@@ -61,7 +62,7 @@ const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 const STAND_IN: &str = "base2histogram";
 
-const ARROWS: [Arrow; 37] = [
+const ARROWS: [Arrow; 38] = [
     // Replaces an external crate, only for openraft.
     arrow(STAND_IN, &[], &[]),
     arrow(CORE, &[], &[]),
@@ -90,12 +91,14 @@ const ARROWS: [Arrow; 37] = [
     ),
     // Programs of users link this crate, so it has no key stores. It must not create permits.
     arrow(LEASE, &[CORE, DOCUMENT, MESSAGES, GATE, DISK, HEALTH, HOST, CLIENT, PROTO, TELEMETRY], &[PRIVVAL]),
+    // Not GATE, KEYSTORES or CLIENT: it reads what strangers send, so it must not sign or ask for approvals.
+    arrow(WITNESS, &[CORE, MESSAGES, PRIVVAL, PROTO, HTTP], &[]),
     // Not PERMIT and not SHARES: this crate must not create permits or sign.
     arrow(
         SIGNER,
         &[
             CORE, DOCUMENT, MESSAGES, HISTORY, GATE, KEYSTORES, PRIVVAL, DISK, HEALTH, HOST, HTTP, CLIENT,
-            PROTO, TELEMETRY, TLS, LEASE,
+            PROTO, TELEMETRY, TLS, LEASE, WITNESS,
         ],
         &[NODE, STORE, SHARES, TOYCHAIN, TESTKIT, CHECKER],
     ),
@@ -140,7 +143,7 @@ const ARROWS: [Arrow; 37] = [
 const HOMES: [(&str, &[&str]); 10] = [
     ("openraft", &[STORE, NODE]),
     ("sled", &[STORE]),
-    ("prost", &[PROTO, PRIVVAL, COMPARE, FUZZ]),
+    ("prost", &[PROTO, PRIVVAL, WITNESS, COMPARE, FUZZ]),
     ("tonic-prost", &[PROTO, COMPARE]),
     ("tonic-prost-build", &[PROTO]),
     ("protox", &[PROTO, NODE]),

@@ -7,8 +7,8 @@ mod cosigners;
 mod ethereum;
 mod generic;
 mod listen;
-mod rpc_address;
 mod tezos;
+mod witness;
 
 pub use cosigners::CosignerConfig;
 pub(crate) use ethereum::{Clients, HttpsFiles};
@@ -19,8 +19,8 @@ pub use interlock_keystores::{
 };
 pub use interlock_lease::timing::{Timing, TimingError, Undecided};
 pub use listen::{Listen, Metrics};
-pub(crate) use rpc_address::target_of;
 pub use tezos::TezosConfig;
+pub use witness::{OnForeign, WitnessConfig};
 
 use interlock_client::{GuardEndpoint, TlsFiles};
 use interlock_core::{ChainId, ChainIdentity, KeyName, NodeName};
@@ -88,6 +88,7 @@ pub struct KeyConfig {
     pub undecided: Undecided,
     /// Validator nodes to sign for. A signer without any can still help others with its share of a split key.
     pub nodes: Vec<NodeConfig>,
+    pub witness: Option<WitnessConfig>,
 }
 
 /// The fields as they are in the file.
@@ -107,6 +108,7 @@ struct KeyFields {
     undecided: Undecided,
     #[serde(rename = "node", default)]
     nodes: Vec<NodeConfig>,
+    witness: Option<WitnessConfig>,
 }
 
 /// How the validator nodes of a key request signatures.
@@ -126,7 +128,8 @@ impl TryFrom<KeyFields> for KeyConfig {
     type Error = String;
 
     fn try_from(fields: KeyFields) -> Result<Self, String> {
-        let KeyFields { name, chain_id, protocol, key_file, store, public_key, undecided, nodes } = fields;
+        let KeyFields { name, chain_id, protocol, key_file, store, public_key, undecided, nodes, witness } =
+            fields;
         let is_generic = protocol == KeyProtocol::Generic;
         if is_generic != public_key.is_some() {
             return Err(format!("key {name}: give `public_key` together with protocol = \"generic\""));
@@ -149,7 +152,7 @@ impl TryFrom<KeyFields> for KeyConfig {
                 return Err(format!("key {name} has both `key_file` and [key.store]: remove one of them"));
             }
         };
-        Ok(Self { name, chain_id, protocol, place, undecided, nodes })
+        Ok(Self { name, chain_id, protocol, place, undecided, nodes, witness })
     }
 }
 
@@ -187,7 +190,7 @@ pub struct NodeConfig {
     #[serde(deserialize_with = "parsed")]
     pub address: Address,
     /// Its RPC address, `http://HOST:PORT` or `https://HOST`. The signer asks there whether the node has caught up with
-    /// its chain. Without this setting, it does not ask.
+    /// its chain, and watches the signatures of the key. Without this setting, it does not ask.
     #[serde(default)]
     pub rpc_address: Option<String>,
 }
@@ -234,6 +237,8 @@ pub enum ConfigError {
     /// The `[generic]` section is wrong, or does not fit the keys.
     #[error("[generic]: {problem}")]
     Generic { problem: &'static str },
+    #[error("key {key}: [key.witness]: {problem}")]
+    Witness { key: KeyName, problem: String },
     #[error(transparent)]
     Timing(#[from] TimingError),
 }
@@ -274,6 +279,7 @@ impl SignerConfig {
             if !keys.insert(&key.name) {
                 return Err(ConfigError::DuplicateKey { key: key.name.clone() });
             }
+            witness::check(key)?;
             match key.protocol {
                 KeyProtocol::Cometbft => check_nodes(key)?,
                 KeyProtocol::Tezos => tezos::check_key(key)?,
@@ -328,7 +334,7 @@ fn check_nodes(key: &KeyConfig) -> Result<(), ConfigError> {
     }
     for node in &key.nodes {
         if let Some(address) = &node.rpc_address {
-            rpc_address::check(address).map_err(|problem| {
+            interlock_witness::address::check(address).map_err(|problem| {
                 let (key, node) = (key.name.clone(), node.name.clone());
                 ConfigError::RpcAddress { key, node, problem }
             })?;

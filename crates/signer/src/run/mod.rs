@@ -19,8 +19,8 @@ pub(crate) use page::KeysPage;
 pub(crate) use process::{LocalState, Process};
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
-use crate::adapter::cometbft::{ChainWatch, CometAdapter};
-use crate::config::{KeyConfig, KeyProtocol, NodeConfig, SignerConfig};
+use crate::adapter::cometbft;
+use crate::config::{KeyConfig, KeyProtocol, SignerConfig};
 use crate::health::WatermarkLost;
 use crate::sign::LeasedSigner;
 use bakers::BakerPort;
@@ -281,7 +281,7 @@ fn start_keys(
     start.run(disk, keys.into_iter().map(to_start).collect(), background)
 }
 
-/// Starts the background tasks: health of key stores, and state of the chains.
+/// Starts the background tasks: health of key stores and of cosigners.
 fn start_background(
     config: &SignerConfig,
     signers: &[Arc<LeasedSigner>],
@@ -301,9 +301,6 @@ fn start_background(
         if !signer.has_nodes {
             signer.health.set_cosigner_only();
         }
-        if let Some(watch) = ChainWatch::new(key, signer.health.clone()) {
-            background.spawn(watch.run());
-        }
     }
 }
 
@@ -314,17 +311,8 @@ fn start_adapters(
     stop: &watch::Receiver<bool>,
 ) -> Result<Vec<JoinSet<()>>, StartError> {
     let connection_key = Arc::new(noise_key::open(disk, config)?);
-    let open = |(key, signer): (&KeyConfig, &Arc<LeasedSigner>)| {
-        let adapter = |node: &NodeConfig| CometAdapter {
-            signer: Arc::clone(signer),
-            node: node.name.clone(),
-            address: node.address.clone(),
-            connection_key: Arc::clone(&connection_key),
-            redial: Duration::from_millis(config.timing.redial_ms),
-            stop: stop.clone(),
-        };
-        key.nodes.iter().map(|node| adapter(node).run()).collect()
-    };
+    let redial = Duration::from_millis(config.timing.redial_ms);
+    let open = |(key, signer)| cometbft::start(key, signer, &connection_key, redial, stop);
     Ok(config.keys.iter().zip(signers).map(open).collect())
 }
 

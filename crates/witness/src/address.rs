@@ -1,18 +1,18 @@
-//! The address of a validator node's RPC.
+//! The address of a chain node's RPC.
 
 use interlock_http::{Target, TargetError};
 use std::net::Ipv6Addr;
 
 /// Checks an address at the start of a signer. An address with a password passes, because earlier releases started with
 /// it. The signer does not use such an address, and its log reports the problem.
-pub(crate) fn check(url: &str) -> Result<(), String> {
+pub fn check(url: &str) -> Result<(), String> {
     match url.parse::<Target>() {
         Err(TargetError::HasCredentials) => Ok(()),
         _ => target_of(url).map(drop),
     }
 }
 
-pub(crate) fn target_of(url: &str) -> Result<Target, String> {
+pub fn target_of(url: &str) -> Result<Target, String> {
     match url.parse() {
         Err(TargetError::HasCredentials) => {
             Err("it has a user name or a password, so it is not used: remove them".to_owned())
