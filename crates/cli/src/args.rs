@@ -1,6 +1,7 @@
 //! The commands. The arguments of each command are in its own module.
 
 use crate::agent::args::AgentCommand;
+use crate::apply::ApplyArgs;
 use crate::audit::args::AuditCommand;
 use crate::automation::AutomationCommand;
 use crate::backup::args::BackupCommand;
@@ -37,9 +38,9 @@ pub(crate) const BUILD: &str = env!("INTERLOCK_BUILD");
 #[command(arg_required_else_help = true)]
 #[command(after_help = "Data goes to stdout, everything else to stderr.\n\
 Exit codes: 0 done; 1 refused; 2 wrong usage or configuration; 3 not done, or not confirmed by a majority (retry); 4 \
-outcome unknown (check, then retry); 5 failed on this machine; 6 a process may still run that had to stop; 10 to 12 \
-results of `chaos`; 70 stopped because the node diverged; 74 stopped because the disk failed; 76 stopped because the \
-log needs a later release.\n\
+outcome unknown (check, then retry); 5 failed on this machine; 6 a process may still run that had to stop; 7 \
+`apply` found differences; 10 to 12 results of `chaos`; 70 stopped because the node diverged; 74 stopped \
+because the disk failed; 76 stopped because the log needs a later release.\n\
 Every error has a code. `interlock explain CODE` shows its page.")]
 pub(crate) struct Cli {
     #[command(subcommand)]
@@ -69,6 +70,8 @@ pub(crate) enum Command {
     /// Add, show and change keys; import and export their signing history
     #[command(subcommand)]
     Key(KeyCommand),
+    /// Make the keys of the guard cluster, or the chain files of a signer, match a keys file
+    Apply(ApplyArgs),
     /// Encrypt, split and join key files of signers
     #[command(subcommand)]
     KeyFile(KeyFileCommand),

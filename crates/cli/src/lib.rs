@@ -4,6 +4,7 @@
 //! This crate must not contain rules, protocols or durable state.
 
 mod agent;
+mod apply;
 mod args;
 mod audit;
 mod automation;
@@ -82,6 +83,7 @@ async fn run(command: Command) -> Result<(), CliError> {
         Command::Web3signer(args) => Ok(web3signer::run(&args).await?),
         Command::Agent(command) => agent::run(&command).await,
         Command::Key(command) => key::run(&command).await,
+        Command::Apply(args) => apply::run(&args).await,
         Command::KeyFile(command) => key_file::run(&command).await,
         Command::Failover(args) => failover::run(&args).await,
         Command::Automation(command) => automation::run(&command).await,

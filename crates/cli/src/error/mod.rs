@@ -161,6 +161,8 @@ pub enum CliError {
     ReportIncomplete { missing: String },
     #[error("{problems} problem(s), as listed above")]
     NotWell { problems: usize },
+    #[error("{differences} difference(s) remain, as listed above")]
+    Differs { differences: usize },
     #[error("the drill failed: {problem}")]
     Drill { problem: String },
     #[error("no guard node sends events after log index {after}: {problem}")]
@@ -271,6 +273,7 @@ impl Failure for CliError {
             Self::AuditUnreadable { .. } => &codes::AUDIT_UNREADABLE,
             Self::ReportIncomplete { .. } => &codes::REPORT_INCOMPLETE,
             Self::NotWell { .. } => &codes::NOT_WELL,
+            Self::Differs { .. } => &codes::DIFFERS,
             Self::Drill { .. } => &codes::DRILL_FAILED,
             Self::EventsLost { .. } => &codes::EVENTS_LOST,
         }

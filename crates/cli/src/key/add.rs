@@ -1,7 +1,8 @@
 //! `interlock key add`: adds a key, with its signing history.
 
+use crate::apply::{self, file::WantedKey};
 use crate::error::CliError;
-use crate::key::args::{KeyAddArgs, OldClusterFlags, OnOff, ProtocolName};
+use crate::key::args::{KeyAddArgs, OldClusterFlags, OnOff, PolicyFlags, ProtocolName};
 use crate::key::change::{ChangeView, read_after};
 use crate::key::read_validator::{describe, height_zero, unusable};
 use crate::key::signer_names::unknown_signers;
@@ -30,7 +31,7 @@ const NEAR_HEIGHTS: u64 = 1_000;
 const NEVER_SIGNED: &str = "it never signed";
 
 impl ProtocolName {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Cometbft => "cometbft",
             Self::Ethereum => "ethereum",
@@ -50,6 +51,7 @@ struct Subject {
 }
 
 pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
+    let args = &with_keys_file(args.clone())?;
     let subject = subject(args)?;
     let request = request(args, &subject)?;
     let reach = reach_text(&subject.claim);
@@ -85,6 +87,29 @@ pub(crate) async fn add(args: &KeyAddArgs) -> Result<(), CliError> {
     }
     let view = ChangeView::of(Some(&args.name), &change);
     output::show(args.output, &view, |view| format!("{}\n", view.key_id))
+}
+
+/// Fills in what the keys file of `--from` says about the key.
+fn with_keys_file(args: KeyAddArgs) -> Result<KeyAddArgs, CliError> {
+    let Some(path) = &args.from else { return Ok(args) };
+    let key = apply::file::read(path)?.into_iter().find(|key| key.section.name == args.name);
+    let missing = || wrong_argument("--name", &args.name, format!("{} has no such key", path.display()));
+    let WantedKey { section, policy, .. } = key.ok_or_else(missing)?;
+    let on_off = |is_on| Some(if is_on { OnOff::On } else { OnOff::Off });
+    Ok(KeyAddArgs {
+        protocol: section.protocol,
+        chain_id: Some(section.chain_id),
+        public_key: Some(section.public_key),
+        signers: section.signers,
+        policy: PolicyFlags {
+            max_jump: Some(policy.max_jump_heights),
+            lock_rule: on_off(policy.lock_rule),
+            window_heights: Some(policy.window_heights),
+            lease_ttl: policy.lease_ttl_ms,
+            shared: on_off(policy.shared),
+        },
+        ..args
+    })
 }
 
 /// What may keep a new key from signing its first messages.
@@ -382,7 +407,7 @@ fn parse_chain(args: &KeyAddArgs) -> Result<String, CliError> {
 }
 
 /// Errors never repeat the text, because it may be a private key.
-fn public_key(protocol: ProtocolName, text: &str) -> Result<Vec<u8>, CliError> {
+pub(crate) fn public_key(protocol: ProtocolName, text: &str) -> Result<Vec<u8>, CliError> {
     let wrong = |problem: String| CliError::PublicKey(problem);
     let expected = match protocol {
         ProtocolName::Cometbft => {

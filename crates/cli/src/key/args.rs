@@ -10,6 +10,7 @@ use crate::operator::{OperatorArgs, key_name};
 use crate::output::OutputFormat;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use interlock_core::ClusterId;
+use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
@@ -57,9 +58,11 @@ pub(crate) enum KeyCommand {
 }
 
 /// The rules that a key's messages follow.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum ProtocolName {
     /// Proposals, prevotes, precommits
+    #[default]
     Cometbft,
     /// Blocks and attestations
     Ethereum,
@@ -144,13 +147,17 @@ pub(crate) struct PolicyFlags {
     pub(crate) shared: Option<OnOff>,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub(crate) struct KeyAddArgs {
     #[command(flatten)]
     pub(crate) operator: OperatorArgs,
     /// Name of the key in this cluster
     #[arg(long)]
     pub(crate) name: String,
+    /// Keys file of `interlock apply`. It gives all but the signing history
+    #[arg(long, value_name = "FILE")]
+    #[arg(conflicts_with_all = ["protocol", "chain_id", "genesis_validators_root", "public_key", "signers", "PolicyFlags"])]
+    pub(crate) from: Option<PathBuf>,
     /// Signing protocol of the key
     #[arg(long, value_enum, default_value = "cometbft")]
     pub(crate) protocol: ProtocolName,
@@ -163,17 +170,17 @@ pub(crate) struct KeyAddArgs {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["validator", "genesis_validators_root"])]
     pub(crate) state: Vec<PathBuf>,
     /// Chain ID, exactly as in the chain's genesis
-    #[arg(long, required_unless_present_any = ["genesis_validators_root", "validator"])]
+    #[arg(long, required_unless_present_any = ["genesis_validators_root", "validator", "from"])]
     pub(crate) chain_id: Option<String>,
     /// Genesis validators root of the Ethereum network, 64 hex digits
     #[arg(long, value_name = "HEX", conflicts_with = "chain_id")]
     pub(crate) genesis_validators_root: Option<String>,
     /// Public key. CometBFT: what `show-validator` prints, or its base64; Tezos: as `octez-client show address` prints
     /// it; others: hex digits
-    #[arg(long, value_name = "KEY", required_unless_present = "validator")]
+    #[arg(long, value_name = "KEY", required_unless_present_any = ["validator", "from"])]
     pub(crate) public_key: Option<String>,
     /// A signer that may hold the lease; repeat, highest priority first
-    #[arg(long = "signer", value_name = "SIGNER", required = true)]
+    #[arg(long = "signer", value_name = "SIGNER", required_unless_present = "from")]
     pub(crate) signers: Vec<String>,
     #[command(flatten)]
     pub(crate) policy: PolicyFlags,

@@ -1,6 +1,6 @@
 //! `interlock key`: the keys of the guard cluster.
 
-mod add;
+pub(crate) mod add;
 mod all;
 pub(crate) mod args;
 pub(crate) mod change;

@@ -17,6 +17,8 @@ pub enum Exit {
     Failed = 5,
     /// The agent's validator may still run.
     NotGone = 6,
+    /// A keys file and the guard cluster differ.
+    Differs = 7,
     /// A chaos run was unsafe.
     Unsafe = 10,
     /// A chaos run was safe, but a key or process did not recover.
@@ -124,6 +126,7 @@ codes! {
     120 METRICS_TOKEN_WRONG Usage "write one line of 16 to 1024 visible characters to the token file, readable by the user of the node";
     130 DOCTOR_FOUND Refused "nothing was changed; fix each line marked WRONG, before a signer with such a line signs; then run the doctor again";
     131 NOT_WELL Refused "nothing was changed; follow the page below each problem; `interlock doctor` checks this machine more thoroughly";
+    132 DIFFERS Differs "run `interlock apply` without --check, or do what the line below each key says";
     135 CHAOS_UNSAFE Unsafe "keep the report directory and report the bug; `interlock chaos check` shows it again";
     136 CHAOS_NOT_LIVE NotLive "see the gap in report.html, then repeat with the same --seed on an idle machine";
     137 CHAOS_UNPROVEN Unproven "fix the cause above, or use a longer --duration";

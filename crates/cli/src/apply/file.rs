@@ -1,0 +1,156 @@
+//! The keys file: the keys that a guard cluster should have. It cannot say what a key has signed, because such a
+//! statement is true only once.
+
+use crate::error::CliError;
+use crate::input_file;
+use crate::key::add::public_key;
+use crate::key::args::{ClaimFlags, ProtocolName};
+use crate::signing_history::claim;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use clap::ValueEnum as _;
+use interlock_command::config::ConfigFile;
+use interlock_command::error::CommandError;
+use interlock_core::book::RULES_NEWEST;
+use interlock_core::command::AddKey;
+use interlock_core::{
+    Action, ChainIdentity, ClusterId, Command, KeyId, Policy, Protocol, PublicKey, State, Verdict,
+};
+use interlock_messages::tezos;
+use interlock_proto::{Identity, Role, v1};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::path::Path;
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct KeysFile {
+    #[serde(default)]
+    pub(super) key: Vec<KeySection>,
+}
+
+/// `[[key]]`. A setting that is absent has the default of the protocol.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct KeySection {
+    pub(crate) name: String,
+    #[serde(default)]
+    pub(crate) protocol: ProtocolName,
+    pub(crate) chain_id: String,
+    pub(crate) public_key: String,
+    pub(crate) signers: Vec<String>,
+    max_jump: Option<u64>,
+    lock_rule: Option<bool>,
+    window_heights: Option<u64>,
+    lease_ttl_ms: Option<u32>,
+    shared: Option<bool>,
+    /// The rest of each signer's `[[key]]` section.
+    #[serde(default, skip_serializing)]
+    pub(super) on: BTreeMap<String, toml::Table>,
+}
+
+/// A key that the approval rules would accept.
+#[derive(Debug)]
+pub(crate) struct WantedKey {
+    pub(crate) section: KeySection,
+    pub(crate) policy: Policy,
+    pub(super) id: KeyId,
+}
+
+/// Reads and checks the whole file.
+pub(crate) fn read(path: &Path) -> Result<Vec<WantedKey>, CliError> {
+    let (_, file) = ConfigFile::read::<KeysFile>(path).map_err(CommandError::from)?;
+    file.check().map_err(|problem| input_file::wrong(path, &problem))
+}
+
+impl KeysFile {
+    /// Adds the keys to an empty state. So the approval rules find wrong settings and keys that are there twice, before
+    /// the guard cluster gets the first change.
+    pub(super) fn check(self) -> Result<Vec<WantedKey>, String> {
+        let mut state = empty_state();
+        let check = |(index, section): (u64, KeySection)| {
+            let wrong = |problem: &dyn std::fmt::Display| format!("key {:?}: {problem}", section.name);
+            let add = section.parse().map_err(|error| wrong(&error))?;
+            let policy = add.policy;
+            let command = add.into_command(state.cluster());
+            match state.apply_batch(index, std::slice::from_ref(&command)).pop() {
+                Some(Verdict::Changed { .. }) => Ok(WantedKey { section, policy, id: command.key }),
+                Some(Verdict::Denied(denial)) => Err(wrong(&denial)),
+                _ => Err(wrong(&"it is in the file twice: remove one section")),
+            }
+        };
+        (u64::from(RULES_NEWEST) + 1..).zip(self.key).map(check).collect()
+    }
+}
+
+/// A state without keys, with the newest rules. Each version was raised at the log index of its number.
+pub(super) fn empty_state() -> State {
+    let cluster = ClusterId([1; 16]);
+    let mut state = State::genesis(cluster);
+    for rules in state.rule_version() + 1..=RULES_NEWEST {
+        let action = Action::RaiseRules { expected_rules: rules - 1, rules };
+        state.apply_batch(rules.into(), &[Command { cluster, key: KeyId::of_cluster(cluster), action }]);
+    }
+    state
+}
+
+impl KeySection {
+    pub(super) fn parse(&self) -> Result<AddKey, Box<dyn Error>> {
+        let chain = match self.protocol {
+            ProtocolName::Cometbft => ChainIdentity::Cometbft(self.chain_id.parse()?),
+            ProtocolName::Tezos => ChainIdentity::Tezos(self.chain_id.parse()?),
+            ProtocolName::Generic => ChainIdentity::Generic(self.chain_id.parse()?),
+            ProtocolName::Ethereum => return Err("add Ethereum keys with `interlock key add-all`".into()),
+        };
+        let mut signers = Vec::new();
+        for signer in &self.signers {
+            Identity::new(signer, Role::Signer)?;
+            signers.push(signer.parse()?);
+        }
+        let defaults = Policy::of(chain.protocol());
+        Ok(AddKey {
+            name: self.name.parse()?,
+            public_key: PublicKey::new(&public_key(self.protocol, &self.public_key)?)?,
+            signers,
+            claim: claim(chain.protocol(), &ClaimFlags { never_signed: true, ..ClaimFlags::default() })?,
+            policy: Policy {
+                max_jump_heights: self.max_jump.unwrap_or(defaults.max_jump_heights),
+                lock_rule: self.lock_rule.unwrap_or(defaults.lock_rule),
+                window_heights: self.window_heights.unwrap_or(defaults.window_heights),
+                lease_ttl_ms: self.lease_ttl_ms,
+                shared: self.shared.unwrap_or(defaults.shared),
+            },
+            chain,
+            removed_version: None,
+            old_cluster: None,
+        })
+    }
+
+    /// The section of a key of the guard cluster. `None`: a keys file cannot have it.
+    pub(super) fn describe(key: &v1::Key) -> Option<Self> {
+        let protocol = ProtocolName::from_str(&key.protocol, false).ok()?;
+        let baker = tezos::PublicKey::from_bytes(&key.public_key);
+        let (defaults, public_key) = match (protocol, baker) {
+            (ProtocolName::Ethereum, _) => return None,
+            (ProtocolName::Cometbft, _) => (Protocol::Cometbft, BASE64.encode(&key.public_key)),
+            (ProtocolName::Tezos, Some(baker)) => (Protocol::Tezos, baker.to_string()),
+            (ProtocolName::Tezos, None) => (Protocol::Tezos, hex::encode(&key.public_key)),
+            (ProtocolName::Generic, _) => (Protocol::Generic, hex::encode(&key.public_key)),
+        };
+        let defaults = Policy::of(defaults);
+        Some(Self {
+            name: key.name.clone(),
+            protocol,
+            chain_id: key.chain_id.clone(),
+            public_key,
+            signers: key.signers.clone(),
+            max_jump: Some(key.max_jump_heights).filter(|value| *value != defaults.max_jump_heights),
+            lock_rule: Some(key.lock_rule).filter(|value| *value != defaults.lock_rule),
+            window_heights: Some(key.window_heights).filter(|value| *value != defaults.window_heights),
+            lease_ttl_ms: key.lease_ttl_ms,
+            shared: Some(key.shared).filter(|value| *value != defaults.shared),
+            on: BTreeMap::new(),
+        })
+    }
+}

@@ -1,0 +1,165 @@
+//! `interlock apply`: makes the guard cluster, or the chain files of a signer, match a keys file.
+
+mod chain_files;
+pub(crate) mod file;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use crate::confirm::ConfirmArgs;
+use crate::error::CliError;
+use crate::input_file;
+use crate::operator::{OperatorArgs, connect, reason};
+use crate::output::{self, OutputFormat};
+use clap::Args;
+use file::{KeySection, KeysFile, WantedKey};
+use interlock_client::{OperatorClient, OperatorError};
+use interlock_command::error::CommandError;
+use interlock_core::text::word;
+use interlock_proto::{policy_to_wire, v1};
+use plan::Step;
+use serde::Serialize;
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, Args)]
+pub(crate) struct ApplyArgs {
+    /// The keys file
+    #[arg(required_unless_present = "print")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    operator: OperatorArgs,
+    /// Change nothing, and exit with 7 if anything differs
+    #[arg(long)]
+    check: bool,
+    /// Print the keys file of the running guard cluster
+    #[arg(long, conflicts_with_all = ["file", "check", "signer", "output"])]
+    print: bool,
+    /// Write the chain files of this signer instead; needs no guard cluster
+    #[arg(long, requires = "chain_dir")]
+    signer: Option<String>,
+    /// Directory for the chain files of --signer
+    #[arg(long, value_name = "DIR", requires = "signer")]
+    chain_dir: Option<PathBuf>,
+    /// Reason, for the audit trail
+    #[arg(long, default_value = "interlock apply")]
+    reason: String,
+    #[command(flatten)]
+    confirm: ConfirmArgs,
+    #[command(flatten)]
+    output: OutputFormat,
+}
+
+/// One difference. Programs rely on the JSON names.
+#[derive(Debug, Serialize)]
+struct StepView<'a> {
+    key_name: &'a str,
+    action: &'static str,
+    details: Vec<String>,
+}
+
+pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
+    let Some(path) = &args.file else { return print(args).await };
+    reason(&args.reason)?;
+    let wanted = file::read(path)?;
+    let wrong = |problem| input_file::wrong(path, &problem);
+    if let (Some(signer), Some(directory)) = (&args.signer, &args.chain_dir) {
+        let files = chain_files::render(&wanted, signer).map_err(wrong)?;
+        let paths = chain_files::write(directory, &files, args.check)?;
+        let lines = |paths: &Vec<PathBuf>| paths.iter().map(|path| format!("{}\n", path.display())).collect();
+        output::show(args.output, &paths, lines)?;
+        return remaining(if args.check { paths.len() } else { 0 });
+    }
+    let client = connect(&args.operator)?;
+    let found = client.list_keys().await?.keys;
+    let steps = plan::plan(&wanted, &found).map_err(wrong)?;
+    let views: Vec<StepView<'_>> = steps.iter().map(|step| view(step, path)).collect();
+    output::show(args.output, &views, |views| views.iter().map(render).collect())?;
+    if args.check {
+        return remaining(steps.len());
+    }
+    if steps.iter().any(|step| matches!(step, Step::Update { .. })) {
+        args.confirm.confirm("Apply the changes that are marked `update`.")?;
+    }
+    let mut refused = 0;
+    for step in &steps {
+        let Step::Update { wanted, found } = step else { continue };
+        match update(&client, wanted, found, &args.reason).await {
+            Ok(()) => output::note(&format!("{} is updated", found.name)),
+            Err(error @ OperatorError::Denied { .. }) => {
+                refused += 1;
+                output::note(&format!("{}: {error}", found.name));
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    if refused > 0 {
+        return Err(CommandError::SomeRefused { refused, keys: wanted.len() }.into());
+    }
+    remaining(steps.iter().filter(|step| matches!(step, Step::Waits(_) | Step::Retired(_))).count())
+}
+
+fn remaining(differences: usize) -> Result<(), CliError> {
+    if differences == 0 { Ok(()) } else { Err(CliError::Differs { differences }) }
+}
+
+/// Each request names the version that the plan saw. So a change by another operator is not overwritten.
+async fn update(
+    client: &OperatorClient,
+    wanted: &WantedKey,
+    found: &v1::Key,
+    reason: &str,
+) -> Result<(), OperatorError> {
+    let signers = v1::SetSignersRequest {
+        key_id: found.key_id.clone(),
+        expected_version: found.version,
+        signers: wanted.section.signers.clone(),
+        reason: reason.to_owned(),
+    };
+    let mut policy = v1::SetPolicyRequest {
+        key_id: found.key_id.clone(),
+        expected_version: found.version,
+        policy: Some(policy_to_wire(wanted.policy)),
+        reason: reason.to_owned(),
+        unshare: !wanted.policy.shared,
+    };
+    if signers.signers != found.signers {
+        policy.expected_version = client.set_signers(signers).await?.version;
+    }
+    if wanted.policy != plan::policy_of(found) {
+        client.set_policy(policy).await?;
+    }
+    Ok(())
+}
+
+fn view<'a>(step: &Step<'a>, path: &Path) -> StepView<'a> {
+    let (key_name, action, details) = match *step {
+        Step::Update { wanted, found } => (&found.name, "update", plan::changes(wanted, found)),
+        Step::Waits(WantedKey { section, .. }) => {
+            let command =
+                format!("interlock key add --from {} --name={}", word(&path.display()), word(&section.name));
+            (&section.name, "waits", vec![format!("state its signing history once: `{command}`")])
+        }
+        Step::Unlisted(key) => {
+            (&key.name, "unlisted", vec!["it stays: add it to the file, or retire it".into()])
+        }
+        Step::Retired(key) => {
+            (&key.name, "retired", vec!["it never signs again: remove it from the file".into()])
+        }
+    };
+    StepView { key_name, action, details }
+}
+
+fn render(step: &StepView<'_>) -> String {
+    format!("{} {}\n    {}\n", step.action, step.key_name, step.details.join("\n    "))
+}
+
+async fn print(args: &ApplyArgs) -> Result<(), CliError> {
+    output::data(&render_file(connect(&args.operator)?.list_keys().await?.keys)?)
+}
+
+fn render_file(mut keys: Vec<v1::Key>) -> Result<String, CliError> {
+    keys.retain(plan::belongs_in_file);
+    keys.sort_by(|left, right| left.name.cmp(&right.name));
+    let file = KeysFile { key: keys.iter().filter_map(KeySection::describe).collect() };
+    toml::to_string(&file).map_err(|error| CliError::Answer { problem: error.to_string() })
+}

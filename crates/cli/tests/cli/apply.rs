@@ -1,0 +1,40 @@
+//! `interlock apply` with a real guard node.
+
+use crate::guard::Guard;
+
+const FILE: &str =
+    "[[key]]\nname = 'val'\nchain_id = 'c-1'\npublic_key = 'jLkUSWVMpJ9OaiVN3Dr9TXmN8Pf0QHPmpKiS5kRb5TA='\n";
+
+#[test]
+fn a_key_waits_for_its_history_and_then_follows_the_file() {
+    let guard = Guard::start();
+    let run = |line: &str| guard.scratch.run(&format!("{line} --config operator.toml"));
+    guard.scratch.write("keys.toml", &format!("{FILE}signers = ['alpha']\nmax_jump = 50\n"));
+    let waits = run("apply keys.toml");
+    assert!(waits.code == 7 && waits.stdout.contains("key add --from keys.toml --name=val"), "{waits:?}");
+    assert_eq!(guard.json("key list"), serde_json::json!([]));
+    guard.refused("key add --from keys.toml --name val --config operator.toml", 2, "IL-0006");
+    assert_eq!(run("key add --from keys.toml --name val --at-height 9 --max-jump 5").code, 2);
+    guard.json("key add --from keys.toml --name val --at-height 9");
+    assert_eq!(guard.json("apply keys.toml --check"), serde_json::json!([]));
+
+    guard.json("key freeze val --reason test");
+    guard.scratch.write("keys.toml", &format!("{FILE}signers = ['gamma', 'alpha']\n"));
+    let before = guard.json("key show val")["version"].clone();
+    let check = run("apply keys.toml --check");
+    let plan = "update val\n    signers: alpha -> gamma, alpha\n    max_jump: 50 -> 10000\n";
+    assert_eq!((check.code, check.stdout.as_str()), (7, plan));
+    assert_eq!(guard.json("key show val")["version"], before);
+    assert_eq!(guard.json("apply keys.toml")[0]["action"], "update");
+    let after = guard.json("key show val");
+    assert_eq!(after["signers"], serde_json::json!(["gamma", "alpha"]));
+    assert_eq!((&after["state"], &after["floor_height"]), (&"frozen".into(), &9.into()));
+    assert_eq!(guard.json("apply keys.toml"), serde_json::json!([]));
+
+    guard.scratch.write("printed.toml", &run("apply --print").stdout);
+    assert_eq!(guard.json("apply printed.toml --check"), serde_json::json!([]));
+    guard.scratch.write("empty.toml", "");
+    assert_eq!(run("apply empty.toml --check").code, 7);
+    assert_eq!(guard.json("apply empty.toml")[0]["action"], "unlisted");
+    assert_eq!(guard.json("key show val")["version"], after["version"]);
+}
