@@ -3,17 +3,24 @@
 use crate::error::{CliError, codes};
 use crate::operator::{OperatorArgs, argument, check_signers, connect, key_name, read_key, reason};
 use crate::output::{self, OutputFormat};
-use clap::Args;
+use clap::{ArgGroup, Args};
 use interlock_client::Moved;
 use interlock_proto::v1;
 use interlock_proto::v1::DrainOutcome;
 use serde::Serialize;
 
 #[derive(Debug, Args)]
+#[command(group(ArgGroup::new("maintenance").conflicts_with_all(["name", "to", "force", "fenced", "holder"])))]
 pub(crate) struct FailoverArgs {
     /// Name of the key
-    #[arg(value_parser = key_name)]
-    pub(crate) name: String,
+    #[arg(value_parser = key_name, required_unless_present = "maintenance")]
+    pub(crate) name: Option<String>,
+    /// Maintenance: move all leases off this signer, and keep them off
+    #[arg(long, value_name = "SIGNER", group = "maintenance")]
+    pub(crate) all_from: Option<String>,
+    /// End the maintenance of this signer; no lease moves
+    #[arg(long, value_name = "SIGNER", group = "maintenance")]
+    pub(crate) allow: Option<String>,
     #[command(flatten)]
     pub(crate) operator: OperatorArgs,
     /// New holder; without it, the ready standby of the highest priority
@@ -56,6 +63,7 @@ struct FailoverView {
 
 pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
+    let Some(name) = &args.name else { return crate::maintenance::run(args).await };
     check_signers("--to", args.to.as_slice())?;
     if let Some(how) = &args.fenced {
         argument("--fenced", how, interlock_core::Reason::parse(how))?;
@@ -63,12 +71,12 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     let client = connect(&args.operator)?;
     client.seek_leader().await;
     // `read_key` reports "no such key". The failover itself could only report a refusal.
-    let key = read_key(&client, &args.name).await?;
+    let key = read_key(&client, name).await?;
     if let Some(expected) = &args.holder {
-        check_holder(&args.name, &key, expected)?;
+        check_holder(name, &key, expected)?;
     }
     let request = v1::FailoverRequest {
-        name: args.name.clone(),
+        name: name.clone(),
         to: args.to.clone(),
         force: args.force,
         reason: args.reason.clone(),

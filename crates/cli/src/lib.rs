@@ -26,6 +26,7 @@ mod input_file;
 mod input_file_tests;
 mod key;
 mod key_file;
+mod maintenance;
 mod manual;
 mod new_files;
 mod node;

@@ -69,9 +69,7 @@ pub struct DrainOrder {
 /// Running sessions. Dropping this ends them all.
 #[derive(Debug)]
 pub struct Sessions {
-    views: BTreeMap<KeyId, watch::Receiver<Option<KeyView>>>,
-    drains: BTreeMap<KeyId, watch::Receiver<Option<DrainOrder>>>,
-    open: GuardSessions,
+    shared: Arc<Shared>,
     _tasks: JoinSet<()>,
 }
 
@@ -80,10 +78,17 @@ struct Shared {
     leader: LeaderClient,
     identity: SessionIdentity,
     settings: SessionSettings,
-    views: BTreeMap<KeyId, watch::Sender<Option<KeyView>>>,
-    drains: BTreeMap<KeyId, watch::Sender<Option<DrainOrder>>>,
+    /// Those of `identity`, and those that were added later.
+    keys: watch::Sender<BTreeMap<KeyId, KeyNews>>,
     open: GuardSessions,
     report: watch::Sender<SignerReport>,
+}
+
+/// What guard nodes have sent about one key.
+#[derive(Debug, Default)]
+struct KeyNews {
+    view: watch::Sender<Option<KeyView>>,
+    drain: watch::Sender<Option<DrainOrder>>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -130,39 +135,42 @@ impl Sessions {
         health: watch::Receiver<Vec<KeyHealth>>,
         report: watch::Sender<SignerReport>,
     ) -> Self {
-        let views: BTreeMap<_, _> = identity.keys.iter().map(|key| (*key, watch::channel(None).0)).collect();
-        let receivers = views.iter().map(|(key, view)| (*key, view.subscribe())).collect();
-        let drains: BTreeMap<_, _> = identity.keys.iter().map(|key| (*key, watch::channel(None).0)).collect();
-        let orders = drains.iter().map(|(key, drain)| (*key, drain.subscribe())).collect();
+        let keys = watch::Sender::new(identity.keys.iter().map(|key| (*key, KeyNews::default())).collect());
         let open = GuardSessions::default();
-        let shared =
-            Arc::new(Shared { leader, identity, settings, views, drains, open: open.clone(), report });
-        let mut tasks = JoinSet::new();
-        tasks.spawn(keep_sessions(shared, health));
-        Self { views: receivers, drains: orders, open, _tasks: tasks }
+        let shared = Arc::new(Shared { leader, identity, settings, keys, open, report });
+        Self { _tasks: JoinSet::from_iter([keep_sessions(Arc::clone(&shared), health)]), shared }
+    }
+
+    /// Adds a key, whose health must come last in the list. No guard node sees this process without a session meanwhile.
+    pub fn add_key(&self, key: KeyId) {
+        self.shared.keys.send_modify(|keys| {
+            keys.entry(key).or_default();
+        });
     }
 
     /// Shows with which guard nodes a session is open.
     pub fn open(&self) -> GuardSessions {
-        self.open.clone()
+        self.shared.open.clone()
     }
 
     /// The known state of a key. The inner `None` means that no node has described it yet. The outer `None` means that
-    /// the key was not named at the start.
+    /// the key was never named.
     pub fn view(&self, key: KeyId) -> Option<watch::Receiver<Option<KeyView>>> {
-        self.views.get(&key).cloned()
+        self.shared.keys.borrow().get(&key).map(|news| news.view.subscribe())
     }
 
     /// The newest order to drain a lease of a key. The inner `None` means that there was none. The outer `None` means
-    /// that the key was not named at the start.
+    /// that the key was never named.
     pub fn drain(&self, key: KeyId) -> Option<watch::Receiver<Option<DrainOrder>>> {
-        self.drains.get(&key).cloned()
+        self.shared.keys.borrow().get(&key).map(|news| news.drain.subscribe())
     }
 }
 
 async fn keep_sessions(shared: Arc<Shared>, health: watch::Receiver<Vec<KeyHealth>>) {
     let channels = shared.leader.channels();
     let mut changes = channels.changes();
+    let mut keys = shared.keys.subscribe();
+    let mut has_new_keys = false;
     // Removing an entry ends its session.
     let mut sessions: BTreeMap<u64, JoinSet<()>> = BTreeMap::new();
     loop {
@@ -171,22 +179,35 @@ async fn keep_sessions(shared: Arc<Shared>, health: watch::Receiver<Vec<KeyHealt
         sessions.retain(|node_id, _| node_ids.contains(node_id));
         shared.open.follow(&node_ids);
         for node_id in node_ids {
-            let start = || JoinSet::from_iter([keep_session(Arc::clone(&shared), node_id, health.clone())]);
-            sessions.entry(node_id).or_insert_with(start);
+            if has_new_keys || !sessions.contains_key(&node_id) {
+                let session =
+                    keep_session(Arc::clone(&shared), node_id, health.clone(), sessions.remove(&node_id));
+                sessions.insert(node_id, JoinSet::from_iter([session]));
+            }
         }
-        if changes.changed().await.is_err() {
-            return;
-        }
+        // `shared` has both senders, so neither wait fails.
+        has_new_keys = tokio::select! {
+            _ = changes.changed() => false,
+            _ = keys.changed() => true,
+        };
     }
 }
 
-async fn keep_session(shared: Arc<Shared>, node_id: u64, health: watch::Receiver<Vec<KeyHealth>>) {
+/// A session names its keys only once. So for more keys, it replaces `older`, which runs until the node has answered.
+async fn keep_session(
+    shared: Arc<Shared>,
+    node_id: u64,
+    health: watch::Receiver<Vec<KeyHealth>>,
+    mut older: Option<JoinSet<()>>,
+) {
     let mut pause = Duration::ZERO;
     let mut was_logged = false;
     loop {
         let mut session = Session::new(&shared, node_id, health.clone());
+        session.older = older.take();
         let began = Instant::now();
         let end = session.run().await;
+        session.older = None;
         shared.open.set(node_id, false);
         let channels = shared.leader.channels();
         was_logged &= !session.welcomed;
@@ -233,6 +254,7 @@ struct Session<'a> {
     shared: &'a Shared,
     node_id: u64,
     health: watch::Receiver<Vec<KeyHealth>>,
+    older: Option<JoinSet<()>>,
     sequence: u64,
     /// Whether the node has accepted this session.
     welcomed: bool,
@@ -255,6 +277,7 @@ impl<'a> Session<'a> {
             shared,
             node_id,
             health,
+            older: None,
             sequence: 0,
             welcomed: false,
             last_ack: now,
@@ -294,7 +317,7 @@ impl<'a> Session<'a> {
         let hello = v1::Hello {
             cluster_id: identity.cluster.0.to_vec(),
             incarnation: identity.incarnation.0.to_vec(),
-            key_ids: identity.keys.iter().map(|key| key.0.to_vec()).collect(),
+            key_ids: self.shared.keys.borrow().keys().map(|key| key.0.to_vec()).collect(),
             region: identity.region.clone(),
         };
         v1::SessionRequest { kind: Some(session_request::Kind::Hello(hello)) }
@@ -315,8 +338,10 @@ impl<'a> Session<'a> {
         // time.
         if mention_all || self.health.has_changed().unwrap_or(false) {
             let health = self.health.borrow_and_update().clone();
-            let news =
-                health.iter().enumerate().filter(|(at, key)| mention_all || self.reported[*at] != **key);
+            let news = health
+                .iter()
+                .enumerate()
+                .filter(|(at, key)| mention_all || self.reported.get(*at) != Some(*key));
             keys = news.map(|(at, key)| key.to_wire(self.reported.get(at))).collect();
             self.token_expires_at = first_token_end(&health);
             self.reported = health;
@@ -340,7 +365,8 @@ impl<'a> Session<'a> {
         let is_due = |sent_at| now - sent_at >= REPORT_SPACING && self.report.has_changed().unwrap_or(false);
         self.report_sent_at.is_none_or(is_due).then(|| {
             self.report_sent_at = Some(now);
-            interlock_proto::signer_report_to_wire(&self.report.borrow_and_update())
+            let report = interlock_proto::signer_report_to_wire(&self.report.borrow_and_update());
+            v1::SignerReport { version: Some(env!("CARGO_PKG_VERSION").to_owned()), ..report }
         })
     }
 
@@ -359,6 +385,7 @@ impl<'a> Session<'a> {
         self.shared.leader.channels().set_barred(self.node_id, false);
         self.shared.open.set(self.node_id, true);
         self.welcomed = true;
+        self.older = None;
         self.last_ack = Instant::now();
         tracing::info!(node = self.node_id, "session with guard node started");
         Ok(())
@@ -428,16 +455,17 @@ impl<'a> Session<'a> {
         let key = interlock_proto::key_id(&drain.key_id)?;
         let ends_after = Duration::from_millis(drain.ends_after_ms).min(DRAIN_MAX);
         let order = DrainOrder { epoch: Epoch(drain.epoch), until: Instant::now() + ends_after };
-        if let Some(orders) = self.shared.drains.get(&key) {
-            orders.send_replace(Some(order));
+        if let Some(news) = self.shared.keys.borrow().get(&key) {
+            news.drain.send_replace(Some(order));
         }
         Ok(())
     }
 
     fn update(&self, update: &v1::KeyUpdate) -> Result<(), SessionEnd> {
         let (key, update) = KeyView::from_wire(update)?;
-        let Some(view) = self.shared.views.get(&key) else { return Ok(()) };
-        view.send_if_modified(|current| {
+        let keys = self.shared.keys.borrow();
+        let Some(news) = keys.get(&key) else { return Ok(()) };
+        news.view.send_if_modified(|current| {
             let log_index = update.log_index;
             let merged = KeyView::merge(current, update);
             if merged == Merged::Contradiction {

@@ -2,8 +2,8 @@
 //! saw (an epoch or a record version) and an absolute target, so a duplicate is harmless.
 
 use crate::book::{
-    RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL, RULES_WITH_REPORTS,
-    RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_WITNESS,
+    RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_MAINTENANCE, RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL,
+    RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_WITNESS,
 };
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Claim, Intent, Watermark};
@@ -228,6 +228,19 @@ pub enum Action {
         #[n(1)]
         seen: Witnessed,
     },
+    /// Begins or ends the maintenance of a signer, for all keys. Its leases stay until they are moved.
+    #[n(19)]
+    SetMaintenance {
+        /// The version of the cluster settings that the sender saw.
+        #[n(0)]
+        expected_version: u64,
+        #[n(1)]
+        signer: SignerId,
+        #[n(2)]
+        begins: bool,
+        #[n(3)]
+        reason: Reason,
+    },
 }
 
 fn is_empty(signers: &&Vec<SignerId>) -> bool {
@@ -269,6 +282,7 @@ impl Action {
             | Self::LiftQuarantine { .. }
             | Self::RaiseRules { .. }
             | Self::SetAutomation { .. }
+            | Self::SetMaintenance { .. }
             | Self::Remove { .. }
             | Self::Report { .. }
             | Self::SetShare { .. }
@@ -282,6 +296,7 @@ impl Action {
         match self {
             Self::SetAutomation { .. } | Self::Handover { grounds: Some(_), .. } => RULES_WITH_GROUNDS,
             Self::Remove { .. } => RULES_WITH_REMOVAL,
+            Self::SetMaintenance { .. } => RULES_WITH_MAINTENANCE,
             Self::AddKey(add) => add.rules_needed(),
             Self::Report { .. } => RULES_WITH_REPORTS,
             Self::SetShare { .. } => RULES_WITH_SPLITS,

@@ -19,6 +19,8 @@ pub struct SignerReport {
     /// Why keys were not loaded at the last start or reload.
     pub load_error: Option<String>,
     pub keys: BTreeMap<KeyId, KeyReport>,
+    /// The release of the signer. Its session fills this in.
+    pub version: Option<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

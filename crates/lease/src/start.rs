@@ -10,7 +10,7 @@ use interlock_gate::Key;
 use interlock_gate::watermark::Watermark;
 use interlock_proto::{Identity, Role};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
@@ -74,21 +74,29 @@ pub struct Start<'a> {
     pub signature_log: Option<Arc<SignatureLog>>,
 }
 
+/// The running parts that all keys share.
+#[derive(Debug)]
 pub struct Started {
     pub sessions: Sessions,
-    /// In the order of the keys.
-    pub signers: Vec<Arc<LeasedSigner>>,
     pub lost: Arc<watch::Sender<Option<WatermarkLost>>>,
+    /// Never empty.
+    boards: Arc<interlock_host::Mutex<Vec<KeyBoard>>>,
+    metrics: Arc<SignMetrics>,
+    me: Holder,
+    guard: GuardClient,
+    timing: Timing,
+    state_lock: Weak<DirectoryLock>,
+    signature_log: Option<Arc<SignatureLog>>,
 }
 
 impl Start<'_> {
-    /// Adds the tasks of the keys to `background`.
+    /// Returns the signers in the order of `keys`, and adds their tasks to `background`.
     pub fn run(
         self,
         disk: &dyn Disk,
         keys: Vec<KeyToStart>,
         background: &mut JoinSet<()>,
-    ) -> Result<Started, StateDirError> {
+    ) -> Result<(Started, Vec<Arc<LeasedSigner>>), StateDirError> {
         let Self { me, leader, guard, region, timing, state_dir, state_lock, signature_log } = self;
         let cluster = guard.cluster();
         let ids: Vec<KeyId> = keys.iter().map(|key| key.key.id()).collect();
@@ -96,45 +104,73 @@ impl Start<'_> {
         let (boards, health) = boards(&ids, &reporter);
         let probe =
             Probe::open(disk, state_dir, boards.clone(), timing.probe_interval(), timing.probe_timeout())?;
-        background.spawn(probe.run());
         let region = region.unwrap_or_default();
         let identity = SessionIdentity { cluster, incarnation: me.incarnation, keys: ids, region };
         let settings = session_settings(&timing);
-        let sessions =
-            Sessions::start_reporting(leader.clone(), identity, settings, health, reporter.sender());
-        let lost = Arc::new(watch::channel(None).0);
-        let metrics = Arc::new(SignMetrics::default());
-        let start = |(key, board): (KeyToStart, KeyBoard)| {
-            let KeyToStart { name, chain_id, key, watermark, is_split, has_nodes, undecided } = key;
-            let view = sessions.view(key.id()).expect("a view exists for every key given to the sessions");
-            let orders = sessions.drain(key.id()).expect("every key given to the sessions can be drained");
-            let window = Window::new(cluster, key.id(), me.clone());
-            let protocol = key.protocol();
-            let signer = Arc::new(LeasedSigner {
-                name,
-                protocol,
-                chain_id,
-                key,
-                is_split,
-                has_nodes,
-                state: Arc::new(Mutex::new(SigningState { watermark, window, unsettled: None })),
-                drain_gate: Arc::new(DrainGate::new(protocol)),
-                extending: Extending::default(),
-                guard: guard.clone(),
-                me: me.clone(),
-                view,
-                health: board,
-                metrics: KeyMetrics::new(&metrics, protocol),
-                lost: Arc::clone(&lost),
-                signature_log: signature_log.clone(),
-                timing: timing.of(protocol),
-                undecided,
-                state_lock: Arc::downgrade(state_lock),
-            });
-            background.spawn(Arc::clone(&signer).follow_drains(orders));
-            signer
+        let started = Started {
+            sessions: Sessions::start_reporting(
+                leader.clone(),
+                identity,
+                settings,
+                health,
+                reporter.sender(),
+            ),
+            lost: Arc::default(),
+            boards: Arc::clone(&probe.boards),
+            metrics: Arc::default(),
+            me: me.clone(),
+            guard: guard.clone(),
+            timing,
+            state_lock: Arc::downgrade(state_lock),
+            signature_log,
         };
+        background.spawn(probe.run());
+        let start = |(key, board)| started.start(key, board, background);
         let signers = keys.into_iter().zip(boards).map(start).collect();
-        Ok(Started { sessions, signers, lost })
+        Ok((started, signers))
+    }
+}
+
+impl Started {
+    /// Starts a key that never ran in this process. A second signer for one key would not know what the first one
+    /// signed in its reserved window.
+    pub fn add(&self, key: KeyToStart, background: &mut JoinSet<()>) -> Arc<LeasedSigner> {
+        assert!(self.sessions.view(key.key.id()).is_none(), "a key starts once in a process");
+        let mut boards = self.boards.lock();
+        let board = boards[0].another(key.key.id());
+        boards.push(board.clone());
+        self.sessions.add_key(key.key.id());
+        self.start(key, board, background)
+    }
+
+    fn start(&self, key: KeyToStart, board: KeyBoard, background: &mut JoinSet<()>) -> Arc<LeasedSigner> {
+        let KeyToStart { name, chain_id, key, watermark, is_split, has_nodes, undecided } = key;
+        let view = self.sessions.view(key.id()).expect("a view exists for every key given to the sessions");
+        let orders = self.sessions.drain(key.id()).expect("every key given to the sessions can be drained");
+        let window = Window::new(self.guard.cluster(), key.id(), self.me.clone());
+        let protocol = key.protocol();
+        let signer = Arc::new(LeasedSigner {
+            name,
+            protocol,
+            chain_id,
+            key,
+            is_split,
+            has_nodes,
+            state: Arc::new(Mutex::new(SigningState { watermark, window, unsettled: None })),
+            drain_gate: Arc::new(DrainGate::new(protocol)),
+            extending: Extending::default(),
+            guard: self.guard.clone(),
+            me: self.me.clone(),
+            view,
+            health: board,
+            metrics: KeyMetrics::new(&self.metrics, protocol),
+            lost: Arc::clone(&self.lost),
+            signature_log: self.signature_log.clone(),
+            timing: self.timing.of(protocol),
+            undecided,
+            state_lock: Weak::clone(&self.state_lock),
+        });
+        background.spawn(Arc::clone(&signer).follow_drains(orders));
+        signer
     }
 }

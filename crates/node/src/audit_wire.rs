@@ -90,6 +90,9 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
         Action::SetAutomation { paused: Some(_), reason, .. } => {
             format!("pause automatic failover ({reason})")
         }
+        Action::SetMaintenance { signer, begins, reason, .. } => {
+            format!("{} the maintenance of {signer} ({reason})", if *begins { "begin" } else { "end" })
+        }
         Action::SetAutomation { paused: None, reason, .. } => format!("resume automatic failover ({reason})"),
         Action::RaiseRules { rules, .. } => format!("raise rule version to {rules}"),
     };

@@ -349,6 +349,9 @@ pub struct Automation {
     /// How often that was changed: the next change names it.
     #[prost(uint64, tag = "2")]
     pub version: u64,
+    /// The signers that get no lease.
+    #[prost(string, repeated, tag = "3")]
+    pub in_maintenance: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Says outright that there is nothing: a part that is absent is refused, never read as zero.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -778,6 +781,9 @@ pub struct SignerReport {
     /// Only keys with something to report, at most 1000.
     #[prost(message, repeated, tag = "3")]
     pub keys: ::prost::alloc::vec::Vec<KeyDetails>,
+    /// The release of Interlock. Absent: it does not say.
+    #[prost(string, optional, tag = "4")]
+    pub version: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyDetails {
@@ -2974,6 +2980,11 @@ pub struct NodeStatusResponse {
     /// Only on request. Absent then: a release that does not say.
     #[prost(message, optional, tag = "51")]
     pub health: ::core::option::Option<Health>,
+    /// The release of Interlock, and the rule version in force. Absent: a release that does not say.
+    #[prost(string, optional, tag = "52")]
+    pub version: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint32, optional, tag = "53")]
+    pub rule_version: ::core::option::Option<u32>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevocationList {
@@ -3037,6 +3048,9 @@ pub struct SignerStatus {
     /// When its certificate ends, in seconds since 1970. Absent: it does not say.
     #[prost(int64, optional, tag = "7")]
     pub certificate_expires_at: ::core::option::Option<i64>,
+    /// Its release of Interlock. Absent: it does not say.
+    #[prost(string, optional, tag = "8")]
+    pub version: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditTailRequest {
@@ -3206,7 +3220,7 @@ pub struct SetAutomationRequest {
     #[prost(string, tag = "6")]
     pub reason: ::prost::alloc::string::String,
     /// Required.
-    #[prost(oneof = "set_automation_request::Subject", tags = "1, 2")]
+    #[prost(oneof = "set_automation_request::Subject", tags = "1, 2, 7")]
     pub subject: ::core::option::Option<set_automation_request::Subject>,
     /// Required.
     #[prost(oneof = "set_automation_request::Change", tags = "3, 4")]
@@ -3221,6 +3235,9 @@ pub mod set_automation_request {
         KeyId(::prost::alloc::vec::Vec<u8>),
         #[prost(message, tag = "2")]
         All(super::Nothing),
+        /// A pause puts this signer into maintenance: it gets no lease, except by force. Needs rule version 7.
+        #[prost(string, tag = "7")]
+        Signer(::prost::alloc::string::String),
     }
     /// Required.
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]

@@ -235,7 +235,8 @@ pub fn ethereum_record_from_wire(key: &v1::Key) -> Result<EthereumRecord, Conver
 
 pub fn automation_to_wire(settings: &Settings) -> v1::Automation {
     let paused = settings.automation_paused().map(ToString::to_string);
-    v1::Automation { paused, version: settings.automation_version() }
+    let in_maintenance = settings.in_maintenance().iter().map(SignerId::to_string).collect();
+    v1::Automation { paused, version: settings.automation_version(), in_maintenance }
 }
 
 fn state_reason(state: &KeyState) -> String {

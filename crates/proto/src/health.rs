@@ -48,6 +48,7 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
     v1::SignerReport {
         disk_failed: report.disk_failed,
         load_error: report.load_error.clone(),
+        version: report.version.clone(),
         keys: report.keys.iter().map(details).collect(),
     }
 }
@@ -61,6 +62,7 @@ pub fn signer_report_from_wire(wire: &v1::SignerReport) -> Result<SignerReport, 
     Ok(SignerReport {
         disk_failed: wire.disk_failed,
         load_error: wire.load_error.as_deref().map(one_line),
+        version: wire.version.as_deref().map(one_line),
         keys: keys.collect::<Result<_, ConversionError>>()?,
     })
 }
@@ -122,7 +124,12 @@ mod tests {
             )
         };
         let keys = (0..).zip(FAULTS).map(of_fault).collect();
-        let report = SignerReport { disk_failed: true, load_error: Some("a b".into()), keys };
+        let report = SignerReport {
+            disk_failed: true,
+            load_error: Some("a b".into()),
+            keys,
+            version: Some("1".into()),
+        };
         let mut wire = signer_report_to_wire(&report);
         wire.load_error = Some("a\u{1b}b".into());
         assert_eq!(signer_report_from_wire(&wire), Ok(report));

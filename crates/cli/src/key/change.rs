@@ -11,6 +11,10 @@ use interlock_client::{Change, KeyState, OperatorClient, frozen_reason};
 use interlock_core::Epoch;
 use interlock_proto::{key_id, v1};
 use serde::Serialize;
+use std::time::Duration;
+
+/// How long `freeze` looks for other chains of the same public key.
+const OTHER_CHAINS_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl KeyReasonArgs {
     /// Checks the reason, connects, and reads the key.
@@ -32,6 +36,20 @@ pub(crate) async fn freeze(args: &KeyReasonArgs) -> Result<(), CliError> {
         return changed(args.output, &key.name, &state, &change);
     }
     let change = client.freeze(key_id(&key.key_id)?, key.version, &args.reason).await?;
+    // The freeze is done, so a list that cannot be read is no error.
+    match client.list_keys_within(OTHER_CHAINS_TIMEOUT).await {
+        Ok(list) => {
+            let is_other =
+                |other: &&v1::Key| other.public_key == key.public_key && other.key_id != key.key_id;
+            for v1::Key { name, chain_id, state, .. } in list.keys.iter().filter(is_other) {
+                output::note(&format!("{name} has the same public key on chain {chain_id}, and is {state}"));
+            }
+            if list.more {
+                output::note("too many keys: not all were compared with this public key");
+            }
+        }
+        Err(error) => output::note(&format!("other chains may have the same public key: {error}")),
+    }
     changed(args.output, &args.name, "frozen", &change)
 }
 

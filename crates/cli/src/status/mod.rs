@@ -11,9 +11,11 @@ use crate::operator::{self, OperatorArgs};
 use crate::output::{self, OutputFormat, table};
 use clap::Args;
 use interlock_command::config::location::ConfigKind;
-use interlock_command::config::{check_identity, require_tls};
+use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_proto::Role;
+use interlock_signer::SignerConfig;
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -54,6 +56,11 @@ struct StatusView {
     idle_keys: Option<u64>,
     /// Null: no signer is configured on this machine.
     signer: Option<SignerView>,
+    /// The guard nodes and signers that answer, by their release. Older releases are `unknown`.
+    versions: BTreeMap<String, Vec<String>>,
+    rule_version: Option<u32>,
+    /// The signers that get no lease.
+    in_maintenance: Vec<String>,
     problems: Vec<Problem>,
     #[serde(skip)]
     summary: String,
@@ -116,9 +123,11 @@ fn signer_beside(operator: &Path) -> Result<Option<String>, CliError> {
     if matches!(path.try_exists(), Ok(false)) {
         return Ok(None);
     }
-    let (file, config) = interlock_command::signer::read_unchecked(&path)?;
-    require_tls(&file, &config.tls)?;
-    Ok(Some(check_identity(&path, &config.tls, &[Role::Signer])?.name))
+    // Without the chain files: a wrong one must not hide the status.
+    let (file, config) = ConfigFile::read::<SignerConfig>(&path)?;
+    let tls = config.tls.relative_to(file.directory());
+    require_tls(&file, &tls)?;
+    Ok(Some(check_identity(&path, &tls, &[Role::Signer])?.name))
 }
 
 impl StatusView {
@@ -149,10 +158,25 @@ impl StatusView {
             failures_survivable: cluster.failures_survivable,
             idle_keys: cluster.idle_keys,
             signer,
+            versions: versions(cluster),
+            rule_version: cluster.nodes.iter().filter_map(|node| node.rule_version).max(),
+            in_maintenance: cluster.automation.iter().flat_map(|it| it.in_maintenance.clone()).collect(),
             problems,
             summary: cluster.summary(),
         }
     }
+}
+
+fn versions(cluster: &ClusterView) -> BTreeMap<String, Vec<String>> {
+    let nodes = cluster.nodes.iter().filter(|node| node.reachable);
+    let nodes = nodes.map(|node| (&node.version, format!("node {}", node.id)));
+    let mut versions: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (version, name) in
+        nodes.chain(cluster.signers.iter().map(|signer| (&signer.version, signer.signer.clone())))
+    {
+        versions.entry(version.as_deref().unwrap_or("unknown").to_owned()).or_default().push(name);
+    }
+    versions
 }
 
 impl KeyView {
@@ -199,6 +223,13 @@ fn render(view: &StatusView) -> String {
         count => format!("There are {count} problems.\n\n"),
     };
     text += &format!("guard cluster: {}\n", view.summary);
+    for (version, names) in &view.versions {
+        text += &format!("version {version}: {}\n", names.join(", "));
+    }
+    text.extend(view.rule_version.map(|rules| format!("rule version {rules}\n")));
+    for signer in &view.in_maintenance {
+        text += &format!("signer {signer} is in maintenance, until `interlock failover --allow {signer}`\n");
+    }
     if let Some(SignerView { signer, connected, holds }) = &view.signer {
         let state = match (connected, holds.as_slice()) {
             (false, _) => "not connected".to_owned(),

@@ -29,6 +29,7 @@ mod lifted;
 mod logs;
 mod lost_watermark;
 mod machine_doctor;
+mod many_chains;
 mod members;
 mod more_signers;
 mod moving_keys;

@@ -6,7 +6,7 @@ use crate::validator::{CHAIN, Validator, write_key, write_signer};
 use interlock_testkit::wait::until;
 use rustix::process::{Pid, Signal, kill_process};
 
-fn hang_up(process: &Running) {
+pub(crate) fn hang_up(process: &Running) {
     let id = Pid::from_raw(i32::try_from(process.id()).unwrap()).unwrap();
     kill_process(id, Signal::HUP).unwrap();
 }

@@ -1,6 +1,7 @@
 //! `interlock signer`: enrolls and runs a signer.
 
 pub mod args;
+mod chain_dir;
 mod doctor;
 mod refused;
 
@@ -21,6 +22,7 @@ use interlock_signer::{Enrolled, EthereumSigner, Repinned, Signer, SignerConfig}
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
 
 pub async fn run(command: &SignerCommand) -> Result<(), CommandError> {
@@ -164,8 +166,8 @@ pub(crate) async fn run_signer(start: SignerStart<'_>) -> Result<(), CommandErro
     let instance = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
     let process = logging::Process { service: "interlock-signer", instance: &instance };
     logging::start_exporting(log_format, export, process)?;
-    let run = async |channels: &Channels, lost: Pin<&mut dyn Future<Output = CommandError>>| {
-        let _following = JoinSet::from_iter([guard_list::follow(path, channels.clone())]);
+    let run = async |channels: Channels, lost: Pin<&mut dyn Future<Output = CommandError>>| {
+        let _following = JoinSet::from_iter([guard_list::follow(path.clone(), channels)]);
         // If a write of a watermark failed, this process never signs with that key again. So it ends, and the service
         // manager starts a new one.
         let (reason, ended) = tokio::select! {
@@ -176,13 +178,16 @@ pub(crate) async fn run_signer(start: SignerStart<'_>) -> Result<(), CommandErro
         ended
     };
     if config.ethereum.is_none() {
-        let signer = Signer::start(&config, tap).await.map_err(at_start)?;
+        // Before the start, so that no reload is lost.
+        let hangups = signal(SignalKind::hangup()).map_err(CommandError::Signals)?;
+        let hangups = config.chain_dir.as_ref().map(|_| hangups);
+        let mut signer = Signer::start(&config, tap).await.map_err(at_start)?;
         logging::note(
             log_format,
             &format!("signer {} runs with {} key(s)", signer.holder(), config.keys.len()),
         );
         let ended =
-            run(signer.channels(), pin!(async { CommandError::SignerStopped(signer.lost().await) })).await;
+            run(signer.channels().clone(), pin!(chain_dir::follow(&mut signer, &path, hangups))).await;
         signer.shutdown().await;
         return ended;
     }
@@ -196,7 +201,7 @@ pub(crate) async fn run_signer(start: SignerStart<'_>) -> Result<(), CommandErro
         // Filters and searches of operators contain this target.
         tracing::warn!(target: "interlock_cli::signer", "{warning}");
     }
-    let ended = run(signer.channels(), pin!(async { signer.lost().await.into() })).await;
+    let ended = run(signer.channels().clone(), pin!(async { signer.lost().await.into() })).await;
     signer.shutdown().await;
     ended
 }
@@ -219,6 +224,9 @@ async fn start(args: &SignerStartArgs) -> Result<(), CommandError> {
 /// Reads a `signer.toml`, without the checks of a start.
 pub fn read_unchecked(path: &Path) -> Result<(ConfigFile, SignerConfig), CommandError> {
     let (file, mut config) = ConfigFile::read::<SignerConfig>(path)?;
+    if let Some(directory) = &config.chain_dir {
+        config.keys.extend(chain_dir::read(&file, &file.directory().join(directory))?);
+    }
     config.resolve_paths(file.directory());
     Ok((file, config))
 }

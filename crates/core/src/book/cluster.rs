@@ -1,13 +1,14 @@
-//! What holds for all keys of a cluster: the rule version, and whether automation is paused.
+//! What holds for all keys of a cluster: the rule version, whether automation is paused, and who is in maintenance.
 
 use super::RULES_OLDEST;
-use super::{RULES_WITH_AUTOMATION, RULES_WITH_GROUNDS};
+use super::{RULES_WITH_AUTOMATION, RULES_WITH_GROUNDS, RULES_WITH_MAINTENANCE};
 use crate::command::Grounds;
 use crate::denial::Denial;
 use crate::ids::Epoch;
 use crate::rule::Rule;
-use crate::text::Reason;
+use crate::text::{Reason, SignerId};
 use crate::verdict::Verdict;
+use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 /// The cluster's own settings.
@@ -26,6 +27,9 @@ pub(super) struct Automation {
     /// How often it was changed. Invariant: never falls.
     #[n(1)]
     version: u64,
+    /// The signers that the leader gives no lease. No rule reads this.
+    #[cbor(n(2), skip_if = "Vec::is_empty")]
+    in_maintenance: Vec<SignerId>,
 }
 
 impl Settings {
@@ -57,6 +61,26 @@ impl Settings {
         self.automation.version
     }
 
+    pub fn in_maintenance(&self) -> &[SignerId] {
+        &self.automation.in_maintenance
+    }
+
+    /// Begins or ends the maintenance of a signer (R36, R41).
+    pub(super) fn set_maintenance(
+        &mut self,
+        expected: u64,
+        signer: &SignerId,
+        begins: bool,
+    ) -> Result<Verdict, Denial> {
+        let mut changed = self.automation.clone();
+        match begins {
+            true if changed.in_maintenance.contains(signer) => {}
+            true => changed.in_maintenance.push(signer.clone()),
+            false => changed.in_maintenance.retain(|other| other != signer),
+        }
+        self.change_automation(expected, changed, RULES_WITH_MAINTENANCE)
+    }
+
     /// The grounds of a failover, or `None` if the rules in force do not know grounds yet.
     pub fn grounds(&self, grounds: Grounds) -> Option<Grounds> {
         (self.rules >= RULES_WITH_GROUNDS).then_some(grounds)
@@ -86,15 +110,25 @@ impl Settings {
         expected: u64,
         paused: Option<&Reason>,
     ) -> Result<Verdict, Denial> {
+        let changed = Automation { paused: paused.cloned(), ..self.automation.clone() };
+        self.change_automation(expected, changed, RULES_WITH_AUTOMATION)
+    }
+
+    fn change_automation(
+        &mut self,
+        expected: u64,
+        changed: Automation,
+        rules: u32,
+    ) -> Result<Verdict, Denial> {
         let current = self.automation.version;
-        if self.automation.paused.as_ref() == paused {
+        if self.automation == changed {
             return Ok(Verdict::AlreadyDone { rule: Rule::KeyChanged, epoch: Epoch(0), version: current });
         }
         if expected != current {
             return Err(Denial::VersionMoved { current, expected });
         }
-        self.check_rules(RULES_WITH_AUTOMATION)?;
-        self.automation = Automation { paused: paused.cloned(), version: current.saturating_add(1) };
+        self.check_rules(rules)?;
+        self.automation = Automation { version: current.saturating_add(1), ..changed };
         Ok(Verdict::Changed { version: self.automation.version })
     }
 }

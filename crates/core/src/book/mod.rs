@@ -43,7 +43,7 @@ pub const RULES_OLDEST: u32 = 1;
 /// - 6: a key added after a restore needs a statement about the old cluster; Ethereum epochs are compared with epochs.
 /// - 7: a restored cluster stores its evidence, and waits for the reports of signers; the cluster knows split keys; a
 ///   returned watermark must be above the floor; Tezos keys can be shared, and begin at any level if they never signed;
-///   witnesses are recorded, and a record says whether its key is starting.
+///   witnesses are recorded, and a record says whether its key is starting; signers can be in maintenance.
 pub const RULES_NEWEST: u32 = 7;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
@@ -73,6 +73,7 @@ pub(crate) const RULES_WITH_RETURNS_ABOVE_FLOOR: u32 = 7;
 pub const RULES_WITH_BAKERS: u32 = 7;
 /// The reports of witnesses are recorded, and a record says whether its key is starting.
 pub const RULES_WITH_WITNESS: u32 = 7;
+pub(crate) const RULES_WITH_MAINTENANCE: u32 = 7;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -197,6 +198,10 @@ impl Book {
             {
                 self.check_cluster(command)?;
                 self.settings.set_automation(*expected_version, paused.as_ref())
+            }
+            Action::SetMaintenance { expected_version, signer, begins, reason: _ } => {
+                self.check_cluster(command)?;
+                self.settings.set_maintenance(*expected_version, signer, *begins)
             }
             Action::Approve { holder, epoch, intent } => {
                 let (cluster, rules) = (self.cluster, self.rules());
@@ -323,6 +328,7 @@ fn change(
         | Action::RaiseRules { .. }
         | Action::Approve { .. }
         | Action::Remove { .. }
+        | Action::SetMaintenance { .. }
         | Action::Report { .. } => unreachable!("decided before"),
         Action::Acquire { holder, expected_epoch } => {
             check_active(record)?;

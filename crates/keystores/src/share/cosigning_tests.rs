@@ -153,7 +153,8 @@ impl Three {
             let signer = World::of(share, threshold, others.collect(), limit);
             signer.approve(&precommit()[0]);
             signer.split.description.send_replace(description.clone());
-            let keys = Arc::new(BTreeMap::from([(signer.key, Arc::clone(&signer.split))]));
+            let keys =
+                tokio::sync::watch::channel(BTreeMap::from([(signer.key, Arc::clone(&signer.split))])).1;
             let script =
                 Script { mood: [Mood::Signs, moods[0], moods[1]][me], after: None, seen: Vec::new() };
             let server = Moody {

@@ -36,7 +36,8 @@ pub struct Given {
 /// The split keys of this signer.
 #[derive(Clone)]
 pub struct Service {
-    pub keys: Arc<BTreeMap<KeyId, Arc<SplitKey>>>,
+    /// A reload changes them.
+    pub keys: tokio::sync::watch::Receiver<BTreeMap<KeyId, Arc<SplitKey>>>,
     pub given: Arc<Given>,
 }
 
@@ -111,8 +112,8 @@ impl Service {
         request: wire::SignRequest,
     ) -> Result<Result<Parts, NoParts>, NoShare> {
         let id = interlock_proto::key_id(&request.key_id).map_err(broken)?;
-        let key =
-            self.keys.get(&id).ok_or_else(|| broken(format!("this signer has no share of key {id}")))?;
+        let key = self.keys.borrow().get(&id).cloned();
+        let key = key.ok_or_else(|| broken(format!("this signer has no share of key {id}")))?;
         let next = request.next.iter().map(|name| SignerId::parse(name).map_err(broken));
         let next: Vec<SignerId> = next.collect::<Result<_, _>>()?;
         let mut messages = Vec::new();

@@ -82,6 +82,15 @@ pub fn boards(keys: &[KeyId], reporter: &Reporter) -> (Vec<KeyBoard>, watch::Rec
 }
 
 impl KeyBoard {
+    /// A board for one more key, at the end of the same list.
+    pub(crate) fn another(&self, key: KeyId) -> Self {
+        let index = self.board.borrow().len();
+        self.board.send_modify(|keys| keys.push(KeyHealth::fresh(key)));
+        let new = Self { index, key, connections: Arc::default(), faults: Arc::default(), ..self.clone() };
+        new.set_fault(&new.faults.disk, self.faults.disk.load(Ordering::Acquire));
+        new
+    }
+
     fn change(&self, change: impl FnOnce(&mut KeyHealth)) {
         self.board.send_if_modified(|keys| {
             let Some(health) = keys.get_mut(self.index) else { return false };

@@ -11,7 +11,7 @@
 
 use super::KeyBoard;
 use interlock_disk::{Disk, DiskError, DiskFile};
-use interlock_host::blocking;
+use interlock_host::{Mutex, blocking};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ const PROBE_FILE: &str = "probe";
 #[derive(Debug)]
 pub struct Probe {
     file: Arc<dyn DiskFile>,
-    boards: Vec<KeyBoard>,
+    pub(crate) boards: Arc<Mutex<Vec<KeyBoard>>>,
     every: Duration,
     /// A write that takes longer makes the keys not healthy.
     patience: Duration,
@@ -46,6 +46,7 @@ impl Probe {
             Err(error) if error.is_not_found() => disk.create(&path)?,
             opened => opened?,
         };
+        let boards = Arc::new(Mutex::new(boards));
         Ok(Self { file: Arc::from(file), boards, every, patience, written: 0, works: true })
     }
 
@@ -88,7 +89,7 @@ impl Probe {
             Err(problem) => tracing::debug!("cannot write to the state directory: {problem}"),
         }
         self.works = works.is_ok();
-        for board in &self.boards {
+        for board in self.boards.lock().iter() {
             board.set_disk_works(self.works);
         }
     }

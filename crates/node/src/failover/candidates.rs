@@ -75,7 +75,9 @@ impl<'a> View<'a> {
         unsigned: Option<&Unsigned>,
     ) -> Option<(&'a Holder, &'a Session)> {
         self.processes(signer)
-            .filter(|(holder, _)| record.holder.as_ref() != Some(*holder))
+            .filter(|(holder, _)| {
+                record.holder.as_ref() != Some(*holder) && !self.in_maintenance.contains(signer)
+            })
             .filter(|(_, session)| {
                 session.keys.get(&key).is_some_and(|health| {
                     let asked = unsigned.is_none_or(|unsigned| unsigned.is_asked_by(health, record));

@@ -7,6 +7,7 @@ use crate::failover::backoff::History;
 use crate::failover::cause::Cause;
 use crate::failover::stall::Unsigned;
 use crate::sessions::{KeyHealth, Session, Table};
+use interlock_core::SignerId;
 use interlock_core::{Holder, KeyId, KeyRecord, KeyState};
 use std::time::{Duration, Instant};
 
@@ -66,6 +67,8 @@ pub(crate) struct Memory<'a> {
 pub(crate) struct View<'a> {
     pub(crate) sessions: &'a Table,
     pub(crate) settings: &'a Failover,
+    /// These signers are never ready to take a lease.
+    pub(crate) in_maintenance: Vec<SignerId>,
     pub(crate) now: Instant,
     /// Since when this node observes the sessions as the leader. Missing messages from before that time do not count.
     pub(crate) watching_since: Instant,

@@ -35,7 +35,13 @@ impl Seeker {
         loop {
             let now = Instant::now();
             let last = self.sessions.read(|sessions| {
-                let view = View { sessions, settings: &self.settings, now, watching_since: now };
+                let view = View {
+                    sessions,
+                    settings: &self.settings,
+                    in_maintenance: Vec::new(),
+                    now,
+                    watching_since: now,
+                };
                 self.cluster.state.read(|applied| {
                     let some = applied.state.keys_after(after).take(KEYS_AT_ONCE);
                     some.inspect(|(key, record)| heard += u64::from(view.any_can_sign(*key, record)))

@@ -95,6 +95,7 @@ impl Node {
             let view = View {
                 sessions,
                 settings: &world.settings,
+                in_maintenance: Vec::new(),
                 now: world.at(at_ms),
                 watching_since: world.watching_since,
             };

@@ -156,7 +156,7 @@ impl World {
 
     pub(crate) fn view<'a>(&'a self, sessions: &'a Table, at_ms: u64) -> View<'a> {
         let (settings, now, watching_since) = (&self.settings, self.at(at_ms), self.watching_since);
-        View { sessions, settings, now, watching_since }
+        View { sessions, settings, in_maintenance: Vec::new(), now, watching_since }
     }
 
     /// The decision of one tick in a series. It uses the result of the last one.

@@ -195,8 +195,14 @@ impl Detector {
             input.drains.skip_moving(&mut keys, &mut self.health.attention, now);
             let (settings, health) = (&self.settings, &mut self.health);
             let checked = input.sessions.read(|sessions| {
-                let view = View { sessions, settings, now, watching_since };
-                input.state.read_state(|state| health.tick(&view, state, &keys))
+                input.state.read_state(|state| {
+                    let in_maintenance = state.book().settings().in_maintenance().to_vec();
+                    health.tick(
+                        &View { sessions, settings, in_maintenance, now, watching_since },
+                        state,
+                        &keys,
+                    )
+                })
             });
             let troubled: BTreeMap<KeyId, Cause> = checked.troubled().collect();
             for key in keys.into_iter().filter(|key| !troubled.contains_key(key)) {

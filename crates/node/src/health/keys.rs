@@ -38,8 +38,9 @@ impl<'a> KeyLook<'a> {
     ) {
         let Monitor { sessions, settings, cluster, findings, .. } = self.monitor;
         sessions.read(|sessions| {
-            let view = View { sessions, settings, now, watching_since: now };
             cluster.state.read(|applied| {
+                let in_maintenance = applied.state.book().settings().in_maintenance().to_vec();
+                let view = View { sessions, settings, in_maintenance, now, watching_since: now };
                 let is_all_paused = applied.state.book().settings().automation_paused().is_some();
                 let (mut histories, mut denials) = (self.monitor.memory.keys.lock(), findings.denials.lock());
                 let witnesses = self.monitor.memory.witnesses.lock();

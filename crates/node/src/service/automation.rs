@@ -3,7 +3,7 @@
 use crate::service::Shared;
 use crate::service::answer::malformed;
 use crate::service::keys::KeyChange;
-use crate::service::operator::reason;
+use crate::service::operator::{invalid, reason};
 use interlock_core::{Action, ClusterId, Command, Grounds, KeyId, KeyRecord};
 use interlock_proto::{ConversionError, Identity, holder_to_wire, key_id, v1};
 use tonic::Status;
@@ -12,8 +12,9 @@ impl KeyChange for v1::SetAutomationRequest {
     fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status> {
         use v1::set_automation_request::{Change, Subject};
         let missing = |field| malformed(&ConversionError::Missing { field });
-        let key = match self.subject.as_ref().ok_or_else(|| missing("subject"))? {
-            Subject::All(v1::Nothing {}) => KeyId::of_cluster(cluster),
+        let subject = self.subject.as_ref().ok_or_else(|| missing("subject"))?;
+        let key = match subject {
+            Subject::All(v1::Nothing {}) | Subject::Signer(_) => KeyId::of_cluster(cluster),
             Subject::KeyId(bytes) => key_id(bytes).map_err(|error| malformed(&error))?,
         };
         let reason = reason(who, &self.reason)?;
@@ -22,7 +23,14 @@ impl KeyChange for v1::SetAutomationRequest {
             Change::Resume(v1::Nothing {}) => None,
         };
         let expected_version = self.expected_version;
-        Ok(Command { cluster, key, action: Action::SetAutomation { expected_version, paused, reason } })
+        let action = match subject {
+            Subject::Signer(name) => {
+                let signer = name.parse().map_err(|error| invalid(&error))?;
+                Action::SetMaintenance { expected_version, signer, begins: paused.is_some(), reason }
+            }
+            _ => Action::SetAutomation { expected_version, paused, reason },
+        };
+        Ok(Command { cluster, key, action })
     }
 }
 

@@ -47,7 +47,9 @@ pub(super) fn holds_already(
 
 fn view<'a>(shared: &'a Shared, sessions: &'a Table) -> View<'a> {
     let (settings, watching_since) = (&shared.settings, shared.started_at);
-    View { sessions, settings, now: Instant::now(), watching_since }
+    let in_maintenance =
+        shared.state.read(|applied| applied.state.book().settings().in_maintenance().to_vec());
+    View { sessions, settings, in_maintenance, now: Instant::now(), watching_since }
 }
 
 /// Fails if the chosen process no longer has an open session.
@@ -124,6 +126,9 @@ impl Choice<'_> {
         let open = || of_signer().filter(|(_, session)| session.closed_at.is_none());
         if self.record.holder.as_ref().is_some_and(|holder| open().any(|(process, _)| process == holder)) {
             return format!("{signer} holds the lease");
+        }
+        if self.view.in_maintenance.contains(signer) {
+            return format!("{signer} is in maintenance");
         }
         if open().next().is_none() {
             return format!("{signer} is not connected (start it)");

@@ -42,6 +42,8 @@ pub(super) fn status(shared: &Shared, leader: Option<u64>, is_brief: bool) -> v1
         disconnected_signers,
         signers,
         health: None,
+        version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+        rule_version: Some(shared.state.read(|applied| applied.state.rule_version())),
         members,
         audit: Some(status_to_wire(&shared.audit.summary())),
         region: shared.region.clone(),
@@ -86,6 +88,7 @@ fn signer((holder, session): (&Holder, &Session)) -> v1::SignerStatus {
         silent_ms: millis(session.heard_at.elapsed()),
         region: session.region.clone(),
         certificate_expires_at: session.certificate_expires_at,
+        version: session.report.version.clone(),
         keys: Vec::new(),
         problems: Vec::new(),
     }

@@ -34,6 +34,10 @@ pub(super) async fn acquire(
     };
     let holder = holder.clone();
     shared.sessions.renewed(&holder, None, received_at).map_err(too_many_sessions)?;
+    if shared.state.read(|applied| applied.state.book().settings().in_maintenance().contains(&holder.signer))
+    {
+        return Err(Status::failed_precondition(format!("signer {} is in maintenance", holder.signer)));
+    }
     let verdict = shared.proposer.propose(command).await.map_err(no_verdict)?;
     let epoch = match &verdict {
         Verdict::Granted(grant) => grant.epoch,

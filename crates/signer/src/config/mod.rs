@@ -54,6 +54,8 @@ pub struct SignerConfig {
     /// Keys with a lease.
     #[serde(rename = "key", default)]
     pub keys: Vec<KeyConfig>,
+    /// Directory with more `[[key]]` sections, in files `*.toml`. With it, SIGHUP reloads the keys.
+    pub chain_dir: Option<PathBuf>,
     /// Keys of Ethereum validators. A signer has either these or keys with a lease.
     pub ethereum: Option<EthereumConfig>,
     /// Serves the bakers of Tezos keys.
@@ -180,7 +182,7 @@ impl KeyConfig {
 }
 
 /// `[[key.node]]`: one validator node, which the signer dials.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NodeConfig {
     /// The lock rule tells nodes apart by this name. So each node needs its own name, across all signers.

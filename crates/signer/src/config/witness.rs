@@ -7,7 +7,7 @@ use serde::Deserialize;
 const WAIT_BLOCKS_MAX: usize = 100;
 
 /// Each validator node with an `rpc_address` is watched, also without this section.
-#[derive(Debug, Clone, Default, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct WitnessConfig {
     /// Further nodes of the chain. They see votes that the validator nodes miss.

@@ -117,25 +117,42 @@ pub async fn enroll(config: &SignerConfig) -> Result<Vec<Enrolled>, EnrollError>
 /// As [`enroll`].
 pub async fn enroll_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Vec<Enrolled>, EnrollError> {
     let Enrolling { signer, leader, _lock } = Enrolling::begin(disk, config, make_state_dir)?;
-    let all = open_all(disk, config)?;
-    let mut pinned = all.iter().find_map(|local| Some(local.watermark.as_ref()?.cluster()));
-    let is_new =
-        |local: &LocalKey<'_>| local.watermark.is_none() || local.taken_over.is_some() || local.lacks_shares;
-    if !all.iter().any(is_new) {
+    let enrolled = enroll_missing(disk, config, &signer, &leader, None).await?;
+    if enrolled.is_empty() {
         let key = config.keys[0].name.clone();
         let path = path_of(&config.state_dir, &key);
         return Err(WatermarkError::Exists { key, path }.into());
     }
+    Ok(enrolled)
+}
+
+/// Enrolls the keys that lack a watermark, in the cluster `pinned` if it is given. The caller has locked the state
+/// directory, and uses none of these keys.
+pub(crate) async fn enroll_missing(
+    disk: &dyn Disk,
+    config: &SignerConfig,
+    signer: &SignerId,
+    leader: &LeaderClient,
+    pinned: Option<ClusterId>,
+) -> Result<Vec<Enrolled>, EnrollError> {
+    let all = open_all(disk, config)?;
+    let mut pinned =
+        pinned.or_else(|| all.iter().find_map(|local| Some(local.watermark.as_ref()?.cluster())));
+    let is_new =
+        |local: &LocalKey<'_>| local.watermark.is_none() || local.taken_over.is_some() || local.lacks_shares;
+    if !all.iter().any(is_new) {
+        return Ok(Vec::new());
+    }
     // Check everything before the first file is created.
     let mut found = Vec::new();
     for local in all.into_iter().filter(is_new) {
-        let (new_watermark, mut enrolled) = ask(&leader, local.section, &local.ours, &signer).await?;
+        let (new_watermark, mut enrolled) = ask(leader, local.section, &local.ours, signer).await?;
         one_cluster(&mut pinned, &enrolled)?;
         enrolled.taken_over = local.taken_over;
         found.push((new_watermark, enrolled, local.watermark.is_none(), local.lacks_shares));
     }
     let enrolling = found.iter().map(|(new_watermark, ..)| new_watermark.key).collect();
-    report(disk, &config.state_dir, &leader, pinned, enrolling).await?;
+    report(disk, &config.state_dir, leader, pinned, enrolling).await?;
     // Operators need the peer ID of this key before the first start, for the configuration of the nodes. It is created
     // before the watermarks, because enrollment cannot be repeated once they exist.
     noise_key::open(disk, config)?;

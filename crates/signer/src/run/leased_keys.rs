@@ -8,16 +8,23 @@ use interlock_health::{Check, Fault, KeyCounts, SignerProbeFacts, signer_probe};
 use interlock_telemetry::metrics::{Kind, Page};
 use std::sync::Arc;
 use std::time::SystemTime;
+use tokio::sync::watch;
 
 pub(super) struct LeasedKeys {
-    pub(super) signers: Vec<Arc<LeasedSigner>>,
+    /// Never empty. A reload changes them.
+    pub(super) signers: watch::Receiver<Vec<Arc<LeasedSigner>>>,
+    pub(super) metrics: Arc<SignMetrics>,
     pub(super) sessions: GuardSessions,
     pub(super) cosigning: Cosigning,
 }
 
 impl LeasedKeys {
-    fn health(&self) -> Vec<(&LeasedSigner, KeyHealth)> {
-        self.signers.iter().filter_map(|signer| Some((&**signer, signer.health.now()?))).collect()
+    fn health(&self) -> Vec<(Arc<LeasedSigner>, KeyHealth)> {
+        self.signers
+            .borrow()
+            .iter()
+            .filter_map(|signer| Some((Arc::clone(signer), signer.health.now()?)))
+            .collect()
     }
 }
 
@@ -43,7 +50,7 @@ impl KeysPage for LeasedKeys {
         let has_expired_certificate =
             tls.status().expiries.iter().any(|expiry| expiry.at_unix_seconds <= now);
         // All keys share the report, and there is at least one key.
-        let facts = self.signers[0].health.reporter.probe_facts(&self.sessions);
+        let facts = self.signers.borrow()[0].health.reporter.probe_facts(&self.sessions);
         signer_probe(&SignerProbeFacts { keys, has_expired_certificate, ..facts })
     }
 
@@ -52,20 +59,19 @@ impl KeysPage for LeasedKeys {
     }
 
     fn requests(&self) -> &SignMetrics {
-        // All keys share these metrics, and there is at least one key.
-        &self.signers[0].metrics.all
+        &self.metrics
     }
 
     fn show(&self, page: &mut Page) {
         page.family("interlock_signer_signatures_total", Kind::Counter, "Signatures, by key and kind.");
-        for signer in &self.signers {
+        let health = self.health();
+        for (signer, _) in &health {
             let name = signer.name.as_str();
             signer
                 .metrics
                 .signatures()
                 .for_each(|(kind, count)| page.sample(&[("key", name), ("kind", kind)], count));
         }
-        let health = self.health();
         let mut gauge = |name, help, value: &dyn Fn(&LeasedSigner, &KeyHealth) -> Option<u64>| {
             page.family(name, Kind::Gauge, help);
             for (signer, health) in &health {

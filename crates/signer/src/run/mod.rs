@@ -8,6 +8,7 @@ mod open;
 mod page;
 mod process;
 mod programs;
+mod reload;
 mod share_commands;
 mod split_keys;
 
@@ -20,20 +21,21 @@ pub(crate) use process::{LocalState, Process};
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
 use crate::adapter::cometbft;
-use crate::config::{KeyConfig, KeyProtocol, SignerConfig};
+use crate::config::{KeyConfig, SignerConfig};
 use crate::health::WatermarkLost;
 use crate::sign::LeasedSigner;
 use bakers::BakerPort;
-use interlock_client::{Channels, SessionSettings, Sessions};
+use ed25519_dalek::SigningKey;
+use interlock_client::{Channels, SessionSettings};
 use interlock_core::Holder;
 use interlock_disk::{Disk, RealDisk};
-use interlock_gate::Key;
 use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_keystores::{StoredKey, keep_token};
-use interlock_lease::start::{self, KeyToStart, Start, Started};
+use interlock_lease::start::{self, Start, Started};
 use leased_keys::LeasedKeys;
-use open::{OpenKey, one_cluster, open_keys, open_private_key};
+use open::{KeyParts, OpenKey, one_cluster, open_keys, open_private_key};
 use programs::ProgramPort;
+use split_keys::Cosigning;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -50,19 +52,40 @@ const LOOK_FOR_END_EVERY: Duration = Duration::from_secs(1);
 
 /// A running signer. Dropping it stops everything immediately, like a crash. [`Signer::shutdown`] finishes requests and
 /// returns leases.
-#[derive(Debug)]
 pub struct Signer {
     disk: Arc<dyn Disk>,
+    /// As it was at the start. `keys` has the present sections.
     config: SignerConfig,
-    signers: Vec<Arc<LeasedSigner>>,
-    /// The key stores, in the order of `signers`.
-    stored: Vec<StoredKey>,
-    lost: Arc<watch::Sender<Option<WatermarkLost>>>,
-    /// The connections to the validator nodes of each key, in the order of `signers`.
-    adapters: Vec<JoinSet<()>>,
-    sessions: Sessions,
+    /// Each key that ever ran in this process.
+    keys: Vec<RunningKey>,
+    /// The keys that health and metrics show.
+    shown: watch::Sender<Vec<Arc<LeasedSigner>>>,
+    started: Started,
+    cosigning: Cosigning,
+    connection_key: Arc<SigningKey>,
     baker_address: Option<SocketAddr>,
     process: Process,
+}
+
+impl std::fmt::Debug for Signer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Signer").field("process", &self.process).finish_non_exhaustive()
+    }
+}
+
+struct RunningKey {
+    section: KeyConfig,
+    signer: Arc<LeasedSigner>,
+    stored: StoredKey,
+    /// `None`: a reload has removed the key.
+    adapters: Option<Adapters>,
+}
+
+/// The connections to the validator nodes of one key.
+struct Adapters {
+    tasks: JoinSet<()>,
+    /// Tells them to finish their requests.
+    stop: watch::Sender<bool>,
 }
 
 impl Signer {
@@ -86,39 +109,80 @@ impl Signer {
     ) -> Result<Self, StartError> {
         config.check()?;
         let local = LocalState::open(&*disk, config)?;
-        let mut keys = open_keys(&*disk, config, &local.signer)?;
+        let keys = open_keys(&*disk, config, &local.signer)?;
         let cluster = one_cluster(&keys)?;
         let mut process = local.connect(config, cluster, signature_log)?;
         tracing::info!(holder = %process.me, %cluster, keys = keys.len(), "signer starts");
         let bakers = BakerPort::open(config).await?;
         let programs = ProgramPort::open(config).await?;
-        let shares = keys.iter_mut().map(|key| key.shares.take()).collect();
-        let stored: Vec<StoredKey> = keys.iter().map(|key| key.key.clone()).collect();
-        let Started { sessions, signers, lost } = start_keys(&*disk, config, &mut process, keys)?;
-        start_background(config, &signers, &stored, &mut process.background);
-        let cosigning =
-            split_keys::connect(config, &mut process, &signers, &stored, &sessions.open(), shares)?;
-        process.serve_page(
-            config,
-            LeasedKeys { signers: signers.clone(), sessions: sessions.open(), cosigning },
-        );
-        let stopped = process.stop.subscribe();
-        let mut adapters = start_adapters(&*disk, config, &signers, &stopped)?;
+        let connection_key = Arc::new(noise_key::open(&*disk, config)?);
+        let cosigning = Cosigning::start(config, &mut process)?;
+        let (to_start, parts): (Vec<_>, Vec<_>) = keys.into_iter().map(OpenKey::into_parts).unzip();
+        let Process { me, leader, guard, signature_log, state_lock, background, .. } = &mut process;
+        let start = Start {
+            me,
+            leader,
+            guard,
+            region: config.region.clone(),
+            timing: config.timing,
+            state_dir: &config.state_dir,
+            state_lock,
+            signature_log: signature_log.clone(),
+        };
+        let (started, signers) = start.run(&*disk, to_start, background)?;
+        let shown = watch::Sender::new(signers.clone());
+        let page = LeasedKeys {
+            signers: shown.subscribe(),
+            metrics: Arc::clone(&signers[0].metrics.all),
+            sessions: started.sessions.open(),
+            cosigning: cosigning.clone(),
+        };
+        process.serve_page(config, page);
+        let mut served: Vec<JoinSet<()>> = signers.iter().map(|_| JoinSet::new()).collect();
         if let Some(port) = programs {
-            port.serve(config, &signers, &mut adapters, stopped.clone());
+            port.serve(config, &signers, &mut served, process.stop.subscribe());
         }
-        let baker_address = bakers.map(|port| port.serve(&signers, &mut adapters, stopped));
-        Ok(Self {
-            disk,
-            config: config.clone(),
-            signers,
-            stored,
-            lost,
-            adapters,
-            sessions,
-            baker_address,
-            process,
-        })
+        let baker_address = bakers.map(|port| port.serve(&signers, &mut served, process.stop.subscribe()));
+        let config = config.clone();
+        let keys = Vec::new();
+        let mut signer =
+            Self { disk, config, keys, shown, started, cosigning, connection_key, baker_address, process };
+        for ((leased, parts), served) in signers.into_iter().zip(parts).zip(served) {
+            signer.run_key(leased, parts, served);
+        }
+        signer.show_keys();
+        Ok(signer)
+    }
+
+    /// Starts the tasks of a key. `served` has its tasks at the ports for bakers and programs.
+    fn run_key(&mut self, signer: Arc<LeasedSigner>, parts: KeyParts, served: JoinSet<()>) {
+        let KeyParts { section, stored, shares } = parts;
+        let background = &mut self.process.background;
+        if let Some(works) = stored.store_works() {
+            background.spawn(signer.health.clone().follow_store(works));
+            let board = signer.health.clone();
+            background.spawn(keep_token(signer.name.clone(), section.place.clone(), move |at| {
+                board.token_expires(at)
+            }));
+        }
+        if !signer.has_nodes {
+            signer.health.set_cosigner_only();
+        }
+        self.cosigning.connect(&signer, &stored, shares, self.started.sessions.open(), background);
+        let adapters = Some(Adapters::start(&section, &signer, &self.connection_key, served));
+        self.keys.push(RunningKey { section, signer, stored, adapters });
+    }
+
+    /// The keys that no reload has removed.
+    fn active(&self) -> impl Iterator<Item = &RunningKey> {
+        self.keys.iter().filter(|key| key.adapters.is_some())
+    }
+
+    /// Gives the active keys to the page and to the other signers.
+    fn show_keys(&self) {
+        self.shown.send_replace(self.active().map(|key| Arc::clone(&key.signer)).collect());
+        let split = |key: &RunningKey| Some((key.signer.key.id(), Arc::clone(key.stored.split()?)));
+        self.cosigning.served.send_replace(self.active().filter_map(split).collect());
     }
 
     /// The address for bakers. `None`: this signer has no Tezos key.
@@ -142,7 +206,7 @@ impl Signer {
     /// While other keys sign, this waits for `restart_after_ms`, and then until a new process could start. If the
     /// process ended while no new one could start, the other keys would stay stopped too.
     pub async fn lost(&self) -> WatermarkLost {
-        let mut lost = self.lost.subscribe();
+        let mut lost = self.started.lost.subscribe();
         let lost = match lost.wait_for(Option::is_some).await.map(|lost| lost.clone()) {
             Ok(Some(lost)) => lost,
             _ => unreachable!("the sender lives in this signer, and there is one when the wait ends"),
@@ -157,7 +221,7 @@ impl Signer {
     }
 
     async fn signs_no_more(&self) {
-        while self.signers.iter().any(|signer| signer.held().is_some() && !signer.health.is_lost()) {
+        while self.active().any(|key| key.signer.held().is_some() && !key.signer.health.is_lost()) {
             sleep(LOOK_FOR_END_EVERY).await;
         }
     }
@@ -166,40 +230,59 @@ impl Signer {
         sleep(Duration::from_millis(self.config.timing.restart_after_ms)).await;
         // One healthy key shows that the disk works: the disk probe reports to all keys, and only those with a failed
         // watermark stay unhealthy.
-        while !(self.signers.iter().any(|signer| signer.health.is_fit()) && self.would_start().await) {
+        while !(self.active().any(|key| key.signer.health.is_fit()) && self.would_start().await) {
             sleep(LOOK_FOR_END_EVERY).await;
         }
     }
 
     async fn would_start(&self) -> bool {
         let (disk, config) = (Arc::clone(&self.disk), self.config.clone());
-        let signers = self.signers.clone();
-        let stored = self.stored.clone();
+        let keys: Vec<_> = self
+            .active()
+            .map(|key| (key.section.clone(), Arc::clone(&key.signer), key.stored.clone()))
+            .collect();
         let state_lock = Arc::clone(&self.process.state_lock);
         let look = move || {
             let _state_lock = state_lock;
-            is_startable(&*disk, &config, &signers, &stored)
+            is_startable(&*disk, &config, &keys)
         };
         interlock_host::blocking(look).await.unwrap_or(false)
     }
 
     /// Finishes the running requests, returns the leases, then ends.
-    pub async fn shutdown(self) {
+    pub async fn shutdown(mut self) {
         self.process.stop_adapters();
-        let keys = self.signers.into_iter().zip(self.adapters);
-        let mut leaving: JoinSet<()> = keys.map(|(signer, adapters)| leave(signer, adapters)).collect();
-        while leaving.join_next().await.is_some() {}
-        drop(self.sessions);
+        self.stop_keys(|_| true).await;
+    }
+
+    async fn stop_keys(&mut self, must_stop: impl Fn(&KeyConfig) -> bool) {
+        let keys = self.keys.iter_mut().filter(|key| must_stop(&key.section));
+        let leaving = keys.filter_map(|key| Some(leave(Arc::clone(&key.signer), key.adapters.take()?)));
+        leaving.collect::<JoinSet<()>>().join_all().await;
+    }
+}
+
+impl Adapters {
+    fn start(
+        section: &KeyConfig,
+        signer: &Arc<LeasedSigner>,
+        key: &Arc<SigningKey>,
+        mut tasks: JoinSet<()>,
+    ) -> Self {
+        let (stop, stopped) = watch::channel(false);
+        cometbft::start(section, signer, key, &stopped, &mut tasks);
+        Self { tasks, stop }
     }
 }
 
 /// Ends the work for one key. Keys do not wait for each other. The validator nodes of this key are disconnected, so the
 /// guard cluster would soon move its lease, and exclude the rest of its window.
-async fn leave(signer: Arc<LeasedSigner>, mut adapters: JoinSet<()>) {
-    let drained = timeout(DRAIN_TIMEOUT, async { while adapters.join_next().await.is_some() {} }).await;
+async fn leave(signer: Arc<LeasedSigner>, Adapters { mut tasks, stop }: Adapters) {
+    stop.send_replace(true);
+    let drained = timeout(DRAIN_TIMEOUT, async { while tasks.join_next().await.is_some() {} }).await;
     if drained.is_err() {
         tracing::warn!(key = %signer.name, "request timeout at shutdown; connection dropped");
-        adapters.shutdown().await;
+        tasks.shutdown().await;
     }
     signer.leave().await;
 }
@@ -222,10 +305,9 @@ fn random<const N: usize>() -> Result<[u8; N], StartError> {
 fn is_startable(
     disk: &dyn Disk,
     config: &SignerConfig,
-    signers: &[Arc<LeasedSigner>],
-    stored: &[StoredKey],
+    keys: &[(KeyConfig, Arc<LeasedSigner>, StoredKey)],
 ) -> bool {
-    let would_open = |((key, signer), stored): ((&KeyConfig, &Arc<LeasedSigner>), &StoredKey)| {
+    let would_open = |(key, signer, stored): &(KeyConfig, Arc<LeasedSigner>, StoredKey)| {
         // A start needs only the share file of a split key, and no trial signature.
         let is_split = signer.is_split;
         let public = match stored.store_works().filter(|_| !is_split) {
@@ -249,71 +331,7 @@ fn is_startable(
             found.is_ok_and(|found| found.key == public)
         }
     };
-    config.keys.iter().zip(signers).zip(stored).all(would_open) && config.tls.load().is_ok()
-}
-
-fn start_keys(
-    disk: &dyn Disk,
-    config: &SignerConfig,
-    process: &mut Process,
-    keys: Vec<OpenKey<'_>>,
-) -> Result<Started, StateDirError> {
-    let Process { me, leader, guard, signature_log, state_lock, background, .. } = process;
-    let to_start = |OpenKey { config, key, watermark, .. }| KeyToStart {
-        name: config.name.clone(),
-        chain_id: config.chain_id.clone(),
-        key: Key::clone(&key),
-        watermark,
-        is_split: key.split().is_some(),
-        has_nodes: config.protocol != KeyProtocol::Cometbft || !config.nodes.is_empty(),
-        undecided: config.undecided,
-    };
-    let start = Start {
-        me,
-        leader,
-        guard,
-        region: config.region.clone(),
-        timing: config.timing,
-        state_dir: &config.state_dir,
-        state_lock,
-        signature_log: signature_log.clone(),
-    };
-    start.run(disk, keys.into_iter().map(to_start).collect(), background)
-}
-
-/// Starts the background tasks: health of key stores and of cosigners.
-fn start_background(
-    config: &SignerConfig,
-    signers: &[Arc<LeasedSigner>],
-    stored: &[StoredKey],
-    background: &mut JoinSet<()>,
-) {
-    for ((key, signer), stored) in config.keys.iter().zip(signers).zip(stored) {
-        if let Some(works) = stored.store_works() {
-            background.spawn(signer.health.clone().follow_store(works));
-            let board = signer.health.clone();
-            background
-                .spawn(keep_token(signer.name.clone(), key.place.clone(), move |at| board.token_expires(at)));
-        }
-        if let Some(split) = stored.split() {
-            background.spawn(signer.health.clone().follow_shares(split.shares()));
-        }
-        if !signer.has_nodes {
-            signer.health.set_cosigner_only();
-        }
-    }
-}
-
-fn start_adapters(
-    disk: &dyn Disk,
-    config: &SignerConfig,
-    signers: &[Arc<LeasedSigner>],
-    stop: &watch::Receiver<bool>,
-) -> Result<Vec<JoinSet<()>>, StartError> {
-    let connection_key = Arc::new(noise_key::open(disk, config)?);
-    let redial = Duration::from_millis(config.timing.redial_ms);
-    let open = |(key, signer)| cometbft::start(key, signer, &connection_key, redial, stop);
-    Ok(config.keys.iter().zip(signers).map(open).collect())
+    keys.iter().all(would_open) && config.tls.load().is_ok()
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Opens what a start needs. Enrollment, the doctor and `interlock config check` use the same code.
 
 use super::known_keys::{note, recall};
-use crate::config::{ConfigError, KeyConfig, SignerConfig, TezosConfig};
+use crate::config::{ConfigError, KeyConfig, KeyProtocol, SignerConfig, TezosConfig};
 use crate::http_server::HttpsError;
 use crate::sign::SignatureLogError;
 use interlock_client::{Channels, ChannelsError, TlsError, TlsMaterial};
@@ -9,8 +9,10 @@ use interlock_core::text::word;
 use interlock_core::{ChainId, ClusterId, KeyId, KeyName, SignerId};
 use interlock_disk::Disk;
 use interlock_gate::Key;
+use interlock_gate::Key;
 use interlock_gate::watermark::{Watermark, WatermarkError, share_path_of};
 use interlock_keystores::{KeyError, KeyPlace, Known, ProgramKey, StoredKey};
+use interlock_lease::start::KeyToStart;
 use interlock_lease::start::{StateDirError, signer_name};
 use interlock_telemetry::http::{Token, TokenError};
 use std::collections::BTreeMap;
@@ -157,6 +159,29 @@ pub(super) struct OpenKey<'a> {
     pub(super) watermark: Watermark,
     /// What this signer gave its share for, if the key is split.
     pub(super) shares: Option<Watermark>,
+}
+
+/// What a signer keeps of a key, beside the code that signs with it.
+pub(super) struct KeyParts {
+    pub(super) section: KeyConfig,
+    pub(super) stored: StoredKey,
+    pub(super) shares: Option<Watermark>,
+}
+
+impl OpenKey<'_> {
+    pub(super) fn into_parts(self) -> (KeyToStart, KeyParts) {
+        let Self { config, key, watermark, shares } = self;
+        let to_start = KeyToStart {
+            name: config.name.clone(),
+            chain_id: config.chain_id.clone(),
+            key: Key::clone(&key),
+            watermark,
+            is_split: key.split().is_some(),
+            has_nodes: config.protocol != KeyProtocol::Cometbft || !config.nodes.is_empty(),
+            undecided: config.undecided,
+        };
+        (to_start, KeyParts { section: config.clone(), stored: key, shares })
+    }
 }
 
 /// Opens the second watermark of a split key. `None`: the key is not split.

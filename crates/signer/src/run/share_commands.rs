@@ -87,7 +87,7 @@ pub async fn check_shares(
         address,
         tls,
         cosigners.iter().map(|it| it.name.clone()).collect(),
-        Service { keys: Arc::new(keys), given: Arc::clone(&given) },
+        Service { keys: tokio::sync::watch::channel(keys).1, given: Arc::clone(&given) },
     ));
     let until = Instant::now() + patience;
     let check = async |set: Vec<&Arc<Cosigner>>| loop {

@@ -16,40 +16,47 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 /// If the leader has not answered for this long, the lease may have moved unnoticed.
 const VIEW_AGE_MAX: Duration = Duration::from_secs(3);
 
-/// The other signers, and what this one did for them.
-#[derive(Default)]
+/// The other signers, and what this one does for them.
+#[derive(Clone)]
 pub(super) struct Cosigning {
     cosigners: Vec<Arc<Cosigner>>,
     given: Arc<Given>,
+    /// The keys whose share the other signers can ask for.
+    pub(super) served: watch::Sender<BTreeMap<KeyId, Arc<SplitKey>>>,
 }
 
-/// Lets the signer use its shares, and serves the other signers. `watermarks` has what this signer gave each share for,
-/// in the order of `signers`.
-pub(super) fn connect(
-    config: &SignerConfig,
-    process: &mut Process,
-    signers: &[Arc<LeasedSigner>],
-    stored: &[StoredKey],
-    sessions: &GuardSessions,
-    watermarks: Vec<Option<Watermark>>,
-) -> Result<Cosigning, StartError> {
-    let Process { me, tls, state_lock, background, .. } = process;
-    let cosigners = cosigners_of(config, tls, &me.signer)?;
-    let mut keys: BTreeMap<KeyId, Arc<SplitKey>> = BTreeMap::new();
-    for ((signer, stored), watermark) in signers.iter().zip(stored).zip(watermarks) {
-        let describe = keep_describing(signer.guard.clone(), signer.key.id(), stored.split().cloned());
-        let (Some(split), Some(watermark)) = (stored.split(), watermark) else {
-            // Only a key that can be split may have had a share.
-            if matches!(signer.key.public_key(), SchemeKey::Ed25519(_)) {
-                background.spawn(describe);
-            }
-            continue;
-        };
-        let sessions = sessions.clone();
+impl Cosigning {
+    /// Starts to answer the other signers.
+    pub(super) fn start(config: &SignerConfig, process: &mut Process) -> Result<Self, StartError> {
+        let cosigners = cosigners_of(config, &process.tls, &process.me.signer)?;
+        let cosigning = Self { cosigners, given: Arc::default(), served: watch::Sender::default() };
+        if let Some(address) = config.listen.cosigners {
+            let service = Service { keys: cosigning.served.subscribe(), given: Arc::clone(&cosigning.given) };
+            let names = cosigning.cosigners.iter().map(|it| it.name.clone()).collect();
+            process.background.spawn(serve_cosigners(address, process.tls.clone(), names, service));
+        }
+        Ok(cosigning)
+    }
+
+    /// Lets the signer use its share, if it has one. `watermark` has what it gave the share for.
+    pub(super) fn connect(
+        &self,
+        signer: &Arc<LeasedSigner>,
+        stored: &StoredKey,
+        watermark: Option<Watermark>,
+        sessions: GuardSessions,
+        background: &mut JoinSet<()>,
+    ) {
+        // Only a key that can be split may have had a share.
+        if matches!(signer.key.public_key(), SchemeKey::Ed25519(_)) {
+            background.spawn(keep_describing(signer.guard.clone(), signer.key.id(), stored.split().cloned()));
+        }
+        let (Some(split), Some(watermark)) = (stored.split(), watermark) else { return };
         let of_key = Arc::downgrade(signer);
         split.connect(Link {
             name: signer.name.clone(),
@@ -60,9 +67,9 @@ pub(super) fn connect(
                 sessions.leader_silent_for().is_some_and(|time| time < VIEW_AGE_MAX)
             }),
             watermark: Some(Arc::new(Mutex::new(watermark))),
-            cosigners: cosigners.clone(),
-            timeout: config.timing.key_store_timeout(),
-            state_lock: Arc::downgrade(state_lock),
+            cosigners: self.cosigners.clone(),
+            timeout: signer.timing.key_store_timeout(),
+            state_lock: Weak::clone(&signer.state_lock),
             lost: Box::new(move |reason| {
                 if let Some(signer) = of_key.upgrade() {
                     signer.health.lose_shares();
@@ -70,22 +77,10 @@ pub(super) fn connect(
                 }
             }),
         });
-        background.spawn(describe);
+        background.spawn(signer.health.clone().follow_shares(split.shares()));
         background.spawn(Arc::clone(split).keep_trying());
         background.spawn(Arc::clone(split).keep_surveying());
-        keys.insert(signer.key.id(), Arc::clone(split));
     }
-    let given = Arc::new(Given::default());
-    if let Some(address) = config.listen.cosigners {
-        let service = Service { keys: Arc::new(keys), given: Arc::clone(&given) };
-        background.spawn(serve_cosigners(
-            address,
-            tls.clone(),
-            cosigners.iter().map(|it| it.name.clone()).collect(),
-            service,
-        ));
-    }
-    Ok(Cosigning { cosigners, given })
 }
 
 /// Opens the connections to the other signers.

@@ -131,6 +131,11 @@ fn change(action: &Action) -> Option<Change> {
         Action::SetSigners { reason, signers, .. } => signed("signers-set", reason, names(signers)),
         Action::SetAutomation { paused: Some(_), reason, .. } => signed("automation-paused", reason, None),
         Action::SetAutomation { paused: None, reason, .. } => signed("automation-resumed", reason, None),
+        Action::SetMaintenance { signer, begins, reason, .. } => signed(
+            if *begins { "maintenance-began" } else { "maintenance-ended" },
+            reason,
+            Some(signer.to_string()),
+        ),
         Action::RaiseRules { rules, .. } => unsigned("rules-raised", Some(format!("rule version {rules}"))),
         Action::Acquire { .. }
         | Action::Release { .. }

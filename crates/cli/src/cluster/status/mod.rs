@@ -34,7 +34,7 @@ pub(crate) struct ClusterView {
     term: u64,
     pub(crate) nodes: Vec<NodeView>,
     /// As the leader reports it. Without a leader: as the node with the newest term reports it.
-    automation: Option<AutomationView>,
+    pub(crate) automation: Option<AutomationView>,
     /// The connected signers, as the leader reports them. If it does not answer: as the node with the newest
     /// information does.
     pub(crate) signers: Vec<SignerView>,
@@ -55,9 +55,11 @@ pub(crate) struct ClusterView {
 
 /// Automatic failover of all keys.
 #[derive(Debug, Serialize)]
-struct AutomationView {
+pub(crate) struct AutomationView {
     /// Why it is paused. Null: it is not paused.
     paused: Option<String>,
+    /// The signers that get no lease.
+    pub(crate) in_maintenance: Vec<String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -73,6 +75,8 @@ pub(crate) struct NodeView {
     term: Option<u64>,
     last_log_index: Option<u64>,
     applied_index: Option<u64>,
+    pub(crate) version: Option<String>,
+    pub(crate) rule_version: Option<u32>,
     /// Its region, if its configuration has one.
     region: Option<String>,
     /// The certificates of the node and of its CA.
@@ -99,6 +103,7 @@ struct CertificateView {
 pub(crate) struct SignerView {
     pub(crate) signer: String,
     silent_ms: u64,
+    pub(crate) version: Option<String>,
     pub(crate) keys: Vec<SignerKeyView>,
     region: Option<String>,
     /// When its certificate expires, in seconds since 1970. Null: it is not reported.
@@ -239,7 +244,10 @@ pub(crate) fn read(reports: Vec<NodeReport>) -> Result<ClusterView, CliError> {
         confirmed,
         leader,
         term: newest.term,
-        automation: newest.automation.clone().map(|all| AutomationView { paused: all.paused }),
+        automation: newest
+            .automation
+            .clone()
+            .map(|all| AutomationView { paused: all.paused, in_maintenance: all.in_maintenance }),
         signers: best_informed.signers.iter().map(read_signer).collect::<Result<_, _>>()?,
         disconnected_signers: best_informed.disconnected_signers.iter().map(read_disconnected).collect(),
         nodes: reports.iter().map(|report| read_node(report, &reports)).collect(),
@@ -317,6 +325,8 @@ fn read_node(report: &NodeReport, all: &[NodeReport]) -> NodeView {
         term: answer.map(|answer| answer.term),
         last_log_index: answer.map(|answer| answer.last_log_index),
         applied_index: answer.map(|answer| answer.applied_index),
+        version: answer.and_then(|answer| answer.version.clone()),
+        rule_version: answer.and_then(|answer| answer.rule_version),
         region: answer.and_then(|answer| non_empty(&answer.region)),
         certificates: answer.iter().flat_map(|answer| &answer.certificates).map(read_certificate).collect(),
         certificate_problem: answer.and_then(|answer| non_empty(&answer.certificate_problem)),
@@ -343,6 +353,7 @@ fn read_signer(signer: &v1::SignerStatus) -> Result<SignerView, CliError> {
     Ok(SignerView {
         signer: signer.signer.clone(),
         silent_ms: signer.silent_ms,
+        version: signer.version.clone(),
         keys: signer.keys.iter().map(read_key).collect::<Result<_, _>>()?,
         region: non_empty(&signer.region),
         certificate_expires_at: signer.certificate_expires_at,

@@ -38,9 +38,9 @@ pub(crate) fn start(
     key: &KeyConfig,
     signer: &Arc<LeasedSigner>,
     connection_key: &Arc<SigningKey>,
-    redial: Duration,
     stop: &watch::Receiver<bool>,
-) -> JoinSet<()> {
+    tasks: &mut JoinSet<()>,
+) {
     let (witness, watching) = Witness::new(key, signer, stop.clone()).unzip();
     let adapter = |node: &NodeConfig| CometAdapter {
         signer: Arc::clone(signer),
@@ -48,12 +48,11 @@ pub(crate) fn start(
         node: node.name.clone(),
         address: node.address.clone(),
         connection_key: Arc::clone(connection_key),
-        redial,
+        redial: Duration::from_millis(signer.timing.redial_ms),
         stop: stop.clone(),
     };
-    let mut tasks: JoinSet<()> = key.nodes.iter().map(|node| adapter(node).run()).collect();
+    tasks.extend(key.nodes.iter().map(|node| adapter(node).run()));
     tasks.extend(watching);
-    tasks
 }
 
 /// One node to sign for.
