@@ -50,10 +50,10 @@ pub struct LeasedSigner {
     pub(crate) lost: Arc<watch::Sender<Option<WatermarkLost>>>,
     /// `--signature-signature_log`: each signature is written there before it leaves this process.
     pub(crate) signature_log: Option<Arc<SignatureLog>>,
-    pub(crate) timing: Timing,
+    pub timing: Timing,
     pub undecided: Undecided,
     /// Each write holds this lock. So a write that hangs cannot end after another process has started.
-    pub(crate) state_lock: Weak<DirectoryLock>,
+    pub state_lock: Weak<DirectoryLock>,
 }
 
 /// A message to sign, and its intent.

@@ -63,7 +63,7 @@ pub(crate) struct Memory<'a> {
 }
 
 /// The data of one tick at the sessions.
-#[derive(Clone, Copy)]
+#[derive(Clone)]
 pub(crate) struct View<'a> {
     pub(crate) sessions: &'a Table,
     pub(crate) settings: &'a Failover,

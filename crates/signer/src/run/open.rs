@@ -9,7 +9,6 @@ use interlock_core::text::word;
 use interlock_core::{ChainId, ClusterId, KeyId, KeyName, SignerId};
 use interlock_disk::Disk;
 use interlock_gate::Key;
-use interlock_gate::Key;
 use interlock_gate::watermark::{Watermark, WatermarkError, share_path_of};
 use interlock_keystores::{KeyError, KeyPlace, Known, ProgramKey, StoredKey};
 use interlock_lease::start::KeyToStart;
