@@ -42,10 +42,7 @@ pub enum StateWriter {
 }
 
 impl StateWriter {
-    /// Recognizes which signer wrote a state file.
-    ///
-    /// # Errors
-    /// [`StateFileError::Unrecognized`] if more than one signer could have written it. See [`StateFileError`].
+    /// Recognizes which signer wrote a state file. Fails if more than one signer could have written it.
     pub fn of(text: &str) -> Result<Self, StateFileError> {
         let malformed = |problem| StateFileError::Malformed { form: "a CometBFT signer", problem };
         let fields: Fields = document::json(text).map_err(malformed)?;
@@ -82,30 +79,18 @@ impl fmt::Display for StateWriter {
 pub enum StateFileError {
     /// The file is not JSON, or a field is missing, unknown or has the wrong type.
     #[error("it is not a state file of {form}: {problem}")]
-    Malformed {
-        /// The format that was expected.
-        form: &'static str,
-        problem: JsonError,
-    },
+    Malformed { form: &'static str, problem: JsonError },
     #[error("the round is a {found}, as in a state file of {other}: use the option for {other}")]
-    OtherForm {
-        /// How the round is written.
-        found: &'static str,
-        /// Who writes it so.
-        other: &'static str,
-    },
+    OtherForm { found: &'static str, other: &'static str },
     /// The file lacks the fields that distinguish the signers.
     #[error(
         "the writer of the file is not clear: use --tmkms-state for tmkms, or --cometbft-state for CometBFT, Horcrux and cosmos/kms"
     )]
     Unrecognized,
-    /// Not a height.
     #[error("its height must be 0 or more")]
     Height,
-    /// Not a round.
     #[error("its round must be 0 to {ROUND_MAX}")]
     Round,
-    /// Not a step.
     #[error("its step is {found}, not one of {allowed}")]
     Step { found: i64, allowed: &'static str },
     /// No signer writes this position, so the file was edited.
@@ -136,9 +121,8 @@ struct Fields {
     height: String,
     round: Value,
     step: i64,
-    #[serde(default)]
     signature: Option<String>,
-    #[serde(default, rename = "signbytes")]
+    #[serde(rename = "signbytes")]
     sign_bytes: Option<String>,
     /// Only tmkms writes this.
     #[serde(default, deserialize_with = "is_there")]
@@ -183,9 +167,6 @@ pub struct SignerState {
 
 impl SignerState {
     /// What was signed last on this chain; `None` if the file explicitly states that nothing was signed.
-    ///
-    /// # Errors
-    /// [`StateFileError::OtherChain`] if the file names another chain.
     pub fn of_chain(&self, ours: &str) -> Result<Option<LastSigned>, StateFileError> {
         match &self.chain_id {
             Some(found) if found != ours => {
@@ -196,10 +177,7 @@ impl SignerState {
     }
 }
 
-/// Reads a state file.
-///
-/// # Errors
-/// See [`StateFileError`]. An empty or truncated file is an error, and never means "nothing signed".
+/// Reads a state file. An empty or truncated file is an error, and never means "nothing signed".
 pub fn read_state_file(form: StateForm, text: &str) -> Result<SignerState, StateFileError> {
     let malformed = |problem| StateFileError::Malformed { form: form.name(), problem };
     let fields: Fields = document::json(text).map_err(malformed)?;

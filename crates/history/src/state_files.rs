@@ -4,8 +4,7 @@
 //! Invariant: a file is refused if its writer is not certain. If a file may have missed a height, that height is never
 //! signed again.
 
-use crate::cometbft::KeptSignature;
-use crate::cometbft::{LastSigned, SignerState, StateForm, StateWriter, read_state_file};
+use crate::cometbft::{KeptSignature, LastSigned, SignerState, StateForm, StateWriter, read_state_file};
 use crate::{FileError, wrong};
 use interlock_core::ChainId;
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim};
@@ -72,10 +71,8 @@ pub fn newest(
         if let Some(kept) = kept.filter(|_| file.writer.is_some())
             && !is_by(kept, public_key)
         {
-            return Err(wrong(
-                &file.path,
-                &"its last signature belongs to another key: give the state file of this key",
-            ));
+            let problem = "its last signature belongs to another key: give the state file of this key";
+            return Err(wrong(&file.path, &problem));
         }
         signed.push(last);
     }

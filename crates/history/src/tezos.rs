@@ -42,8 +42,8 @@ struct Mark {
 /// Octez: by chain, then by key. Signatory: by key, then by kind.
 type File = UniqueMap<UniqueMap<Mark>>;
 
-/// What files say about one kind of message.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+/// What files say about one kind of message. Of two files, the greater value counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
 enum Newest {
     #[default]
     Unknown,
@@ -134,12 +134,7 @@ impl Marks {
 
     fn raise(&mut self, kind: Kind, newest: Newest) {
         let known = &mut self.kinds[kind as usize];
-        *known = match (*known, newest) {
-            (Newest::At(one), Newest::At(other)) => Newest::At(one.max(other)),
-            (Newest::At(at), _) | (_, Newest::At(at)) => Newest::At(at),
-            (Newest::Never, _) | (_, Newest::Never) => Newest::Never,
-            (Newest::Unknown, Newest::Unknown) => Newest::Unknown,
-        };
+        *known = newest.max(*known);
     }
 
     /// Adds what another file says.

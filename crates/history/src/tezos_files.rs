@@ -17,8 +17,11 @@ const OF_SIGNATORY: &str = "watermark_v2";
 
 /// Whether an operator means files of these signers. State files of CometBFT have other names.
 pub fn is_tezos_path(path: &Path) -> bool {
-    path.is_dir()
-        || path.file_name().and_then(|name| name.to_str()).and_then(WatermarkFile::of_name).is_some()
+    path.is_dir() || recognize(path).is_some()
+}
+
+fn recognize(path: &Path) -> Option<WatermarkFile> {
+    WatermarkFile::of_name(path.file_name()?.to_str()?)
 }
 
 /// Returns what these files say about a key. `note` gets a line for each file.
@@ -30,12 +33,8 @@ pub fn read(
 ) -> Result<TezosClaim, FileError> {
     let mut marks = Marks::default();
     for path in paths {
-        let found = if path.is_dir() {
-            read_directory(path, chain, key, note)
-        } else {
-            read_file(path, chain, key, note)
-        };
-        marks = marks.and(&found?);
+        let read = if path.is_dir() { read_directory } else { read_file };
+        marks = marks.and(&read(path, chain, key, note)?);
     }
     let first = paths.first().map_or(Path::new(""), PathBuf::as_path);
     let unknown = marks.unknown();
@@ -56,8 +55,7 @@ pub fn read(
 }
 
 fn read_file(path: &Path, chain: [u8; 4], key: &Address, note: fn(&str)) -> Result<Marks, FileError> {
-    let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    let file = WatermarkFile::of_name(name).ok_or_else(|| wrong(path, &WatermarkFileError::Name))?;
+    let file = recognize(path).ok_or_else(|| wrong(path, &WatermarkFileError::Name))?;
     let text = read_text(path, FILE_BYTES_MAX).map_err(|error| wrong(path, &error))?;
     let marks = file.read(&text, chain, key).map_err(|error| wrong(path, &error))?;
     note(&format!("{}: {}", path.display(), describe(&marks)));
@@ -70,10 +68,7 @@ fn read_directory(path: &Path, chain: [u8; 4], key: &Address, note: fn(&str)) ->
     let chain_id = format_chain_id(chain);
     let entries = std::fs::read_dir(path).and_then(Iterator::collect::<std::io::Result<Vec<_>>>);
     let entries = entries.map_err(|error| wrong(path, &error))?;
-    let is_of_octez = |path: &PathBuf| {
-        let name = path.file_name().and_then(|name| name.to_str());
-        matches!(name.and_then(WatermarkFile::of_name), Some(WatermarkFile::Octez(_)))
-    };
+    let is_of_octez = |path: &PathBuf| matches!(recognize(path), Some(WatermarkFile::Octez(_)));
     let mut files: Vec<PathBuf> = entries.iter().map(std::fs::DirEntry::path).filter(is_of_octez).collect();
     for directory in [path, &path.join(OF_SIGNATORY)] {
         let of_signatory = directory.join(format!("{chain_id}.json"));
@@ -82,15 +77,14 @@ fn read_directory(path: &Path, chain: [u8; 4], key: &Address, note: fn(&str)) ->
         }
     }
     if files.is_empty() {
-        return Err(wrong(
-            path,
-            &format!("it has no watermark files of octez-signer, or of Signatory for {chain_id}"),
-        ));
+        let problem = format!("it has no watermark files of octez-signer, or of Signatory for {chain_id}");
+        return Err(wrong(path, &problem));
     }
-    let read = files.iter().try_fold(Marks::default(), |marks, file| {
-        Ok::<_, FileError>(marks.and(&read_file(file, chain, key, note)?))
-    });
-    Ok(read?.and_no_others())
+    let mut marks = Marks::default();
+    for file in files {
+        marks = marks.and(&read_file(&file, chain, key, note)?);
+    }
+    Ok(marks.and_no_others())
 }
 
 fn describe(marks: &Marks) -> String {

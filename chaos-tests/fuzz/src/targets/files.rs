@@ -3,10 +3,10 @@
 use crate::targets::{Target, said};
 use interlock_core::Digest;
 use interlock_history::cometbft::{StateForm, read_state_file, write_state_file};
-use interlock_history::ethereum::Interchange;
+use interlock_history::ethereum::{HistoryClaims, Interchange};
 use interlock_node::NodeConfig;
 use interlock_shares::Share;
-use interlock_signer::SignerConfig;
+use interlock_signer::{Newest, SignerConfig};
 use interlock_tls::{certificates_in, facts_of, revoked_in};
 
 /// `node.toml` and `signer.toml`.
@@ -66,10 +66,13 @@ fn interchanges() -> Vec<Vec<u8>> {
 
 fn read_interchange(input: &[u8]) -> String {
     let Ok(text) = std::str::from_utf8(input) else { return "no text".to_owned() };
-    let parsed = Interchange::parse(text, ROOT);
-    if let Ok(interchange) = &parsed {
-        let again = Interchange::parse(&interchange.to_json(), ROOT).expect("what is written is read");
-        assert!(again.claims() == interchange.claims(), "an interchange file changes what was signed");
+    let read = |text: &str| HistoryClaims::read(text.as_bytes())?.of_network(ROOT);
+    let parsed = read(text);
+    if let Ok(claims) = &parsed {
+        let records: Vec<_> = claims.values().map(|claim| Newest(*claim).record()).collect();
+        let written = Interchange::of_records(ROOT, claims.keys().zip(&records)).to_json();
+        let again = read(&written).expect("what is written is read");
+        assert!(again == *claims, "an interchange file changes what was signed");
     }
     said(parsed)
 }

@@ -75,6 +75,7 @@ mod tests {
     use super::*;
     use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
     use interlock_core::{ClusterId, Digest, PublicKey};
+    use interlock_history::ethereum::HistoryClaims;
     use interlock_signer::Newest;
     use std::collections::BTreeMap;
 
@@ -103,7 +104,8 @@ mod tests {
         let error = report_ethereum_keys(&enrolled, state_dir.path()).unwrap_err();
         assert!(matches!(error, CommandError::SomeRefused { refused: 2, keys: 3 }), "{error}");
         let text = std::fs::read_to_string(state_dir.path().join(HISTORY_FILE)).unwrap();
-        let claims = Interchange::parse(&text, genesis_validators_root).unwrap().claims();
+        let claims =
+            HistoryClaims::read(text.as_bytes()).unwrap().of_network(genesis_validators_root).unwrap();
         assert_eq!(claims, BTreeMap::from([(key(1), claim(Some(300))), (key(2), claim(None))]));
     }
 
@@ -132,7 +134,8 @@ mod tests {
         std::fs::write(state_dir.path().join(HISTORY_FILE), " x".repeat(9_000)).unwrap();
         report_ethereum_keys(&enrolled, state_dir.path()).unwrap_err();
         let text = std::fs::read_to_string(state_dir.path().join(HISTORY_FILE)).unwrap();
-        let claims = Interchange::parse(&text, genesis_validators_root).unwrap().claims();
+        let claims =
+            HistoryClaims::read(text.as_bytes()).unwrap().of_network(genesis_validators_root).unwrap();
         assert_eq!(claims, (1..=12).map(|number| (key(number), claim(number))).collect());
         let error = report_ethereum_keys(&enrolled, &state_dir.path().join("missing")).unwrap_err();
         assert!(matches!(error, CommandError::CannotWrite { .. }), "{error}");

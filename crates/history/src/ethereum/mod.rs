@@ -11,10 +11,9 @@
 
 mod read;
 
-use interlock_core::ethereum::{AttestationMark, BlockMark, ClaimedEpochs, EthereumClaim, EthereumRecord};
+use interlock_core::ethereum::{AttestationMark, BlockMark, EthereumClaim, EthereumRecord};
 use interlock_core::{Digest, PublicKey};
 use interlock_document::JsonError;
-use interlock_messages::ethereum::PUBLIC_KEY_BYTES;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -23,23 +22,7 @@ use std::io::Read;
 /// The version that Interlock reads and writes.
 pub const FORMAT_VERSION: &str = "5";
 
-/// A file that was parsed completely.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Interchange {
-    /// The network of all records.
-    pub genesis_validators_root: Digest,
-    /// The records in the order of the file. A public key may have several.
-    pub records: Vec<SigningHistory>,
-}
-
-/// One record of a file.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct SigningHistory {
-    /// The key, [`PUBLIC_KEY_BYTES`] long.
-    pub public_key: PublicKey,
-    pub blocks: Vec<BlockMark>,
-    pub attestations: Vec<AttestationMark>,
-}
+type Claims = BTreeMap<PublicKey, EthereumClaim>;
 
 /// Why a file is refused. Nothing in it was used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -60,7 +43,6 @@ pub enum InterchangeError {
         field: String,
         found: String,
     },
-    /// Not hexadecimal, or not the expected number of bytes.
     #[error("{field} is not 0x and {bytes} bytes in hexadecimal")]
     Hexadecimal {
         /// Which field, such as `data[0].pubkey`.
@@ -71,15 +53,51 @@ pub enum InterchangeError {
     },
 }
 
+impl InterchangeError {
+    /// Puts the name of the outer field before the field in this error.
+    fn inside(mut self, place: &str) -> Self {
+        if let Self::Number { field, .. } | Self::Hexadecimal { field, .. } = &mut self {
+            field.insert_str(0, place);
+        }
+        self
+    }
+}
+
+/// What the keys of a file may have signed: the maxima of each key, over all its records. In a valid attestation, the
+/// source is never after the target. If a file has a source after every target, the target is raised to it. So the
+/// claim is valid, and excludes no less.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct HistoryClaims {
+    genesis_validators_root: Digest,
+    claims: Claims,
+}
+
+impl HistoryClaims {
+    /// Reads a file of any length. Memory is needed only for the keys, not for the file.
+    ///
+    /// # Errors
+    /// If any part violates the format, or if the file ends early.
+    pub fn read(mut source: impl Read) -> Result<Self, InterchangeError> {
+        read::read(&mut source)
+    }
+
+    /// Returns the claims if they are for the network of our keys.
+    pub fn of_network(self, ours: Digest) -> Result<Claims, InterchangeError> {
+        let found = self.genesis_validators_root;
+        if found == ours { Ok(self.claims) } else { Err(InterchangeError::OtherNetwork { ours, found }) }
+    }
+}
+
+/// A file for other programs.
 #[derive(Serialize)]
-struct File {
+pub struct Interchange {
     metadata: Metadata,
     data: Vec<Record>,
 }
 
 #[derive(Serialize)]
 struct Metadata {
-    interchange_format_version: String,
+    interchange_format_version: &'static str,
     genesis_validators_root: String,
 }
 
@@ -105,127 +123,25 @@ struct Attestation {
     signing_root: Option<String>,
 }
 
-impl InterchangeError {
-    /// Puts the name of the outer field before the field in this error.
-    fn inside(mut self, place: &str) -> Self {
-        if let Self::Number { field, .. } | Self::Hexadecimal { field, .. } = &mut self {
-            field.insert_str(0, place);
-        }
-        self
-    }
-}
-
-/// What the keys of a file may have signed: the maxima of each key, over all its records. In a valid attestation, the
-/// source is never after the target. If a file has a source after every target, the target is raised to it. So the
-/// claim is valid, and excludes no less.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HistoryClaims {
-    genesis_validators_root: Digest,
-    claims: BTreeMap<PublicKey, EthereumClaim>,
-}
-
-impl HistoryClaims {
-    /// Reads a file of any length. Memory is needed only for the keys, not for the file.
-    ///
-    /// # Errors
-    /// If any part violates the format, or if the file ends early.
-    pub fn read(mut source: impl Read) -> Result<Self, InterchangeError> {
-        let mut claims = BTreeMap::new();
-        let mut take = |key, blocks: Newest, attestations: Newest| {
-            let claim: &mut EthereumClaim = claims.entry(key).or_default();
-            *claim = claim.joined(blocks.0).joined(attestations.0);
-        };
-        let genesis_validators_root = read::read(&mut source, &mut take)?;
-        Ok(Self { genesis_validators_root, claims })
-    }
-
-    /// Returns the claims if they are for the network of our keys.
-    pub fn of_network(self, ours: Digest) -> Result<BTreeMap<PublicKey, EthereumClaim>, InterchangeError> {
-        check_network(ours, self.genesis_validators_root).map(|()| self.claims)
-    }
-}
-
-fn check_network(ours: Digest, found: Digest) -> Result<(), InterchangeError> {
-    if found == ours { Ok(()) } else { Err(InterchangeError::OtherNetwork { ours, found }) }
-}
-
-/// The maxima of a list.
-#[derive(Default)]
-struct Newest(EthereumClaim);
-
-impl Extend<BlockMark> for Newest {
-    fn extend<T: IntoIterator<Item = BlockMark>>(&mut self, blocks: T) {
-        self.0.slot = self.0.slot.max(blocks.into_iter().map(|block| block.slot).max());
-    }
-}
-
-impl Extend<AttestationMark> for Newest {
-    fn extend<T: IntoIterator<Item = AttestationMark>>(&mut self, attestations: T) {
-        for attestation in attestations {
-            let claimed = self.0.epochs.get_or_insert(ClaimedEpochs { source_epoch: 0, target_epoch: 0 });
-            claimed.source_epoch = claimed.source_epoch.max(attestation.source_epoch);
-            claimed.target_epoch =
-                claimed.target_epoch.max(attestation.target_epoch).max(claimed.source_epoch);
-        }
-    }
-}
-
 impl Interchange {
-    /// Reads a file for the network of our keys.
-    ///
-    /// # Errors
-    /// If any part violates the format, or if the file is for another network.
-    pub fn parse(text: &str, genesis_validators_root: Digest) -> Result<Self, InterchangeError> {
-        let mut records = Vec::new();
-        let mut take = |public_key, blocks, attestations| {
-            records.push(SigningHistory { public_key, blocks, attestations });
-        };
-        check_network(genesis_validators_root, read::read(&mut text.as_bytes(), &mut take)?)?;
-        Ok(Self { genesis_validators_root, records })
-    }
-
-    /// What each key may have signed, as in [`HistoryClaims`].
-    pub fn claims(&self) -> BTreeMap<PublicKey, EthereumClaim> {
-        let mut claims = BTreeMap::new();
-        for record in &self.records {
-            let mut newest = Newest::default();
-            newest.extend(record.blocks.iter().copied());
-            newest.extend(record.attestations.iter().copied());
-            let claim: &mut EthereumClaim = claims.entry(record.public_key.clone()).or_default();
-            *claim = claim.joined(newest.0);
-        }
-        claims
-    }
-
     /// Creates a file that says what these keys may have signed here.
     pub fn of_records<'a>(
         genesis_validators_root: Digest,
         records: impl IntoIterator<Item = (&'a PublicKey, &'a EthereumRecord)>,
     ) -> Self {
-        let records = records.into_iter().map(|(public_key, record)| SigningHistory {
-            public_key: public_key.clone(),
-            blocks: record.block.into_iter().collect(),
-            attestations: record.attestation.into_iter().collect(),
-        });
-        Self { genesis_validators_root, records: records.collect() }
+        let metadata = Metadata {
+            interchange_format_version: FORMAT_VERSION,
+            genesis_validators_root: prefixed(genesis_validators_root),
+        };
+        Self { metadata, data: records.into_iter().map(|(key, record)| to_record(key, record)).collect() }
     }
 
     pub fn to_json(&self) -> String {
-        let file = File {
-            metadata: Metadata {
-                interchange_format_version: FORMAT_VERSION.to_owned(),
-                genesis_validators_root: prefixed(self.genesis_validators_root),
-            },
-            data: self.records.iter().map(to_record).collect(),
-        };
-        match serde_json::to_string_pretty(&file) {
-            Ok(text) => text,
-            Err(_) => unreachable!("strings and lists have an encoding"),
-        }
+        serde_json::to_string_pretty(self).expect("strings and lists have an encoding")
     }
 }
 
-fn to_record(record: &SigningHistory) -> Record {
+fn to_record(key: &PublicKey, record: &EthereumRecord) -> Record {
     let block = |block: &BlockMark| Block {
         slot: block.slot.to_string(),
         signing_root: block.signing_root.map(prefixed),
@@ -236,9 +152,9 @@ fn to_record(record: &SigningHistory) -> Record {
         signing_root: attestation.signing_root.map(prefixed),
     };
     Record {
-        pubkey: prefixed(hex::encode(record.public_key.as_bytes())),
-        signed_blocks: record.blocks.iter().map(block).collect(),
-        signed_attestations: record.attestations.iter().map(attestation).collect(),
+        pubkey: prefixed(hex::encode(key.as_bytes())),
+        signed_blocks: record.block.iter().map(block).collect(),
+        signed_attestations: record.attestation.iter().map(attestation).collect(),
     }
 }
 
@@ -249,6 +165,8 @@ fn prefixed(hexadecimal: impl Display) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use interlock_core::ethereum::ClaimedEpochs;
+    use interlock_messages::ethereum::PUBLIC_KEY_BYTES;
 
     #[test]
     fn all_records_of_a_key_count() {

@@ -1,86 +1,52 @@
-//! Reads an interchange file as a stream. The caller decides what to keep of each list, so a file has no size limit.
+//! Reads an interchange file as a stream. Only the maxima of each key are kept, so a file has no size limit.
 //!
 //! The answer of a key manager has the whole file in one string, which stays in memory.
 
-use super::{FORMAT_VERSION, InterchangeError, PUBLIC_KEY_BYTES};
-use interlock_core::ethereum::{AttestationMark, BlockMark};
+use super::{Claims, FORMAT_VERSION, HistoryClaims, InterchangeError};
+use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::{Digest, PublicKey};
 use interlock_document::{JsonError, json_stream};
-use serde::de::{DeserializeOwned, DeserializeSeed, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
+use interlock_messages::ethereum::PUBLIC_KEY_BYTES;
+use serde::de::{DeserializeOwned, Error as _, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::Read;
-use std::marker::PhantomData;
 
 /// Most names of fields in the outermost object that are stored. An interchange file has two.
 const NAMES_MAX: usize = 100;
 
-/// Takes one record: its key, its blocks and its attestations.
-type Take<'a, B, A> = &'a mut dyn FnMut(PublicKey, B, A);
-
-/// Reads a whole file. Returns its network. After an error, ignore everything that `take` got.
-pub(super) fn read<B, A>(source: &mut dyn Read, take: Take<'_, B, A>) -> Result<Digest, InterchangeError>
-where
-    B: Default + Extend<BlockMark>,
-    A: Default + Extend<AttestationMark>,
-{
-    let mut problem = None;
-    let parsed = json_stream(source, |parser, names| {
-        File { names, records: Records { take: &mut *take, problem: &mut problem } }.deserialize(parser)
-    });
-    let metadata = match parsed.map_err(|reason| InterchangeError::Shape { reason })? {
-        FileOrReply::Reply(text) => return read(&mut text.as_bytes(), take),
-        FileOrReply::File(metadata) => metadata,
+pub(super) fn read(source: &mut dyn Read) -> Result<HistoryClaims, InterchangeError> {
+    let parsed = json_stream(source, |parser, names| parser.deserialize_map(Outermost { names }));
+    let (metadata, data) = match parsed.map_err(|reason| InterchangeError::Shape { reason })? {
+        FileOrReply::Reply(text) => return read(&mut text.as_bytes()),
+        FileOrReply::File(metadata, data) => (metadata, data),
     };
     if metadata.interchange_format_version != FORMAT_VERSION {
         return Err(InterchangeError::Version { found: metadata.interchange_format_version });
     }
-    let network = metadata.genesis_validators_root.value("metadata.genesis_validators_root")?;
-    problem.map_or(Ok(Digest(network)), Err)
+    let network = bytes("metadata.genesis_validators_root", metadata.genesis_validators_root)?;
+    Ok(HistoryClaims { genesis_validators_root: Digest(network), claims: data.maxima("data")? })
 }
 
 #[derive(Deserialize)]
 struct Metadata {
     interchange_format_version: String,
-    genesis_validators_root: Text<[u8; 32]>,
+    genesis_validators_root: String,
 }
 
 enum FileOrReply {
-    File(Metadata),
+    File(Metadata, List<Record>),
     /// The answer of a key manager that deleted keys.
     Reply(String),
 }
 
-/// The outermost object.
-struct File<'a, B, A> {
+/// Reads the outermost object, and collects the names of its fields.
+struct Outermost<'a> {
     names: &'a mut BTreeSet<String>,
-    records: Records<'a, B, A>,
 }
 
-struct Records<'a, B, A> {
-    take: Take<'a, B, A>,
-    /// The first wrong value. Reading continues, because a truncated file or another version explains more.
-    problem: &'a mut Option<InterchangeError>,
-}
-
-impl<'de, B, A> DeserializeSeed<'de> for File<'_, B, A>
-where
-    B: Default + Extend<BlockMark>,
-    A: Default + Extend<AttestationMark>,
-{
-    type Value = FileOrReply;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<FileOrReply, D::Error> {
-        deserializer.deserialize_map(self)
-    }
-}
-
-impl<'de, B, A> Visitor<'de> for File<'_, B, A>
-where
-    B: Default + Extend<BlockMark>,
-    A: Default + Extend<AttestationMark>,
-{
+impl<'de> Visitor<'de> for Outermost<'_> {
     type Value = FileOrReply;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -88,21 +54,18 @@ where
     }
 
     fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<FileOrReply, M::Error> {
-        let Self { names, records } = self;
         let mut metadata = None;
-        let mut data = Some(records);
+        let mut data = None;
         let mut reply = None;
         while let Some(name) = map.next_key::<String>()? {
-            if names.len() < NAMES_MAX {
-                names.insert(name.clone());
+            if self.names.len() < NAMES_MAX {
+                self.names.insert(name.clone());
             }
             match name.as_str() {
                 "metadata" if metadata.is_some() => return Err(M::Error::duplicate_field("metadata")),
                 "metadata" => metadata = Some(map.next_value()?),
-                "data" => {
-                    let records = data.take().ok_or_else(|| M::Error::duplicate_field("data"))?;
-                    map.next_value_seed(records)?;
-                }
+                "data" if data.is_some() => return Err(M::Error::duplicate_field("data")),
+                "data" => data = Some(map.next_value()?),
                 "slashing_protection" if reply.is_some() => {
                     return Err(M::Error::duplicate_field("slashing_protection"));
                 }
@@ -110,109 +73,42 @@ where
                 _ => drop(map.next_value::<IgnoredAny>()?),
             }
         }
-        match (metadata, reply) {
-            (None, Some(reply)) => Ok(FileOrReply::Reply(reply)),
-            (None, None) => Err(M::Error::missing_field("metadata")),
-            (Some(_), _) if data.is_some() => Err(M::Error::missing_field("data")),
-            (Some(metadata), _) => Ok(FileOrReply::File(metadata)),
+        match (metadata, data, reply) {
+            (None, _, Some(reply)) => Ok(FileOrReply::Reply(reply)),
+            (None, _, None) => Err(M::Error::missing_field("metadata")),
+            (Some(_), None, _) => Err(M::Error::missing_field("data")),
+            (Some(metadata), Some(data), _) => Ok(FileOrReply::File(metadata, data)),
         }
     }
 }
 
-impl<'de, B, A> DeserializeSeed<'de> for Records<'_, B, A>
-where
-    B: Default + Extend<BlockMark>,
-    A: Default + Extend<AttestationMark>,
-{
-    type Value = ();
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        deserializer.deserialize_seq(self)
-    }
-}
-
-impl<'de, B, A> Visitor<'de> for Records<'_, B, A>
-where
-    B: Default + Extend<BlockMark>,
-    A: Default + Extend<AttestationMark>,
-{
-    type Value = ();
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a list of records")
-    }
-
-    fn visit_seq<S: SeqAccess<'de>>(self, mut records: S) -> Result<(), S::Error> {
-        let mut index = 0;
-        while let Some(record) = records.next_element::<Record<B, A>>()? {
-            match record.check() {
-                Ok((public_key, blocks, attestations)) => (self.take)(public_key, blocks, attestations),
-                Err(problem) => {
-                    self.problem.get_or_insert(problem.inside(&format!("data[{index}].")));
-                }
-            }
-            index += 1;
-        }
-        Ok(())
-    }
-}
-
-/// The fields are optional, because records in the answer of a key manager lack them. [`Record::check`] requires them.
-#[derive(Deserialize)]
-#[serde(bound = "B: Default + Extend<BlockMark>, A: Default + Extend<AttestationMark>")]
-struct Record<B, A> {
-    #[serde(default, deserialize_with = "there")]
-    pubkey: Option<Text<[u8; PUBLIC_KEY_BYTES]>>,
-    #[serde(default, deserialize_with = "there")]
-    signed_blocks: Option<List<Block, B>>,
-    #[serde(default, deserialize_with = "there")]
-    signed_attestations: Option<List<Attestation, A>>,
-}
-
-/// Reads a field that may be absent. `null` is an error.
-fn there<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
-    T::deserialize(deserializer).map(Some)
-}
-
-impl<B, A> Record<B, A> {
-    fn check(self) -> Result<(PublicKey, B, A), InterchangeError> {
-        let absent = |field| move || InterchangeError::Shape { reason: JsonError::missing(field) };
-        let pubkey = self.pubkey.ok_or_else(absent("pubkey"))?;
-        let blocks = self.signed_blocks.ok_or_else(absent("signed_blocks"))?;
-        let attestations = self.signed_attestations.ok_or_else(absent("signed_attestations"))?;
-        let bytes = pubkey.value("pubkey")?;
-        let public_key = PublicKey::new(&bytes)
-            .map_err(|_| Text::<[u8; PUBLIC_KEY_BYTES]>::wrong("pubkey", hex::encode(bytes)))?;
-        Ok((public_key, blocks.kept("signed_blocks")?, attestations.kept("signed_attestations")?))
-    }
-}
-
-/// What the caller keeps of a list of blocks or attestations.
-struct List<T, K> {
-    kept: K,
+/// What is kept of a list of records, blocks or attestations.
+struct List<T: Item> {
+    maxima: T::Maxima,
+    /// The first wrong value. Reading continues, because a truncated file or another version explains more.
     problem: Option<InterchangeError>,
-    of: PhantomData<T>,
-}
-
-impl<T, K> List<T, K> {
-    fn kept(self, field: &str) -> Result<K, InterchangeError> {
-        self.problem.map_or(Ok(self.kept), |problem| Err(problem.inside(field)))
-    }
 }
 
 trait Item: DeserializeOwned {
-    type Mark;
+    type Maxima: Default;
 
-    fn mark(self) -> Result<Self::Mark, InterchangeError>;
+    /// Checks each value of this item, and raises the maxima to it.
+    fn add_to(self, maxima: &mut Self::Maxima) -> Result<(), InterchangeError>;
 }
 
-impl<'de, T: Item, K: Default + Extend<T::Mark>> Deserialize<'de> for List<T, K> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Self { kept: K::default(), problem: None, of: PhantomData })
+impl<T: Item> List<T> {
+    fn maxima(self, field: &str) -> Result<T::Maxima, InterchangeError> {
+        self.problem.map_or(Ok(self.maxima), |problem| Err(problem.inside(field)))
     }
 }
 
-impl<'de, T: Item, K: Default + Extend<T::Mark>> Visitor<'de> for List<T, K> {
+impl<'de, T: Item> Deserialize<'de> for List<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Self { maxima: T::Maxima::default(), problem: None })
+    }
+}
+
+impl<'de, T: Item> Visitor<'de> for List<T> {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -222,11 +118,8 @@ impl<'de, T: Item, K: Default + Extend<T::Mark>> Visitor<'de> for List<T, K> {
     fn visit_seq<S: SeqAccess<'de>>(mut self, mut items: S) -> Result<Self, S::Error> {
         let mut index = 0;
         while let Some(item) = items.next_element::<T>()? {
-            match item.mark() {
-                Ok(mark) => self.kept.extend([mark]),
-                Err(problem) => {
-                    self.problem.get_or_insert(problem.inside(&format!("[{index}].")));
-                }
+            if let Err(problem) = item.add_to(&mut self.maxima) {
+                self.problem.get_or_insert(problem.inside(&format!("[{index}].")));
             }
             index += 1;
         }
@@ -234,100 +127,91 @@ impl<'de, T: Item, K: Default + Extend<T::Mark>> Visitor<'de> for List<T, K> {
     }
 }
 
+/// The fields are optional, because records in the answer of a key manager lack them. `add_to` requires them.
+#[derive(Deserialize)]
+struct Record {
+    #[serde(default, deserialize_with = "there")]
+    pubkey: Option<String>,
+    #[serde(default, deserialize_with = "there")]
+    signed_blocks: Option<List<Block>>,
+    #[serde(default, deserialize_with = "there")]
+    signed_attestations: Option<List<Attestation>>,
+}
+
+/// Reads a field that may be absent. `null` is an error.
+fn there<'de, D: Deserializer<'de>, T: Deserialize<'de>>(deserializer: D) -> Result<Option<T>, D::Error> {
+    T::deserialize(deserializer).map(Some)
+}
+
+impl Item for Record {
+    type Maxima = Claims;
+
+    fn add_to(self, claims: &mut Claims) -> Result<(), InterchangeError> {
+        let absent = |field| move || InterchangeError::Shape { reason: JsonError::missing(field) };
+        let pubkey = self.pubkey.ok_or_else(absent("pubkey"))?;
+        let blocks = self.signed_blocks.ok_or_else(absent("signed_blocks"))?;
+        let attestations = self.signed_attestations.ok_or_else(absent("signed_attestations"))?;
+        let key: [u8; PUBLIC_KEY_BYTES] = bytes("pubkey", pubkey)?;
+        let key = PublicKey::new(&key).expect("a public key may have this length");
+        let slot = blocks.maxima("signed_blocks")?;
+        let epochs = attestations.maxima("signed_attestations")?;
+        let claim = claims.entry(key).or_default();
+        *claim = claim.joined(EthereumClaim { slot, epochs });
+        Ok(())
+    }
+}
+
 #[derive(Deserialize)]
 struct Block {
-    slot: Text<u64>,
-    signing_root: Option<Text<[u8; 32]>>,
+    slot: String,
+    signing_root: Option<String>,
 }
 
 impl Item for Block {
-    type Mark = BlockMark;
+    type Maxima = Option<u64>;
 
-    fn mark(self) -> Result<BlockMark, InterchangeError> {
-        Ok(BlockMark { slot: self.slot.value("slot")?, signing_root: optional(self.signing_root)? })
+    fn add_to(self, highest: &mut Option<u64>) -> Result<(), InterchangeError> {
+        *highest = (*highest).max(Some(number("slot", self.slot)?));
+        check_root(self.signing_root)
     }
 }
 
 #[derive(Deserialize)]
 struct Attestation {
-    source_epoch: Text<u64>,
-    target_epoch: Text<u64>,
-    signing_root: Option<Text<[u8; 32]>>,
+    source_epoch: String,
+    target_epoch: String,
+    signing_root: Option<String>,
 }
 
 impl Item for Attestation {
-    type Mark = AttestationMark;
+    type Maxima = Option<ClaimedEpochs>;
 
-    fn mark(self) -> Result<AttestationMark, InterchangeError> {
-        Ok(AttestationMark {
-            source_epoch: self.source_epoch.value("source_epoch")?,
-            target_epoch: self.target_epoch.value("target_epoch")?,
-            signing_root: optional(self.signing_root)?,
-        })
+    fn add_to(self, highest: &mut Option<ClaimedEpochs>) -> Result<(), InterchangeError> {
+        let source_epoch = number("source_epoch", self.source_epoch)?;
+        let target_epoch = number("target_epoch", self.target_epoch)?;
+        let claimed = highest.get_or_insert(ClaimedEpochs { source_epoch: 0, target_epoch: 0 });
+        claimed.source_epoch = claimed.source_epoch.max(source_epoch);
+        claimed.target_epoch = claimed.target_epoch.max(target_epoch).max(claimed.source_epoch);
+        check_root(self.signing_root)
     }
 }
 
-fn optional(root: Option<Text<[u8; 32]>>) -> Result<Option<Digest>, InterchangeError> {
-    root.map(|root| root.value("signing_root").map(Digest)).transpose()
+fn check_root(root: Option<String>) -> Result<(), InterchangeError> {
+    root.map_or(Ok(()), |root| bytes::<32>("signing_root", root).map(drop))
 }
 
-/// A value that is written as text. If it is invalid, this is the text.
-struct Text<T>(Result<T, String>);
-
-trait Value: Sized {
-    fn parse(text: &str) -> Option<Self>;
-    fn wrong(field: String, found: String) -> InterchangeError;
+/// Accepts numbers only in the form of the specification. The parser alone would also accept `+7` and `07`.
+fn number(field: &str, text: String) -> Result<u64, InterchangeError> {
+    let is_plain =
+        text.bytes().all(|digit| digit.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
+    let number = text.parse().ok().filter(|_| is_plain);
+    number.ok_or_else(|| InterchangeError::Number { field: field.to_owned(), found: text })
 }
 
-impl<T: Value> Text<T> {
-    fn value(self, field: &str) -> Result<T, InterchangeError> {
-        self.0.map_err(|found| Self::wrong(field, found))
-    }
-
-    fn wrong(field: &str, found: String) -> InterchangeError {
-        T::wrong(field.to_owned(), found)
-    }
-}
-
-impl Value for u64 {
-    /// Accepts numbers only in the form of the specification. The parser alone would also accept `+7` and `07`.
-    fn parse(text: &str) -> Option<Self> {
-        let is_plain =
-            text.bytes().all(|digit| digit.is_ascii_digit()) && (text == "0" || !text.starts_with('0'));
-        text.parse().ok().filter(|_| is_plain)
-    }
-
-    fn wrong(field: String, found: String) -> InterchangeError {
-        InterchangeError::Number { field, found }
-    }
-}
-
-impl<const BYTES: usize> Value for [u8; BYTES] {
-    fn parse(text: &str) -> Option<Self> {
-        let mut bytes = [0; BYTES];
-        hex::decode_to_slice(text.strip_prefix("0x")?, &mut bytes).ok()?;
-        Some(bytes)
-    }
-
-    fn wrong(field: String, found: String) -> InterchangeError {
-        InterchangeError::Hexadecimal { field, found, bytes: BYTES }
-    }
-}
-
-impl<'de, T: Value> Deserialize<'de> for Text<T> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        struct Reader<T>(PhantomData<T>);
-        impl<T: Value> Visitor<'_> for Reader<T> {
-            type Value = Text<T>;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a string")
-            }
-
-            fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Text<T>, E> {
-                Ok(Text(T::parse(text).ok_or_else(|| text.to_owned())))
-            }
-        }
-        deserializer.deserialize_str(Reader(PhantomData))
+fn bytes<const BYTES: usize>(field: &str, text: String) -> Result<[u8; BYTES], InterchangeError> {
+    let mut bytes = [0; BYTES];
+    match text.strip_prefix("0x").map(|digits| hex::decode_to_slice(digits, &mut bytes)) {
+        Some(Ok(())) => Ok(bytes),
+        _ => Err(InterchangeError::Hexadecimal { field: field.to_owned(), found: text, bytes: BYTES }),
     }
 }

@@ -6,7 +6,7 @@ use interlock_core::{
     Action, ChainIdentity, Claim, ClusterId, Command, Digest, Epoch, Holder, Incarnation, Intent, KeyId,
     KeyName, LogPosition, Policy, PublicKey, Reason, Rule, SignerId, State,
 };
-use interlock_history::ethereum::{Interchange, InterchangeError};
+use interlock_history::ethereum::{HistoryClaims, InterchangeError};
 use serde::Deserialize;
 use std::collections::BTreeSet;
 
@@ -117,7 +117,7 @@ impl World {
     }
 
     fn import(&mut self, interchange: &str) -> Result<(), InterchangeError> {
-        for (public_key, claim) in Interchange::parse(interchange, self.network)?.claims() {
+        for (public_key, claim) in HistoryClaims::read(interchange.as_bytes())?.of_network(self.network)? {
             let key = self.key(&public_key);
             let import = Action::Import {
                 expected_version: self.state.key(key).unwrap().version,

@@ -2,7 +2,9 @@
 
 use interlock_core::ethereum::{AttestationMark, BlockMark, ClaimedEpochs, EthereumClaim, EthereumRecord};
 use interlock_core::{Digest, PublicKey};
-use interlock_history::ethereum::{Interchange, InterchangeError};
+use interlock_history::ethereum::{HistoryClaims, Interchange, InterchangeError};
+use serde_json::Value;
+use std::collections::BTreeMap;
 
 const NETWORK: Digest = Digest([4; 32]);
 
@@ -23,8 +25,8 @@ fn record(byte: u8, blocks: &str, attestations: &str) -> String {
     format!(r#"{{"pubkey":"0x{key}","signed_blocks":[{blocks}],"signed_attestations":[{attestations}]}}"#)
 }
 
-fn parse(text: &str) -> Result<Interchange, InterchangeError> {
-    Interchange::parse(text, NETWORK)
+fn parse(text: &str) -> Result<BTreeMap<PublicKey, EthereumClaim>, InterchangeError> {
+    HistoryClaims::read(text.as_bytes())?.of_network(NETWORK)
 }
 
 #[test]
@@ -33,7 +35,7 @@ fn maxima_are_taken_over_all_records_of_a_key() {
     let attestations = r#"{"source_epoch":"2","target_epoch":"9"},{"source_epoch":"5","target_epoch":"6"}"#;
     let records =
         [record(1, blocks, attestations), record(2, "", ""), record(1, r#"{"slot":"8"}"#, "")].join(",");
-    let claims = parse(&file(&records)).unwrap().claims();
+    let claims = parse(&file(&records)).unwrap();
     let epochs = Some(ClaimedEpochs { source_epoch: 5, target_epoch: 9 });
     assert_eq!(claims[&public_key(1)], EthereumClaim { slot: Some(8), epochs });
     assert_eq!(claims[&public_key(2)], EthereumClaim { slot: None, epochs: None });
@@ -45,7 +47,7 @@ fn maxima_are_taken_over_all_records_of_a_key() {
 fn a_source_after_its_target_raises_the_target_as_well() {
     let record = record(1, "", r#"{"source_epoch":"8","target_epoch":"7"}"#);
     let epochs = Some(ClaimedEpochs { source_epoch: 8, target_epoch: 8 });
-    let claims = parse(&file(&record)).unwrap().claims();
+    let claims = parse(&file(&record)).unwrap();
     assert_eq!(claims[&public_key(1)], EthereumClaim { slot: None, epochs });
 }
 
@@ -58,8 +60,11 @@ fn what_is_written_is_read_again() {
     };
     let keys = [(public_key(1), full), (public_key(2), EthereumRecord::default())];
     let written = Interchange::of_records(NETWORK, keys.iter().map(|(key, record)| (key, record)));
-    assert_eq!(parse(&written.to_json()), Ok(written.clone()));
-    let claims = written.claims();
+    let block = format!(r#"{{"slot":"{}","signing_root":"0x{}"}}"#, u64::MAX, "06".repeat(32));
+    let records = [record(1, &block, r#"{"source_epoch":"0","target_epoch":"3"}"#), record(2, "", "")];
+    let json = |text: &str| serde_json::from_str::<Value>(text).unwrap();
+    assert_eq!(json(&written.to_json()), json(&file(&records.join(","))));
+    let claims = parse(&written.to_json()).unwrap();
     let epochs = Some(ClaimedEpochs { source_epoch: 0, target_epoch: 3 });
     assert_eq!(claims[&public_key(1)], EthereumClaim { slot: Some(u64::MAX), epochs });
     assert_eq!(claims[&public_key(2)], EthereumClaim::default());
@@ -70,8 +75,7 @@ fn what_is_written_is_read_again() {
 fn fields_that_the_format_does_not_know_are_passed_over() {
     let text = file(&record(1, r#"{"slot":"7","signing_root":null,"note":"x"}"#, ""));
     let text = text.replacen('{', r#"{"exported_by":{"name":"y"},"#, 1);
-    let blocks = &parse(&text).unwrap().records[0].blocks;
-    assert_eq!(blocks, &[BlockMark { slot: 7, signing_root: None }]);
+    assert_eq!(parse(&text).unwrap()[&public_key(1)], EthereumClaim { slot: Some(7), epochs: None });
 }
 
 /// The response of a key manager after deleting keys. Users often save the complete response.
@@ -79,7 +83,7 @@ fn fields_that_the_format_does_not_know_are_passed_over() {
 fn the_reply_of_a_key_manager_carries_a_file() {
     let whole = file(&record(1, r#"{"slot":"7"}"#, ""));
     let reply = |history: &str| {
-        let history = serde_json::Value::from(history);
+        let history = Value::from(history);
         format!(r#"{{"data":[{{"status":"deleted"}}],"slashing_protection":{history}}}"#)
     };
     assert_eq!(parse(&reply(&whole)), parse(&whole));
@@ -125,7 +129,7 @@ fn bytes_that_are_not_hexadecimal_of_the_right_length_are_refused_by_name() {
 fn another_network_or_version_is_refused_with_both_values() {
     let ours = Digest([5; 32]);
     let refused = InterchangeError::OtherNetwork { ours, found: NETWORK };
-    assert_eq!(Interchange::parse(&file(""), ours), Err(refused));
+    assert_eq!(HistoryClaims::read(file("").as_bytes()).unwrap().of_network(ours), Err(refused));
     for found in ["4", "6", "5.0", ""] {
         let text = file("").replace(r#""5""#, &format!("{found:?}"));
         assert_eq!(parse(&text), Err(InterchangeError::Version { found: found.to_owned() }));
@@ -167,7 +171,7 @@ fn absent_fields_fields_given_twice_and_bare_numbers_are_refused() {
 #[test]
 fn a_file_with_its_own_header_is_no_reply_of_a_key_manager() {
     let whole = file(&record(1, r#"{"slot":"7"}"#, ""));
-    let other = serde_json::Value::from(file(&record(2, "", "")));
+    let other = Value::from(file(&record(2, "", "")));
     let both = whole.replacen('{', &format!(r#"{{"slashing_protection":{other},"#), 1);
     assert_eq!(parse(&both).unwrap(), parse(&whole).unwrap());
 }

@@ -2,7 +2,7 @@
 
 use interlock_core::ethereum::{AttestationMark, BlockMark, ClaimedEpochs, EthereumClaim};
 use interlock_core::{Digest, PublicKey};
-use interlock_history::ethereum::{HistoryClaims, Interchange, InterchangeError, SigningHistory};
+use interlock_history::ethereum::{HistoryClaims, InterchangeError};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
@@ -22,6 +22,38 @@ fn refusal(text: &str) -> String {
     claims(text.as_bytes()).unwrap_err().to_string()
 }
 
+/// One record of a file. A public key may have several.
+#[derive(Debug, Clone)]
+struct SigningHistory {
+    public_key: PublicKey,
+    blocks: Vec<BlockMark>,
+    attestations: Vec<AttestationMark>,
+}
+
+fn file_of(records: &[SigningHistory]) -> Value {
+    let root = |root: Option<Digest>| root.map(|root| format!("0x{root}"));
+    let block =
+        |mark: &BlockMark| json!({"slot": mark.slot.to_string(), "signing_root": root(mark.signing_root)});
+    let attestation = |mark: &AttestationMark| {
+        json!({
+            "source_epoch": mark.source_epoch.to_string(),
+            "target_epoch": mark.target_epoch.to_string(),
+            "signing_root": root(mark.signing_root),
+        })
+    };
+    let record = |record: &SigningHistory| {
+        json!({
+            "pubkey": format!("0x{}", hex::encode(record.public_key.as_bytes())),
+            "signed_blocks": record.blocks.iter().map(block).collect::<Value>(),
+            "signed_attestations": record.attestations.iter().map(attestation).collect::<Value>(),
+        })
+    };
+    json!({
+        "metadata": {"interchange_format_version": "5", "genesis_validators_root": root(Some(NETWORK))},
+        "data": records.iter().map(record).collect::<Value>(),
+    })
+}
+
 fn record(key: u8, slots: &[u64], epochs: &[(u64, u64)]) -> SigningHistory {
     let block = |slot: &u64| BlockMark { slot: *slot, signing_root: Some(Digest([1; 32])) };
     let attestation = |&(source_epoch, target_epoch): &(u64, u64)| AttestationMark {
@@ -38,8 +70,7 @@ fn record(key: u8, slots: &[u64], epochs: &[(u64, u64)]) -> SigningHistory {
 
 /// Two keys, each with two blocks and two attestations.
 fn file() -> Value {
-    let records = [1, 2].map(|key| record(key, &[9, 7], &[(3, 4), (1, 2)])).to_vec();
-    serde_json::from_str(&Interchange { genesis_validators_root: NETWORK, records }.to_json()).unwrap()
+    file_of(&[1, 2].map(|key| record(key, &[9, 7], &[(3, 4), (1, 2)])))
 }
 
 /// The claim of one key, according to EIP-3076.
@@ -74,11 +105,8 @@ proptest! {
     fn claims_are_the_maxima_of_each_key_in_any_order(records in prop::collection::vec(any_record(), 0..6)) {
         let claim = |record: &SigningHistory| (record.public_key.clone(), maxima(&records, &record.public_key));
         let expected: Claims = records.iter().map(claim).collect();
-        let file = Interchange { genesis_validators_root: NETWORK, records };
-        let text = file.to_json();
-        prop_assert_eq!(&claims(text.as_bytes()).unwrap(), &expected);
-        prop_assert_eq!(&file.claims(), &expected);
-        prop_assert_eq!(Interchange::parse(&text, NETWORK).unwrap(), file);
+        let text = file_of(&records).to_string();
+        prop_assert_eq!(claims(text.as_bytes()).unwrap(), expected);
     }
 }
 
