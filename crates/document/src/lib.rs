@@ -9,7 +9,6 @@ mod stream;
 pub use forms::{UniqueMap, explain_yaml, json_entries, quoted_or_not, yaml};
 pub use stream::json_stream;
 
-use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::error::Category;
 use std::borrow::Cow;
@@ -41,15 +40,12 @@ pub fn read_text(path: &Path, bytes_max: u64) -> io::Result<String> {
     String::from_utf8(bytes).map_err(io::Error::other)
 }
 
-/// The bytes are not text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the file is not text: save it as UTF-8")]
 pub struct NoText;
 
 /// Decodes UTF-8 and UTF-16, with or without a byte-order mark.
-///
-/// # Errors
-/// If it is neither. UTF-16 text is decoded without reallocation, so that no copies of a secret stay in memory.
+/// UTF-16 text is decoded without reallocation, so that no copies of a secret stay in memory.
 pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, NoText> {
     match encoding_of(bytes) {
         (mark, Some(unit)) => utf16(&bytes[mark..], unit),
@@ -84,39 +80,14 @@ fn utf16(bytes: &[u8], unit: DecodeUnit) -> Result<Cow<'_, str>, NoText> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{problem}{}", looks_like(.found.as_ref()))]
+#[error("{problem}{}", .found.map(|found| format!("; the file looks like {found}")).unwrap_or_default())]
 pub struct JsonError {
-    problem: Problem,
+    problem: String,
     /// The actual type of the file, if it is known.
     found: Option<&'static str>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum Problem {
-    #[error("the file cannot be read: {reason}")]
-    Unreadable { reason: String },
-    #[error("the file is empty")]
-    Empty,
-    #[error("the file is incomplete, it ends in line {line}: copy it again")]
-    Cut { line: usize },
-    #[error("wrong JSON at line {line} column {column}: {cause}")]
-    NoJson { line: usize, column: usize, cause: String },
-    #[error("the field {field} is missing")]
-    Missing { field: String },
-    #[error("the field {field} is repeated")]
-    Twice { field: String },
-    #[error("wrong field or value at line {line} column {column}{cause}")]
-    Shape { line: usize, column: usize, cause: &'static str },
-}
-
-fn looks_like(found: Option<&&str>) -> String {
-    found.map(|found| format!("; the file looks like {found}")).unwrap_or_default()
-}
-
-/// Parses JSON.
-///
-/// # Errors
-/// See [`JsonError`]. The parser's own text is not used, because it quotes the file.
+/// Parses JSON. An error does not use the parser's own text, because it quotes the file.
 pub fn json<T: DeserializeOwned>(text: &str) -> Result<T, JsonError> {
     serde_json::from_str(text).map_err(|error| explain(text, &error))
 }
@@ -124,11 +95,7 @@ pub fn json<T: DeserializeOwned>(text: &str) -> Result<T, JsonError> {
 impl JsonError {
     /// The error for a required field that the parser treats as optional.
     pub fn missing(field: &str) -> Self {
-        Self { problem: Problem::Missing { field: field.to_owned() }, found: None }
-    }
-
-    fn unreadable(error: &io::Error) -> Self {
-        Self { problem: Problem::Unreadable { reason: error.to_string() }, found: None }
+        Self { problem: format!("the field {field} is missing"), found: None }
     }
 }
 
@@ -136,21 +103,22 @@ fn explain(text: &str, error: &serde_json::Error) -> JsonError {
     JsonError { problem: problem_of(text.trim().is_empty(), error), found: what_is(text) }
 }
 
-fn problem_of(is_blank: bool, error: &serde_json::Error) -> Problem {
-    let (line, column, words) = (error.line(), error.column(), error.to_string());
+fn problem_of(is_blank: bool, error: &serde_json::Error) -> String {
+    let place = format!("line {} column {}", error.line(), error.column());
+    let words = error.to_string();
     match error.classify() {
-        Category::Io => Problem::Unreadable { reason: words },
-        _ if is_blank => Problem::Empty,
-        Category::Eof => Problem::Cut { line },
+        Category::Io => format!("the file cannot be read: {words}"),
+        _ if is_blank => "the file is empty".to_owned(),
+        Category::Eof => format!("the file is incomplete, it ends in line {}: copy it again", error.line()),
         // The parser has fixed texts for these errors, such as "trailing comma".
         Category::Syntax => {
-            Problem::NoJson { line, column, cause: words.split(" at line ").take(1).collect() }
+            format!("wrong JSON at {place}: {}", words.split(" at line ").next().unwrap_or_default())
         }
         Category::Data => {
             match (field_in(&words, "missing field `"), field_in(&words, "duplicate field `")) {
-                (Some(field), _) => Problem::Missing { field },
-                (None, Some(field)) => Problem::Twice { field },
-                (None, None) => Problem::Shape { line, column, cause: cause_in(&words) },
+                (Some(field), _) => JsonError::missing(field).problem,
+                (None, Some(field)) => format!("the field {field} is repeated"),
+                (None, None) => format!("wrong field or value at {place}{}", cause_in(&words)),
             }
         }
     }
@@ -175,9 +143,8 @@ fn cause_in(words: &str) -> &'static str {
 
 /// The field that the parser names after `before`. Only fields that this program knows are returned, whatever the file
 /// contains.
-fn field_in(words: &str, before: &str) -> Option<String> {
-    let (field, _) = words.strip_prefix(before)?.split_once('`')?;
-    Some(field.to_owned())
+fn field_in<'a>(words: &'a str, before: &str) -> Option<&'a str> {
+    words.strip_prefix(before)?.split_once('`').map(|(field, _)| field)
 }
 
 /// Known file types, each with fields that no other type has.
@@ -197,9 +164,7 @@ const KNOWN: [(&[&str], &str); 11] = [
 
 /// The type of a JSON file, from its field names. Their values are ignored. `None`: it is not known.
 pub fn what_is(text: &str) -> Option<&'static str> {
-    #[derive(Deserialize)]
-    struct Fields(BTreeMap<String, IgnoredAny>);
-    let Fields(fields) = serde_json::from_str(text).ok()?;
+    let fields: BTreeMap<String, IgnoredAny> = serde_json::from_str(text).ok()?;
     looks_like_by_names(|name| fields.contains_key(name))
 }
 
@@ -210,6 +175,7 @@ fn looks_like_by_names(has: impl Fn(&str) -> bool) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde::Deserialize;
 
     #[derive(Debug, PartialEq, Deserialize)]
     #[serde(deny_unknown_fields)]

@@ -1,6 +1,6 @@
 //! Text that is too long to be kept: read as it comes, in the same encodings as [`decode`](super::decode).
 
-use super::{DecodeUnit, JsonError, NoText, Problem, encoding_of, looks_like_by_names, problem_of};
+use super::{DecodeUnit, JsonError, NoText, encoding_of, looks_like_by_names, problem_of};
 use serde_json::de::IoRead;
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -17,13 +17,14 @@ pub fn json_stream<T>(
 ) -> Result<T, JsonError> {
     let is_blank = Cell::new(true);
     let mut names = BTreeSet::new();
-    let text = Utf8::begin(&mut source, &is_blank).map_err(|error| JsonError::unreadable(&error))?;
+    let unreadable = |error| JsonError { problem: format!("the file cannot be read: {error}"), found: None };
+    let text = Utf8::begin(&mut source, &is_blank).map_err(unreadable)?;
     let mut parser = serde_json::Deserializer::from_reader(BufReader::with_capacity(BUFFER_BYTES, text));
     let parsed = read(&mut parser, &mut names).and_then(|value| parser.end().map(|()| value));
     parsed.map_err(|error| {
         let problem = problem_of(is_blank.get(), &error);
         // A file that is cut or damaged is not taken for another one.
-        let is_whole = !matches!(problem, Problem::Cut { .. } | Problem::NoJson { .. });
+        let is_whole = !error.is_eof() && !error.is_syntax();
         let found = is_whole.then(|| looks_like_by_names(|name| names.contains(name))).flatten();
         JsonError { problem, found }
     })
