@@ -58,7 +58,7 @@ async fn misbehave(listener: &TcpListener, misdeed: &Misdeed) {
         }
         let identity = SigningKey::from_bytes(&[9; 32]);
         let shaken = SecretConnection::handshake(stream, &identity, HANDSHAKE_TIMEOUT).await;
-        if let Ok(stream) = shaken
+        if let Ok((stream, _)) = shaken
             && send_and_wait(stream, misdeed).await.is_ok()
         {
             return;

@@ -30,95 +30,64 @@ pub enum Address {
         /// For a listener, zero lets the system choose.
         port: u16,
     },
-    /// Not encrypted: only the permissions of the file protect it.
-    Unix {
-        /// Absolute path of the socket.
-        path: PathBuf,
-    },
+    /// Not encrypted: only the permissions of the file protect it. The path is absolute.
+    Unix { path: PathBuf },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum AddressError {
-    #[error("address {address:?} has no supported scheme; use tcp://host:port or unix:///path")]
-    UnknownScheme { address: String },
-    /// `noise://` without a valid peer ID.
-    #[error(
-        "address {address:?}: use noise://PEER_ID@host:port; `cometbft show-node-id --libp2p` prints the peer ID of \
-         the node"
-    )]
-    BadNoiseId { address: String },
-    #[error("address {address:?} has no host; use tcp://host:port")]
-    NoHost { address: String },
-    /// There is no port, or it is not a number up to 65535.
-    #[error(
-        "address {address:?} has no valid port ({port:?}); use tcp://host:port with a port from 0 to 65535"
-    )]
-    BadPort {
-        address: String,
-        /// The text in place of the port.
-        port: String,
-    },
-    /// An IPv6 address without brackets, or without the closing bracket.
-    #[error("address {address:?}: put an IPv6 host in brackets, as in tcp://[::1]:26659")]
-    BadBrackets { address: String },
-    /// The part before `@` is not a peer ID.
-    #[error("address {address:?}: peer id {peer_id:?} is not 40 hexadecimal digits")]
-    BadPeerId {
-        address: String,
-        /// What stands before `@`.
-        peer_id: String,
-    },
-    #[error("address {address:?}: the socket path must be absolute, as in unix:///run/node/signer.sock")]
-    RelativePath { address: String },
+#[error("address {address:?}{problem}")]
+pub struct AddressError {
+    address: String,
+    /// Continues the sentence, so it begins with a space or a colon.
+    problem: String,
 }
 
 impl FromStr for Address {
     type Err = AddressError;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let address = || text.to_owned();
-        if let Some(path) = text.strip_prefix("unix://") {
-            if path.len() < 2 || !path.starts_with('/') {
-                return Err(AddressError::RelativePath { address: address() });
-            }
-            return Ok(Self::Unix { path: path.into() });
-        }
-        if let Some(rest) = text.strip_prefix("noise://") {
-            let pinned = rest.split_once('@').and_then(|(id, after)| Some((id.parse().ok()?, after)));
-            let (peer_id, after) = pinned.ok_or_else(|| AddressError::BadNoiseId { address: address() })?;
-            let (host, port) = split_host_and_port(text, after)?;
-            return Ok(Self::Noise { peer_id, host, port });
-        }
-        let Some(rest) = text.strip_prefix("tcp://") else {
-            return Err(AddressError::UnknownScheme { address: address() });
-        };
-        let (peer_id, host_and_port) = match rest.split_once('@') {
-            None => (None, rest),
-            Some((id, after)) => match id.parse() {
-                Ok(peer_id) => (Some(peer_id), after),
-                Err(_) => return Err(AddressError::BadPeerId { address: address(), peer_id: id.to_owned() }),
-            },
-        };
-        let (host, port) = split_host_and_port(text, host_and_port)?;
-        Ok(Self::Tcp { peer_id, host, port })
+        parse(text).map_err(|problem| AddressError { address: text.to_owned(), problem })
     }
 }
 
-fn split_host_and_port(address: &str, host_and_port: &str) -> Result<(String, u16), AddressError> {
-    let (host, port) = host_and_port.rsplit_once(':').unwrap_or((host_and_port, ""));
-    let bracketed = host.strip_prefix('[').map(|rest| rest.strip_suffix(']'));
-    let host = match bracketed {
+fn parse(text: &str) -> Result<Address, String> {
+    match text.split_once("://") {
+        Some(("unix", path)) if path.len() < 2 || !path.starts_with('/') => {
+            Err(": the socket path must be absolute, as in unix:///run/node/signer.sock".to_owned())
+        }
+        Some(("unix", path)) => Ok(Address::Unix { path: path.into() }),
+        Some(("noise", rest)) => {
+            let pinned = rest.split_once('@').and_then(|(id, after)| Some((id.parse().ok()?, after)));
+            let (peer_id, after) = pinned.ok_or(
+                ": use noise://PEER_ID@host:port; `cometbft show-node-id --libp2p` prints the peer ID of the node",
+            )?;
+            let (host, port) = split_host_and_port(after)?;
+            Ok(Address::Noise { peer_id, host, port })
+        }
+        Some(("tcp", rest)) => {
+            let (id, after) = rest.split_once('@').unzip();
+            let parse_id =
+                |id: &str| id.parse().map_err(|_| format!(": peer id {id:?} is not 40 hexadecimal digits"));
+            let peer_id = id.map(parse_id).transpose()?;
+            let (host, port) = split_host_and_port(after.unwrap_or(rest))?;
+            Ok(Address::Tcp { peer_id, host, port })
+        }
+        _ => Err(" has no supported scheme; use tcp://host:port or unix:///path".to_owned()),
+    }
+}
+
+fn split_host_and_port(text: &str) -> Result<(String, u16), String> {
+    let (host, port) = text.rsplit_once(':').unwrap_or((text, ""));
+    let host = match host.strip_prefix('[').map(|rest| rest.strip_suffix(']')) {
         Some(Some(inner)) => inner,
         None if !host.contains(':') && !host.contains(']') => host,
-        Some(None) | None => return Err(AddressError::BadBrackets { address: address.to_owned() }),
+        Some(None) | None => return Err(": put an IPv6 host in brackets, as in tcp://[::1]:26659".to_owned()),
     };
     if host.is_empty() {
-        return Err(AddressError::NoHost { address: address.to_owned() });
+        return Err(" has no host; use tcp://host:port".to_owned());
     }
-    match port.parse() {
-        Ok(number) => Ok((host.to_owned(), number)),
-        Err(_) => Err(AddressError::BadPort { address: address.to_owned(), port: port.to_owned() }),
-    }
+    let wrong = |_| format!(" has no valid port ({port:?}); use tcp://host:port with a port from 0 to 65535");
+    Ok((host.to_owned(), port.parse().map_err(wrong)?))
 }
 
 impl fmt::Display for Address {
@@ -166,21 +135,23 @@ mod tests {
 
     #[test]
     fn each_mistake_has_its_own_error() {
-        fn error(text: &str) -> AddressError {
-            text.parse::<Address>().unwrap_err()
+        for (text, problem) in [
+            ("127.0.0.1:26659", " has no supported scheme"),
+            ("noise://1.2.3.4:1", ": use noise://PEER_ID@"),
+            ("noise://id@1.2.3.4:1", ": use noise://PEER_ID@"),
+            (&format!("noise://{ID}@1.2.3.4:1"), ": use noise://PEER_ID@"),
+            (&format!("noise://{NOISE_ID}@1.2.3.4"), " has no valid port (\"\")"),
+            ("tcp://:26659", " has no host"),
+            ("tcp://node-a", " has no valid port (\"\")"),
+            ("tcp://node-a:65536", " has no valid port (\"65536\")"),
+            ("tcp://::1:26659", ": put an IPv6 host in brackets"),
+            ("tcp://[::1:26659", ": put an IPv6 host in brackets"),
+            ("tcp://abc@node-a:1", ": peer id \"abc\" is not"),
+            ("unix://run/signer.sock", ": the socket path must be absolute"),
+            ("unix:///", ": the socket path must be absolute"),
+        ] {
+            let error = text.parse::<Address>().unwrap_err().to_string();
+            assert!(error.starts_with(&format!("address {text:?}{problem}")), "{error}");
         }
-        assert!(matches!(error("127.0.0.1:26659"), AddressError::UnknownScheme { .. }));
-        for without_id in ["noise://1.2.3.4:1", "noise://id@1.2.3.4:1", &format!("noise://{ID}@1.2.3.4:1")] {
-            assert!(matches!(error(without_id), AddressError::BadNoiseId { .. }));
-        }
-        assert!(matches!(error(&format!("noise://{NOISE_ID}@1.2.3.4")), AddressError::BadPort { .. }));
-        assert!(matches!(error("tcp://:26659"), AddressError::NoHost { .. }));
-        assert!(matches!(error("tcp://node-a"), AddressError::BadPort { .. }));
-        assert!(matches!(error("tcp://node-a:65536"), AddressError::BadPort { .. }));
-        assert!(matches!(error("tcp://::1:26659"), AddressError::BadBrackets { .. }));
-        assert!(matches!(error("tcp://[::1:26659"), AddressError::BadBrackets { .. }));
-        assert!(matches!(error("tcp://abc@node-a:1"), AddressError::BadPeerId { .. }));
-        assert!(matches!(error("unix://run/signer.sock"), AddressError::RelativePath { .. }));
-        assert!(matches!(error("unix:///"), AddressError::RelativePath { .. }));
     }
 }

@@ -3,24 +3,35 @@
 use crate::address::Address;
 use crate::framing::{MAX_REQUEST_BYTES, MAX_RESPONSE_BYTES, MessageStream, RecvError, SendError};
 use crate::messages::Message;
-use crate::noise::{self, End, NoiseConnection, NoiseId};
+use crate::noise::{self, End};
 use crate::peer_id::PeerId;
 use crate::secret_connection::{HandshakeError, SecretConnection};
 use ed25519_dalek::SigningKey;
 use interlock_host as host;
+use std::fmt::Debug;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::FileTypeExt as _;
+use std::path::Path;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{UnixListener, UnixStream};
+
+/// A SecretConnection, a noise connection or a unix socket.
+trait Transport: AsyncRead + AsyncWrite + Debug + Unpin + Send + Sync {}
+
+impl<S: AsyncRead + AsyncWrite + Debug + Unpin + Send + Sync> Transport for S {}
 
 /// An open connection for messages.
 #[derive(Debug)]
-pub enum Connection {
-    /// Over SecretConnection.
-    Tcp(Box<MessageStream<SecretConnection<host::Stream>>>),
-    Noise(Box<MessageStream<NoiseConnection<host::Stream>>>),
-    /// In clear.
-    Unix(MessageStream<UnixStream>),
+pub struct Connection {
+    messages: MessageStream<Box<dyn Transport>>,
+    remote_id: Option<PeerId>,
+}
+
+/// A connection before its handshake.
+enum RawStream {
+    Tcp(host::Stream),
+    Unix(UnixStream),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -30,18 +41,12 @@ pub enum DialError {
         "cannot connect to {address}: {source}; check that the validator node runs with this priv_validator_laddr"
     )]
     Connect { address: Address, source: io::Error },
-    /// The connection opened, but the handshake failed.
     #[error("handshake with {address} failed: {source}")]
     Handshake { address: Address, source: HandshakeError },
     #[error("no connection to {address} within {timeout_ms} ms")]
     TimedOut { address: Address, timeout_ms: u128 },
-    /// Another peer answered than the one that the address pins.
     #[error("{address} answered with peer id {found}, not the pinned one; check the address or its pin")]
-    WrongPeer {
-        /// The address, with the pinned peer ID.
-        address: Address,
-        found: PeerId,
-    },
+    WrongPeer { address: Address, found: PeerId },
 }
 
 impl Connection {
@@ -56,27 +61,16 @@ impl Connection {
     ) -> Result<Self, DialError> {
         let connect = async {
             match address {
-                Address::Tcp { host, port, .. } => {
+                Address::Tcp { host, port, .. } | Address::Noise { host, port, .. } => {
                     host::Stream::connect(host, *port).await.map(RawStream::Tcp)
-                }
-                Address::Noise { peer_id, host, port } => {
-                    let stream = host::Stream::connect(host, *port).await?;
-                    Ok(RawStream::Noise(stream, End::Signer, *peer_id))
                 }
                 Address::Unix { path } => UnixStream::connect(path).await.map(RawStream::Unix),
             }
         };
-        let stream = match tokio::time::timeout(timeout, connect).await {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(source)) => return Err(DialError::Connect { address: address.clone(), source }),
-            Err(_) => {
-                return Err(DialError::TimedOut {
-                    address: address.clone(),
-                    timeout_ms: timeout.as_millis(),
-                });
-            }
-        };
-        let connection = Self::establish(stream, identity, timeout, MAX_REQUEST_BYTES)
+        let late = |_| DialError::TimedOut { address: address.clone(), timeout_ms: timeout.as_millis() };
+        let stream = tokio::time::timeout(timeout, connect).await.map_err(late)?;
+        let stream = stream.map_err(|source| DialError::Connect { address: address.clone(), source })?;
+        let connection = Self::establish(stream, address, End::Signer, identity, timeout)
             .await
             .map_err(|source| DialError::Handshake { address: address.clone(), source })?;
         match (address, connection.remote_id()) {
@@ -89,78 +83,60 @@ impl Connection {
 
     async fn establish(
         stream: RawStream,
+        address: &Address,
+        end: End,
         identity: &SigningKey,
         deadline: Duration,
-        max_recv_bytes: usize,
     ) -> Result<Self, HandshakeError> {
-        match stream {
-            RawStream::Unix(stream) => Ok(Self::Unix(MessageStream::new(stream, max_recv_bytes))),
-            RawStream::Tcp(stream) => {
-                // A request is one small frame. Waiting for more data would only delay it.
-                stream.set_nodelay(true)?;
-                let secret = SecretConnection::handshake(stream, identity, deadline).await?;
-                Ok(Self::Tcp(Box::new(MessageStream::new(secret, max_recv_bytes))))
-            }
-            RawStream::Noise(stream, end, expected) => {
-                stream.set_nodelay(true)?;
-                let noise = noise::handshake(stream, identity, end, expected, deadline).await?;
-                Ok(Self::Noise(Box::new(MessageStream::new(noise, max_recv_bytes))))
-            }
+        if let RawStream::Tcp(stream) = &stream {
+            // A request is one small frame. Waiting for more data would only delay it.
+            stream.set_nodelay(true)?;
         }
+        let mut remote_id = None;
+        let transport: Box<dyn Transport> = match (stream, address) {
+            (RawStream::Unix(stream), _) => Box::new(stream),
+            (RawStream::Tcp(stream), Address::Noise { peer_id, .. }) => {
+                Box::new(noise::handshake(stream, identity, end, *peer_id, deadline).await?)
+            }
+            (RawStream::Tcp(stream), _) => {
+                let (secret, remote_key) = SecretConnection::handshake(stream, identity, deadline).await?;
+                remote_id = Some(PeerId::of(&remote_key));
+                Box::new(secret)
+            }
+        };
+        let max_recv_bytes = if end == End::Signer { MAX_REQUEST_BYTES } else { MAX_RESPONSE_BYTES };
+        Ok(Self { messages: MessageStream::new(transport, max_recv_bytes), remote_id })
     }
 
-    /// Waits for the next message. Cancel safe.
-    ///
-    /// # Errors
-    /// See [`RecvError`]. After any error, the connection is unusable.
+    /// Waits for the next message. Cancel safe. After any error, the connection is unusable.
     pub async fn recv(&mut self) -> Result<Message, RecvError> {
-        match self {
-            Self::Tcp(stream) => stream.recv().await,
-            Self::Noise(stream) => stream.recv().await,
-            Self::Unix(stream) => stream.recv().await,
-        }
+        self.messages.recv().await
     }
 
-    /// Sends one message. Not cancel safe: if it is dropped before its end, the connection is unusable.
-    ///
-    /// # Errors
-    /// See [`SendError`]. After any error, the connection is unusable.
+    /// Sends one message. Not cancel safe. After an error or a cancellation, the connection is unusable.
     pub async fn send(&mut self, message: Message) -> Result<(), SendError> {
-        match self {
-            Self::Tcp(stream) => stream.send(message).await,
-            Self::Noise(stream) => stream.send(message).await,
-            Self::Unix(stream) => stream.send(message).await,
-        }
+        self.messages.send(message).await
     }
 
     /// The proven identity of the other side over SecretConnection. `None` over a unix socket, which has no such proof,
     /// and over noise, where the address already names the only possible peer.
     pub fn remote_id(&self) -> Option<PeerId> {
-        match self {
-            Self::Tcp(stream) => Some(stream.get_ref().remote_id()),
-            Self::Noise(_) | Self::Unix(_) => None,
-        }
+        self.remote_id
     }
-}
-
-#[derive(Debug)]
-enum RawStream {
-    Tcp(host::Stream),
-    Noise(host::Stream, End, NoiseId),
-    Unix(UnixStream),
 }
 
 /// The listener of a node. It waits for the signer to connect.
 #[derive(Debug)]
 pub struct Listener {
     socket: Socket,
+    local: Address,
     pinned: Option<PeerId>,
 }
 
 #[derive(Debug)]
 enum Socket {
-    Tcp { listener: host::Listener, local: Address },
-    Unix { listener: UnixListener, path: PathBuf },
+    Tcp(host::Listener),
+    Unix(UnixListener),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -173,19 +149,12 @@ pub struct BindError {
 /// Why a signer was not accepted. The listener can still be used.
 #[derive(Debug, thiserror::Error)]
 pub enum AcceptError {
-    /// The system returned an error.
     #[error("accepting a connection failed: {0}")]
     Accept(io::Error),
     #[error("handshake with a dialing signer failed: {0}")]
     Handshake(#[from] HandshakeError),
-    /// Another peer connected than the one that the address pins.
     #[error("peer id {found} dialed, only {pinned} is accepted; check the pin in the address")]
-    WrongPeer {
-        /// The peer that connected.
-        found: PeerId,
-        /// The only accepted peer.
-        pinned: PeerId,
-    },
+    WrongPeer { found: PeerId, pinned: PeerId },
 }
 
 impl Listener {
@@ -193,61 +162,40 @@ impl Listener {
     /// an earlier process is replaced, but one in use is an error.
     pub async fn bind(address: &Address) -> Result<Self, BindError> {
         let failed = |source| BindError { address: address.clone(), source };
-        match address {
-            Address::Tcp { peer_id, host, port } => {
+        let mut local = address.clone();
+        let socket = match &mut local {
+            Address::Tcp { host, port, .. } | Address::Noise { host, port, .. } => {
                 let listener = host::Listener::bind_host(host, *port).await.map_err(failed)?;
-                let port = listener.local_addr().map_err(failed)?.port();
-                let local = Address::Tcp { peer_id: None, host: host.clone(), port };
-                Ok(Self { socket: Socket::Tcp { listener, local }, pinned: *peer_id })
+                *port = listener.local_addr().map_err(failed)?.port();
+                Socket::Tcp(listener)
             }
-            Address::Noise { peer_id, host, port } => {
-                let listener = host::Listener::bind_host(host, *port).await.map_err(failed)?;
-                let port = listener.local_addr().map_err(failed)?.port();
-                let local = Address::Noise { peer_id: *peer_id, host: host.clone(), port };
-                Ok(Self { socket: Socket::Tcp { listener, local }, pinned: None })
-            }
-            Address::Unix { path } => {
-                let listener = bind_unix(path).await.map_err(failed)?;
-                Ok(Self { socket: Socket::Unix { listener, path: path.clone() }, pinned: None })
-            }
-        }
+            Address::Unix { path } => Socket::Unix(bind_unix(path).await.map_err(failed)?),
+        };
+        let pinned = if let Address::Tcp { peer_id, .. } = &mut local { peer_id.take() } else { None };
+        Ok(Self { socket, local, pinned })
     }
 
     /// The address for signers. Over noise, the listener's own address contains the signer's peer ID, and signers
     /// connect with the peer ID of the node.
     pub fn local_address(&self) -> Address {
-        match &self.socket {
-            Socket::Tcp { local, .. } => local.clone(),
-            Socket::Unix { path, .. } => Address::Unix { path: path.clone() },
-        }
+        self.local.clone()
     }
 
     /// Waits for a signer, and runs the handshake within `handshake_timeout`. The signer's answers may then have
     /// [`MAX_RESPONSE_BYTES`], as for a v0.38 node.
-    ///
-    /// # Errors
-    /// See [`AcceptError`]. Call again for the next signer.
     pub async fn accept(
         &self,
         identity: &SigningKey,
         handshake_timeout: Duration,
     ) -> Result<Connection, AcceptError> {
         let stream = match &self.socket {
-            Socket::Tcp { listener, local } => {
-                let (stream, _) = listener.accept().await.map_err(AcceptError::Accept)?;
-                match local {
-                    Address::Noise { peer_id, .. } => RawStream::Noise(stream, End::Node, *peer_id),
-                    _ => RawStream::Tcp(stream),
-                }
+            Socket::Tcp(listener) => RawStream::Tcp(listener.accept().await.map_err(AcceptError::Accept)?.0),
+            Socket::Unix(listener) => {
+                RawStream::Unix(listener.accept().await.map_err(AcceptError::Accept)?.0)
             }
-            Socket::Unix { listener, .. } => listener
-                .accept()
-                .await
-                .map(|(stream, _)| RawStream::Unix(stream))
-                .map_err(AcceptError::Accept)?,
         };
         let connection =
-            Connection::establish(stream, identity, handshake_timeout, MAX_RESPONSE_BYTES).await?;
+            Connection::establish(stream, &self.local, End::Node, identity, handshake_timeout).await?;
         match (self.pinned, connection.remote_id()) {
             (Some(pinned), Some(found)) if pinned != found => Err(AcceptError::WrongPeer { found, pinned }),
             _ => Ok(connection),
@@ -257,7 +205,7 @@ impl Listener {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        if let Socket::Unix { path, .. } = &self.socket {
+        if let Address::Unix { path } = &self.local {
             // A remaining file is harmless, because the next bind replaces it.
             let _removed = std::fs::remove_file(path);
         }
@@ -282,6 +230,5 @@ async fn bind_unix(path: &Path) -> io::Result<UnixListener> {
 }
 
 fn is_socket(path: &Path) -> io::Result<bool> {
-    use std::os::unix::fs::FileTypeExt;
     Ok(std::fs::symlink_metadata(path)?.file_type().is_socket())
 }

@@ -24,22 +24,15 @@ pub enum RecvError {
     /// The peer closed the stream between two messages.
     #[error("the peer closed the connection")]
     Closed,
-    /// The peer closed the stream inside a message.
     #[error("the peer closed the connection after {received} bytes of a message")]
     Truncated {
         /// Received bytes of the message, including its length prefix.
         received: usize,
     },
-    /// The length prefix is not a valid varint.
     #[error("malformed message length: {prefix:02x?}; check that the peer is a CometBFT node")]
-    MalformedLength {
-        /// The received bytes in place of the length.
-        prefix: Vec<u8>,
-    },
-    /// The announced length is above the limit.
+    MalformedLength { prefix: Vec<u8> },
     #[error("a message of {announced} bytes was announced; at most {limit} are accepted")]
     TooLong { announced: u64, limit: usize },
-    /// The message is not valid protobuf.
     #[error("a message is not valid protobuf: {0}")]
     Malformed(prost::DecodeError),
     /// The message is valid protobuf, but not a known message of this protocol.
@@ -48,14 +41,12 @@ pub enum RecvError {
     /// The underlying stream failed. For SecretConnection, this includes forged, replayed and reordered frames.
     #[error("reading from the peer failed: {0}")]
     Io(#[from] io::Error),
-    /// An earlier error made the stream unusable.
     #[error("the connection failed before; open a new one")]
     Unusable,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
-    /// The stream below failed.
     #[error("writing to the peer failed: {0}")]
     Io(#[from] io::Error),
     /// An earlier error, or a send that was dropped before its end, made the stream unusable.
@@ -78,15 +69,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> MessageStream<S> {
         Self { stream, inbox: Vec::new(), max_recv_bytes, usable: true }
     }
 
-    /// The stream below.
-    pub fn get_ref(&self) -> &S {
-        &self.stream
-    }
-
     /// Waits for one message. Cancel safe: the next call continues a partly received message.
-    ///
-    /// # Errors
-    /// See [`RecvError`]. After any error, the stream is unusable.
     pub async fn recv(&mut self) -> Result<Message, RecvError> {
         if !self.usable {
             return Err(RecvError::Unusable);
@@ -126,9 +109,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> MessageStream<S> {
     }
 
     /// Writes one message and flushes it. Not cancel safe: if it is dropped before its end, the stream is unusable.
-    ///
-    /// # Errors
-    /// If the underlying stream fails. Then this stream is unusable.
     pub async fn send(&mut self, message: Message) -> Result<(), SendError> {
         if !self.usable {
             return Err(SendError::Unusable);

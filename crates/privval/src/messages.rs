@@ -4,37 +4,30 @@
 //! zero. We write exactly the same bytes as the code of a v0.38 node. A field is declared `required` here if Go always
 //! writes it, even when it is empty. Only [`PubKeyResponse`] has additional fields, for 1.x.
 
-/// One message of the protocol. The numbers are part of the format.
+/// One message of the protocol. A node sends requests, and its signer responses. The numbers are part of the format.
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub enum Message {
-    /// Node to signer, once at the start: requests the public key.
+    /// Sent once, at the start.
     #[prost(message, tag = "1")]
     PubKeyRequest(PubKeyRequest),
-    /// Signer to node.
     #[prost(message, tag = "2")]
     PubKeyResponse(PubKeyResponse),
-    /// Node to signer: sign this prevote or precommit.
     #[prost(message, tag = "3")]
     SignVoteRequest(SignVoteRequest),
-    /// Signer to node.
     #[prost(message, tag = "4")]
     SignedVoteResponse(SignedVoteResponse),
-    /// Node to signer: sign this proposal.
     #[prost(message, tag = "5")]
     SignProposalRequest(SignProposalRequest),
-    /// Signer to node.
     #[prost(message, tag = "6")]
     SignedProposalResponse(SignedProposalResponse),
-    /// Node to signer, when the connection has been idle.
+    /// Sent when the connection has been idle.
     #[prost(message, tag = "7")]
     PingRequest(PingRequest),
-    /// Signer to node.
     #[prost(message, tag = "8")]
     PingResponse(PingResponse),
-    /// Node to signer, in 1.x and in Celestia: sign these bytes, which are not a consensus message.
+    /// In 1.x and in Celestia: sign these bytes, which are not a consensus message.
     #[prost(message, tag = "9")]
     SignBytesRequest(SignBytesRequest),
-    /// Signer to node.
     #[prost(message, tag = "10")]
     SignBytesResponse(SignBytesResponse),
 }
@@ -68,7 +61,6 @@ pub(crate) struct Envelope {
 /// Asks for the public key that signs on a chain.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PubKeyRequest {
-    /// The chain that the node runs.
     #[prost(string, tag = "1")]
     pub chain_id: String,
 }
@@ -177,11 +169,9 @@ impl SignedProposalResponse {
     }
 }
 
-/// Asks whether the signer is alive.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct PingRequest {}
 
-/// Confirms that the signer is alive.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct PingResponse {}
 
@@ -359,7 +349,6 @@ impl BlockId {
 /// The number of parts of a block, and their root hash.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct PartSetHeader {
-    /// Number of parts.
     #[prost(uint32, tag = "1")]
     pub total: u32,
     /// 32 bytes, or empty.

@@ -22,35 +22,36 @@ struct VoteForm {
     chain_id: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message)]
-struct ProposalForm {
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct CanonicalProposal {
     #[prost(int32, tag = "1")]
-    msg_type: i32,
+    pub msg_type: i32,
     #[prost(sfixed64, tag = "2")]
-    height: i64,
+    pub height: i64,
     #[prost(sfixed64, tag = "3")]
-    round: i64,
-    // Unlike the two fields above, this is a varint: -1 has ten bytes.
+    pub round: i64,
+    /// -1 if there is none. Unlike the two fields above, this is a varint: -1 has ten bytes.
     #[prost(int64, tag = "4")]
-    pol_round: i64,
+    pub pol_round: i64,
+    /// `None` if the proposal has no block.
     #[prost(message, optional, tag = "5")]
-    block_id: Option<BlockId>,
+    pub block_id: Option<BlockId>,
     #[prost(message, required, tag = "6")]
-    timestamp: Timestamp,
+    pub timestamp: Timestamp,
     #[prost(string, tag = "7")]
-    chain_id: String,
+    pub chain_id: String,
 }
 
-#[derive(Clone, PartialEq, prost::Message)]
-struct ExtensionForm {
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct CanonicalExtension {
     #[prost(bytes = "vec", tag = "1")]
-    extension: Vec<u8>,
+    pub extension: Vec<u8>,
     #[prost(sfixed64, tag = "2")]
-    height: i64,
+    pub height: i64,
     #[prost(sfixed64, tag = "3")]
-    round: i64,
+    pub round: i64,
     #[prost(string, tag = "4")]
-    chain_id: String,
+    pub chain_id: String,
 }
 
 /// The bytes to sign for `vote`. A missing timestamp is signed as [`Timestamp::GO_ZERO`].
@@ -68,7 +69,7 @@ pub fn vote_sign_bytes(chain_id: &str, vote: &Vote) -> Vec<u8> {
 
 /// The bytes to sign for `proposal`. Their type is always `Proposal`, whatever the type in `proposal` is.
 pub fn proposal_sign_bytes(chain_id: &str, proposal: &Proposal) -> Vec<u8> {
-    ProposalForm {
+    CanonicalProposal {
         msg_type: SignedMsgType::Proposal.into(),
         height: proposal.height,
         round: i64::from(proposal.round),
@@ -83,7 +84,7 @@ pub fn proposal_sign_bytes(chain_id: &str, proposal: &Proposal) -> Vec<u8> {
 /// The bytes to sign for the extension of `vote`, even if it is empty. Only useful if
 /// [`Vote::needs_extension_signature`].
 pub fn vote_extension_sign_bytes(chain_id: &str, vote: &Vote) -> Vec<u8> {
-    ExtensionForm {
+    CanonicalExtension {
         extension: vote.extension.clone(),
         height: vote.height,
         round: i64::from(vote.round),
@@ -124,32 +125,8 @@ pub struct CanonicalVote {
     pub chain_id: String,
 }
 
-/// A proposal that was decoded from its sign bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CanonicalProposal {
-    pub height: i64,
-    /// The signed value, which has 64 bits here.
-    pub round: i64,
-    /// The signed value; -1 if there is none.
-    pub pol_round: i64,
-    /// `None` if the proposal has no block.
-    pub block_id: Option<BlockId>,
-    pub timestamp: Timestamp,
-    pub chain_id: String,
-}
-
-/// A vote extension that was decoded from its sign bytes, without its content.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CanonicalExtension {
-    pub height: i64,
-    /// The signed value, which has 64 bits here.
-    pub round: i64,
-    pub chain_id: String,
-}
-
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SignBytesError {
-    /// The bytes are not length-delimited protobuf with this format.
     #[error(
         "the sign bytes are not valid protobuf ({0}); check that they are whole and of the expected kind"
     )]
@@ -157,36 +134,21 @@ pub enum SignBytesError {
     #[error("the sign bytes do not have the prefix of raw bytes")]
     NoPrefix,
     #[error("the sign bytes are of type {found}, expected {expected}")]
-    WrongType {
-        /// The type number in the sign bytes.
-        found: i32,
-        expected: &'static str,
-    },
+    WrongType { found: i32, expected: &'static str },
     /// The bytes are valid protobuf, but have unknown fields, trailing bytes or another field order.
     #[error(
         "the sign bytes are not in canonical form: {given_len} bytes given, canonical form has {canonical_len}"
     )]
-    NotCanonical {
-        given_len: usize,
-        /// Length of the same content in its canonical form.
-        canonical_len: usize,
-    },
+    NotCanonical { given_len: usize, canonical_len: usize },
 }
 
-/// Decodes the sign bytes of a vote.
-///
-/// # Errors
-/// If they are malformed, have another type, or are not exactly what [`vote_sign_bytes`] writes.
+/// Accepts only what [`vote_sign_bytes`] writes.
 pub fn decode_canonical_vote(sign_bytes: &[u8]) -> Result<CanonicalVote, SignBytesError> {
+    let expected = "prevote (1) or precommit (2)";
     let form = VoteForm::decode_length_delimited(sign_bytes)?;
     let msg_type = match SignedMsgType::try_from(form.msg_type) {
         Ok(kind @ (SignedMsgType::Prevote | SignedMsgType::Precommit)) => kind,
-        _ => {
-            return Err(SignBytesError::WrongType {
-                found: form.msg_type,
-                expected: "prevote (1) or precommit (2)",
-            });
-        }
+        _ => return Err(SignBytesError::WrongType { found: form.msg_type, expected }),
     };
     require_canonical(sign_bytes, &form.encode_length_delimited_to_vec())?;
     Ok(CanonicalVote {
@@ -199,40 +161,24 @@ pub fn decode_canonical_vote(sign_bytes: &[u8]) -> Result<CanonicalVote, SignByt
     })
 }
 
-/// Decodes the sign bytes of a proposal.
-///
-/// # Errors
-/// If they are malformed, have another type, or are not exactly what [`proposal_sign_bytes`] writes.
+/// Accepts only what [`proposal_sign_bytes`] writes.
 pub fn decode_canonical_proposal(sign_bytes: &[u8]) -> Result<CanonicalProposal, SignBytesError> {
-    let form = ProposalForm::decode_length_delimited(sign_bytes)?;
+    let form = CanonicalProposal::decode_length_delimited(sign_bytes)?;
     if form.msg_type != i32::from(SignedMsgType::Proposal) {
         return Err(SignBytesError::WrongType { found: form.msg_type, expected: "proposal (32)" });
     }
     require_canonical(sign_bytes, &form.encode_length_delimited_to_vec())?;
-    Ok(CanonicalProposal {
-        height: form.height,
-        round: form.round,
-        pol_round: form.pol_round,
-        block_id: form.block_id,
-        timestamp: form.timestamp,
-        chain_id: form.chain_id,
-    })
+    Ok(form)
 }
 
-/// Decodes the sign bytes of a vote extension.
-///
-/// # Errors
-/// If they are not exactly what [`vote_extension_sign_bytes`] writes.
+/// Accepts only what [`vote_extension_sign_bytes`] writes.
 pub fn decode_canonical_extension(sign_bytes: &[u8]) -> Result<CanonicalExtension, SignBytesError> {
-    let form = ExtensionForm::decode_length_delimited(sign_bytes)?;
+    let form = CanonicalExtension::decode_length_delimited(sign_bytes)?;
     require_canonical(sign_bytes, &form.encode_length_delimited_to_vec())?;
-    Ok(CanonicalExtension { height: form.height, round: form.round, chain_id: form.chain_id })
+    Ok(form)
 }
 
-/// Decodes the sign bytes of a `SignRawBytes` request of Celestia.
-///
-/// # Errors
-/// If they are not exactly what [`raw_bytes_sign_bytes`] writes.
+/// Accepts only what [`raw_bytes_sign_bytes`] writes.
 pub fn decode_raw_bytes(sign_bytes: &[u8]) -> Result<SignBytesRequest, SignBytesError> {
     let request = sign_bytes.strip_prefix(RAW_BYTES_PREFIX).ok_or(SignBytesError::NoPrefix)?;
     let request = SignBytesRequest::decode_length_delimited(request)?;

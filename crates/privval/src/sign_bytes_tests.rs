@@ -126,6 +126,7 @@ fn sign_bytes_read_back() {
     assert_eq!(
         read,
         CanonicalProposal {
+            msg_type: SignedMsgType::Proposal.into(),
             height: 42,
             round: 1,
             pol_round: -1,
@@ -157,7 +158,10 @@ fn what_needs_no_approval_is_never_a_vote_or_a_proposal() {
         let vote = Vote { extension: extension.to_vec(), ..precommit() };
         let bytes = vote_extension_sign_bytes("c", &vote);
         let read = decode_canonical_extension(&bytes).unwrap();
-        assert_eq!(read, CanonicalExtension { height: 42, round: 1, chain_id: "c".into() });
+        assert_eq!(
+            read,
+            CanonicalExtension { extension: extension.to_vec(), height: 42, round: 1, chain_id: "c".into() }
+        );
         assert!(decode_canonical_vote(&bytes).is_err() && decode_canonical_proposal(&bytes).is_err());
         assert!(decode_raw_bytes(&bytes).is_err());
     }

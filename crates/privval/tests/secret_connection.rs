@@ -3,8 +3,8 @@
 #![allow(clippy::unwrap_used, reason = "a test whose set-up fails must fail there")]
 
 use cometbft_p2p::{AsyncReadMsg, AsyncSecretConnection, AsyncWriteMsg};
-use ed25519_dalek::SigningKey;
-use interlock_privval::{HandshakeError, PeerId, SecretConnection};
+use ed25519_dalek::{SigningKey, VerifyingKey};
+use interlock_privval::{PeerId, SecretConnection};
 use prost::Message as _;
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -33,8 +33,8 @@ fn blob(len: usize) -> Blob {
 /// Lengths near every frame border, and one with many frames.
 const BLOB_LENGTHS: [usize; 8] = [0, 1, 1000, 1019, 1020, 1021, 2048, 40_000];
 
-async fn handshake(stream: DuplexStream, seed: u8) -> Result<SecretConnection<DuplexStream>, HandshakeError> {
-    SecretConnection::handshake(stream, &key(seed), DEADLINE).await
+async fn handshake(stream: DuplexStream, seed: u8) -> (SecretConnection<DuplexStream>, VerifyingKey) {
+    SecretConnection::handshake(stream, &key(seed), DEADLINE).await.unwrap()
 }
 
 async fn write_blob(connection: &mut SecretConnection<DuplexStream>, blob: &Blob) {
@@ -63,8 +63,8 @@ async fn talks_with_another_implementation() {
             }
             *oracle.peer_public_key().ed25519().unwrap().as_bytes()
         });
-        let mut connection = handshake(ours, 1).await.unwrap();
-        assert_eq!(connection.remote_key(), &key(2).verifying_key());
+        let (mut connection, remote_key) = handshake(ours, 1).await;
+        assert_eq!(remote_key, key(2).verifying_key());
         for length in BLOB_LENGTHS {
             write_blob(&mut connection, &blob(length)).await;
             read_blob(&mut connection, &blob(length)).await;
@@ -83,10 +83,9 @@ async fn peer_ids_agree_with_another_implementation() {
 #[tokio::test]
 async fn both_roles_are_ours_and_each_learns_the_other() {
     let (near, far) = tokio::io::duplex(PIPE_BYTES);
-    let (near, far) = tokio::join!(handshake(near, 1), handshake(far, 2));
-    let (mut near, mut far) = (near.unwrap(), far.unwrap());
-    assert_eq!(near.remote_id(), PeerId::of(&key(2).verifying_key()));
-    assert_eq!(far.remote_id(), PeerId::of(&key(1).verifying_key()));
+    let ((mut near, of_far), (mut far, of_near)) = tokio::join!(handshake(near, 1), handshake(far, 2));
+    assert_eq!(of_far, key(2).verifying_key());
+    assert_eq!(of_near, key(1).verifying_key());
     for length in BLOB_LENGTHS {
         let blob = blob(length);
         tokio::join!(write_blob(&mut near, &blob), read_blob(&mut far, &blob));
@@ -114,7 +113,7 @@ async fn with_somebody_on_the_line()
         to_far.read_exact(&mut bytes).await.unwrap();
         to_near.write_all(&bytes).await.unwrap();
     }
-    (to_near, to_far, near.await.unwrap().unwrap(), far.await.unwrap().unwrap())
+    (to_near, to_far, near.await.unwrap().0, far.await.unwrap().0)
 }
 
 async fn take_frame(line: &mut DuplexStream) -> Vec<u8> {
@@ -194,6 +193,6 @@ async fn a_man_in_the_middle_cannot_pass_on_the_identity() {
     let (far, to_far) = tokio::io::duplex(PIPE_BYTES);
     let (near, far, _left, _right) =
         tokio::join!(handshake(near, 1), handshake(far, 2), handshake(to_near, 66), handshake(to_far, 66));
-    assert_eq!(near.unwrap().remote_key(), &key(66).verifying_key());
-    assert_eq!(far.unwrap().remote_key(), &key(66).verifying_key());
+    assert_eq!(near.1, key(66).verifying_key());
+    assert_eq!(far.1, key(66).verifying_key());
 }

@@ -52,10 +52,8 @@ pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     expected: NoiseId,
     deadline: Duration,
 ) -> Result<NoiseConnection<S>, HandshakeError> {
-    match tokio::time::timeout(deadline, run(stream, identity, end, expected)).await {
-        Ok(result) => result,
-        Err(_) => Err(HandshakeError::DeadlinePassed { deadline_ms: deadline.as_millis() }),
-    }
+    let late = |_| HandshakeError::DeadlinePassed { deadline_ms: deadline.as_millis() };
+    tokio::time::timeout(deadline, run(stream, identity, end, expected)).await.map_err(late)?
 }
 
 async fn run<S: AsyncRead + AsyncWrite + Unpin>(
@@ -111,7 +109,7 @@ fn check_proof(proof: &[u8], handshake_key: &[u8], expected: NoiseId) -> Result<
     if found != expected {
         return Err(HandshakeError::WrongPeer { found, expected });
     }
-    let claimed = *found.key_bytes();
+    let claimed = found.0;
     let signed = [SIGNED_PREFIX, handshake_key].concat();
     let is_proven = VerifyingKey::from_bytes(&claimed)
         .and_then(|key| key.verify_strict(&signed, &Signature::from_slice(&signature)?));

@@ -11,7 +11,7 @@ const IDENTITY_PREFIX: [u8; 2] = [0x00, 0x24];
 
 /// The identity of a peer over `noise://`, as printed by `cometbft show-node-id --libp2p`.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct NoiseId([u8; 32]);
+pub struct NoiseId(pub(super) [u8; 32]);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("not the libp2p peer ID of an Ed25519 key, which starts with 12D3KooW")]
@@ -20,10 +20,6 @@ pub struct NoiseIdError;
 impl NoiseId {
     pub fn of(key: &VerifyingKey) -> Self {
         Self(key.to_bytes())
-    }
-
-    pub(super) fn key_bytes(&self) -> &[u8; 32] {
-        &self.0
     }
 
     /// The key in the encoding of the handshake.

@@ -77,17 +77,6 @@ impl FrameCipher {
             _ => Err(FrameError::BadLength { length }),
         }
     }
-
-    /// Seals a frame with a wrong length field. Only a peer with the key can do this.
-    #[cfg(test)]
-    pub(super) fn seal_with_length(&mut self, length: u32) -> [u8; SEALED_LEN] {
-        let nonce = self.take_nonce().unwrap();
-        let mut frame = [0; SEALED_LEN];
-        frame[..LENGTH_LEN].copy_from_slice(&length.to_le_bytes());
-        let tag = self.cipher.encrypt_in_place_detached(&nonce, &[], &mut frame[..PLAIN_LEN]).unwrap();
-        frame[PLAIN_LEN..].copy_from_slice(&tag);
-        frame
-    }
 }
 
 #[cfg(test)]
@@ -96,6 +85,18 @@ mod tests {
     use sha2::{Digest, Sha256};
 
     const KEY_HEX: &str = "2a88f7286009ba607f984c91225ed376ca5a14ad0c86cd738fdfcb0cab3b175f";
+
+    impl FrameCipher {
+        /// Seals a frame with a wrong length field. Only a peer with the key can do this.
+        fn seal_with_length(&mut self, length: u32) -> [u8; SEALED_LEN] {
+            let nonce = self.take_nonce().unwrap();
+            let mut frame = [0; SEALED_LEN];
+            frame[..LENGTH_LEN].copy_from_slice(&length.to_le_bytes());
+            let tag = self.cipher.encrypt_in_place_detached(&nonce, &[], &mut frame[..PLAIN_LEN]).unwrap();
+            frame[PLAIN_LEN..].copy_from_slice(&tag);
+            frame
+        }
+    }
 
     fn cipher() -> FrameCipher {
         FrameCipher::new(&hex::decode(KEY_HEX).unwrap().try_into().unwrap())

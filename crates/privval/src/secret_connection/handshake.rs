@@ -3,7 +3,7 @@
 //! Invariant: it stops at the first unexpected value, and uses nothing from a peer before checking it.
 
 use super::key_schedule::{challenge, frame_keys};
-use super::stream::FrameStream;
+use super::stream::SecretConnection;
 use crate::framing::{RecvError, read_delimited};
 use crate::messages::{PublicKey, PublicKeyKind};
 use crate::noise::NoiseId;
@@ -11,6 +11,7 @@ use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use prost::Message as _;
 use rand_core::OsRng;
 use std::io;
+use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use x25519_dalek::{EphemeralSecret, PublicKey as EphemeralKey};
 
@@ -24,7 +25,6 @@ const AUTH_BYTES_MAX: usize = 512;
 /// Why a handshake failed. The connection must be dropped.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
-    /// The peer stalled.
     #[error("the peer did not finish the handshake within {deadline_ms} ms")]
     DeadlinePassed { deadline_ms: u128 },
     /// Reading or writing failed, the peer closed the connection, or a frame could not be opened.
@@ -32,17 +32,11 @@ pub enum HandshakeError {
     Io(#[from] io::Error),
     /// The first message is not a 32-byte ephemeral key.
     #[error("the peer does not use SecretConnection: its first bytes are {found:02x?}")]
-    NotAnEphemeralKey {
-        /// The received bytes in place of the prefix.
-        found: [u8; 3],
-    },
-    /// The peer sent our own ephemeral key back.
+    NotAnEphemeralKey { found: [u8; 3] },
     #[error("the peer sent our own ephemeral key back")]
     Reflected,
-    /// The peer's ephemeral key would make the shared secret a known constant.
     #[error("the peer's ephemeral key is a low-order point: the shared secret would be known to everybody")]
     LowOrderPoint,
-    /// The proof of identity cannot be parsed.
     #[error("the peer's identity proof is malformed: {0}")]
     MalformedProof(String),
     #[error("the peer's identity key is not an ed25519 key")]
@@ -51,16 +45,9 @@ pub enum HandshakeError {
     #[error(
         "the peer's identity proof holds a key of {key_len} and a signature of {signature_len} bytes that are not valid"
     )]
-    InvalidProof {
-        /// A valid key has 32 bytes.
-        key_len: usize,
-        /// A valid signature has 64 bytes.
-        signature_len: usize,
-    },
-    /// The signature is invalid: the peer does not have the claimed key, or the connection is intercepted.
+    InvalidProof { key_len: usize, signature_len: usize },
     #[error("the peer does not hold the identity key it claims ({}), or the link is intercepted", hex::encode(.claimed))]
     WrongSignature { claimed: [u8; 32] },
-    /// Over `noise://`, the peer's messages do not follow the protocol.
     #[error("the peer does not use noise://: {0}")]
     NotNoise(snow::Error),
     /// Over `noise://`, the peer is not the pinned one.
@@ -76,11 +63,22 @@ struct AuthSignature {
     signature: Vec<u8>,
 }
 
-/// Runs the handshake. Returns the encrypted stream, and the key that the other side has proved to have.
-pub(super) async fn run<S: AsyncRead + AsyncWrite + Unpin>(
+impl<S: AsyncRead + AsyncWrite + Unpin> SecretConnection<S> {
+    /// Runs the handshake. Returns the encrypted stream, and the key that the other side has proved to have.
+    pub async fn handshake(
+        stream: S,
+        identity: &SigningKey,
+        deadline: Duration,
+    ) -> Result<(Self, VerifyingKey), HandshakeError> {
+        let late = |_| HandshakeError::DeadlinePassed { deadline_ms: deadline.as_millis() };
+        tokio::time::timeout(deadline, run(stream, identity)).await.map_err(late)?
+    }
+}
+
+async fn run<S: AsyncRead + AsyncWrite + Unpin>(
     mut stream: S,
     identity: &SigningKey,
-) -> Result<(FrameStream<S>, VerifyingKey), HandshakeError> {
+) -> Result<(SecretConnection<S>, VerifyingKey), HandshakeError> {
     let secret = EphemeralSecret::random_from_rng(OsRng);
     let local = EphemeralKey::from(&secret).to_bytes();
     let remote = exchange_ephemeral_keys(&mut stream, &local).await?;
@@ -94,7 +92,7 @@ pub(super) async fn run<S: AsyncRead + AsyncWrite + Unpin>(
     let local_is_lower = local < remote;
     let (lower, upper) = if local_is_lower { (&local, &remote) } else { (&remote, &local) };
     let challenge = challenge(lower, upper, shared.as_bytes());
-    let mut frames = FrameStream::new(stream, &frame_keys(shared.as_bytes(), local_is_lower));
+    let mut frames = SecretConnection::new(stream, &frame_keys(shared.as_bytes(), local_is_lower));
 
     let proof = AuthSignature {
         pub_key: PublicKey::ed25519(identity.verifying_key().to_bytes()),
@@ -123,7 +121,7 @@ async fn exchange_ephemeral_keys<S: AsyncRead + AsyncWrite + Unpin>(
 }
 
 async fn receive_proof<S: AsyncRead + Unpin>(
-    frames: &mut FrameStream<S>,
+    frames: &mut SecretConnection<S>,
     challenge: &[u8; 32],
 ) -> Result<VerifyingKey, HandshakeError> {
     let bytes = read_delimited(frames, AUTH_BYTES_MAX).await.map_err(|error| match error {

@@ -2,8 +2,6 @@
 //! with our own.
 
 use super::*;
-use crate::secret_connection::SecretConnection;
-use std::time::Duration;
 use tokio::io::DuplexStream;
 
 /// Long enough for any machine. Only the test of this deadline waits for it.
@@ -35,7 +33,7 @@ async fn against_proof(make_proof: impl FnOnce(&[u8; 32]) -> Vec<u8>) -> Handsha
     let shared = secret.diffie_hellman(&EphemeralKey::from(remote));
     let (lower, upper) = if local < remote { (&local, &remote) } else { (&remote, &local) };
     let challenge = challenge(lower, upper, shared.as_bytes());
-    let mut frames = FrameStream::new(peer, &frame_keys(shared.as_bytes(), local < remote));
+    let mut frames = SecretConnection::new(peer, &frame_keys(shared.as_bytes(), local < remote));
     frames.write_all(&make_proof(&challenge)).await.unwrap();
     frames.shutdown().await.unwrap();
     honest.await.unwrap().unwrap_err()

@@ -3,7 +3,7 @@
 use hkdf::Hkdf;
 use merlin::Transcript;
 use sha2::Sha256;
-use zeroize::{Zeroize, ZeroizeOnDrop};
+use zeroize::{Zeroize, ZeroizeOnDrop, Zeroizing};
 
 const HKDF_INFO: &[u8] = b"TENDERMINT_SECRET_CONNECTION_KEY_AND_CHALLENGE_GEN";
 const TRANSCRIPT_LABEL: &[u8] = b"TENDERMINT_SECRET_CONNECTION_TRANSCRIPT_HASH";
@@ -20,23 +20,14 @@ pub(super) struct FrameKeys {
 /// Derives the frame keys. The first half of the 64 bytes is for the direction towards the side with the lower
 /// ephemeral key.
 pub(super) fn frame_keys(shared_secret: &[u8; 32], local_is_lower: bool) -> FrameKeys {
-    let mut first = [0; 32];
-    let mut second = [0; 32];
-    let mut okm = [0; 64];
+    let mut halves = Zeroizing::new([[0; 32]; 2]);
     Hkdf::<Sha256>::new(None, shared_secret)
-        .expand(HKDF_INFO, &mut okm)
+        .expand(HKDF_INFO, halves.as_flattened_mut())
         .expect("64 bytes are far below what HKDF-SHA256 can give (8160)");
-    first.copy_from_slice(&okm[..32]);
-    second.copy_from_slice(&okm[32..]);
-    okm.zeroize();
-    let keys = if local_is_lower {
-        FrameKeys { recv: first, send: second }
-    } else {
-        FrameKeys { recv: second, send: first }
-    };
-    first.zeroize();
-    second.zeroize();
-    keys
+    if !local_is_lower {
+        halves.reverse();
+    }
+    FrameKeys { recv: halves[0], send: halves[1] }
 }
 
 /// The 32 bytes that each side signs with its identity key. They depend on both ephemeral keys and the secret.

@@ -15,8 +15,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 /// Most frames that one write call may seal. This limits the memory of a connection.
 const FRAMES_PER_WRITE_MAX: usize = 16;
 
-/// A byte stream over sealed frames.
-pub(super) struct FrameStream<S> {
+/// An encrypted, authenticated byte stream over `S`.
+pub struct SecretConnection<S> {
     stream: S,
     opener: FrameCipher,
     /// The frame that is being received. It is opened in place when it is complete.
@@ -33,7 +33,7 @@ pub(super) struct FrameStream<S> {
     sent: usize,
 }
 
-impl<S> FrameStream<S> {
+impl<S> SecretConnection<S> {
     pub(super) fn new(stream: S, keys: &FrameKeys) -> Self {
         Self {
             stream,
@@ -49,10 +49,10 @@ impl<S> FrameStream<S> {
     }
 }
 
-impl<S: fmt::Debug> fmt::Debug for FrameStream<S> {
+impl<S: fmt::Debug> fmt::Debug for SecretConnection<S> {
     /// Shows no keys and no plaintext.
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("FrameStream").field("stream", &self.stream).finish_non_exhaustive()
+        formatter.debug_struct("SecretConnection").field("stream", &self.stream).finish_non_exhaustive()
     }
 }
 
@@ -60,7 +60,7 @@ fn invalid(error: FrameError) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, error)
 }
 
-impl<S: AsyncRead + Unpin> FrameStream<S> {
+impl<S: AsyncRead + Unpin> SecretConnection<S> {
     /// Receives and opens the next frame. Returns `false` if the peer closed between two frames.
     fn poll_frame(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<bool>> {
         if let Some(failure) = self.failure {
@@ -76,20 +76,13 @@ impl<S: AsyncRead + Unpin> FrameStream<S> {
             }
         }
         self.received = 0;
-        match self.opener.open(&mut self.incoming) {
-            Ok(range) => {
-                self.unread = range;
-                Poll::Ready(Ok(true))
-            }
-            Err(failure) => {
-                self.failure = Some(failure);
-                Poll::Ready(Err(invalid(failure)))
-            }
-        }
+        let opened = self.opener.open(&mut self.incoming);
+        self.unread = opened.inspect_err(|failure| self.failure = Some(*failure)).map_err(invalid)?;
+        Poll::Ready(Ok(true))
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for FrameStream<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for SecretConnection<S> {
     fn poll_read(
         self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -106,7 +99,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for FrameStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> FrameStream<S> {
+impl<S: AsyncWrite + Unpin> SecretConnection<S> {
     fn poll_drain(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         while self.sent < self.outgoing.len() {
             let count = ready!(Pin::new(&mut self.stream).poll_write(cx, &self.outgoing[self.sent..]))?;
@@ -121,7 +114,7 @@ impl<S: AsyncWrite + Unpin> FrameStream<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for FrameStream<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for SecretConnection<S> {
     /// Seals into memory. The next write or flush sends the frames.
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let this = self.get_mut();
