@@ -15,29 +15,20 @@ const FILE: &str = "validator_definitions.yml";
 
 /// A validator in the list. Fields that only the client needs are ignored.
 #[derive(Deserialize)]
-struct Definition {
-    enabled: bool,
+pub(super) struct Definition {
+    pub(super) enabled: bool,
     voting_public_key: String,
-    voting_keystore_path: Option<PathBuf>,
-    voting_keystore_password_path: Option<PathBuf>,
-    voting_keystore_password: Option<Hidden>,
-}
-
-/// A validator as its client uses it.
-pub(super) struct Listed {
-    pub(super) key: PublicKey,
-    pub(super) is_enabled: bool,
     /// `None`: the client does not sign with a file.
-    pub(super) keystore: Option<PathBuf>,
-    pub(super) password_file: Option<PathBuf>,
-    pub(super) password: Option<Hidden>,
+    pub(super) voting_keystore_path: Option<PathBuf>,
+    pub(super) voting_keystore_password_path: Option<PathBuf>,
+    pub(super) voting_keystore_password: Option<Hidden>,
 }
 
 /// Reads the list in this folder. Empty: there is no list.
 ///
 /// # Errors
 /// If the list is unreadable. Then it is unknown which validators are disabled, so no key of the folder may sign.
-pub(super) fn read(validators: &Path) -> io::Result<Vec<Listed>> {
+pub(super) fn read(validators: &Path) -> io::Result<Vec<(PublicKey, Definition)>> {
     let file = validators.join(FILE);
     if !file.try_exists()? {
         return Ok(Vec::new());
@@ -52,18 +43,9 @@ pub(super) fn read(validators: &Path) -> io::Result<Vec<Listed>> {
             let cause = interlock_document::explain_yaml(&text, &error);
             io::Error::other(format!("{FILE}: {cause}; so it is unknown which validators are disabled"))
         })?;
-    definitions.into_iter().map(listed).collect()
-}
-
-fn listed(definition: Definition) -> io::Result<Listed> {
-    let Definition { enabled, voting_public_key, .. } = definition;
-    let key = parse_identifier(&voting_public_key)
-        .map_err(|_| io::Error::other(format!("{FILE}: a voting_public_key is not a public key")))?;
-    Ok(Listed {
-        key,
-        is_enabled: enabled,
-        keystore: definition.voting_keystore_path,
-        password_file: definition.voting_keystore_password_path,
-        password: definition.voting_keystore_password,
-    })
+    let with_key = |definition: Definition| match parse_identifier(&definition.voting_public_key) {
+        Ok(key) => Ok((key, definition)),
+        Err(_) => Err(io::Error::other(format!("{FILE}: a voting_public_key is not a public key"))),
+    };
+    definitions.into_iter().map(with_key).collect()
 }

@@ -29,13 +29,11 @@ pub(super) fn read_secret(path: &Path) -> Result<Zeroizing<String>, StoreError> 
 /// Reads a file that only its owner can use, without the line end of its last line.
 pub(super) fn read_private(path: &Path) -> Result<Zeroizing<String>, StoreError> {
     match read(path) {
-        Ok((_, mode)) if !is_private(path, mode) => Err(unusable(
-            path,
-            &format!(
-                "the file has permissions {mode:04o}, so other users can read or change it: run `chmod 600 {}`",
-                word(path.display())
-            ),
-        )),
+        Ok((_, mode)) if !is_private(path, mode) => {
+            let problem =
+                format!("the file has permissions {mode:04o}, so other users can read or change it");
+            Err(unusable(path, &format!("{problem}: run `chmod 600 {}`", word(path.display()))))
+        }
         Ok((text, _)) if text.is_empty() => Err(unusable(path, &"the file is empty")),
         Ok((text, _)) => Ok(text),
         // The disk of the file may be mounted later.

@@ -5,7 +5,7 @@
 
 use super::credential::is_private;
 use super::place::StoreFields;
-use super::{KeyError, Opened};
+use super::{Hidden, KeyError, Opened};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::SigningKey;
@@ -22,7 +22,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use zeroize::{Zeroize as _, Zeroizing};
+use zeroize::Zeroizing;
 
 /// Types of private keys. Their public keys have `PubKey` instead of `PrivKey`.
 const ED25519: &str = "tendermint/PrivKeyEd25519";
@@ -53,7 +53,6 @@ pub enum KeyFileError {
         "the key file {} holds a key of type {found:?}; only Ed25519 and secp256k1 keys are supported", path.display()
     )]
     Kind { path: PathBuf, found: String },
-    /// Its parts contradict each other.
     #[error("damaged key file {}: its {part} is {found}, but its private key gives {computed}", path.display())]
     Contradiction { path: PathBuf, part: &'static str, found: String, computed: String },
 }
@@ -97,17 +96,11 @@ struct KeyJson {
 struct TypedValue {
     #[serde(rename = "type")]
     kind: String,
-    value: String,
-}
-
-impl Drop for TypedValue {
-    fn drop(&mut self) {
-        self.value.zeroize();
-    }
+    value: Hidden,
 }
 
 /// Reads and checks the key file of this signer. Only its owner may have access to it.
-fn load(path: &Path) -> Result<SecretKey, KeyFileError> {
+pub(super) fn load(path: &Path) -> Result<SecretKey, KeyFileError> {
     parse(path, &read_private(path)?)
 }
 
@@ -122,7 +115,6 @@ pub(super) fn read_private(path: &Path) -> Result<Zeroizing<String>, KeyFileErro
     read(path, file)
 }
 
-/// A secret of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Secret {
     WholeKey,
@@ -179,7 +171,7 @@ fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {
     if !is_known || json.pub_key.as_ref().is_some_and(|key| key.kind != public_kind) {
         return Err(KeyFileError::Kind { path: path.to_owned(), found: kind.to_owned() });
     }
-    let private = decode(&json.priv_key.value);
+    let private = decode(json.priv_key.value.as_str());
     let private = private.ok_or_else(|| malformed("priv_key is not base64".to_owned()))?;
     let check = |part, found: String, computed: String| {
         if found == computed {
@@ -198,13 +190,12 @@ fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {
         SecretKey::Ed25519(key)
     } else if kind == ED25519_SCALAR {
         let key = private.as_slice().try_into().ok().and_then(WholeKey::from_any_scalar);
-        SecretKey::Ed25519Joined(Box::new(
-            key.ok_or_else(|| malformed("priv_key is no joined key".to_owned()))?,
-        ))
+        let key = key.ok_or_else(|| malformed("priv_key is no joined key".to_owned()))?;
+        SecretKey::Ed25519Joined(Box::new(key))
     } else {
         let key = ecdsa::SigningKey::from_slice(&private);
         let key = key.map_err(|_| malformed("priv_key is no secp256k1 key of 32 bytes".to_owned()))?;
-        let public = json.pub_key.as_ref().and_then(|key| decode(&key.value));
+        let public = json.pub_key.as_ref().and_then(|key| decode(key.value.as_str()));
         let is_uncompressed = public.is_some_and(|public| public.len() == UNCOMPRESSED_BYTES);
         if kind == SECP256K1_POLYGON || is_uncompressed {
             SecretKey::Secp256k1Ethereum(key)
@@ -214,7 +205,8 @@ fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {
     };
     let public = key.public_key();
     if let Some(key) = &json.pub_key {
-        check("pub_key", without_line_ends(&key.value).to_string(), STANDARD.encode(public.as_bytes()))?;
+        let found = without_line_ends(key.value.as_str()).to_string();
+        check("pub_key", found, STANDARD.encode(public.as_bytes()))?;
     }
     if let (Some(found), Some(address)) = (json.address, public.address()) {
         check("address", found.to_uppercase(), hex::encode_upper(address))?;

@@ -6,7 +6,7 @@
 use super::cloud::{self, CloudSecrets};
 use super::in_use::why_locked;
 use super::keystore::Keystores;
-use super::keystore_files::{FoundFiles, KeystoreFile, files};
+use super::keystore_files::files;
 use super::parallel::{Progress, on_all_processors};
 use super::web3signer::{self, Entry, Hidden};
 use interlock_core::{ChainIdentity, PublicKey};
@@ -162,18 +162,11 @@ impl PasswordFile {
 }
 
 impl KeyFolder {
-    /// Loads all keys, on all processors. Blocks: opening a keystore can take a second and 256 MiB of memory.
+    /// Loads the keys on all processors, but opens no keystore and reads no secret that `skipped` names. Blocks:
+    /// opening a keystore can take a second and 256 MiB of memory.
     ///
     /// # Errors
     /// If the folder itself cannot be read.
-    pub fn load(&self) -> io::Result<LoadedKeys> {
-        self.load_except(&BTreeSet::new())
-    }
-
-    /// Like [`Self::load`], but opens no keystore and reads no secret that `skipped` names.
-    ///
-    /// # Errors
-    /// As [`Self::load`].
     pub fn load_except(&self, skipped: &BTreeSet<Origin>) -> io::Result<LoadedKeys> {
         Ok(self.content()?.load(skipped))
     }
@@ -198,37 +191,24 @@ impl KeyFolder {
     }
 
     pub(super) fn content(&self) -> io::Result<Content> {
-        let (found, passwords) = match self {
-            Self::Cloud(secrets) => {
-                let entries = vec![(Origin::of(self.path()), Ok(Entry::Cloud(secrets.clone())))];
-                return Ok(Content { entries, ..Content::default() });
+        let entries = match self {
+            Self::Keystores { folder, passwords } => return Content::of_folder(folder, passwords),
+            Self::ValidatorClient(folder) => {
+                return Content::of_client(&folder.join("validators"), &folder.join("secrets"));
             }
+            Self::Cloud(secrets) => vec![(Origin::of(self.path()), Ok(Entry::Cloud(secrets.clone())))],
             Self::Configurations(folder) => {
                 let files = files(folder, &["yaml", "yml"])?;
                 let entries = on_all_processors(&files, |file| web3signer::read(folder, file));
-                return Ok(Content {
-                    entries: entries.into_iter().flatten().collect(),
-                    ..Content::default()
-                });
-            }
-            Self::Keystores { folder, passwords } => (FoundFiles::of_folder(folder)?, passwords.clone()),
-            Self::ValidatorClient(folder) => {
-                let secrets = folder.join("secrets");
-                let found = FoundFiles::of_client(&folder.join("validators"), &secrets)?;
-                (found, Passwords::Folder(secrets))
+                entries.into_iter().flatten().collect()
             }
         };
-        let FoundFiles { keystores, left_out, disabled } = found;
-        let entry = |KeystoreFile { file, password }| {
-            let password = password.unwrap_or_else(|| PasswordFile::Whole(passwords.of(&file)));
-            (Origin::of(&file), Ok(Entry::Keystore { file, password }))
-        };
-        Ok(Content { entries: keystores.into_iter().map(entry).collect(), left_out, disabled })
+        Ok(Content { entries, ..Content::default() })
     }
 }
 
 impl Passwords {
-    fn of(&self, keystore: &Path) -> PathBuf {
+    pub(super) fn of(&self, keystore: &Path) -> PathBuf {
         match self {
             Self::Folder(folder) => folder.join(Path::new(name(keystore)).with_extension("txt")),
             Self::File(file) => file.clone(),
@@ -307,10 +287,8 @@ impl LoadedKeys {
     /// Why it is unknown whether a key from an earlier load still exists. `None`: it was loaded again, or is gone.
     pub fn why_unknown(&self, key: &PublicKey, origins: &[Origin]) -> Option<&KeyFailure> {
         let unread = |origin: &Origin| self.unread.get(origin).or_else(|| self.unread.get(&origin.entry("")));
-        origins
-            .iter()
-            .find_map(unread)
-            .filter(|_| !self.keys.contains_key(key) && !self.disabled.contains(key))
+        let is_settled = self.keys.contains_key(key) || self.disabled.contains(key);
+        origins.iter().find_map(unread).filter(|_| !is_settled)
     }
 }
 

@@ -6,7 +6,6 @@
 
 use rustix::fs::{FlockOperation, fcntl_lock};
 use rustix::io::Errno;
-use std::ffi::OsString;
 use std::fs::{File, TryLockError};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
@@ -14,26 +13,18 @@ use std::path::{Path, PathBuf};
 /// Why the keystore must not be used. `None`: no running program has locked it.
 pub(super) fn why_locked(keystore: &Path) -> Option<String> {
     let lock = lock_file(keystore);
-    let remedy = format!("stop that client. If it has stopped, delete {}", lock.display());
-    let unreadable = |error: std::io::Error| {
-        format!("a validator client may use it: {} cannot be read: {error}", lock.display())
-    };
-    match File::open(&lock) {
-        Ok(mut file) => {
-            if let Some(process) = process_in(&mut file) {
-                return Some(match process {
-                    Ok(process) => {
-                        format!("a running validator client (process {process}) uses it: {remedy}")
-                    }
-                    Err(error) => unreadable(error),
-                });
-            }
-            if matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock)) {
-                return Some(format!("a running validator client uses it: {remedy}"));
-            }
+    match client_of(&lock) {
+        Ok(None) => {}
+        Ok(Some(client)) => {
+            let remedy = format!("stop that client. If it has stopped, delete {}", lock.display());
+            return Some(format!("{client} uses it: {remedy}"));
         }
-        Err(error) if is_absent(&error) => {}
-        Err(error) => return Some(unreadable(error)),
+        Err(error) => {
+            return Some(format!(
+                "a validator client may use it: {} cannot be read: {error}",
+                lock.display()
+            ));
+        }
     }
     // An error of the file itself is found when it is read.
     let file = File::open(keystore).ok()?;
@@ -48,20 +39,24 @@ fn is_absent(error: &std::io::Error) -> bool {
 }
 
 fn lock_file(keystore: &Path) -> PathBuf {
-    let mut name = OsString::from(keystore);
-    name.push(".lock");
-    name.into()
+    keystore.with_added_extension("lock")
 }
 
-/// The running process that the lock file names, as Teku writes it: eight bytes in the order of this machine.
-/// `None`: it names no running process. An error: this is unknown.
-fn process_in(lock: &mut File) -> Option<std::io::Result<u64>> {
+/// The running client that has this lock file. An error: this is unknown.
+fn client_of(lock: &Path) -> std::io::Result<Option<String>> {
+    let file = match File::open(lock) {
+        Err(error) if is_absent(&error) => return Ok(None),
+        opened => opened?,
+    };
     let mut content = Vec::new();
-    if let Err(error) = lock.take(9).read_to_end(&mut content) {
-        return Some(Err(error));
+    (&file).take(9).read_to_end(&mut content)?;
+    // Teku writes eight bytes in the order of this machine.
+    let process = content.try_into().ok().map(u64::from_ne_bytes);
+    if let Some(process) = process.filter(|process| Path::new("/proc").join(process.to_string()).exists()) {
+        return Ok(Some(format!("a running validator client (process {process})")));
     }
-    let process = u64::from_ne_bytes(content.try_into().ok()?);
-    Path::new("/proc").join(process.to_string()).exists().then_some(Ok(process))
+    let is_locked = matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock));
+    Ok(is_locked.then(|| "a running validator client".to_owned()))
 }
 
 #[cfg(test)]

@@ -36,18 +36,12 @@ pub enum KeystoreError {
     /// A parameter is invalid, or needs too much memory.
     #[error("its {field} is not usable")]
     Parameter { field: &'static str },
-    /// The checksum differs.
     #[error("wrong password")]
     Password,
-    /// The decrypted bytes are not a key.
     #[error("it does not contain a validator key")]
     NoKey,
-    /// The file names the public key of another private key.
     #[error("its pubkey does not match its private key, which belongs to 0x{computed}")]
-    OtherKey {
-        /// The public key that belongs to the private key.
-        computed: String,
-    },
+    OtherKey { computed: String },
 }
 
 #[derive(Deserialize)]
@@ -160,9 +154,6 @@ fn parse(text: &str) -> Result<Keystore, KeystoreError> {
 }
 
 /// The public key that a keystore names, if any. Only [`Keystores::decrypt`] can tell whether its private key matches.
-///
-/// # Errors
-/// If the text is not a keystore.
 pub(super) fn named_key(text: &str) -> Result<Option<PublicKey>, KeystoreError> {
     Ok(parse(text)?.pubkey.and_then(|named| parse_identifier(&named).ok()))
 }

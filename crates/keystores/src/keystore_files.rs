@@ -3,10 +3,10 @@
 //! A folder on a real machine also has other files, and validators that its client must not sign for. They are left
 //! out, and the reason is reported. Only a keystore that should sign but is unusable counts as a failure.
 
-use super::client_list::{self, Listed};
-use super::folder::{KeyFailure, PasswordFile, name, read_text, sorted};
+use super::client_list::{self, Definition};
+use super::folder::{Content, KeyFailure, Origin, PasswordFile, Passwords, name, read_text, sorted};
 use super::parallel::on_all_processors;
-use interlock_core::PublicKey;
+use super::web3signer::Entry;
 use interlock_document as document;
 use interlock_messages::ethereum::parse_identifier;
 use serde::de::IgnoredAny;
@@ -23,37 +23,25 @@ const LAUNCHPAD_NAME: &str = "keystore-";
 /// Nimbus puts this file beside the keystore of a disabled validator.
 const DISABLED_BY_NIMBUS: &str = ".disable";
 
-/// A keystore that may sign.
-pub(super) struct KeystoreFile {
-    pub(super) file: PathBuf,
-    /// Where its client has the password. `None`: the folder has no passwords.
-    pub(super) password: Option<PasswordFile>,
-}
+impl Content {
+    fn add_keystore(&mut self, file: PathBuf, password: PasswordFile) {
+        self.entries.push((Origin::of(&file), Ok(Entry::Keystore { file, password })));
+    }
 
-/// The keystores of a folder, and what else is there.
-#[derive(Default)]
-pub(super) struct FoundFiles {
-    pub(super) keystores: Vec<KeystoreFile>,
-    /// Other files, and disabled validators.
-    pub(super) left_out: Vec<KeyFailure>,
-    /// Validators that their client must not sign for.
-    pub(super) disabled: BTreeSet<PublicKey>,
-}
-
-impl FoundFiles {
     fn leave_out(&mut self, file: &Path, why: &str) {
         self.left_out.push(KeyFailure::new(file, why));
     }
 
     /// Finds `*.json` in this folder, but not in its subfolders.
-    pub(super) fn of_folder(folder: &Path) -> io::Result<Self> {
+    pub(super) fn of_folder(folder: &Path, passwords: &Passwords) -> io::Result<Self> {
         let files = files(folder, &["json"])?;
         let others = on_all_processors(&files, |file| why_no_keystore(file));
         let mut found = Self::default();
         for (file, other) in files.into_iter().zip(others) {
+            let password = PasswordFile::Whole(passwords.of(&file));
             match other {
                 Some(why) => found.leave_out(&file, &why),
-                None => found.keystores.push(KeystoreFile { file, password: None }),
+                None => found.add_keystore(file, password),
             }
         }
         Ok(found)
@@ -64,18 +52,16 @@ impl FoundFiles {
     pub(super) fn of_client(validators: &Path, secrets: &Path) -> io::Result<Self> {
         let mut found = Self::default();
         let mut listed_files = BTreeSet::new();
-        for listed in client_list::read(validators)? {
-            let file = listed.keystore.as_deref().map(|keystore| locate(validators, keystore));
+        for (key, listed) in client_list::read(validators)? {
+            let key_name = format!("0x{}", hex::encode(key.as_bytes()));
+            let file = listed.voting_keystore_path.as_deref().map(|keystore| locate(validators, keystore));
             listed_files.extend(file.clone());
-            if !listed.is_enabled {
-                found.leave_out(
-                    &validators.join(format!("0x{}", hex::encode(listed.key.as_bytes()))),
-                    "the validator is disabled in validator_definitions.yml",
-                );
-                found.disabled.insert(listed.key);
+            if !listed.enabled {
+                let why = "the validator is disabled in validator_definitions.yml";
+                found.leave_out(&validators.join(key_name), why);
+                found.disabled.insert(key);
             } else if let Some(file) = file {
-                let password = Some(password(&listed, secrets));
-                found.keystores.push(KeystoreFile { file, password });
+                found.add_keystore(file, password(listed, secrets, &key_name));
             }
         }
         for folder in sorted(validators)? {
@@ -93,10 +79,7 @@ impl FoundFiles {
             }
             match keystore_in(&folder)? {
                 Some(file) if listed_files.contains(&file) => {}
-                Some(file) => {
-                    let password = Some(PasswordFile::Whole(secrets.join(name(&folder))));
-                    found.keystores.push(KeystoreFile { file, password });
-                }
+                Some(file) => found.add_keystore(file, PasswordFile::Whole(secrets.join(name(&folder)))),
                 None => found.leave_out(&folder, "it has no keystore"),
             }
         }
@@ -112,27 +95,22 @@ fn locate(validators: &Path, listed: &Path) -> PathBuf {
     if here.exists() { here } else { validators.join(listed) }
 }
 
-fn password(listed: &Listed, secrets: &Path) -> PasswordFile {
-    if let Some(password) = &listed.password {
-        return PasswordFile::Given(password.clone());
-    }
-    let of_key = || secrets.join(format!("0x{}", hex::encode(listed.key.as_bytes())));
-    PasswordFile::Whole(match &listed.password_file {
-        None => of_key(),
-        Some(file) => {
-            let here = secrets.join(name(file));
-            if here.exists() { here } else { file.clone() }
+fn password(listed: Definition, secrets: &Path, key_name: &str) -> PasswordFile {
+    match (listed.voting_keystore_password, listed.voting_keystore_password_path) {
+        (Some(password), _) => PasswordFile::Given(password),
+        (None, None) => PasswordFile::Whole(secrets.join(key_name)),
+        (None, Some(file)) => {
+            let here = secrets.join(name(&file));
+            PasswordFile::Whole(if here.exists() { here } else { file })
         }
-    })
+    }
 }
 
 fn keystore_in(folder: &Path) -> io::Result<Option<PathBuf>> {
-    let by_client = CLIENT_NAMES.map(|name| folder.join(name)).into_iter().find(|file| file.exists());
-    let of_launchpad = || -> io::Result<_> {
-        let files = files(folder, &["json"])?;
-        Ok(files.into_iter().find(|file| name(file).starts_with(LAUNCHPAD_NAME)))
-    };
-    by_client.map_or_else(of_launchpad, |file| Ok(Some(file)))
+    match CLIENT_NAMES.map(|name| folder.join(name)).into_iter().find(|file| file.exists()) {
+        Some(file) => Ok(Some(file)),
+        None => Ok(files(folder, &["json"])?.into_iter().find(|file| name(file).starts_with(LAUNCHPAD_NAME))),
+    }
 }
 
 /// Why a JSON file is not meant to be a keystore. `None`: it is one, or it is damaged.

@@ -41,30 +41,27 @@ mod worker;
 mod yubihsm;
 
 pub use cloud::{AwsSecrets, AzureSecrets, CloudSecrets, CloudStore, GoogleSecrets};
-pub use file::{KeyFile, Secret, public_half, secret_in};
+pub use file::{KeyFile, KeyFileError, Secret, public_half, secret_in};
 pub use folder::{KeyFailure, KeyFolder, LoadedKeys, Origin, Passwords, ValidatorKey};
 pub use interlock_shares::{check_threshold, sets_of};
 pub use keystore::{KeystoreError, Keystores};
 pub use managed::{add_keystore, has_other_configuration, is_managed, note_added, remove_keystore};
-pub use named::NamedKeys;
+pub use named::{KeystoreFolder, NamedKeys};
 pub use octez::OctezKey;
 pub use open::StoredKey;
-pub use place::{KeyPlace, Token};
-pub use share::{
-    Cosigner, Dealing, Given, KnownSplit, Link, Service, ShareFile, SplitKey, deal, keep_describing,
-    serve as serve_cosigners, try_with,
-};
-pub use token::{WARN_BEFORE, expiry_text, keep_token};
-pub use worker::Known;
-
-pub use file::KeyFileError;
-pub use named::KeystoreFolder;
 pub use pkcs8::{EncryptedKey, encrypt_key_file, open_encrypted_key_file};
-pub use share::{
-    DealingError, NewKeyFiles, NewShare, SharesError, TrialError, Wanted, check_share_files,
-    join_share_files, split_key_file,
-};
+pub use place::{KeyPlace, Token};
+pub use share::ask::{TrialError, try_with};
+pub use share::cosigner::Cosigner;
+pub use share::deal::{Dealing, DealingError, NewShare, Wanted, deal};
+pub use share::describe::{KnownSplit, keep_describing};
+pub use share::give::{Link, SplitKey};
+pub use share::offline::{NewKeyFiles, SharesError, check_share_files, join_share_files, split_key_file};
+pub use share::place::ShareFile;
+pub use share::serve::{Given, Service, serve as serve_cosigners};
+pub use token::{WARN_BEFORE, expiry_text, keep_token};
 pub use web3signer::Hidden;
+pub use worker::Known;
 
 use interlock_gate::{SchemeKey, SecretKey, StoreError};
 use std::sync::Arc;

@@ -1,8 +1,7 @@
 //! Reads the public keys of a folder. If possible, it does not decrypt private keys.
 
-use super::folder::{KeyFailure, KeyFolder, LoadedKeys, PasswordFile, read_keystore};
+use super::folder::{Content, KeyFailure, KeyFolder, LoadedKeys, PasswordFile, Passwords, read_keystore};
 use super::keystore::named_key;
-use super::keystore_files::FoundFiles;
 use super::web3signer::Entry;
 use interlock_core::PublicKey;
 use interlock_messages::ethereum::parse_identifier;
@@ -44,8 +43,10 @@ impl KeystoreFolder {
         let mut read = Self::default();
         let mut disabled = BTreeSet::new();
         // `folder` may also contain the password files. They are not read here.
-        for found in [FoundFiles::of_folder(folder)?, FoundFiles::of_client(validators, folder)?] {
-            for file in found.keystores.into_iter().map(|keystore| keystore.file) {
+        let passwords = Passwords::Folder(folder.to_owned());
+        for found in [Content::of_folder(folder, &passwords)?, Content::of_client(validators, folder)?] {
+            for (origin, _) in found.entries {
+                let file = origin.list;
                 match stated_key(&file) {
                     Ok(Some(key)) => drop(read.keys.insert(key)),
                     Ok(None) => read.unusable.push(format!(

@@ -5,7 +5,7 @@
 use super::credential::read_secret;
 use super::file::{KeyFileError, read_private};
 use super::place::StoreFields;
-use super::{KeyError, Opened};
+use super::{Hidden, KeyError, Opened};
 use crypto_secretbox::aead::{Aead as _, KeyInit as _};
 use crypto_secretbox::{Nonce, XSalsa20Poly1305};
 use interlock_document as document;
@@ -16,7 +16,7 @@ use serde::Deserialize;
 use sha2::Sha512;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use zeroize::{Zeroize as _, Zeroizing};
+use zeroize::Zeroizing;
 
 /// How Octez stretches passwords. The file does not say it.
 const ROUNDS: u32 = 32_768;
@@ -50,13 +50,7 @@ impl fmt::Display for OctezKey {
 #[derive(Deserialize)]
 struct NamedKey {
     name: String,
-    value: String,
-}
-
-impl Drop for NamedKey {
-    fn drop(&mut self) {
-        self.value.zeroize();
-    }
+    value: Hidden,
 }
 
 impl StoreFields for OctezKey {
@@ -70,9 +64,8 @@ impl StoreFields for OctezKey {
         let malformed = |reason| KeyFileError::Malformed { path: self.file.clone(), reason };
         let text = read_private(&self.file)?;
         let text = self.pick(&text).map_err(malformed)?;
-        let (curve, secret) = match SecretKeyText::parse(&text)
-            .map_err(|error| malformed(error.to_string()))?
-        {
+        let text = SecretKeyText::parse(text.as_str()).map_err(|error| malformed(error.to_string()))?;
+        let (curve, secret) = match text {
             SecretKeyText::Plain { curve, secret } => (curve, secret),
             SecretKeyText::Encrypted { curve, bytes } => {
                 let Some(password_file) = &self.password_file else {
@@ -94,9 +87,9 @@ impl StoreFields for OctezKey {
 
 impl OctezKey {
     /// The text of the configured key.
-    fn pick(&self, text: &str) -> Result<Zeroizing<String>, String> {
+    fn pick(&self, text: &str) -> Result<Hidden, String> {
         if !text.trim_start().starts_with('[') {
-            return Ok(Zeroizing::new(text.trim().to_owned()));
+            return Ok(text.trim().into());
         }
         let keys: Vec<NamedKey> = document::json(text).map_err(|error| error.to_string())?;
         let names = || keys.iter().map(|key| key.name.as_str()).collect::<Vec<_>>().join(", ");
@@ -104,15 +97,12 @@ impl OctezKey {
             Some(alias) => keys.iter().find(|key| key.name == *alias),
             None if keys.len() == 1 => keys.first(),
             None => {
-                return Err(format!(
-                    "it has {} keys: give alias in [key.store] with kind = \"octez\", one of {}",
-                    keys.len(),
-                    names()
-                ));
+                let remedy = "give alias in [key.store] with kind = \"octez\"";
+                return Err(format!("it has {} keys: {remedy}, one of {}", keys.len(), names()));
             }
         };
         let found = found.ok_or_else(|| format!("it has no key of this name, only {}", names()))?;
-        Ok(Zeroizing::new(found.value.clone()))
+        Ok(found.value.clone())
     }
 }
 

@@ -34,9 +34,6 @@ impl From<Key> for StoredKey {
 impl StoredKey {
     /// Opens a key, as a start does. A store outside this process must sign a trial message. Blocks. If the store is
     /// unreachable but its public key is `known`, this is not an error: the key is not healthy until the store signs.
-    ///
-    /// # Errors
-    /// If the key cannot sign.
     pub fn open(
         place: &KeyPlace,
         chain: &ChainIdentity,

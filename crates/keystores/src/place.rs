@@ -17,9 +17,6 @@ pub(crate) trait StoreFields: fmt::Debug + fmt::Display {
 
     /// Reads a private key into memory, or prepares its key store. Waits only for files: a [`super::KeyStore`] connects
     /// at the first request.
-    ///
-    /// # Errors
-    /// If a start of the signer would fail.
     fn open(&self) -> Result<Opened, KeyError>;
 
     fn warning(&self) -> Option<String> {
@@ -60,10 +57,11 @@ macro_rules! stores {
                 }
             }
 
-            pub(crate) fn fields_mut(&mut self) -> &mut dyn StoreFields {
+            /// Makes relative paths start in `directory`, the folder of the configuration file.
+            pub fn resolve_paths(&mut self, directory: &Path) {
                 match self {
-                    Self::File(fields) => fields,
-                    $($(#[$attribute])* Self::$kind(fields) => fields,)*
+                    Self::File(fields) => fields.resolve_paths(directory),
+                    $($(#[$attribute])* Self::$kind(fields) => fields.resolve_paths(directory),)*
                 }
             }
         }
@@ -78,17 +76,12 @@ stores! {
     Pkcs11(super::pkcs11::Pkcs11Key),
     Yubihsm(super::yubihsm::YubihsmKey),
     Octez(super::octez::OctezKey),
-    Share(super::share::ShareFile),
+    Share(super::ShareFile),
     #[cfg(test)]
     Example(super::example::Example),
 }
 
 impl KeyPlace {
-    /// Makes relative paths start in `directory`, the folder of the configuration file.
-    pub fn resolve_paths(&mut self, directory: &Path) {
-        self.fields_mut().resolve_paths(directory);
-    }
-
     /// What will stop the key later, if these settings stay.
     pub fn warning(&self) -> Option<String> {
         self.fields().warning()

@@ -2,6 +2,7 @@
 
 use interlock_gate::StoreError;
 use interlock_http::{BlockingClient, Client, HttpError, Request, Settings, StatusCode, Target};
+use std::fmt::Display;
 use std::time::Duration;
 
 /// For a store that signs.
@@ -26,21 +27,16 @@ pub(super) struct Server {
 impl Server {
     /// Reads the certificates. Call it on the thread of the store.
     pub(super) fn open(target: Target, settings: &Settings<'_>) -> Result<Self, StoreError> {
-        Self::with(target, settings, |client| client)
+        Self::of(Client::new(target, settings))
     }
 
     /// Like [`Self::open`]. As in the SDKs of clouds, the environment can name a proxy.
     pub(super) fn of_cloud(target: Target, settings: &Settings<'_>) -> Result<Self, StoreError> {
-        Self::with(target, settings, Client::with_proxy_of_environment)
+        Self::of(Client::new(target, settings).map(Client::with_proxy_of_environment))
     }
 
-    fn with(
-        target: Target,
-        settings: &Settings<'_>,
-        route: fn(Client) -> Client,
-    ) -> Result<Self, StoreError> {
-        let client = Client::new(target, settings).map_err(|error| StoreError::Refused(error.to_string()))?;
-        let client = BlockingClient::new(route(client));
+    fn of(client: Result<Client, impl Display>) -> Result<Self, StoreError> {
+        let client = BlockingClient::new(client.map_err(|error| StoreError::Refused(error.to_string()))?);
         Ok(Self { client: client.map_err(|error| StoreError::Unavailable(error.to_string()))? })
     }
 
@@ -61,19 +57,14 @@ pub(super) fn may_pass(status: StatusCode) -> bool {
     matches!(status.as_u16(), 408 | 412 | 429 | 500 | 502..600)
 }
 
-/// Converts an HTTP status to an error.
 pub(super) fn failure(status: StatusCode, problem: String) -> StoreError {
     if may_pass(status) { StoreError::Interrupted(problem) } else { StoreError::Unavailable(problem) }
 }
 
 /// Text from a server, as one short line for a log.
 pub(super) fn log_text(text: &str) -> String {
-    let line = text
-        .split(interlock_core::text::is_hidden)
-        .filter(|part| !part.is_empty())
-        .collect::<Vec<_>>()
-        .join(" ");
-    line.chars().take(LOG_TEXT_CHARS_MAX).collect()
+    let parts: Vec<_> = text.split(interlock_core::text::is_hidden).filter(|part| !part.is_empty()).collect();
+    parts.join(" ").chars().take(LOG_TEXT_CHARS_MAX).collect()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use interlock_gate::SecretKey;
 use serde::Deserialize;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use zeroize::{Zeroize as _, Zeroizing};
+use zeroize::{ZeroizeOnDrop, Zeroizing};
 
 /// Web3Signer's types that Interlock does not support.
 const OTHER_TYPES: [&str; 3] = ["gcp-secret", "interlock", "yubihsm"];
@@ -28,7 +28,7 @@ pub(super) enum Entry {
 }
 
 /// A secret text: wiped when it is dropped, and never printed.
-#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Deserialize, ZeroizeOnDrop)]
 #[serde(transparent)]
 pub struct Hidden(String);
 
@@ -47,12 +47,6 @@ impl From<&str> for Hidden {
 impl From<String> for Hidden {
     fn from(text: String) -> Self {
         Self(text)
-    }
-}
-
-impl Drop for Hidden {
-    fn drop(&mut self) {
-        self.0.zeroize();
     }
 }
 
@@ -198,10 +192,8 @@ impl Document {
             _ => return Err("its authenticationMode must be SPECIFIED, ENVIRONMENT or METADATA".to_owned()),
         }
         store.region = Some(needed("region", self.region)?);
-        Ok(CloudSecrets {
-            store: CloudStore::Aws(store),
-            name: Some(needed("secretName", self.secret_name)?),
-        })
+        let name = Some(needed("secretName", self.secret_name)?);
+        Ok(CloudSecrets { store: CloudStore::Aws(store), name })
     }
 
     fn azure_secret(self, folder: &Path) -> Result<CloudSecrets, String> {
@@ -230,10 +222,8 @@ impl Document {
                 return Err(format!("its authenticationMode must be {modes}"));
             }
         }
-        Ok(CloudSecrets {
-            store: CloudStore::Azure(store),
-            name: Some(needed("secretName", self.secret_name)?),
-        })
+        let name = Some(needed("secretName", self.secret_name)?);
+        Ok(CloudSecrets { store: CloudStore::Azure(store), name })
     }
 }
 

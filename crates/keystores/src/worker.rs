@@ -88,7 +88,9 @@ impl Worker {
                     .run(&received, Instant::now());
             }
         };
-        spawn(serve)?;
+        let no_thread =
+            |error| StoreError::Unavailable(format!("the operating system gives no thread: {error}"));
+        thread::Builder::new().name("key-store".to_owned()).spawn(serve).map_err(no_thread)?;
         let wait = known.map_or(OPEN_TIMEOUT, |known| known.until.saturating_duration_since(Instant::now()));
         let opened = opening.recv_timeout(wait).unwrap_or_else(|_| {
             Err(StoreError::Unavailable(format!("no answer within {} ms", wait.as_millis())))
@@ -190,13 +192,6 @@ impl StoreThread {
         }
         signed
     }
-}
-
-fn spawn(work: impl FnOnce() + Send + 'static) -> Result<(), StoreError> {
-    let thread = thread::Builder::new().name("key-store".to_owned()).spawn(work);
-    thread
-        .map(drop)
-        .map_err(|error| StoreError::Unavailable(format!("the operating system gives no thread: {error}")))
 }
 
 /// Signs each message, and verifies each signature.

@@ -30,7 +30,6 @@ pub struct YubihsmKey {
     auth: Auth,
     /// Object ID of the key.
     key: u16,
-    #[serde(default)]
     serial_number: Option<String>,
 }
 
@@ -102,22 +101,16 @@ impl StoreFields for YubihsmKey {
 
 impl YubihsmKey {
     fn serial_number(&self) -> Result<Option<SerialNumber>, StoreError> {
-        let parse = |text: &String| {
-            let wrong = |_| {
-                StoreError::Refused(format!("serial_number {text:?} is not a serial number of a YubiHSM 2"))
-            };
-            text.parse().map_err(wrong)
-        };
-        self.serial_number.as_ref().map(parse).transpose()
+        let Some(text) = &self.serial_number else { return Ok(None) };
+        let problem = format!("serial_number {text:?} is not a serial number of a YubiHSM 2");
+        text.parse().map(Some).map_err(|_| StoreError::Refused(problem))
     }
 
     fn connector(&self) -> Result<Connector, StoreError> {
         let serial = self.serial_number()?;
         match &self.adapter {
             Adapter::Http { addr: ConnectorAddress { host, port } } => {
-                let addr = host.clone();
-                let port = *port;
-                Ok(Connector::http(&HttpConfig { addr, port, ..HttpConfig::default() }))
+                Ok(Connector::http(&HttpConfig { addr: host.clone(), port: *port, ..HttpConfig::default() }))
             }
             Adapter::Usb { timeout_ms } => usb(serial, *timeout_ms),
         }

@@ -52,9 +52,6 @@ pub fn sets_of<T>(members: &[T], size: usize) -> impl Iterator<Item = Vec<&T>> {
 
 /// Checks that the threshold is a majority of the signers, so that two sets of signers always overlap. Returns the
 /// number of signers.
-///
-/// # Errors
-/// If the number of signers or the threshold is out of range.
 pub fn check_threshold(threshold: u16, signers: usize) -> Result<u16, DealError> {
     let count = u16::try_from(signers).ok().filter(|count| (2..=SIGNERS_MAX).contains(count));
     let count = count.ok_or(DealError::Signers { signers })?;

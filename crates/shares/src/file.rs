@@ -60,7 +60,6 @@ impl Drop for ShareJson {
 }
 
 impl Share {
-    /// Reads a share file.
     pub fn parse(text: &str) -> Result<Self, FileError> {
         let form: ShareJson = serde_json::from_str(text).map_err(|error| problem_of(text, &error))?;
         let decoded = |field, text: &str| BASE64.decode(text.trim()).map_err(|_| FileError::Base64 { field });

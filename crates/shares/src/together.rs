@@ -56,9 +56,6 @@ pub struct Collector {
 
 impl Share {
     /// The contribution of one signer to a new key. The key is not known yet, so this share names its own half.
-    ///
-    /// # Errors
-    /// If the id is 0.
     pub fn random(id: u16, random: &mut (impl RngCore + CryptoRng)) -> Result<Self, DealError> {
         let secret = SigningKey::new(random);
         Ok(Self::new(id, &Zeroizing::new(secret.serialize()), &VerifyingKey::from(&secret).serialize()?)?)

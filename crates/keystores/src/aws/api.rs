@@ -1,6 +1,6 @@
 //! What all services of AWS have in common: addresses, requests, errors and files with credentials.
 
-use super::signature::{Credentials, Post};
+use super::signature::{Credentials, Endpoint};
 use crate::Hidden;
 use crate::server::log_text;
 use interlock_http::Request;
@@ -34,15 +34,6 @@ pub(crate) fn endpoint(service: &str, region: &str) -> Option<(&'static str, Str
     is_label(region).then(|| (*partition, format!("https://{service}.{region}.{domain}")))
 }
 
-/// A service in a region.
-pub(crate) struct Endpoint<'a> {
-    /// The name that AWS uses for the service in credentials.
-    pub(crate) service: &'a str,
-    pub(crate) region: &'a str,
-    /// As in the header `Host`.
-    pub(crate) host: &'a str,
-}
-
 impl Endpoint<'_> {
     /// A signed request for an operation such as `TrentService.Sign`.
     pub(crate) fn request(
@@ -51,14 +42,12 @@ impl Endpoint<'_> {
         question: &Value,
         credentials: &Credentials,
     ) -> Result<Request, String> {
-        let Self { service, region, host } = *self;
         let body = question.to_string();
         let headers = [
             (CONTENT_TYPE, HeaderValue::from_static("application/x-amz-json-1.1")),
             (TARGET, HeaderValue::from_static(operation)),
         ];
-        let post = Post { service, host, region, headers: &headers, body: &body };
-        let signed = post.sign(credentials, OffsetDateTime::now_utc());
+        let signed = self.sign(&headers, &body, credentials, OffsetDateTime::now_utc());
         let signed = signed.map_err(|_| "the credentials have characters that HTTP headers cannot have")?;
         let headers = headers.into_iter().chain(signed);
         Ok(headers.fold(Request::post("", body), |request, (name, value)| request.header(name, value)))

@@ -11,7 +11,7 @@ use super::credential::read_private;
 use super::place::StoreFields;
 use super::server::{SIGNING, Server, failure};
 use super::{Hidden, KeyError, KeyStore, Opened};
-use api::{Endpoint, endpoint, error_type, explain, is_label, is_throttling, of_profile};
+use api::{endpoint, error_type, explain, is_label, is_throttling, of_profile};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_gate::{SchemeKey, StoreError};
@@ -20,7 +20,7 @@ use interlock_http::{StatusCode, Target};
 use k256::ecdsa;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use signature::Credentials;
+use signature::{Credentials, Endpoint};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -32,6 +32,8 @@ const SECP256K1: [u8; 23] = [
     0x30, 0x56, 0x30, 0x10, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x05, 0x2b, 0x81,
     0x04, 0x00, 0x0a, 0x03, 0x42, 0x00,
 ];
+const ONE_SOURCE: &str = "use either credentials_file (and profile), or access_key_id_env and secret_access_key_env \
+                          (and session_token_env)";
 
 /// `kind = "aws_kms"`.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
@@ -75,23 +77,15 @@ impl TryFrom<Fields> for AwsKey {
         if endpoint.has_path() {
             return Err("endpoint: give it without a path".to_owned());
         }
+        let session_token = fields.session_token_env;
         let source = match (fields.credentials_file, fields.access_key_id_env, fields.secret_access_key_env) {
-            (Some(path), None, None) if fields.session_token_env.is_none() => {
+            (Some(path), None, None) if session_token.is_none() => {
                 Source::File { path, profile: fields.profile.unwrap_or_else(|| "default".to_owned()) }
             }
             (None, Some(access_key_id), Some(secret_access_key)) if fields.profile.is_none() => {
-                Source::Variables {
-                    access_key_id,
-                    secret_access_key,
-                    session_token: fields.session_token_env,
-                }
+                Source::Variables { access_key_id, secret_access_key, session_token }
             }
-            _ => {
-                return Err(
-                    "use either credentials_file (and profile), or access_key_id_env and secret_access_key_env (and session_token_env)"
-                        .to_owned(),
-                );
-            }
+            _ => return Err(ONE_SOURCE.to_owned()),
         };
         Ok(Self { arn: fields.key_arn, region, endpoint, source })
     }
@@ -164,10 +158,7 @@ impl KeyStore for Kms {
     }
 
     fn sign(&mut self, message: &[u8]) -> Result<Vec<u8>, StoreError> {
-        let public_key = match self.public_key {
-            Some(public_key) => public_key,
-            None => self.public_key()?,
-        };
+        let public_key = self.public_key.map_or_else(|| self.public_key(), Ok)?;
         // `ED25519_PH_SHA_512` or a digest would give a signature that no chain accepts.
         let (kind, algorithm, signed) = match public_key.digest(message) {
             None => ("RAW", "ED25519_SHA_512", BASE64.encode(message)),

@@ -24,21 +24,21 @@ pub(crate) struct Credentials {
     pub(crate) session_token: Option<Hidden>,
 }
 
-/// A POST to the path `/` of `host`.
-pub(crate) struct Post<'a> {
+/// A service in a region.
+pub(crate) struct Endpoint<'a> {
     /// The name that AWS uses for the service in credentials.
     pub(crate) service: &'a str,
-    pub(crate) host: &'a str,
     pub(crate) region: &'a str,
-    /// The other headers of the request.
-    pub(crate) headers: &'a [(HeaderName, HeaderValue)],
-    pub(crate) body: &'a str,
+    /// As in the header `Host`.
+    pub(crate) host: &'a str,
 }
 
-impl Post<'_> {
-    /// Returns the missing headers, including the signature.
+impl Endpoint<'_> {
+    /// Returns the headers that a POST to the path `/` lacks, including the signature.
     pub(crate) fn sign(
         &self,
+        headers: &[(HeaderName, HeaderValue)],
+        body: &str,
         credentials: &Credentials,
         now: OffsetDateTime,
     ) -> Result<Vec<(HeaderName, HeaderValue)>, TargetError> {
@@ -51,13 +51,13 @@ impl Post<'_> {
         let text = |(name, value): &(HeaderName, HeaderValue)| {
             (name.to_string(), String::from_utf8_lossy(value.as_bytes()).into_owned())
         };
-        let mut headers: Vec<_> = self.headers.iter().chain(&added).map(text).collect();
+        let mut headers: Vec<_> = headers.iter().chain(&added).map(text).collect();
         headers.push(("host".to_owned(), self.host.to_owned()));
         headers.sort();
         let names: Vec<&str> = headers.iter().map(|(name, _)| name.as_str()).collect();
         let names = names.join(";");
         let lines: String = headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
-        let request = format!("POST\n/\n\n{lines}\n{names}\n{}", hex_digest(self.body));
+        let request = format!("POST\n/\n\n{lines}\n{names}\n{}", hex_digest(body));
         let scope = format!("{date}/{}/{}/aws4_request", self.region, self.service);
         let to_sign = format!("{ALGORITHM}\n{at}\n{scope}\n{}", hex_digest(&request));
 
@@ -96,13 +96,7 @@ mod tests {
             (CONTENT_TYPE, HeaderValue::from_static("application/x-amz-json-1.1")),
             (HeaderName::from_static("x-amz-target"), HeaderValue::from_static("TrentService.Sign")),
         ];
-        let post = Post {
-            service: "kms",
-            host: "127.0.0.1:8443",
-            region: "eu-central-1",
-            headers: &headers,
-            body: r#"{"KeyId":"k"}"#,
-        };
+        let kms = Endpoint { service: "kms", host: "127.0.0.1:8443", region: "eu-central-1" };
         let now = OffsetDateTime::from_unix_timestamp(1_772_600_767).unwrap();
         for (token, names, signature) in [
             (
@@ -121,7 +115,7 @@ mod tests {
                 secret_access_key: "a-secret-key".into(),
                 session_token: token.map(Hidden::from),
             };
-            let added = post.sign(&credentials, now).unwrap();
+            let added = kms.sign(&headers, r#"{"KeyId":"k"}"#, &credentials, now).unwrap();
             assert_eq!(added[0].1, "20260304T050607Z");
             let expected = format!(
                 "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20260304/eu-central-1/kms/aws4_request, \

@@ -48,8 +48,7 @@ pub struct CloudSecrets {
 }
 
 impl CloudStore {
-    /// # Errors
-    /// If a setting is missing, or the settings name several kinds of credentials.
+    /// Fails if a setting is missing, or the settings name several kinds of credentials.
     pub fn check(&self) -> Result<(), &'static str> {
         match self {
             Self::Aws(cloud) => cloud.check(),

@@ -102,10 +102,7 @@ impl fmt::Display for Pkcs11Key {
         if let Some(label) = &self.label {
             write!(f, ", key {label}")?;
         }
-        match &self.id {
-            Some(id) => write!(f, ", id {}", hex::encode(id)),
-            None => Ok(()),
-        }
+        self.id.iter().try_for_each(|id| write!(f, ", id {}", hex::encode(id)))
     }
 }
 
@@ -189,7 +186,7 @@ impl Pkcs11Store {
             }
         }
         let was_found = self.module.take().is_some();
-        let module = Module::of(&self.fields.module).enter()?;
+        let module = Module::enter(&self.fields.module)?;
         let key = self.fields.find(&module, was_found)?;
         self.module = Some(module);
         Ok(key)
@@ -199,8 +196,8 @@ impl Pkcs11Store {
 impl Pkcs11Key {
     /// Opens a session and finds the key. `was_found`: an earlier session found it.
     fn find(&self, module: &InUse, was_found: bool) -> Result<OpenKey, StoreError> {
-        let (slot, token) = self.slot(module.library())?;
-        let session = module.library().open_ro_session(slot).map_err(unavailable)?;
+        let (slot, token) = self.slot(&module.library)?;
+        let session = module.library.open_ro_session(slot).map_err(unavailable)?;
         module.log_in(&session, self.crypto_user, &token, &self.pin.read()?)?;
         let private = match self.objects(&session, ObjectClass::PRIVATE_KEY)?[..] {
             [private] => private,
@@ -329,22 +326,16 @@ fn describe(error: &Error) -> String {
 /// Whether the token refuses this PIN now, and would refuse it again. A NetHSM reports a wrong PIN as a wrong user
 /// type.
 fn refuses_pin(error: &Error) -> bool {
-    use RvError::{
-        PinExpired, PinIncorrect, PinInvalid, PinLenRange, PinLocked, UserPinNotInitialized, UserTypeInvalid,
-    };
-    matches!(
-        error,
-        Error::Pkcs11(
-            PinIncorrect
-                | PinInvalid
-                | PinLenRange
-                | PinExpired
-                | PinLocked
-                | UserPinNotInitialized
-                | UserTypeInvalid,
-            _
-        )
-    )
+    const REFUSALS: [RvError; 7] = [
+        RvError::PinIncorrect,
+        RvError::PinInvalid,
+        RvError::PinLenRange,
+        RvError::PinExpired,
+        RvError::PinLocked,
+        RvError::UserPinNotInitialized,
+        RvError::UserTypeInvalid,
+    ];
+    matches!(error, Error::Pkcs11(code, _) if REFUSALS.contains(code))
 }
 
 #[cfg(test)]

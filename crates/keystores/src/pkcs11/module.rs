@@ -44,29 +44,20 @@ struct RefusedPin {
 /// An initialized library.
 pub(super) struct InUse {
     module: Arc<Module>,
-    library: Pkcs11,
+    pub(super) library: Pkcs11,
 }
 
 impl Module {
-    pub(super) fn of(path: &Path) -> Arc<Self> {
-        let new = || Self { path: path.to_owned(), loaded: Mutex::default(), refused: Mutex::default() };
-        Arc::clone(MODULES.lock().entry(path.to_owned()).or_insert_with(|| Arc::new(new())))
-    }
-
     /// Loads and initializes the library, if needed. It stays initialized until the last [`InUse`] is dropped.
-    pub(super) fn enter(self: Arc<Self>) -> Result<InUse, StoreError> {
-        let mut loaded = self.loaded.lock();
-        let library = match &loaded.library {
+    pub(super) fn enter(path: &Path) -> Result<InUse, StoreError> {
+        let new = || Self { path: path.to_owned(), loaded: Mutex::default(), refused: Mutex::default() };
+        let module = Arc::clone(MODULES.lock().entry(path.to_owned()).or_insert_with(|| Arc::new(new())));
+        let mut loaded = module.loaded.lock();
+        let failed =
+            |error| StoreError::Unavailable(format!("cannot load the module {}: {error}", path.display()));
+        let library = match &mut loaded.library {
             Some(library) => library.clone(),
-            None => {
-                let library = Pkcs11::new(&self.path).map_err(|error| {
-                    StoreError::Unavailable(format!(
-                        "cannot load the module {}: {error}",
-                        self.path.display()
-                    ))
-                })?;
-                loaded.library.insert(library).clone()
-            }
+            absent => absent.insert(Pkcs11::new(path).map_err(failed)?).clone(),
         };
         match library.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
             Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {}
@@ -79,15 +70,11 @@ impl Module {
         }
         loaded.users += 1;
         drop(loaded);
-        Ok(InUse { module: self, library })
+        Ok(InUse { module, library })
     }
 }
 
 impl InUse {
-    pub(super) fn library(&self) -> &Pkcs11 {
-        &self.library
-    }
-
     pub(super) fn log_in(
         &self,
         session: &Session,

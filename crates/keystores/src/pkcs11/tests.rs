@@ -187,15 +187,15 @@ impl Machine {
             refused(found(Pkcs11Key { id: Some(vec![2]), ..self.key(ED25519) })).contains("does not have")
         );
 
-        let module = Module::of(self.module).enter().unwrap();
-        let slot_of = |key: Pkcs11Key| key.slot(module.library()).unwrap().0;
+        let module = Module::enter(self.module).unwrap();
+        let slot_of = |key: Pkcs11Key| key.slot(&module.library).unwrap().0;
         let (of_first, of_second) = (slot_of(self.key(ED25519)), slot_of(second(None, "2222")));
         assert_eq!(found(Pkcs11Key { token: Token::Slot(of_first.id()), ..self.key(ED25519) }), Ok(first));
         let by_slot = Pkcs11Key { token: Token::Slot(of_second.id()), ..second(Some(1), "2222") };
         assert_eq!(found(by_slot.clone()), Ok(one));
 
         // The keys above have ended, but this test still uses the module.
-        let (mut store, session) = (open(&by_slot), module.library().open_rw_session(of_second).unwrap());
+        let (mut store, session) = (open(&by_slot), module.library.open_rw_session(of_second).unwrap());
         store.sign(b"text").unwrap();
         session.destroy_object(by_slot.objects(&session, ObjectClass::PRIVATE_KEY).unwrap()[0]).unwrap();
         assert!(unavailable(store.sign(b"text")).contains("no longer has the key"));

@@ -4,7 +4,7 @@
 //! makes the file strong. A key is wiped from memory and never printed.
 
 use super::credential::read_secret;
-use super::file::{KeyFile, KeyFileError, read_private};
+use super::file::{KeyFileError, load, read_private};
 use super::place::StoreFields;
 use super::{KeyError, Opened};
 use ed25519_dalek::SigningKey;
@@ -87,14 +87,8 @@ pub struct EncryptedKey {
 }
 
 /// Encrypts a plain key file, as `key_file` names it, with the passphrase from another file.
-///
-/// # Errors
-/// If one of the files cannot be used.
 pub fn encrypt_key_file(key_file: &Path, passphrase_file: &Path) -> Result<EncryptedKey, KeyError> {
-    let key = match KeyFile(key_file.to_owned()).open()? {
-        Opened::Memory(key) => key,
-        Opened::Outside(_) | Opened::Split(_) => unreachable!("a key file is read into memory"),
-    };
+    let key = load(key_file)?;
     let place = Pkcs8Key { file: key_file.to_owned(), passphrase_file: passphrase_file.to_owned() };
     let malformed = |reason| KeyFileError::Malformed { path: key_file.to_owned(), reason };
     let text = encrypt(&key, &place.passphrase()?).map_err(malformed)?;
@@ -102,9 +96,6 @@ pub fn encrypt_key_file(key_file: &Path, passphrase_file: &Path) -> Result<Encry
 }
 
 /// Opens an encrypted key file as a signer does, and returns its public key.
-///
-/// # Errors
-/// If a signer could not use the file.
 pub fn open_encrypted_key_file(file: &Path, passphrase_file: &Path) -> Result<Vec<u8>, KeyError> {
     let key = Pkcs8Key { file: file.to_owned(), passphrase_file: passphrase_file.to_owned() }.decrypt()?;
     Ok(key.public_key().as_bytes().to_vec())

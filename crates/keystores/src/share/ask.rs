@@ -158,7 +158,8 @@ impl SplitKey {
         set: &[&Arc<Cosigner>],
         messages: &[Vec<u8>],
     ) -> Result<impl Future<Output = Answer> + use<>, NoShare> {
-        let begun = messages.iter().map(|message| self.begin(message, &[])).collect::<Result<Vec<_>, _>>()?;
+        let begun = messages.iter().map(|message| self.share.begin(message, &[]));
+        let begun = begun.collect::<Result<Vec<_>, _>>()?;
         let asked = messages.iter().zip(&begun).map(|(message, (_, ours))| (message.clone(), vec![*ours]));
         let (asked, set): (_, Vec<_>) = (asked.collect(), set.iter().copied().cloned().collect());
         let key = link.key;

@@ -129,12 +129,8 @@ impl Cosigner {
             cause: wire::Cause::Unspecified,
             reason,
         };
-        let answer = match tokio::time::timeout(
-            timeout,
-            CosignerClient::new(self.channel.clone()).sign(request),
-        )
-        .await
-        {
+        let mut client = CosignerClient::new(self.channel.clone());
+        let answer = match tokio::time::timeout(timeout, client.sign(request)).await {
             Ok(Ok(answer)) => answer.into_inner(),
             Ok(Err(status)) => return Err(failed(true, text_of(&status))),
             Err(_) => return Err(failed(true, format!("no answer within {} ms", timeout.as_millis()))),

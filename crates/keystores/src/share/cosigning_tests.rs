@@ -3,8 +3,9 @@
 use super::cosigner::commitment_to_wire;
 use super::give::tests::{World, bytes, extension};
 use super::listen::serve_on;
-use super::{Cosigner, Service, TrialError, serve, try_with};
+use super::serve::serve;
 use crate::worker::CHECK_EVERY;
+use crate::{Cosigner, Service, TrialError, try_with};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::Pki;
 use interlock_core::SignerId;
@@ -330,7 +331,7 @@ async fn a_standby_without_requests_notices_that_its_cosigners_are_gone() {
 async fn only_a_known_signer_with_a_whole_set_gets_parts() {
     let three = Three::new(2, [Mood::Signs; 2], LONG).await;
     let [alpha, gamma] =
-        [0, 2].map(|at| commitment_to_wire(&three.signers[at].split.begin(b"m", &[]).unwrap().1));
+        [0, 2].map(|at| commitment_to_wire(&three.signers[at].split.share.begin(b"m", &[]).unwrap().1));
     let ask = async |name: &str, role, change: Edit<'_>| {
         let message = wire::Message { sign_bytes: bytes(5, 1, 1), commitments: vec![alpha.clone()] };
         let key_id = three.signers[1].key.0.to_vec();
@@ -404,7 +405,8 @@ async fn each_signer_of_a_set_waits_less_than_the_one_before_it() {
     let first = try_with(&alpha.split, &[&three.cosigners()[0], &three.cosigners()[1]]).await;
     assert_eq!(first, Err(TrialError::Missing(format!("signer beta: {}", late(1)))));
     for place in [2, 3] {
-        let commitments = vec![commitment_to_wire(&alpha.split.begin(TRIAL, &[]).unwrap().1); place - 1];
+        let commitments =
+            vec![commitment_to_wire(&alpha.split.share.begin(TRIAL, &[]).unwrap().1); place - 1];
         let messages = vec![wire::Message { sign_bytes: TRIAL.to_vec(), commitments }];
         let (key_id, next) = (alpha.key.0.to_vec(), vec!["gamma".to_owned()]);
         let mut request = Request::new(wire::SignRequest { key_id, messages, next });

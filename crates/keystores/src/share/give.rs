@@ -11,7 +11,7 @@ use interlock_gate::cosign::{
     APPROVAL_TIMEOUT, Allowed, Judgment, KeyReport, KeyShare, NoShare, ShareRequest,
 };
 use interlock_gate::watermark::{LocalRefusal, Watermark};
-use interlock_shares::{Commitment, Description, Nonces, Share};
+use interlock_shares::{Description, Share};
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -96,15 +96,6 @@ impl SplitKey {
         self.link.get().ok_or(NoShare::NotRunning)
     }
 
-    /// See [`KeyShare::begin`].
-    pub(super) fn begin(
-        &self,
-        message: &[u8],
-        before: &[Commitment],
-    ) -> Result<(Nonces, Commitment), NoShare> {
-        self.share.begin(message, before)
-    }
-
     /// Checks messages that are signed together: one message, or a precommit and its extension.
     pub(super) async fn allow(&self, caller: Caller<'_>, messages: Vec<Vec<u8>>) -> Result<Allowed, NoShare> {
         let link = self.link()?;
@@ -143,10 +134,8 @@ impl Link {
                 view.changed().await.map_err(|_| NoShare::NotRunning)?;
             }
         };
-        match timeout(APPROVAL_TIMEOUT, confirmed).await {
-            Ok(confirmed) => confirmed,
-            Err(_) => Err(missing),
-        }
+        let in_time = timeout(APPROVAL_TIMEOUT, confirmed).await;
+        in_time.unwrap_or(Err(missing))
     }
 
     /// Runs [`KeyShare::allow`] on a thread that may block.

@@ -16,6 +16,7 @@ use interlock_privval::{
     vote_extension_sign_bytes, vote_sign_bytes,
 };
 use interlock_proto::Role;
+use interlock_shares::Commitment;
 use rand_core::{OsRng, RngCore as _};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -298,7 +299,7 @@ async fn a_set_of_another_size_gets_no_answer() {
 #[tokio::test]
 async fn no_nonces_serve_two_sets() {
     let (world, asked) = (World::new(), bytes(5, 1, 1));
-    let commitment = |_| *world.split.begin(&asked, &[]).unwrap().1.points();
+    let commitment = |_| *world.split.share.begin(&asked, &[]).unwrap().1.points();
     assert_eq!((0..20).map(commitment).collect::<std::collections::BTreeSet<_>>().len(), 20);
 }
 
@@ -457,7 +458,7 @@ async fn a_write_that_hangs_keeps_the_state_directory_locked() {
 async fn the_set_of_each_message_has_the_size_of_the_threshold() {
     let (world, asked) = (World::new(), bytes(5, 1, 1));
     world.approve(&asked);
-    let one = world.split.begin(b"m", &[]).unwrap().1;
+    let one = world.split.share.begin(b"m", &[]).unwrap().1;
     let allowed = world.split.allow(Caller::ThisSigner, vec![asked, extension(5)]).await.unwrap();
     allowed.check_set(&[vec![one], vec![one]], 0).unwrap();
     for before in [vec![vec![one]], vec![vec![one], vec![]], vec![vec![one, one], vec![one]]] {

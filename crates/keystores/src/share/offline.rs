@@ -1,8 +1,7 @@
 //! Splits a key file into share files, and joins share files again. For the commands of an offline machine.
 
-use crate::file::{ED25519_SCALAR, KeyFile, KeyFileError, read_private};
-use crate::place::StoreFields as _;
-use crate::{KeyError, Opened};
+use crate::KeyError;
+use crate::file::{ED25519_SCALAR, KeyFileError, load, read_private};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_gate::SecretKey;
@@ -34,11 +33,9 @@ pub struct NewKeyFiles {
 
 /// Splits a plain key file, as `key_file` names it.
 pub fn split_key_file(key_file: &Path, threshold: u16, signers: usize) -> Result<NewKeyFiles, SharesError> {
-    let (public_key, scalar) = match KeyFile(key_file.to_owned()).open()? {
-        Opened::Memory(SecretKey::Ed25519(key)) => {
-            (key.verifying_key().to_bytes(), key.to_scalar().to_bytes())
-        }
-        Opened::Memory(SecretKey::Ed25519Joined(key)) => (*key.public_key(), key.to_scalar()),
+    let (public_key, scalar) = match load(key_file).map_err(KeyError::File)? {
+        SecretKey::Ed25519(key) => (key.verifying_key().to_bytes(), key.to_scalar().to_bytes()),
+        SecretKey::Ed25519Joined(key) => (*key.public_key(), key.to_scalar()),
         _ => return Err(SharesError::Kind),
     };
     let shares = split(&Zeroizing::new(scalar), threshold, signers, &mut OsRng)?;
@@ -81,7 +78,9 @@ pub(super) fn read_share(file: &Path) -> Result<Share, KeyFileError> {
 mod tests {
     use super::*;
     use crate::credential::tests::secret_file;
+    use crate::place::StoreFields as _;
     use crate::tests::SignBytes as _;
+    use crate::{KeyFile, Opened};
     use std::os::unix::fs::PermissionsExt as _;
 
     /// An operator who kept only shares gets a key file that signs as the old one.

@@ -79,12 +79,8 @@ impl<'a> Rounds<'a> {
         let inbox = Inbox(Arc::new(watch::channel(others.collect()).0), OsRng.next_u64().to_le_bytes());
         let service = DealerServer::new(inbox.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let mut server = JoinSet::new();
-        server.spawn(serve_on(
-            listener,
-            tls,
-            cosigners.iter().map(|it| it.name.clone()).collect(),
-            Routes::new(service),
-        ));
+        let names = cosigners.iter().map(|cosigner| cosigner.name.clone()).collect();
+        server.spawn(serve_on(listener, tls, names, Routes::new(service)));
         Self { cosigners, inbox, round: 0, timeout, sending: JoinSet::new(), _server: server }
     }
 
@@ -93,9 +89,8 @@ impl<'a> Rounds<'a> {
         if let Some(failure) = failure {
             self.send(|_| RoundMessage { failure: failure.to_string(), ..RoundMessage::default() });
         }
-        let _unconfirmed =
-            tokio::time::timeout(CLOSE_WAIT, async { while self.sending.join_next().await.is_some() {} })
-                .await;
+        let all_sent = async { while self.sending.join_next().await.is_some() {} };
+        let _unconfirmed = tokio::time::timeout(CLOSE_WAIT, all_sent).await;
     }
 
     fn send(&mut self, mut message_for: impl FnMut(&SignerId) -> RoundMessage) {

@@ -75,19 +75,13 @@ impl cosigner_server::Cosigner for Service {
                     commitment: Some(commitment_to_wire(commitment)),
                     part: part.0.to_vec(),
                 };
-                sign_response::Outcome::Parts(wire::Parts {
-                    parts: parts.iter().flatten().map(part).collect(),
-                })
+                let parts = parts.iter().flatten().map(part).collect();
+                sign_response::Outcome::Parts(wire::Parts { parts })
             }
-            Ok(Err(NoParts { signer, is_unreachable, cause, reason })) => {
+            Ok(Err(NoParts { signer, is_unreachable: unreachable, cause, reason })) => {
                 let signer = signer.to_string();
                 let cause = cause.into();
-                sign_response::Outcome::Failure(wire::Failure {
-                    signer,
-                    unreachable: is_unreachable,
-                    reason,
-                    cause,
-                })
+                sign_response::Outcome::Failure(wire::Failure { signer, unreachable, reason, cause })
             }
             Err(reason) => {
                 self.given.refused.add_one();
@@ -136,7 +130,7 @@ impl Service {
         let mut begun = Vec::new();
         let mut asked = Vec::new();
         for (message, before) in messages.into_iter().zip(&before) {
-            let (nonces, ours) = key.begin(&message, before)?;
+            let (nonces, ours) = key.share.begin(&message, before)?;
             begun.push((nonces, ours));
             asked.push((message, [&before[..], &[ours]].concat()));
         }

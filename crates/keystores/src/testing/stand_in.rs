@@ -1,6 +1,6 @@
 //! A server on this machine for the tests of key stores over HTTP. It answers like the real servers.
 
-use super::aws::signature::{Credentials, Post};
+use super::aws::signature::{Credentials, Endpoint};
 use super::server::{SIGNING, Server};
 use interlock_gate::StoreError;
 use interlock_http::Settings;
@@ -32,7 +32,7 @@ impl Asked {
     pub(super) fn is_signed_for(&self, service: &str, secret: &str) -> bool {
         let header = |name| (HeaderName::from_static(name), self.header(name).unwrap().parse().unwrap());
         let (headers, host) = (["content-type", "x-amz-target"].map(header), self.header("host").unwrap());
-        let post = Post { service, host, region: "eu-central-1", headers: &headers, body: &self.text };
+        let endpoint = Endpoint { service, host, region: "eu-central-1" };
         let found = self.header("authorization").unwrap();
         let credentials = Credentials {
             access_key_id: found.split(['=', '/']).nth(1).unwrap().to_owned(),
@@ -40,7 +40,8 @@ impl Asked {
             session_token: self.header("x-amz-security-token").map(Into::into),
         };
         let now = OffsetDateTime::now_utc();
-        let signed_at = |age| post.sign(&credentials, now - Duration::from_secs(age)).unwrap();
+        let signed_at =
+            |age| endpoint.sign(&headers, &self.text, &credentials, now - Duration::from_secs(age)).unwrap();
         (0..300).any(|age| signed_at(age).last().unwrap().1 == found)
     }
 }

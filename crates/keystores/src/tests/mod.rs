@@ -12,6 +12,12 @@ use interlock_privval::SignBytesRequest;
 use std::path::Path;
 use std::time::Duration;
 
+impl crate::KeyFolder {
+    pub(crate) fn load(&self) -> std::io::Result<crate::LoadedKeys> {
+        self.load_except(&std::collections::BTreeSet::new())
+    }
+}
+
 const CHAIN: &str = "chain-1";
 const PATIENCE: Duration = Duration::from_secs(30);
 

@@ -28,7 +28,7 @@ fn each_relative_path_of_each_store_starts_at_the_configuration() {
         "kind = 'share'\nfile = '@1'\nthreshold = 2",
     ] {
         let mut place: KeyPlace = toml::from_str(text).unwrap();
-        place.fields_mut().resolve_paths(Path::new("/etc"));
+        place.resolve_paths(Path::new("/etc"));
         for number in 1..=text.matches('@').count() {
             assert!(format!("{place:?}").contains(&format!("\"/etc/@{number}\"")), "{place:?}");
         }

@@ -50,8 +50,7 @@ struct Fields {
     address: String,
     #[serde(default)]
     allow_http: bool,
-    #[serde(default = "transit")]
-    mount: String,
+    mount: Option<String>,
     key_name: String,
     key_version: NonZeroU32,
     token_file: Option<PathBuf>,
@@ -59,10 +58,6 @@ struct Fields {
     ca_file: Option<PathBuf>,
     client_cert_file: Option<PathBuf>,
     client_key_file: Option<PathBuf>,
-}
-
-fn transit() -> String {
-    "transit".to_owned()
 }
 
 impl TryFrom<Fields> for VaultKey {
@@ -76,13 +71,13 @@ impl TryFrom<Fields> for VaultKey {
             let allowed = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
             !text.is_empty() && !matches!(text, "." | "..") && text.bytes().all(allowed)
         };
-        let mount = fields.mount.trim_matches('/').to_owned();
-        for (field, is_good) in
-            [("mount", mount.split('/').all(is_name)), ("key_name", is_name(&fields.key_name))]
-        {
-            if !is_good {
-                return Err(format!("{field}: use letters, digits, '-', '_' and '.'"));
-            }
+        let mount = fields.mount.as_deref().unwrap_or("transit").trim_matches('/').to_owned();
+        let wrong_name = |field| Err(format!("{field}: use letters, digits, '-', '_' and '.'"));
+        if !mount.split('/').all(is_name) {
+            return wrong_name("mount");
+        }
+        if !is_name(&fields.key_name) {
+            return wrong_name("key_name");
         }
         let namespace = fields.namespace.as_deref().map(HeaderValue::try_from).transpose();
         let client = match (fields.client_cert_file, fields.client_key_file) {
@@ -210,10 +205,6 @@ impl KeyStore for Vault {
 impl Vault {
     fn ask<T: DeserializeOwned>(&mut self, request: Request) -> Result<T, StoreError> {
         self.ask_for(request).map(|Answer { data }| data)
-    }
-
-    fn ask_for_auth<T: DeserializeOwned>(&mut self, request: Request) -> Result<T, StoreError> {
-        self.ask_for(request).map(|AuthAnswer { auth }| auth)
     }
 
     fn ask_for<T: DeserializeOwned>(&mut self, mut request: Request) -> Result<T, StoreError> {

@@ -163,7 +163,7 @@ impl Rig {
     fn place(&self) -> KeyPlace {
         let mut place: KeyPlace =
             toml::from_str(&format!("kind = \"vault\"\n{}", self.settings("val", 1))).unwrap();
-        place.fields_mut().resolve_paths(self.directory.path());
+        place.resolve_paths(self.directory.path());
         place
     }
 

@@ -3,7 +3,7 @@
 //! A renewal extends a token only up to the maximum of its server, 32 days by default. Tokens with a period have no
 //! such end.
 
-use super::{Vault, VaultKey};
+use super::{AuthAnswer, Vault, VaultKey};
 use crate::place::Token;
 use interlock_gate::StoreError;
 use interlock_http::Request;
@@ -41,9 +41,9 @@ impl VaultKey {
         let mut vault = Vault { fields: self.clone(), server: None };
         let found: TokenInfo = vault.ask(Request::get("/v1/auth/token/lookup-self"))?;
         let renewed = if renews && found.renewable && found.ttl > 0 {
-            let Renewed { lease_duration } =
-                vault.ask_for_auth(Request::post("/v1/auth/token/renew-self", "{}"))?;
-            Some(Duration::from_secs(lease_duration))
+            let request = Request::post("/v1/auth/token/renew-self", "{}");
+            let AuthAnswer::<Renewed> { auth } = vault.ask_for(request)?;
+            Some(Duration::from_secs(auth.lease_duration))
         } else {
             None
         };

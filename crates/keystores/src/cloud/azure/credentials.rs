@@ -24,19 +24,16 @@ const ASSERTION: &str = "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"
 
 impl AzureSecrets {
     pub(in crate::cloud) fn check(&self) -> Result<(), &'static str> {
-        let secrets = [self.client_secret.is_some(), self.client_secret_file.is_some()];
+        let has_secret = self.client_secret.is_some();
+        let has_secret_file = self.client_secret_file.is_some();
+        let has_token_file = self.federated_token_file.is_some();
         if self.vault.is_empty() {
             Err("azure_secrets: vault is missing")
-        } else if are_several([
-            secrets[0],
-            secrets[1],
-            self.federated_token_file.is_some(),
-            self.managed_identity,
-        ]) {
+        } else if are_several([has_secret, has_secret_file, has_token_file, self.managed_identity]) {
             Err(
                 "azure_secrets: use one of client_secret_file, federated_token_file and managed_identity = true",
             )
-        } else if secrets.contains(&true) && (self.tenant_id.is_none() || self.client_id.is_none()) {
+        } else if (has_secret || has_secret_file) && (self.tenant_id.is_none() || self.client_id.is_none()) {
             Err("azure_secrets: a client secret needs tenant_id and client_id")
         } else {
             Ok(())
@@ -58,10 +55,8 @@ impl AzureSecrets {
             (Some((address, secret)), _) if self.managed_identity => self.of_app(&address, &secret),
             (_, Some(file)) => {
                 let token = read_text(&file)?;
-                self.exchange(
-                    &[("client_assertion_type", ASSERTION), ("client_assertion", token.trim())],
-                    variable,
-                )
+                let proof = [("client_assertion_type", ASSERTION), ("client_assertion", token.trim())];
+                self.exchange(&proof, variable)
             }
             _ if self.managed_identity => self.of_instance(variable),
             _ => Err("no Azure credentials: AZURE_FEDERATED_TOKEN_FILE is missing".into()),

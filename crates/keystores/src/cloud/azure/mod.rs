@@ -106,9 +106,8 @@ impl Cloud for AzureSecrets {
         let path = format!("/secrets?{}", cursor.unwrap_or(&first));
         let list: List = api.ask(|token| with_token(Request::get(&path), token))??;
         let fits = |secret: &&Listed| {
-            self.tags
-                .iter()
-                .all(|(name, value)| secret.tags.as_ref().and_then(|tags| tags.get(name)) == Some(value))
+            let tag = |name| secret.tags.as_ref()?.get(name);
+            self.tags.iter().all(|(name, value)| tag(name) == Some(value))
         };
         let names = list.value.iter().filter(fits).filter_map(|secret| secret.id.rsplit('/').next());
         // Use only the query of the link, so that the token cannot reach another server.

@@ -73,11 +73,8 @@ impl Cloud for GoogleSecrets {
         let mut fields = vec![("pageSize", PAGE)];
         fields.extend(self.filter.as_deref().map(|filter| ("filter", filter)));
         fields.extend(cursor.map(|cursor| ("pageToken", cursor)));
-        let path = format!(
-            "/v1/projects/{}/secrets?{}",
-            escaped(self.project.as_deref().unwrap_or_default()),
-            form_of(&fields)
-        );
+        let project = escaped(self.project.as_deref().unwrap_or_default());
+        let path = format!("/v1/projects/{project}/secrets?{}", form_of(&fields));
         let list: List = api.ask(|token| with_token(Request::get(&path), token))??;
         Ok((list.secrets.into_iter().map(|secret| secret.name).collect(), list.next_page_token))
     }
