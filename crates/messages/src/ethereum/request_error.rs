@@ -17,10 +17,7 @@ pub enum RequestError {
     #[error("malformed sign request: {reason}")]
     Malformed { reason: String },
     #[error("unknown request type {found:?}")]
-    UnknownType {
-        /// As received, but shortened.
-        found: String,
-    },
+    UnknownType { found: String },
     /// An unknown fork, or a fork without this message.
     #[error("{field}.version is {found:?}, expected {expected}")]
     UnknownVersion {
@@ -42,28 +39,16 @@ pub enum RequestError {
     /// The client stated the signing root of another message.
     #[error("signingRoot is 0x{given}, but the message has {computed}")]
     SigningRoot { given: Digest, computed: SigningRoot },
-    /// The client uses another network than the keys.
+    /// The client uses another network than the keys. Both values are genesis validators roots.
     #[error("the request is for the network 0x{asked}, but the keys are for 0x{ours}")]
-    OtherNetwork {
-        /// Genesis validators root of the keys.
-        ours: Digest,
-        /// Genesis validators root of the request.
-        asked: Digest,
-    },
+    OtherNetwork { ours: Digest, asked: Digest },
     /// The client does not know the fork of the message's epoch, or its date.
     #[error(
         "fork version 0x{} does not fit epoch {epoch}: Gloas begins at epoch {gloas_epoch}. Upgrade the client. If the \
         network moved the fork, set gloas_epoch in [ethereum] of signer.toml",
         hex::encode(version)
     )]
-    OtherFork {
-        /// As the client sent it.
-        version: [u8; 4],
-        /// Epoch of the message.
-        epoch: u64,
-        gloas_epoch: u64,
-    },
-    /// The path does not name a public key.
+    OtherFork { version: [u8; 4], epoch: u64, gloas_epoch: u64 },
     #[error("the path must end with a public key of 48 bytes in hex digits")]
     NoPublicKey,
 }

@@ -5,7 +5,7 @@
 
 use crate::config::{ConfigError, SignerConfig};
 use crate::doctor::guard::GUARD;
-use crate::doctor::own_files::WATERMARK;
+use crate::doctor::own_files::{DAMAGED_FIX, WATERMARK};
 use crate::doctor::{Finding, Severity, fork};
 use crate::ethereum::guarded::{Guarded, NotGuarded, read};
 use interlock_client::{Channels, GetKeyError, KeyState, LeaderClient, TlsMaterial};
@@ -102,10 +102,7 @@ async fn journal(config: &SignerConfig, findings: &mut Vec<Finding>) -> Option<(
                 signed before, restore its state directory";
             (Finding::wrong(WATERMARK, path.display(), error, fix), None)
         }
-        Err(error) => {
-            let fix = "do not enroll again: restore the file, or replace the signer";
-            (Finding::wrong(WATERMARK, path.display(), error, fix), None)
-        }
+        Err(error) => (Finding::wrong(WATERMARK, path.display(), error, DAMAGED_FIX), None),
     };
     findings.push(finding);
     known

@@ -73,12 +73,10 @@ fn refused(key: &KeyConfig, error: EnrollError) -> Finding {
             let fix = "register this signer with `interlock key signers`, or correct the key's name or the certificate";
             Finding::wrong(GUARD, &key.name, error, fix)
         }
-        _ => Finding::wrong(
-            GUARD,
-            &key.name,
-            error,
-            "guard cluster, key file and configuration must have the same key",
-        ),
+        _ => {
+            let fix = "guard cluster, key file and configuration must have the same key";
+            Finding::wrong(GUARD, &key.name, error, fix)
+        }
     }
 }
 

@@ -17,15 +17,12 @@ const ENTRIES_MAX: usize = 10_000;
 
 /// Searches the directories of the shares and of the certificate, and the state directory.
 pub(super) fn check(config: &SignerConfig, keys: &[OwnKey], findings: &mut Vec<Finding>) {
-    let split: Vec<_> = config
-        .keys
-        .iter()
-        .zip(keys)
-        .filter_map(|(key, own)| match &key.place {
-            KeyPlace::Share(share) => Some((key, own.public_key?, share.file.as_path())),
-            _ => None,
-        })
-        .collect();
+    let mut split = Vec::new();
+    for (key, own) in config.keys.iter().zip(keys) {
+        if let (KeyPlace::Share(share), Some(public_key)) = (&key.place, own.public_key) {
+            split.push((&key.name, public_key, share.file.as_path()));
+        }
+    }
     if split.is_empty() {
         return;
     }
@@ -35,34 +32,29 @@ pub(super) fn check(config: &SignerConfig, keys: &[OwnKey], findings: &mut Vec<F
     let (files, is_complete) = files_below(roots);
     for file in files.difference(&in_use) {
         let Some((secret, public_key)) = secret_in(file) else { continue };
-        let Some((key, ..)) = split.iter().find(|(_, ours, _)| *ours == public_key) else { continue };
+        let Some((name, ..)) = split.iter().find(|(_, ours, _)| *ours == public_key) else { continue };
         let (message, fix) = match secret {
             Secret::WholeKey => (
-                format!("it is the whole key {}: who takes this machine needs no other share", key.name),
+                format!("it is the whole key {name}: who takes this machine needs no other share"),
                 "when the split key signs, destroy this file: see docs/operating/split-keys.md",
             ),
             Secret::Share => (
                 format!(
-                    "it is a second share of key {}: with a share of the same split, it can be the key",
-                    key.name
+                    "it is a second share of key {name}: with a share of the same split, it can be the key"
                 ),
                 "when all signers sign with their present shares, destroy this file",
             ),
         };
         // Until the first signature, the file may be the only way back.
-        let shares = read_record(&RealDisk, &share_path_of(&config.state_dir, &key.name));
+        let shares = read_record(&RealDisk, &share_path_of(&config.state_dir, name));
         let has_signed = shares.is_ok_and(|record| record.newest.is_some());
         let finding = if has_signed { Finding::wrong } else { Finding::warning };
         findings.push(finding(KEY_LEFT, file.display(), message, fix));
     }
     if !is_complete {
         let message = format!("only {ENTRIES_MAX} files were searched for copies of the split keys");
-        findings.push(Finding::warning(
-            KEY_LEFT,
-            "shares",
-            message,
-            "keep the shares in a directory of their own",
-        ));
+        let fix = "keep the shares in a directory of their own";
+        findings.push(Finding::warning(KEY_LEFT, "shares", message, fix));
     }
 }
 

@@ -26,7 +26,6 @@ use std::path::PathBuf;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(into = "&str")]
 pub enum Severity {
-    /// As it should be.
     Good,
     /// Not certainly wrong, or not checked.
     Warning,
@@ -53,7 +52,6 @@ pub struct Finding {
     pub check: &'static str,
     /// The key, file or directory that was checked.
     pub about: String,
-    /// What the check found.
     pub message: String,
     /// What to do; empty if there is nothing to do.
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -62,31 +60,16 @@ pub struct Finding {
 
 impl Finding {
     fn good(check: &'static str, about: impl ToString, message: impl ToString) -> Self {
-        Self::new(Severity::Good, check, about, message, "")
+        Self { severity: Severity::Good, ..Self::wrong(check, about, message, "") }
     }
 
-    fn warning(
-        check: &'static str,
-        about: impl ToString,
-        message: impl ToString,
-        fix: impl ToString,
-    ) -> Self {
-        Self::new(Severity::Warning, check, about, message, fix)
+    fn warning(check: &'static str, about: impl ToString, message: impl ToString, fix: &str) -> Self {
+        Self { severity: Severity::Warning, ..Self::wrong(check, about, message, fix) }
     }
 
-    fn wrong(check: &'static str, about: impl ToString, message: impl ToString, fix: impl ToString) -> Self {
-        Self::new(Severity::Wrong, check, about, message, fix)
-    }
-
-    fn new(
-        severity: Severity,
-        check: &'static str,
-        about: impl ToString,
-        message: impl ToString,
-        fix: impl ToString,
-    ) -> Self {
-        let (about, message, fix) = (about.to_string(), message.to_string(), fix.to_string());
-        Self { severity, check, about, message, fix }
+    fn wrong(check: &'static str, about: impl ToString, message: impl ToString, fix: &str) -> Self {
+        let about = about.to_string();
+        Self { severity: Severity::Wrong, check, about, message: message.to_string(), fix: fix.to_owned() }
     }
 }
 
@@ -135,10 +118,7 @@ impl OwnWatermark {
     }
 }
 
-/// Checks a configuration before [`examine`].
-///
-/// # Errors
-/// If no signer starts with it.
+/// Checks a configuration before [`examine`]. Fails if no signer starts with it.
 pub fn check_examined(config: &SignerConfig) -> Result<(), ConfigError> {
     if config.keys.is_empty() { ethereum::check(config) } else { config.check() }
 }
@@ -169,5 +149,4 @@ pub async fn examine(config: &SignerConfig, surroundings: &Surroundings) -> Vec<
 }
 
 #[cfg(test)]
-#[path = "tests.rs"]
 mod tests;

@@ -55,12 +55,8 @@ fn listens(home: &Path, laddr: &str, config: &SignerConfig) -> Finding {
             let message = format!(
                 "it waits for a signer at {laddr}, but this signer has no [[key.node]] with this address"
             );
-            Finding::warning(
-                LISTENS,
-                about,
-                message,
-                "correct one of the addresses, unless another signer serves this node",
-            )
+            let fix = "correct one of the addresses, unless another signer serves this node";
+            Finding::warning(LISTENS, about, message, fix)
         }
         Err(error) => {
             Finding::wrong(LISTENS, about, error, "use tcp://, noise:// or unix:// in priv_validator_laddr")

@@ -2,8 +2,7 @@
 
 use crate::config::{KeyConfig, SignerConfig};
 use crate::doctor::{Finding, OwnKey, OwnWatermark};
-use crate::run::noise_key;
-use crate::run::{StartError, open_key};
+use crate::run::{StartError, noise_key, open_key};
 use interlock_core::KeyId;
 use interlock_core::text::word;
 use interlock_disk::RealDisk;
@@ -20,6 +19,7 @@ const KEY_STORE: &str = "key-store";
 pub(super) const WATERMARK: &str = "watermark";
 const CLUSTER: &str = "cluster";
 const NOISE: &str = "noise";
+pub(super) const DAMAGED_FIX: &str = "do not enroll again: restore the file, or replace the signer";
 
 /// A user who can write to this directory can delete the local watermarks.
 pub(super) fn check_state_dir(state_dir: &Path, findings: &mut Vec<Finding>) {
@@ -37,7 +37,7 @@ pub(super) fn check_state_dir(state_dir: &Path, findings: &mut Vec<Finding>) {
         Finding::good(STATE_DIR, about, format!("permissions {mode:04o}"))
     } else {
         let message = format!("permissions {mode:04o}: other users can change the local watermarks");
-        Finding::wrong(STATE_DIR, about, message, format!("run `chmod 700 {}`", word(state_dir.display())))
+        Finding::wrong(STATE_DIR, about, message, &format!("run `chmod 700 {}`", word(state_dir.display())))
     });
 }
 
@@ -74,12 +74,9 @@ pub(super) fn check_key(config: &SignerConfig, key: &KeyConfig, findings: &mut V
     if let (Some(ours), Some(watermark)) = (&ours, &watermark)
         && ours.id() != watermark.key
     {
-        let message = format!(
-            "the watermark belongs to key {}, but {} has key {}",
-            watermark.key,
-            key.place,
-            ours.id()
-        );
+        let place = &key.place;
+        let message =
+            format!("the watermark belongs to key {}, but {place} has key {}", watermark.key, ours.id());
         let fix = "the signer cannot start: install the right key file or the right state directory";
         findings.push(Finding::wrong(WATERMARK, &key.name, message, fix));
     }
@@ -113,12 +110,8 @@ fn check_credentials(key: &KeyConfig, findings: &mut Vec<Finding>) {
         }
         Some(Err(error)) => {
             let message = format!("it is unknown when the token ends: {error}");
-            findings.push(Finding::warning(
-                KEY_STORE,
-                &key.name,
-                message,
-                "give the token the policy default",
-            ));
+            let fix = "give the token the policy default";
+            findings.push(Finding::warning(KEY_STORE, &key.name, message, fix));
         }
         _ => {}
     }
@@ -151,39 +144,27 @@ fn watermark(
         // A file that this user may not see is not missing.
         _ => error,
     });
-    match read {
+    let error = match read {
         Ok(found) => {
             let newest = found.newest.map(|mark| mark.position);
-            let watermark = OwnWatermark {
-                cluster: found.cluster,
-                key: found.key,
-                floor_height: found.floor_height,
-                newest,
-            };
+            let floor_height = found.floor_height;
+            let watermark = OwnWatermark { cluster: found.cluster, key: found.key, floor_height, newest };
             findings.push(Finding::good(WATERMARK, &key.name, watermark.describe()));
-            Some(watermark)
+            return Some(watermark);
         }
-        Err(error @ WatermarkError::Missing { .. }) => {
-            let renamed = id.and_then(|id| find_renamed(&RealDisk, state_dir, &key.name, id).ok()?);
-            findings.push(match renamed {
-                Some(file) => {
-                    let message = format!("the local watermark of this key is still called {}", file.display());
-                    let fix = "run `interlock signer enroll`, which gives it the new name of the [[key]] section";
-                    Finding::wrong(WATERMARK, &key.name, message, fix)
-                }
-                None => {
-                    let fix = "if this signer is new, run `interlock signer enroll` once; if it signed before, restore its state directory";
-                    Finding::wrong(WATERMARK, &key.name, error, fix)
-                }
-            });
-            None
-        }
-        Err(error) => {
-            let fix = "do not enroll again: restore the file, or replace the signer";
-            findings.push(Finding::wrong(WATERMARK, &key.name, error, fix));
-            None
-        }
-    }
+        Err(error) => error,
+    };
+    findings.push(if !matches!(error, WatermarkError::Missing { .. }) {
+        Finding::wrong(WATERMARK, &key.name, error, DAMAGED_FIX)
+    } else if let Some(file) = id.and_then(|id| find_renamed(&RealDisk, state_dir, &key.name, id).ok()?) {
+        let message = format!("the local watermark of this key is still called {}", file.display());
+        let fix = "run `interlock signer enroll`, which gives it the new name of the [[key]] section";
+        Finding::wrong(WATERMARK, &key.name, message, fix)
+    } else {
+        let fix = "if this signer is new, run `interlock signer enroll` once; if it signed before, restore its state directory";
+        Finding::wrong(WATERMARK, &key.name, error, fix)
+    });
+    None
 }
 
 /// Nodes at a `noise://` address must know the peer ID of this signer.

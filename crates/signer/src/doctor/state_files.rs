@@ -78,7 +78,7 @@ fn height_zero(key: &OwnKey, path: &impl std::fmt::Display) -> Finding {
                 signer signs",
             word(&key.name)
         );
-        return Finding::warning(STATE_FILE, &key.name, message, fix);
+        return Finding::warning(STATE_FILE, &key.name, message, &fix);
     }
     Finding::good(STATE_FILE, &key.name, format!("{path} is at height 0: it shows no signature of this key"))
 }

@@ -2,8 +2,7 @@
 
 use super::guarded::{Guarded, Newest, NotGuarded, read, read_cluster};
 use super::load::public_keys;
-use super::open_journal;
-use super::{EthereumError, check_owner};
+use super::{EthereumError, check_owner, open_journal};
 use crate::config::SignerConfig;
 use crate::enroll::{ReportError, make_state_dir, report};
 use crate::run::{lock_state_dir, open_certificate};
@@ -52,9 +51,6 @@ pub async fn enroll_ethereum(config: &SignerConfig, repin: bool) -> Result<Enrol
 }
 
 /// Like [`enroll_ethereum`], with the state directory on another disk.
-///
-/// # Errors
-/// As [`enroll_ethereum`].
 pub async fn enroll_ethereum_on(
     disk: Arc<dyn Disk>,
     config: &SignerConfig,
@@ -168,11 +164,8 @@ fn check_known(known: Option<&EthereumRecord>, guarded: Guarded) -> Result<Guard
     match known {
         Some(known) if guarded.state != KeyState::Retired && !guarded.newest.covers(&known.claim()) => {
             let Guarded { name, newest, .. } = guarded;
-            Err(NotGuarded::KnowsLess {
-                name,
-                ours: Box::new(Newest(known.claim())),
-                guard: Box::new(Newest(newest.claim())),
-            })
+            let ours = Box::new(Newest(known.claim()));
+            Err(NotGuarded::KnowsLess { name, ours, guard: Box::new(Newest(newest.claim())) })
         }
         _ => Ok(guarded),
     }
@@ -201,14 +194,9 @@ pub async fn enroll_ethereum_again(config: &SignerConfig) -> Result<EnrolledKeys
     let begun: Marks = guarded.iter().map(|(key, guarded)| (*key, guarded.newest)).collect();
     journal.enroll(None, &begun, noted).await.map_err(not_written)?;
     let enrolled = begun.len();
-    Ok(EnrolledKeys {
-        cluster: answered,
-        genesis_validators_root,
-        enrolled,
-        already: keys.len() - enrolled,
-        failures,
-        refused: Vec::new(),
-    })
+    let already = keys.len() - enrolled;
+    let refused = Vec::new();
+    Ok(EnrolledKeys { cluster: answered, genesis_validators_root, enrolled, already, failures, refused })
 }
 
 /// The keys that were removed and added again with another history. An error if there is none, or an answer is missing.
@@ -273,21 +261,15 @@ fn all_guarded(
     found: Answers,
     keys: &BTreeMap<KeyId, PublicKey>,
 ) -> Result<BTreeMap<KeyId, Guarded>, EthereumError> {
-    let (mut guarded, mut others) = (BTreeMap::new(), Vec::new());
-    for (key, found) in found {
-        match found {
-            Ok(found) => drop(guarded.insert(key, found)),
-            Err(reason) => others.push((key, reason)),
-        }
-    }
-    let count = others.len();
-    match others.into_iter().next() {
-        None => Ok(guarded),
-        Some((key, reason)) => {
+    let count = found.values().filter(|found| found.is_err()).count();
+    let check = |(key, found): (KeyId, Result<Guarded, NotGuarded>)| match found {
+        Ok(guarded) => Ok((key, guarded)),
+        Err(reason) => {
             let example = keys.get(&key).map(|key| hex::encode(key.as_bytes())).unwrap_or_default();
             Err(EthereumError::NotGuarded { count, keys: keys.len(), example, reason })
         }
-    }
+    };
+    found.into_iter().map(check).collect()
 }
 
 /// Checks that all keys are in one cluster. `None`: no cluster knows any of the keys.

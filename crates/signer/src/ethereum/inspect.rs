@@ -10,9 +10,6 @@ use std::path::Path;
 
 /// What a signer may have signed: the newest block and attestation of each key. Reads the state directory of a stopped
 /// signer, or a copy of it.
-///
-/// # Errors
-/// If the file is missing or damaged.
 pub fn read_validator_marks(
     disk: &dyn Disk,
     state_dir: &Path,

@@ -180,18 +180,16 @@ impl Keys {
     /// Reports why keys were not loaded. Anyone may read this text, so it has no details.
     fn report_load(&self, has_reload_failed: bool) {
         let failures = *self.failures.lock();
-        let text = match has_reload_failed {
-            true => {
-                Some("its last reload failed, so the keys from before still sign: see its log".to_owned())
-            }
-            false => (failures > 0).then(|| format!("{failures} keys are not loaded: see its log")),
+        let text = if has_reload_failed {
+            Some("its last reload failed, so the keys from before still sign: see its log".to_owned())
+        } else {
+            (failures > 0).then(|| format!("{failures} keys are not loaded: see its log"))
         };
-        self.standing
-            .reporter
-            .change(|report| std::mem::replace(&mut report.load_error, text) != report.load_error);
+        let reporter = &self.standing.reporter;
+        reporter.change(|report| std::mem::replace(&mut report.load_error, text) != report.load_error);
     }
 
-    fn id(&self, key: &PublicKey) -> KeyId {
+    pub(super) fn id(&self, key: &PublicKey) -> KeyId {
         KeyId::of(&self.chain, key)
     }
 

@@ -4,9 +4,9 @@ use super::guarded::Guarded;
 use super::keys::{Change, Keys, LoadedKey};
 use super::web3signer::{Answer, DeleteRequest, DeleteResult, ImportRequest, ImportResult, ListedKey};
 use axum::http::StatusCode;
+use interlock_core::PublicKey;
 use interlock_core::ethereum::{EthereumClaim, EthereumRecord};
 use interlock_core::text::word;
-use interlock_core::{ChainIdentity, KeyId, PublicKey};
 use interlock_disk::Disk;
 use interlock_gate::watermark::validators::raised;
 use interlock_history::ethereum::{HistoryClaims, Interchange};
@@ -55,10 +55,8 @@ impl Manager {
         let change = self.keys.change().await;
         let mut results = Vec::with_capacity(request.keystores.len());
         for (keystore, password) in request.keystores {
-            results.push(match self.import_one(&change, keystore, password, &history).await {
-                Ok(result) => result,
-                Err(problem) => ImportResult::Error(problem),
-            });
+            let imported = self.import_one(&change, keystore, password, &history).await;
+            results.push(imported.unwrap_or_else(ImportResult::Error));
         }
         Answer::imported(&results)
     }
@@ -109,13 +107,9 @@ impl Manager {
     }
 
     async fn guarded(&self, key: &PublicKey) -> Result<Guarded, String> {
-        let chain = ChainIdentity::Ethereum {
-            genesis_validators_root: self.keys.shared_signer.network.genesis_validators_root(),
-        };
-        let found = self.keys.guarded(vec![KeyId::of(&chain, key)]).await.into_values().next();
-        found
-            .unwrap_or_else(|| Err("was not asked for".to_owned()))
-            .map_err(|problem| format!("the key {problem}"))
+        let found = self.keys.guarded(vec![self.keys.id(key)]).await.into_values().next();
+        let found = found.unwrap_or_else(|| Err("was not asked for".to_owned()));
+        found.map_err(|problem| format!("the key {problem}"))
     }
 
     /// After this answer, another signer may use the key. So no signer of the guard cluster may sign with it any more.

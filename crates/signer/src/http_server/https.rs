@@ -39,12 +39,8 @@ fn read(file: &Path) -> Result<Zeroizing<Vec<u8>>, HttpsError> {
     }
     let pem = file.with_extension("pem");
     let (name, pem) = (word(file.display()), word(pem.display()));
-    Err(failed(
-        file,
-        format!(
-            "it is not PEM; convert it once with `openssl pkcs12 -in {name} -out {pem} -nodes`, then use {pem}"
-        ),
-    ))
+    let command = format!("openssl pkcs12 -in {name} -out {pem} -nodes");
+    Err(failed(file, format!("it is not PEM; convert it once with `{command}`, then use {pem}")))
 }
 
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, HttpsError> {
@@ -134,10 +130,8 @@ impl ClientCertVerifier for ClientAuth {
         if let Some(authorities) = &self.authorities {
             return authorities.verify_client_cert(certificate, intermediates, now);
         }
-        Err(Error::General(format!(
-            "its certificate {} is not in the file of known clients",
-            hex::encode(fingerprint)
-        )))
+        let fingerprint = hex::encode(fingerprint);
+        Err(Error::General(format!("its certificate {fingerprint} is not in the file of known clients")))
     }
 
     fn verify_tls12_signature(

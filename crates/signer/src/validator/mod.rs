@@ -12,17 +12,18 @@ pub use public_key::{PublicKeyError, parse_public_key};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_core::cometbft::Step;
 use interlock_core::text::TextError;
 use interlock_core::{ChainId, PublicKey};
 use interlock_document as document;
 use interlock_document::JsonError;
 use interlock_gate::SchemeKey;
-use interlock_history::cometbft::{KeptSignature, LastSigned, StateFileError, StateForm, read_state_file};
+use interlock_history::cometbft::{
+    KeptSignature, LastSigned, StateFileError, StateForm, read_state_file, write_state_file,
+};
 use interlock_history::state_files::is_by;
 use interlock_keystores::{KeyFileError, public_half};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -59,7 +60,7 @@ pub enum ValidatorError {
     #[error("{}: {problem}", path.display())]
     Genesis { path: PathBuf, problem: String },
     #[error(transparent)]
-    ChainId(TextError),
+    ChainId(#[from] TextError),
     #[error(
         "another key made the last signature in the state file: key and state belong to different validators, or the node created a new key after \
             you moved the old one"
@@ -118,7 +119,7 @@ impl Validator {
             .chain_id()
             .map_err(|problem| ValidatorError::Genesis { path: node.genesis_file.clone(), problem })?;
         let last_signed = state.of_chain(&chain_id).map_err(wrong_state)?;
-        Self { public_key: public_key.to_core(), chain_id: chain(&chain_id)?, last_signed }.checked()
+        Self { public_key: public_key.to_core(), chain_id: ChainId::parse(&chain_id)?, last_signed }.checked()
     }
 
     fn parse(text: &str) -> Result<Self, ValidatorError> {
@@ -131,7 +132,7 @@ impl Validator {
                 .map_err(ValidatorError::LastSigned)?,
         };
         let public_key = parse_public_key(&public_key).map_err(ValidatorError::PublicKey)?;
-        Self { public_key, chain_id: chain(&chain_id)?, last_signed }.checked()
+        Self { public_key, chain_id: ChainId::parse(&chain_id)?, last_signed }.checked()
     }
 
     /// Rejects the validator if another key made its last signature.
@@ -146,13 +147,8 @@ impl Validator {
     /// All data, for [`Self::read`] on another machine.
     pub fn to_json(&self) -> String {
         let state = |last: &LastSigned| {
-            let step = match last.position.step {
-                Step::Proposal => 1,
-                Step::Prevote => 2,
-                Step::Precommit => 3,
-            };
-            let (height, round) = (last.position.height.to_string(), last.position.round);
-            let mut state = json!({"height": height, "round": round, "step": step});
+            let state = write_state_file(StateForm::Cometbft, Some(last.position));
+            let mut state: Value = serde_json::from_str(&state).expect("a state file is JSON");
             if let Some(KeptSignature { signature, sign_bytes }) = &last.signature {
                 state["signature"] = BASE64.encode(signature).into();
                 state["signbytes"] = hex::encode_upper(sign_bytes).into();
@@ -164,15 +160,8 @@ impl Validator {
             public_key: BASE64.encode(self.public_key.as_bytes()),
             last_signed: self.last_signed.as_ref().map_or(Value::Null, state),
         };
-        match serde_json::to_string(&file) {
-            Ok(text) => text,
-            Err(_) => unreachable!("text and numbers have an encoding"),
-        }
+        serde_json::to_string(&file).expect("text and numbers have an encoding")
     }
-}
-
-fn chain(text: &str) -> Result<ChainId, ValidatorError> {
-    ChainId::parse(text).map_err(ValidatorError::ChainId)
 }
 
 /// The address of the validator with this key, as the blocks of a CometBFT chain have it. `None`: no such chain has

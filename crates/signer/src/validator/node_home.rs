@@ -70,17 +70,13 @@ impl NodeHome {
             Some(path) if !path.as_os_str().is_empty() => home.join(path),
             _ => home.join(default),
         };
+        let key_file = node.priv_validator_key_file.or(node.sei.key_file);
+        let state_file = node.priv_validator_state_file.or(node.sei.state_file);
         Ok(Self {
             signer_address: [node.priv_validator_laddr, node.sei.laddr].concat(),
             double_sign_check_height: node.consensus.double_sign_check_height,
-            key_file: file(
-                node.priv_validator_key_file.or(node.sei.key_file),
-                "config/priv_validator_key.json",
-            ),
-            state_file: file(
-                node.priv_validator_state_file.or(node.sei.state_file),
-                "data/priv_validator_state.json",
-            ),
+            key_file: file(key_file, "config/priv_validator_key.json"),
+            state_file: file(state_file, "data/priv_validator_state.json"),
             genesis_file: file(node.genesis_file, "config/genesis.json"),
             databases: file(node.db_dir, "data"),
         })

@@ -28,12 +28,10 @@ pub enum PublicKeyError {
         "this is a private key. Interlock did not send or store it, but your shell history may contain it: clear the history. Then use the public key"
     )]
     Private,
-    /// The text has an unknown form.
     #[error(
         "it is not a public key: use the output of `show-validator`, or pub_key.value of priv_validator_key.json"
     )]
     Form,
-    /// Interlock does not support this type of key.
     #[error("wrong key type: only ed25519 and secp256k1 keys are supported")]
     Kind,
     #[error("it has {0} bytes, not 32, or 33 or 65 for a secp256k1 key")]

@@ -3,12 +3,13 @@
 use super::*;
 use ed25519_dalek::{Signer as _, SigningKey};
 use interlock_core::NodeName;
-use interlock_core::cometbft::{ClaimedMessage, CometbftClaim};
+use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Step};
 use interlock_history::state_files::claim_of;
 use interlock_messages::cometbft::parse_sign_vote;
 use interlock_privval::{
     BlockId, PartSetHeader, SignVoteRequest, SignedMsgType, Timestamp, Vote, vote_sign_bytes,
 };
+use serde_json::json;
 use std::fs;
 
 const CHAIN: &str = "chain-1";

@@ -25,11 +25,8 @@ const NEVER: u64 = u64::MAX;
 pub enum ForkDate {
     /// Its first epoch.
     Epoch(u64),
-    /// The network announced a day, but this program does not know the epoch yet.
-    Day {
-        /// Start of that day in UTC.
-        unix_seconds: u64,
-    },
+    /// The network announced a day, but this program does not know the epoch yet. The time is its start in UTC.
+    Day { unix_seconds: u64 },
     /// Nothing is known.
     Open,
 }
@@ -58,20 +55,8 @@ pub struct Network {
 
 /// Why a `config.yaml` cannot be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NetworkError {
-    /// Not YAML, or a value is missing or of another type.
-    #[error("cannot read the network configuration: {reason}")]
-    Malformed { reason: String },
-    /// A preset that this program has no sizes for.
-    #[error("PRESET_BASE is {found:?}, this program knows mainnet, gnosis and minimal")]
-    Preset { found: String },
-    /// A fork version is four bytes.
-    #[error("{field} is not 0x and 4 bytes in hexadecimal")]
-    ForkVersion { field: &'static str },
-    /// Both fields for the length of a slot are missing or 0.
-    #[error("SLOT_DURATION_MS and SECONDS_PER_SLOT are missing or 0")]
-    SlotTime,
-}
+#[error("{0}")]
+pub struct NetworkError(String);
 
 /// The fields of a `config.yaml` that Interlock needs. Forks without an epoch have no date yet.
 #[derive(Deserialize)]
@@ -108,30 +93,33 @@ impl Network {
     }
 
     /// Another network, from its `config.yaml` and the chain identity of its keys.
-    ///
-    /// # Errors
-    /// If a required value is missing or wrong.
     pub fn from_config(text: &str, genesis_validators_root: Digest) -> Result<Self, NetworkError> {
         let file: ConfigFile = serde_saphyr::from_str(text)
-            .map_err(|error| NetworkError::Malformed { reason: error.to_string() })?;
+            .map_err(|error| NetworkError(format!("cannot read the network configuration: {error}")))?;
         let (sizes, slots_per_epoch) = match file.preset_base.as_str() {
             "mainnet" => (Sizes::Mainnet, 32),
             "gnosis" => (Sizes::Mainnet, 16),
             "minimal" => (Sizes::Minimal, 8),
-            _ => return Err(NetworkError::Preset { found: file.preset_base }),
+            other => {
+                let known = "mainnet, gnosis and minimal";
+                return Err(NetworkError(format!("PRESET_BASE is {other:?}, this program knows {known}")));
+            }
         };
-        let version = |field, text: &str| {
-            bytes_exactly(text).map(ForkVersion).ok_or(NetworkError::ForkVersion { field })
+        let version = |field: &str, text: &str| {
+            let wrong = || NetworkError(format!("{field} is not 0x and 4 bytes in hexadecimal"));
+            bytes_exactly(text).map(ForkVersion).ok_or_else(wrong)
         };
         let genesis_version = version("GENESIS_FORK_VERSION", &file.genesis_fork_version)?;
         let gloas = file.gloas_fork_version.map(|text| version("GLOAS_FORK_VERSION", &text)).transpose()?;
         let slot_ms =
             file.slot_duration_ms.or(file.seconds_per_slot.map(|seconds| seconds.saturating_mul(1000)));
+        let no_slot_time =
+            || NetworkError("SLOT_DURATION_MS and SECONDS_PER_SLOT are missing or 0".to_owned());
         Ok(Self {
             name: Cow::Owned(file.config_name.unwrap_or(file.preset_base)),
             genesis_validators_root,
             genesis_time: None,
-            slot_ms: slot_ms.filter(|slot_ms| *slot_ms > 0).ok_or(NetworkError::SlotTime)?,
+            slot_ms: slot_ms.filter(|slot_ms| *slot_ms > 0).ok_or_else(no_slot_time)?,
             slots_per_epoch: file.slots_per_epoch.filter(|slots| *slots > 0).unwrap_or(slots_per_epoch),
             sizes,
             genesis_version,

@@ -27,9 +27,6 @@ const BLOCK: [(Path, usize); 5] = [HEADER[0], HEADER[1], HEADER[2], HEADER[3], (
 
 /// Returns the domain (32 bytes), followed by the object in SSZ: the data of an attestation, or the header of a block.
 /// `None`: it is any other message. This reads the body again, so normal requests do not pay for it.
-///
-/// # Errors
-/// As [`super::SignRequest::parse`].
 pub fn exact_message(body: &[u8], network: &Network) -> Result<Option<Vec<u8>>, RequestError> {
     let header = Header::read(body)?;
     let message = Message::new(body, network, &header)?;

@@ -90,9 +90,6 @@ impl Fork {
 
 impl SignRequest {
     /// Parses the body of a request to a signer of this network.
-    ///
-    /// # Errors
-    /// See [`RequestError`]. It also has the status code of Web3Signer's answer.
     pub fn parse(body: &[u8], network: &Network) -> Result<Self, RequestError> {
         let header = Header::read(body)?;
         let request = Message::new(body, network, &header)?.read()?;
@@ -222,10 +219,8 @@ impl<'a> Message<'a> {
         let payload = signing_root.digest();
         let (intent, epoch) = match self.form.danger {
             Danger::None => {
-                return Ok(SignRequest::Unslashable(UnslashableMessage {
-                    type_name: self.form.name,
-                    signing_root,
-                }));
+                let type_name = self.form.name;
+                return Ok(SignRequest::Unslashable(UnslashableMessage { type_name, signing_root }));
             }
             Danger::Block => {
                 let slot = self.number(hashed.moment)?;

@@ -51,14 +51,9 @@ pub(in crate::ethereum) struct Size {
     pub(in crate::ethereum) minimal: usize,
 }
 
-/// The same in every preset.
-pub(in crate::ethereum) const fn size(size: usize) -> Size {
-    Size { mainnet: size, minimal: size }
-}
-
 /// At most this many in every preset.
 pub(in crate::ethereum) const fn at_most(elements: usize) -> Limit {
-    Limit::AtMost(size(elements))
+    Limit::AtMost(Size { mainnet: elements, minimal: elements })
 }
 
 /// Which of the two sizes counts.
@@ -91,15 +86,5 @@ impl Limit {
     /// Width of the tree, if `per_leaf` elements fill a leaf.
     pub(super) fn width(self, sizes: Sizes, per_leaf: usize) -> Width {
         self.of(sizes).map_or(Width::Progressive, |limit| Width::Leaves(limit.div_ceil(per_leaf)))
-    }
-}
-
-impl Kind {
-    /// Bytes of an element that shares its leaf with others.
-    pub(super) fn packed_bytes(&self) -> Option<usize> {
-        match self {
-            Self::Uint64 => Some(8),
-            _ => None,
-        }
     }
 }

@@ -109,14 +109,13 @@ impl<const WANTED: usize> Value<'_, WANTED> {
     fn packed<'de, A: SeqAccess<'de>>(
         self,
         mut elements: A,
-        element: &'static Kind,
         bytes: usize,
         limit: Limit,
     ) -> Result<Chunk, A::Error> {
         let max_len = limit.of(self.reader.sizes);
         let mut tree = Tree::new(limit.width(self.reader.sizes, 32 / bytes));
         let (mut count, mut leaf, mut filled) = (0, [0; 32], 0);
-        while let Some(value) = elements.next_element_seed(self.element(element))? {
+        while let Some(value) = elements.next_element_seed(self.element(&Kind::Uint64))? {
             count += 1;
             // A byte has the form of a number, which may be too large for a byte.
             if value[bytes..].iter().any(|byte| *byte != 0) || max_len.is_some_and(|limit| count > limit) {
@@ -141,8 +140,8 @@ impl<const WANTED: usize> Value<'_, WANTED> {
         element: &'static Kind,
         limit: Limit,
     ) -> Result<Chunk, A::Error> {
-        if let Some(bytes) = element.packed_bytes() {
-            return self.packed(elements, element, bytes, limit);
+        if matches!(element, Kind::Uint64) {
+            return self.packed(elements, size_of::<u64>(), limit);
         }
         let max_len = limit.of(self.reader.sizes);
         let mut tree = Tree::new(limit.width(self.reader.sizes, 1));
@@ -301,7 +300,7 @@ impl<'de, const WANTED: usize> Visitor<'de> for Value<'_, WANTED> {
             Kind::Vector(element, length) => self.vector(elements, element, length),
             Kind::List(element, limit) => self.list(elements, element, limit),
             // The specification defines some byte lists as lists of numbers. They have this form.
-            Kind::ByteList(limit) => self.packed(elements, &Kind::Uint64, 1, limit),
+            Kind::ByteList(limit) => self.packed(elements, 1, limit),
             _ => Err(A::Error::invalid_type(Unexpected::Seq, &self)),
         }
     }

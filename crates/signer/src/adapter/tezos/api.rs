@@ -49,13 +49,8 @@ impl BakerApi {
             let SchemeKey::Tezos(public_key) = *signer.key.public_key() else { return None };
             let chain = parse_chain_id(signer.chain_id.as_str())?;
             let presence = Presence::new(signer.health.clone());
-            Some(BakersKey {
-                signer: Arc::clone(signer),
-                public_key,
-                address: public_key.address(),
-                chain,
-                presence,
-            })
+            let address = public_key.address();
+            Some(BakersKey { signer: Arc::clone(signer), public_key, address, chain, presence })
         };
         Self { keys: signers.filter_map(key).collect(), permissions }
     }

@@ -36,7 +36,6 @@ pub(crate) enum CheckData {
     Missing(usize),
 }
 
-/// How many keys were loaded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) struct LoadedCount {
@@ -80,12 +79,10 @@ impl Answer {
         Self::json(status, &json!({ "code": status.as_u16(), "message": message, "error": cause }))
     }
 
-    /// The answer if the `Host` of a request is not allowed.
     pub(crate) fn other_host() -> Self {
         Self::json(StatusCode::FORBIDDEN, &json!({ "message": "Host not authorized." }))
     }
 
-    /// The answer if the `Origin` of a request is not allowed.
     pub(crate) fn other_origin() -> Self {
         let cause = "this Origin has no access: add it to allowed_origins, or to --http-cors-origins";
         Self::error(StatusCode::FORBIDDEN, cause)

@@ -9,7 +9,6 @@ use interlock_keystores::Hidden;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// A key in the list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ListedKey {
     pub(crate) public_key: PublicKey,
@@ -17,7 +16,6 @@ pub(crate) struct ListedKey {
     pub(crate) is_read_only: bool,
 }
 
-/// Keystores to add.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ImportRequest {
     /// Each keystore as JSON text, with its password.
@@ -26,7 +24,6 @@ pub(crate) struct ImportRequest {
     pub(crate) slashing_protection: Option<String>,
 }
 
-/// Keys to remove.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 pub(crate) struct DeleteRequest {
     pub(crate) pubkeys: Vec<String>,
@@ -37,7 +34,6 @@ pub(crate) struct DeleteRequest {
 #[serde(tag = "status", content = "message", rename_all = "snake_case")]
 pub(crate) enum ImportResult {
     Imported,
-    /// The key is here already.
     Duplicate,
     Error(String),
 }

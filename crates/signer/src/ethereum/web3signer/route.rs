@@ -5,16 +5,11 @@ use axum::http::{Method, StatusCode};
 /// What a request wants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Route<'p> {
-    /// A signature by the key of this identifier.
-    Sign {
-        identifier: &'p str,
-    },
+    Sign { identifier: &'p str },
     PublicKeys,
     Upcheck,
     Healthcheck,
-    /// Load the keys again.
     Reload,
-    /// The status of the newest reload.
     ReloadStatus,
     HighWatermark,
     ListKeystores,
