@@ -91,6 +91,7 @@ fn every_setting_has_a_line() {
         "[[key.node]]",
         "[timing]",
         "[tezos]",
+        "[generic]",
         "[ethereum]",
         "[ethereum.https]",
         "[ethereum.aws_secrets]",

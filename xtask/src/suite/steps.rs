@@ -49,6 +49,7 @@ pub(super) fn all(day: u64) -> Vec<Step> {
         Step::new("quick-tests", Tier::Quick, tests(Tier::Quick)),
         ci("format", Work::Cargo("fmt --all --check")),
         ci("lints", Work::Cargo("clippy --workspace --all-targets -- -D warnings")),
+        ci("doc-tests", Work::Cargo("test --workspace --doc")),
         ci("no-std", task("no-std")),
         ci("misuse", task("misuse")),
         ci("slow-tests", tests(Tier::Ci)),

@@ -29,6 +29,7 @@ const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/docs a_validator_signs_again", Tier::Full, MACHINE),
     ("chaos/run each_lasting_fault", Tier::Full, MACHINE),
     ("testkit/plain_network ", Tier::Full, MACHINE),
+    ("lease/outside ", Tier::Full, MACHINE),
     ("cli/agent systemd::each_shipped", Tier::Quick, LIGHT),
     ("cli/agent systemd::an_idle", Tier::Full, MACHINE),
     ("cli/agent systemd::", Tier::Full, CLUSTER),
