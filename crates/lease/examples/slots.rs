@@ -1,4 +1,5 @@
 //! Signs one block in each slot of a second. Run it on two machines: `slots signer.toml`.
+//! Slots are seconds since 1970, so add the key with `--at-height $(date +%s)`.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "it prints its signatures")]
 
 use ed25519_dalek::{Signer as _, SigningKey};

@@ -111,16 +111,6 @@ impl Lease {
     }
 
     /// Says whether the program could sign now. While it could not, a ready standby gets the lease.
-    ///
-    /// ```
-    /// # #[tokio::main] async fn main() -> Result<(), Box<dyn std::error::Error>> {
-    /// # let _cluster = interlock_lease::testing::for_example().await;
-    /// # let lease = interlock_lease::Lease::open("signer.toml")?;
-    /// let is_catching_up = true;
-    /// lease.set_healthy(!is_catching_up);
-    /// assert!(!lease.state().healthy);
-    /// # Ok(()) }
-    /// ```
     pub fn set_healthy(&self, is_healthy: bool) {
         self.presence.note();
         self.signer.health.set_store_works(is_healthy);

@@ -16,6 +16,10 @@
 //! assert_eq!(lease.permit([7, 0, 1], b"block A").await, Answer::Sign, "a repeat is safe");
 //! assert!(matches!(lease.permit([7, 0, 1], b"block B").await, Answer::Never(_)));
 //! assert!(matches!(lease.permit([6, 0, 1], b"block C").await, Answer::Never(_)));
+//!
+//! // The node fell behind its chain, so a standby should take over.
+//! lease.set_healthy(false);
+//! assert!(!lease.state().healthy);
 //! lease.close().await;
 //! # Ok(()) }
 //! ```

@@ -1,4 +1,4 @@
-//! The library as a user gets it: a git dependency of a crate outside this workspace, without its lock file and patches.
+//! The library as a user gets it: a git dependency, without the lock file and the patches of this workspace.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::fs;

@@ -7,8 +7,8 @@
 //! 2. `lease.rs` and `drain_gate.rs` wait until this process has the lease. A standby can answer with the holder's
 //!    signature instead (`holder.rs`).
 //! 3. [`interlock_gate::watermark`] checks the request against the local watermark.
-//! 4. `approve.rs` asks the guard cluster, and writes the pending mark to disk. Only both together give a permit. Inside
-//!    a reserved window, `window.rs` gives the permit from memory.
+//! 4. `approve.rs` asks the guard cluster, and writes the pending mark to disk. Only both together give a permit.
+//!    Inside a reserved window, `window.rs` gives the permit from memory.
 //! 5. [`interlock_gate::Key`] signs. The signature goes to the signature log, if there is one, and then into the
 //!    answer.
 //!

@@ -33,7 +33,6 @@ use interlock_keystores::{StoredKey, keep_token};
 use interlock_lease::start::{self, KeyToStart, Start, Started};
 use leased_keys::LeasedKeys;
 use open::{OpenKey, one_cluster, open_keys, open_private_key};
-use programs::ProgramPort;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
@@ -91,7 +90,6 @@ impl Signer {
         let mut process = local.connect(config, cluster, signature_log)?;
         tracing::info!(holder = %process.me, %cluster, keys = keys.len(), "signer starts");
         let bakers = BakerPort::open(config).await?;
-        let programs = ProgramPort::open(config).await?;
         let shares = keys.iter_mut().map(|key| key.shares.take()).collect();
         let stored: Vec<StoredKey> = keys.iter().map(|key| key.key.clone()).collect();
         let Started { sessions, signers, lost } = start_keys(&*disk, config, &mut process, keys)?;
@@ -104,9 +102,7 @@ impl Signer {
         );
         let stopped = process.stop.subscribe();
         let mut adapters = start_adapters(&*disk, config, &signers, &stopped)?;
-        if let Some(port) = programs {
-            port.serve(config, &signers, &mut adapters, stopped.clone());
-        }
+        programs::serve(config, &signers, &mut adapters, stopped.clone()).await?;
         let baker_address = bakers.map(|port| port.serve(&signers, &mut adapters, stopped));
         Ok(Self {
             disk,
@@ -227,8 +223,7 @@ fn is_startable(
 ) -> bool {
     let would_open = |((key, signer), stored): ((&KeyConfig, &Arc<LeasedSigner>), &StoredKey)| {
         // A start needs only the share file of a split key, and no trial signature.
-        let is_split = signer.is_split;
-        let public = match stored.store_works().filter(|_| !is_split) {
+        let public = match stored.store_works().filter(|_| !signer.is_split) {
             // The key store is not opened a second time, because many devices allow only one connection.
             Some(works) if *works.borrow() => signer.key.id(),
             Some(_) => return false,
@@ -237,7 +232,7 @@ fn is_startable(
                 Err(_) => return false,
             },
         };
-        if is_split && signer.health.is_lost() && !signer.health.has_lost_shares() {
+        if signer.is_split && signer.health.is_lost() && !signer.health.has_lost_shares() {
             // This process still gives its share to other holders.
             Watermark::open(disk, &config.state_dir, &key.name, public).is_ok()
                 && read_record(disk, &share_path_of(&config.state_dir, &key.name)).is_ok()

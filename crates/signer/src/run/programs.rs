@@ -2,7 +2,7 @@
 
 use super::StartError;
 use crate::adapter::generic::LocalApi;
-use crate::config::{ConfigError, KeyProtocol, LocalAddress, SignerConfig};
+use crate::config::{ConfigError, LocalAddress, SignerConfig};
 use crate::http_server::{Accept, Hosts, Origins, Server};
 use crate::sign::LeasedSigner;
 use interlock_core::Protocol;
@@ -20,54 +20,36 @@ use tokio::task::JoinSet;
 /// A connection without a request is closed after this time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) enum ProgramPort {
-    /// With the address that clients name in `Host`.
-    Loopback(Listener, String),
-    Unix(UnixListener),
-}
-
-impl ProgramPort {
-    /// Opens the port, before anything else runs. Nothing is answered yet. `None`: there is no generic key.
-    pub(super) async fn open(config: &SignerConfig) -> Result<Option<Self>, StartError> {
-        let (address, port) = match config.generic.as_ref().map(|generic| &generic.listen) {
-            Some(LocalAddress::Loopback(address)) => {
-                let host =
-                    if address.is_ipv6() { format!("[{}]", address.ip()) } else { address.ip().to_string() };
-                (address.to_string(), Listener::bind(*address).await.map(|port| Self::Loopback(port, host)))
-            }
-            Some(LocalAddress::Unix(path)) => (path.display().to_string(), bind(path).await.map(Self::Unix)),
-            None if config.keys.iter().all(|key| key.protocol != KeyProtocol::Generic) => return Ok(None),
-            None => {
-                let problem = "add this section with listen = \"127.0.0.1:7406\"; a program with the library needs no signer process";
-                return Err(ConfigError::Generic { problem }.into());
-            }
-        };
-        let port = port.map_err(|source| StartError::Port { section: "generic", address, source })?;
-        Ok(Some(port))
+/// Opens the port, and answers requests until `stop` is true. Then it completes the running ones. The server counts as
+/// an adapter of the first generic key.
+pub(super) async fn serve(
+    config: &SignerConfig,
+    signers: &[Arc<LeasedSigner>],
+    adapters: &mut [JoinSet<()>],
+    stop: watch::Receiver<bool>,
+) -> Result<(), StartError> {
+    let is_generic = |signer: &&Arc<LeasedSigner>| signer.protocol == Protocol::Generic;
+    let Some((_, tasks)) = signers.iter().zip(adapters).find(|(signer, _)| is_generic(signer)) else {
+        return Ok(());
+    };
+    let problem = "add this section with listen = \"127.0.0.1:7406\"; a program with the library needs no signer process";
+    let section = config.generic.as_ref().ok_or(ConfigError::Generic { problem })?;
+    let api = Arc::new(LocalApi::new(signers.iter().filter(is_generic), config.timing.program_timeout()));
+    let failed = |address, source| StartError::Port { section: "generic", address, source };
+    match &section.listen {
+        LocalAddress::Loopback(address) => {
+            let port =
+                Listener::bind(*address).await.map_err(|source| failed(address.to_string(), source))?;
+            // A web page can reach this port under its own name, but cannot reach a socket.
+            let hosts = ["localhost".to_owned(), "[::1]".to_owned(), address.ip().to_string()];
+            tasks.spawn(server(port, &hosts).run(api, stop));
+        }
+        LocalAddress::Unix(path) => {
+            let socket = bind(path).await.map_err(|source| failed(path.display().to_string(), source))?;
+            tasks.spawn(server(socket, &["*".to_owned()]).run(api, stop));
+        }
     }
-
-    /// Answers requests until `stop` is true, then completes the running ones. It runs as an adapter of the first
-    /// generic key.
-    pub(super) fn serve(
-        self,
-        config: &SignerConfig,
-        signers: &[Arc<LeasedSigner>],
-        adapters: &mut [JoinSet<()>],
-        stop: watch::Receiver<bool>,
-    ) {
-        let is_generic = |signer: &&Arc<LeasedSigner>| signer.protocol == Protocol::Generic;
-        let Some((_, tasks)) = signers.iter().zip(adapters).find(|(signer, _)| is_generic(signer)) else {
-            return;
-        };
-        let api = Arc::new(LocalApi::new(signers.iter().filter(is_generic), config.timing.program_timeout()));
-        match self {
-            // A web page can reach this port under its own name, but no socket.
-            Self::Loopback(port, host) => {
-                tasks.spawn(server(port, &["localhost".to_owned(), host]).run(api, stop))
-            }
-            Self::Unix(socket) => tasks.spawn(server(socket, &["*".to_owned()]).run(api, stop)),
-        };
-    }
+    Ok(())
 }
 
 fn server<L: Accept>(listener: L, hosts: &[String]) -> Server<L> {

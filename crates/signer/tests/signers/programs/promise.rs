@@ -17,7 +17,7 @@ fn position(index: u64) -> [u64; 3] {
 }
 
 /// Callers of two signers race with different bytes, while leases move, processes end and answers get lost.
-async fn run(seed: u64, policy: Policy, results: &mut BTreeSet<String>) {
+async fn run(seed: u64, policy: Policy) -> BTreeSet<String> {
     let (world, mut random) = (World::new(policy).await, SplitMix::new(seed));
     let (mut paths, mut running) = (Vec::new(), Vec::new());
     for signer in SIGNERS {
@@ -27,8 +27,9 @@ async fn run(seed: u64, policy: Policy, results: &mut BTreeSet<String>) {
         running.push(world.start(signer, paths.last().unwrap(), signer == "beta").await);
     }
     let mut signed = BTreeMap::new();
+    let mut results = BTreeSet::new();
     let mut newest = 3;
-    for _ in 0..60 {
+    for _ in 0..80 {
         let at = usize::from(random.one_in(2));
         let grant = |incarnation| {
             if !policy.shared && world.guard.holder(world.key).is_none_or(|by| by.incarnation != incarnation)
@@ -66,15 +67,16 @@ async fn run(seed: u64, policy: Policy, results: &mut BTreeSet<String>) {
         }
     }
     assert!(signed.len() > 3, "seed {seed}, {policy:?}: only {signed:?}");
+    results
 }
 
 #[tokio::test]
 async fn two_payloads_never_both_get_sign_at_one_position() {
-    let mut results = BTreeSet::new();
+    let seed = std::env::var("INTERLOCK_PROPERTY_SEED").map_or(0, |seed| seed.parse().unwrap());
     let policies = [leased(), Policy { window_heights: 1, ..leased() }, Policy { shared: true, ..leased() }];
-    for (seed, policy) in (0..6).zip(policies.into_iter().cycle()) {
-        Box::pin(run(seed, policy, &mut results)).await;
-    }
+    let [single, window, shared] = policies.map(|policy| Box::pin(run(seed, policy)));
+    let results =
+        BTreeSet::from_iter(<[_; 3]>::from(tokio::join!(single, window, shared)).into_iter().flatten());
     assert_eq!(Vec::from_iter(results), ["never", "not_holder", "retry", "sign"]);
 }
 
