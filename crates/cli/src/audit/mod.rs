@@ -76,7 +76,8 @@ async fn tail(args: &AuditTailArgs) -> Result<(), CliError> {
     let key = find_key(&client, args.key.as_deref()).await?;
     let node = match args.node {
         Some(node) => node,
-        None => first_that_answers(&client).await?,
+        // The first node that answers.
+        None => client.audit_page(None, &v1::AuditPageRequest { count: 1, ..Default::default() }).await?.0,
     };
     let records = client.audit_tail(Some(node), args.limit, key).await?;
     print_source(&client, node).await;
@@ -105,11 +106,6 @@ pub(crate) async fn find_key(client: &OperatorClient, text: Option<&str>) -> Res
         Ok(id) => KeyId(id),
         Err(_) => interlock_proto::key_id(&read_key(client, text).await?.key_id)?,
     }))
-}
-
-async fn first_that_answers(client: &OperatorClient) -> Result<u64, CliError> {
-    let probe = v1::AuditPageRequest { count: 1, ..v1::AuditPageRequest::default() };
-    Ok(client.audit_page(None, &probe).await?.0)
 }
 
 async fn print_source(client: &OperatorClient, node: u64) {
@@ -161,17 +157,13 @@ async fn verify(args: &AuditVerifyArgs) -> Result<(), CliError> {
 }
 
 fn require_undamaged(damage: &[String]) -> Result<(), CliError> {
-    match damage {
-        [] => Ok(()),
-        [first, ..] => {
-            let problem = format!("{first} ({} such places)", damage.len());
-            Err(CliError::AuditBroken { problem })
-        }
-    }
+    let Some(first) = damage.first() else { return Ok(()) };
+    Err(CliError::AuditBroken { problem: format!("{first} ({} such places)", damage.len()) })
 }
 
 impl RecordView {
     fn read(record: v1::AuditRecord) -> Self {
+        let unless_empty = |text: &str| (!text.is_empty()).then(|| text.to_owned());
         Self {
             log_index: record.log_index,
             item: record.item,
@@ -180,13 +172,8 @@ impl RecordView {
             rule: record.rule,
             rule_name: record.rule_name,
             summary: record.summary,
-            holder_signer: record
-                .holder
-                .split('/')
-                .next()
-                .filter(|signer| !signer.is_empty())
-                .map(str::to_owned),
-            holder: Some(record.holder).filter(|holder| !holder.is_empty()),
+            holder_signer: record.holder.split('/').next().and_then(unless_empty),
+            holder: unless_empty(&record.holder),
             chain: hex::encode(record.chain),
         }
     }

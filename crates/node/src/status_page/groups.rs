@@ -27,23 +27,15 @@ pub(super) struct Group {
 }
 
 #[derive(Debug, Default)]
-struct Members {
-    count: usize,
-    height: u64,
-    names: Vec<String>,
-    /// The problems of the first key.
-    troubles: Vec<String>,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct Groups(BTreeMap<Group, Members>);
+pub(super) struct Groups(BTreeMap<Group, GroupRow>);
 
 /// One group, as the status page gets it.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 pub(super) struct GroupRow {
     id: String,
     keys: usize,
     severity: &'static str,
+    /// The problems of the first key.
     troubles: Vec<String>,
     idle: bool,
     state: &'static str,
@@ -79,14 +71,11 @@ impl Group {
 
 impl Groups {
     pub(super) fn add(&mut self, group: Group, record: &KeyRecord, health: &KeyHealth) {
-        let members = self.0.entry(group).or_insert_with(|| Members {
-            troubles: health.problems.iter().map(|problem| problem.text.clone()).collect(),
-            ..Members::default()
-        });
-        members.count += 1;
-        members.height = members.height.max(record.watermark.height());
-        if members.names.len() < NAMED {
-            members.names.push(record.name.to_string());
+        let row = self.0.entry(group).or_insert_with_key(|group| empty_row(group, health));
+        row.keys += 1;
+        row.height = row.height.max(record.watermark.height());
+        if row.names.len() < NAMED {
+            row.names.push(record.name.to_string());
         }
     }
 
@@ -100,24 +89,24 @@ impl Groups {
     }
 
     pub(super) fn rows(&self, from: usize, count: usize) -> Vec<GroupRow> {
-        self.0.iter().skip(from).take(count).map(|(group, members)| row(group, members)).collect()
+        self.0.values().skip(from).take(count).cloned().collect()
     }
 }
 
-fn row(group: &Group, members: &Members) -> GroupRow {
+fn empty_row(group: &Group, health: &KeyHealth) -> GroupRow {
     GroupRow {
         id: group.id(),
-        keys: members.count,
+        keys: 0,
         severity: group.severity.name(),
-        troubles: members.troubles.clone(),
+        troubles: health.problems.iter().map(|problem| problem.text.clone()).collect(),
         idle: group.is_idle,
         state: group.state,
         chain: group.chain.to_string(),
         signers: group.signers.iter().map(ToString::to_string).collect(),
         holder: group.holder.as_ref().map(ToString::to_string),
         shared: group.shared,
-        height: members.height,
-        names: members.names.clone(),
+        height: 0,
+        names: Vec::new(),
     }
 }
 

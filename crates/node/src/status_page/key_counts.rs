@@ -6,7 +6,28 @@ use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::{KeyId, KeyRecord, KeyState, SignerId};
 use interlock_health::{Activity, Viewpoint};
 use interlock_telemetry::metrics::{Kind, Page};
+use serde::Serialize;
 use std::collections::{BTreeMap, HashMap};
+
+/// Number of keys in each state.
+#[derive(Debug, Default, Clone, Copy, Serialize)]
+pub(super) struct States {
+    active: u64,
+    frozen: u64,
+    quarantined: u64,
+    retired: u64,
+}
+
+impl States {
+    pub(super) fn add(&mut self, state: &KeyState) {
+        match state {
+            KeyState::Active => self.active += 1,
+            KeyState::Frozen { .. } => self.frozen += 1,
+            KeyState::Quarantined { .. } => self.quarantined += 1,
+            KeyState::Retired { .. } => self.retired += 1,
+        }
+    }
+}
 
 /// A key with its own series.
 struct ListedKey {
@@ -20,10 +41,7 @@ struct ListedKey {
 /// The data is read in parts, so the sums may mix slightly different times.
 #[derive(Default)]
 pub(super) struct Keys {
-    active: u64,
-    frozen: u64,
-    quarantined: u64,
-    retired: u64,
+    states: States,
     leases: BTreeMap<SignerId, u64>,
     unheld: u64,
     shared: u64,
@@ -69,36 +87,22 @@ impl Keys {
             // The height of a retired key never changes. That must not raise an alarm.
             return;
         }
+        let height = record.watermark.height();
         if self.listed.len() < listed_max {
-            let (name, height) = (record.name.to_string(), record.watermark.height());
-            self.listed.push(ListedKey {
-                key,
-                name,
-                height,
-                epoch: record.epoch.0,
-                activity: Activity::default(),
-            });
+            let name = record.name.to_string();
+            let activity = Activity::default();
+            self.listed.push(ListedKey { key, name, height, epoch: record.epoch.0, activity });
         } else {
             self.unlisted += 1;
-            self.unlisted_height = self.unlisted_height.max(record.watermark.height());
+            self.unlisted_height = self.unlisted_height.max(height);
         }
     }
 
     fn count(&mut self, record: &KeyRecord) {
-        match record.state {
-            KeyState::Active => self.active += 1,
-            KeyState::Frozen { .. } => self.frozen += 1,
-            KeyState::Quarantined { .. } => self.quarantined += 1,
-            KeyState::Retired { .. } => self.retired += 1,
-        }
+        self.states.add(&record.state);
         self.windows += u64::from(record.window_height.is_some());
         match &record.holder {
-            Some(holder) => match self.leases.get_mut(&holder.signer) {
-                Some(count) => *count += 1,
-                None => {
-                    self.leases.insert(holder.signer.clone(), 1);
-                }
-            },
+            Some(holder) => *self.leases.entry(holder.signer.clone()).or_default() += 1,
             None if record.policy.shared => self.shared += 1,
             None => self.unheld += 1,
         }
@@ -106,46 +110,40 @@ impl Keys {
 
     pub(super) fn show(&self, page: &mut Page) {
         page.family("interlock_keys", Kind::Gauge, "Keys by state.");
-        let states = [
-            ("active", self.active),
-            ("frozen", self.frozen),
-            ("quarantined", self.quarantined),
-            ("retired", self.retired),
-        ];
-        states.iter().for_each(|(state, count)| page.sample(&[("state", state)], count));
+        page.sample(&[("state", "active")], self.states.active);
+        page.sample(&[("state", "frozen")], self.states.frozen);
+        page.sample(&[("state", "quarantined")], self.states.quarantined);
+        page.sample(&[("state", "retired")], self.states.retired);
         page.family("interlock_leases", Kind::Gauge, "Leases held, by signer.");
         self.leases.iter().for_each(|(signer, count)| page.sample(&[("signer", signer.as_str())], count));
         page.single("interlock_leases_free", Kind::Gauge, "Keys without a holder.", self.unheld);
-        let help = "Shared keys.";
-        page.single("interlock_keys_shared", Kind::Gauge, help, self.shared);
+        page.single("interlock_keys_shared", Kind::Gauge, "Shared keys.", self.shared);
         let help = "Keys with an open reserved window.";
         page.single("interlock_windows_open", Kind::Gauge, help, self.windows);
         let help = "Height of the newest approval, or of the floor, by key.";
-        page.family("interlock_key_height", Kind::Gauge, help);
-        self.listed.iter().for_each(|key| page.sample(&[("key", &key.name)], key.height));
-        let with_heights = || self.listed.iter().filter_map(|key| Some((&*key.name, key.activity.heights?)));
+        self.by_key(page, "interlock_key_height", help, |key| Some(key.height));
         let help = "Newest height that a validator node reports, by key.";
-        page.family("interlock_key_chain_height", Kind::Gauge, help);
-        with_heights().for_each(|(name, heights)| page.sample(&[("key", name)], heights.chain));
+        self.by_key(page, "interlock_key_chain_height", help, |key| Some(key.activity.heights?.chain));
         let help = "Last height that the key signed, by key, if the height of its chain is known.";
-        page.family("interlock_key_signed_height", Kind::Gauge, help);
-        with_heights().for_each(|(name, heights)| page.sample(&[("key", name)], heights.signed));
+        self.by_key(page, "interlock_key_signed_height", help, |key| Some(key.activity.heights?.signed));
         let help = "Seconds since the last signature, by key, if this node has seen it.";
-        page.family("interlock_key_signature_age_seconds", Kind::Gauge, help);
-        for key in &self.listed {
-            key.activity
-                .signed_ago
-                .into_iter()
-                .for_each(|ago| page.sample(&[("key", &key.name)], ago.as_secs()));
-        }
-        page.family("interlock_key_epoch", Kind::Gauge, "Lease epoch, by key.");
-        self.listed.iter().for_each(|key| page.sample(&[("key", &key.name)], key.epoch));
+        let age = |key: &ListedKey| Some(key.activity.signed_ago?.as_secs());
+        self.by_key(page, "interlock_key_signature_age_seconds", help, age);
+        self.by_key(page, "interlock_key_epoch", "Lease epoch, by key.", |key| Some(key.epoch));
         let help = "Keys without their own series: see metrics.keys_max.";
         page.single("interlock_keys_unlisted", Kind::Gauge, help, self.unlisted);
         let help = "Greatest height of the keys without their own series.";
         page.family("interlock_keys_unlisted_height_max", Kind::Gauge, help);
         if self.unlisted > 0 {
             page.sample(&[], self.unlisted_height);
+        }
+    }
+
+    /// A gauge for each listed key whose value is known.
+    fn by_key(&self, page: &mut Page, name: &'static str, help: &str, value: fn(&ListedKey) -> Option<u64>) {
+        page.family(name, Kind::Gauge, help);
+        for key in &self.listed {
+            value(key).into_iter().for_each(|value| page.sample(&[("key", &key.name)], value));
         }
     }
 }
@@ -172,7 +170,8 @@ mod tests {
         for one in &records {
             keys.take(KEY, one, 1);
         }
-        assert_eq!([keys.active, keys.frozen, keys.quarantined, keys.retired], [3, 1, 1, 1]);
+        let States { active, frozen, quarantined, retired } = keys.states;
+        assert_eq!([active, frozen, quarantined, retired], [3, 1, 1, 1]);
         assert_eq!(
             [keys.leases[&holder("alpha", 1).signer], keys.unheld, keys.shared, keys.windows],
             [2, 3, 1, 1]

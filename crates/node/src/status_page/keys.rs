@@ -6,10 +6,11 @@
 
 use super::StatusPage;
 use super::groups::{Group, GroupRow, Groups};
+use super::key_counts::States;
 use crate::health::KeyLook;
 use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
-use interlock_core::{KeyId, KeyRecord, KeyState};
+use interlock_core::{KeyId, KeyRecord};
 use interlock_health::{KeyFacts, KeyHealth, Link, Severity, SignerFacts};
 use interlock_proto::millis;
 use serde::Serialize;
@@ -50,14 +51,6 @@ pub(super) struct Scan {
     listed: Vec<(Severity, String, KeyId)>,
     /// The keys of an open list, for the next look.
     opened: BTreeSet<KeyId>,
-}
-
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize)]
-pub(super) struct States {
-    active: usize,
-    frozen: usize,
-    quarantined: usize,
-    retired: usize,
 }
 
 /// The recent looks.
@@ -223,12 +216,7 @@ impl Scan {
     /// Counts a key. `group`: its group, if the key matches the filter.
     fn add(&mut self, record: &KeyRecord, health: &KeyHealth, group: Option<Group>) {
         self.total += 1;
-        match record.state {
-            KeyState::Active => self.states.active += 1,
-            KeyState::Frozen { .. } => self.states.frozen += 1,
-            KeyState::Quarantined { .. } => self.states.quarantined += 1,
-            KeyState::Retired { .. } => self.states.retired += 1,
-        }
+        self.states.add(&record.state);
         if let Some(group) = group {
             self.matching += 1;
             self.groups.add(group, record, health);

@@ -63,32 +63,20 @@ impl Scraped {
         page.single("interlock_is_leader", gauge, "Whether this node is the leader.", leads);
         let has_leader = u8::from(leader.is_some());
         page.single("interlock_has_leader", gauge, "Whether this node knows a leader.", has_leader);
+        let changes = self.metrics.leader_changes.get();
         let help = "Leader changes that this node saw.";
-        page.single(
-            "interlock_leader_changes_seen_total",
-            Kind::Counter,
-            help,
-            self.metrics.leader_changes.get(),
-        );
+        page.single("interlock_leader_changes_seen_total", Kind::Counter, help, changes);
         page.single("interlock_term", gauge, "The Raft term.", now.current_term);
         let last = now.last_log_index.unwrap_or(0);
         page.single("interlock_log_last_index", gauge, "The newest entry in this node's log.", last);
         let committed = now.cluster_committed.map_or(0, |log_id| log_id.index);
-        page.single(
-            "interlock_log_committed_index",
-            gauge,
-            "The newest committed entry known here.",
-            committed,
-        );
+        let help = "The newest committed entry known here.";
+        page.single("interlock_log_committed_index", gauge, help, committed);
         let applied = now.last_applied.map_or(0, |log_id| log_id.index);
         page.single("interlock_log_applied_index", gauge, "The newest entry applied here.", applied);
         let snapshot = now.snapshot.map_or(0, |log_id| log_id.index);
-        page.single(
-            "interlock_log_snapshot_index",
-            gauge,
-            "The newest entry inside a snapshot here.",
-            snapshot,
-        );
+        let help = "The newest entry inside a snapshot here.";
+        page.single("interlock_log_snapshot_index", gauge, help, snapshot);
         let membership = now.membership_config.membership();
         let (all, voters) = (membership.nodes().count(), membership.voter_ids().count());
         page.family("interlock_members", gauge, "Members of the cluster by role.");
@@ -107,12 +95,8 @@ impl Scraped {
         }
         self.appends(page);
         let trusted = u8::from(*self.shared.health.trusted.borrow());
-        page.single(
-            "interlock_state_trusted",
-            gauge,
-            "Whether the state of this node is confirmed.",
-            trusted,
-        );
+        let help = "Whether the state of this node is confirmed.";
+        page.single("interlock_state_trusted", gauge, help, trusted);
         let rules = self.shared.state.read(|applied| applied.state.rule_version());
         page.single("interlock_rule_version", gauge, "The rule version in force.", rules);
     }
@@ -137,47 +121,32 @@ impl Scraped {
         let help = "Time of each fsync of the write-ahead log.";
         page.family("interlock_wal_fsync_duration_seconds", Kind::Histogram, help);
         page.histogram(&[], &self.metrics.sync);
-        page.family(
-            "interlock_apply_duration_seconds",
-            Kind::Histogram,
-            "Time to apply one log entry to the state.",
-        );
+        let help = "Time to apply one log entry to the state.";
+        page.family("interlock_apply_duration_seconds", Kind::Histogram, help);
         page.histogram(&[], &self.metrics.apply);
         let help = "Size of the audit trail on disk, without its index.";
         page.single("interlock_audit_bytes", Kind::Gauge, help, self.shared.audit.summary().bytes);
-        page.family(
-            "interlock_data_free_bytes",
-            Kind::Gauge,
-            "Free space on the disk with this node's data.",
-        );
+        let help = "Free space on the disk with this node's data.";
+        page.family("interlock_data_free_bytes", Kind::Gauge, help);
         self.shared.health.disk.free_bytes().into_iter().for_each(|bytes| page.sample(&[], bytes));
     }
 
     fn proposals(&self, page: &mut Page) {
         let counted = &self.metrics.proposals;
         let pending = counted.pending.get();
-        page.single(
-            "interlock_proposals_pending",
-            Kind::Gauge,
-            "Proposals that wait for their outcome.",
-            pending,
-        );
-        page.family("interlock_proposals_total", Kind::Counter, "Proposals of this node, by outcome.");
-        let all = &counted.proposals;
-        page.sample(&[("outcome", "done")], all.approved.get());
-        page.sample(&[("outcome", "denied")], all.denied.get());
-        page.sample(&[("outcome", "not_committed")], all.not_committed.get());
-        page.sample(&[("outcome", "unknown")], all.unknown.get());
-        page.family(
-            "interlock_approvals_total",
-            Kind::Counter,
-            "Approval requests at this node, by outcome.",
-        );
-        let approvals = &counted.approvals;
-        page.sample(&[("outcome", "approved")], approvals.approved.get());
-        page.sample(&[("outcome", "denied")], approvals.denied.get());
-        page.sample(&[("outcome", "not_committed")], approvals.not_committed.get());
-        page.sample(&[("outcome", "unknown")], approvals.unknown.get());
+        let help = "Proposals that wait for their outcome.";
+        page.single("interlock_proposals_pending", Kind::Gauge, help, pending);
+        let proposals = ("interlock_proposals_total", "Proposals of this node, by outcome.");
+        let approvals = ("interlock_approvals_total", "Approval requests at this node, by outcome.");
+        for ((name, help), success, counts) in
+            [(proposals, "done", &counted.proposals), (approvals, "approved", &counted.approvals)]
+        {
+            page.family(name, Kind::Counter, help);
+            page.sample(&[("outcome", success)], counts.approved.get());
+            page.sample(&[("outcome", "denied")], counts.denied.get());
+            page.sample(&[("outcome", "not_committed")], counts.not_committed.get());
+            page.sample(&[("outcome", "unknown")], counts.unknown.get());
+        }
         let help = "Time from the proposal of an approval to its decision.";
         page.family("interlock_approval_duration_seconds", Kind::Histogram, help);
         page.histogram(&[], &counted.whole);
@@ -191,12 +160,8 @@ impl Scraped {
         for (rule, count) in counted.refusals() {
             page.sample(&[("rule", &format!("R{}", rule.number())), ("name", rule.name())], count);
         }
-        page.single(
-            "interlock_shared_conflicts_total",
-            Kind::Counter,
-            "Refusals by NoConflict for shared keys.",
-            counted.shared_conflicts.get(),
-        );
+        let help = "Refusals by NoConflict for shared keys.";
+        page.single("interlock_shared_conflicts_total", Kind::Counter, help, counted.shared_conflicts.get());
     }
 
     fn failover(&self, page: &mut Page) {
@@ -204,12 +169,8 @@ impl Scraped {
             let open = table.values().filter(|session| session.closed_at.is_none());
             open.fold((0_u64, 0), |(open, keys), session| (open + 1, keys + session.keys.len()))
         });
-        page.single(
-            "interlock_sessions_open",
-            Kind::Gauge,
-            "Signer processes that are connected to this node.",
-            open,
-        );
+        let help = "Signer processes that are connected to this node.";
+        page.single("interlock_sessions_open", Kind::Gauge, help, open);
         let help = "Keys of these signers, counted once for each process.";
         page.single("interlock_session_keys", Kind::Gauge, help, keys);
         let counts = self.shared.findings.counts.durations();
@@ -224,12 +185,8 @@ impl Scraped {
         }
         let (alarms, not_kept) = self.shared.findings.alarms.list();
         let alarms = alarms.len() as u64 + not_kept;
-        page.single(
-            "interlock_alarms",
-            Kind::Gauge,
-            "Keys that need an operator now; only on the leader.",
-            alarms,
-        );
+        let help = "Keys that need an operator now; only on the leader.";
+        page.single("interlock_alarms", Kind::Gauge, help, alarms);
     }
 
     fn admission_control(&self, page: &mut Page) {
@@ -302,30 +259,20 @@ fn show_health(page: &mut Page, health: &Health, own: u64) {
     for kind in of_keys.filter(|kind| leads || !only_leader.contains(kind)) {
         page.sample(&[("trouble", kind.label())], health.keys.count(*kind));
     }
-    page.family(
-        "interlock_problem",
-        Kind::Gauge,
-        "A present problem, as `interlock status` shows it; always 1.",
-    );
+    let help = "A present problem, as `interlock status` shows it; always 1.";
+    page.family("interlock_problem", Kind::Gauge, help);
     let shown = health.problems.iter().filter(|problem| leads || problem.subject == Subject::Node(own));
     let series: BTreeSet<_> =
         shown.map(|problem| (problem.kind, problem.severity, &problem.subject)).collect();
     for (kind, severity, subject) in series {
         // A label with a number would start a new alert whenever the number changes.
-        let about = if matches!(subject, Subject::MoreKeys(_)) {
-            "more keys".to_owned()
-        } else {
-            subject.to_string()
+        let about = match subject {
+            Subject::MoreKeys(_) => "more keys".to_owned(),
+            _ => subject.to_string(),
         };
-        page.sample(
-            &[
-                ("kind", kind.label()),
-                ("severity", severity.name()),
-                ("about", &about),
-                ("page", kind.page()),
-            ],
-            1,
-        );
+        let labels =
+            [("kind", kind.label()), ("severity", severity.name()), ("about", &about), ("page", kind.page())];
+        page.sample(&labels, 1);
     }
     let help = "How many more voters may fail; only on the leader.";
     page.family("interlock_failures_survivable", Kind::Gauge, help);

@@ -3,7 +3,8 @@
 
 use super::StatusPage;
 use super::history::{Change, Move, Refused};
-use super::keys::{Filter, States, scan};
+use super::key_counts::States;
+use super::keys::{Filter, scan};
 use super::members::{Member, members};
 use super::metrics::Scraped;
 use crate::health::Health;

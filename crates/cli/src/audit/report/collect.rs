@@ -54,23 +54,27 @@ pub(super) struct RefusalCount {
     pub(super) requests: u64,
 }
 
-/// What the records of the period show.
-#[derive(Debug, Default)]
+/// What the records of the period show. Programs depend on the JSON names, so they must not change.
+#[derive(Debug, Default, Serialize)]
 pub(super) struct Collected {
+    /// What the records cannot show about the period, as text.
+    pub(super) missing: Vec<String>,
     pub(super) records: u64,
     pub(super) changes: Vec<Placed<Change>>,
+    #[serde(rename = "failovers")]
     pub(super) moves: Vec<Placed<Move>>,
     pub(super) double_signs: Vec<Placed<DoubleSign>>,
     pub(super) double_sign_requests: u64,
     /// Requests at positions that are not listed, because there were too many.
+    #[serde(rename = "unlisted_requests")]
     pub(super) unlisted: u64,
     pub(super) refusals: Vec<RefusalCount>,
     /// `None`: the period has no record.
+    #[serde(skip)]
     pub(super) chain: Option<ChainReport>,
     /// Place and digest of the newest record of the period, for a comparison with other nodes.
+    #[serde(skip)]
     pub(super) newest: Option<(LogPosition, AuditChain)>,
-    /// What the records cannot show about the period, as text.
-    pub(super) missing: Vec<String>,
 }
 
 /// What is known about the source after the last record was read.
@@ -124,14 +128,8 @@ impl Collector {
     fn list_or_count(&mut self, stored: &StoredRecord) {
         let record = &stored.record;
         match Entry::read(&record.command, &record.verdict) {
-            Entry::Change(what) => {
-                let place = self.place(stored);
-                self.found.changes.push(Placed { place, what });
-            }
-            Entry::Move(what) => {
-                let place = self.place(stored);
-                self.found.moves.push(Placed { place, what });
-            }
+            Entry::Change(what) => self.found.changes.push(Placed { place: self.place(stored), what }),
+            Entry::Move(what) => self.found.moves.push(Placed { place: self.place(stored), what }),
             Entry::DoubleSign { position, signer } => {
                 self.found.double_sign_requests += 1;
                 let at = (record.key(), position);
@@ -140,8 +138,7 @@ impl Collector {
                 } else if self.double_signs.len() < DOUBLE_SIGNS_MAX {
                     let signer = signer.to_string();
                     let what = DoubleSign { at: position.into(), position, signer, requests: 1 };
-                    let place = self.place(stored);
-                    self.double_signs.insert(at, Placed { place, what });
+                    self.double_signs.insert(at, Placed { place: self.place(stored), what });
                 } else {
                     self.found.unlisted += 1;
                 }
@@ -173,11 +170,8 @@ impl Collector {
         if let Some(chain) = found.chain.as_ref().filter(|chain| chain.gap_count > 0) {
             let places: Vec<String> =
                 chain.gaps.iter().map(|gap| format!("{} and {}", gap.after, gap.before)).collect();
-            found.missing.push(format!(
-                "{} gap(s) in the records, between {}",
-                chain.gap_count,
-                places.join(", between ")
-            ));
+            let places = places.join(", between ");
+            found.missing.push(format!("{} gap(s) in the records, between {places}", chain.gap_count));
         }
         found.double_signs = self.double_signs.into_values().collect();
         found.double_signs.sort_by_key(|found| (found.place.log_index, found.place.item));

@@ -1,6 +1,6 @@
 //! The output of a report: one line of JSON, or tables.
 
-use super::collect::{Collected, DoubleSign, Place, Placed, RefusalCount};
+use super::collect::{Collected, DoubleSign, Place, Placed};
 use super::entry::{Change, Move};
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
@@ -8,7 +8,6 @@ use crate::audit::PlaceView;
 use crate::output::table;
 use interlock_node::ChainReport;
 use serde::Serialize;
-use std::fmt::Write as _;
 
 /// What the audit trail never records, and where to find it. A report never shows these as "none".
 const NOT_RECORDED: [NotRecorded; 7] = [
@@ -56,14 +55,8 @@ pub(super) struct ReportView {
     /// Null: the records come from files.
     node_id: Option<u64>,
     complete: bool,
-    missing: Vec<String>,
-    records: u64,
-    changes: Vec<Placed<Change>>,
-    failovers: Vec<Placed<Move>>,
-    double_signs: Vec<Placed<DoubleSign>>,
-    double_sign_requests: u64,
-    unlisted_requests: u64,
-    refusals: Vec<RefusalCount>,
+    #[serde(flatten)]
+    found: Collected,
     /// Null: there is nothing to check.
     chain: Option<ChainView>,
     not_recorded: [NotRecorded; 7],
@@ -93,14 +86,7 @@ impl ReportView {
             to: rfc3339(period.to_ms),
             node_id,
             complete: found.missing.is_empty(),
-            missing: found.missing,
-            records: found.records,
-            changes: found.changes,
-            failovers: found.moves,
-            double_signs: found.double_signs,
-            double_sign_requests: found.double_sign_requests,
-            unlisted_requests: found.unlisted,
-            refusals: found.refusals,
+            found,
             chain,
             not_recorded: NOT_RECORDED,
         }
@@ -121,20 +107,21 @@ impl ChainView {
 }
 
 pub(super) fn render(view: &ReportView) -> String {
+    let found = &view.found;
     let from =
         view.node_id.map_or_else(|| "files of one guard node".to_owned(), |id| format!("guard node {id}"));
     let mut text = format!("Audit report from {} to {}\n", view.from, view.to);
-    text += &format!("{} records of {from}\n", view.records);
-    for missing in &view.missing {
+    text += &format!("{} records of {from}\n", found.records);
+    for missing in &found.missing {
         text += &format!("INCOMPLETE: {missing}\n");
     }
-    section(&mut text, "Changes", changes(&view.changes));
-    section(&mut text, "Failovers and drills", moves(&view.failovers));
-    section(&mut text, "Refused double signs", double_signs(&view.double_signs));
-    if view.unlisted_requests > 0 {
-        text += &format!("and {} requests at other positions\n", view.unlisted_requests);
+    section(&mut text, "Changes", changes(&found.changes));
+    section(&mut text, "Failovers and drills", moves(&found.moves));
+    section(&mut text, "Refused double signs", double_signs(&found.double_signs));
+    if found.unlisted > 0 {
+        text += &format!("and {} requests at other positions\n", found.unlisted);
     }
-    let refusals = view
+    let refusals = found
         .refusals
         .iter()
         .map(|refusal| [format!("R{} {}", refusal.rule, refusal.rule_name), refusal.requests.to_string()]);
@@ -150,7 +137,7 @@ pub(super) fn render(view: &ReportView) -> String {
 
 fn section(text: &mut String, title: &str, body: Option<String>) {
     let body = body.unwrap_or_else(|| "no such record\n".to_owned());
-    write!(text, "\n{title}\n{body}").expect("a text takes all that is written");
+    *text += &format!("\n{title}\n{body}");
 }
 
 fn rows<const COLUMNS: usize>(
