@@ -11,8 +11,8 @@ mod tezos;
 mod timing;
 
 pub use cosigners::CosignerConfig;
+pub use ethereum::{BeaconWitnessConfig, EthereumConfig, HttpsConfig};
 pub(crate) use ethereum::{Clients, HttpsFiles};
-pub use ethereum::{EthereumConfig, HttpsConfig};
 pub use interlock_keystores::{
     AwsSecrets as AwsSecretsConfig, AzureSecrets as AzureSecretsConfig, GoogleSecrets as GoogleSecretsConfig,
 };

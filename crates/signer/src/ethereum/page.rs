@@ -44,6 +44,10 @@ impl KeysPage for SharedKeys {
         page.single("signing_signers_loaded_count", Kind::Gauge, loaded, keys.keys_loaded);
         let help = "Enrolled keys that should sign here, but have no private key on this machine.";
         page.single("interlock_signer_keys_missing", Kind::Gauge, help, self.api.keys.missing());
+        if let Some(witness) = &self.api.witness {
+            let help = "Beacon nodes that answered about the last epoch.";
+            page.single("interlock_signer_beacon_nodes_answering", Kind::Gauge, help, witness.answering());
+        }
         page.family("signing_bls_signing_duration", Kind::Histogram, "One BLS signature.");
         page.histogram(&[], &times.signatures);
         for (name, help, count) in [

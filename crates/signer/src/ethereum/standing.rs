@@ -126,6 +126,12 @@ impl Standing {
         self.stopped_at(self.running.lock().as_ref(), key).is_none()
     }
 
+    /// The log index of the newest description of the key. It changes with the state of the key.
+    pub(crate) fn described_at(&self, key: KeyId) -> Option<u64> {
+        let view = self.running.lock().as_ref()?.sessions.view(key)?;
+        view.borrow().as_ref().map(|view| view.log_index)
+    }
+
     /// Waits until a guard node has described the key, or [`STATE_TIMEOUT`] has passed.
     pub(crate) async fn wait_for_state(&self, key: KeyId) {
         let deadline = Instant::now() + STATE_TIMEOUT;

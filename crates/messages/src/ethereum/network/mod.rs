@@ -192,6 +192,11 @@ impl Network {
     }
 
     #[must_use]
+    pub fn with_genesis_time(self, unix_seconds: u64) -> Self {
+        Self { genesis_time: Some(unix_seconds), ..self }
+    }
+
+    #[must_use]
     pub fn with_gloas_epoch(self, gloas_epoch: u64) -> Self {
         Self { gloas: ForkDate::of_epoch(Some(gloas_epoch)), ..self }
     }
