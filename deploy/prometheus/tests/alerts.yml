@@ -407,3 +407,53 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, about: signer beta, kind: signer_unfit }
             exp_annotations: { summary: "signer beta: signer_unfit", runbook_url: docs/operating/alerts/InterlockSignerInTrouble.md }
+  - name: what the witnesses see
+    interval: 15s
+    input_series:
+      - { series: 'interlock_problem{kind="foreign_signature",severity="critical",about="key foreign_signature",instance="a"}', values: '_x20 1x80' }
+      - { series: 'interlock_problem{kind="jailed",severity="critical",about="key jailed",instance="a"}', values: '_x20 1x80' }
+      - { series: 'interlock_problem{kind="missing_blocks",severity="critical",about="key missing_blocks",instance="a"}', values: '_x20 1x80' }
+      - { series: 'interlock_problem{kind="waiting",severity="critical",about="key waiting",instance="a"}', values: '_x20 1x80' }
+      - { series: 'interlock_problem{kind="not_in_set",severity="warning",about="key not_in_set",instance="a"}', values: '_x20 1x80' }
+      - { series: 'interlock_problem{kind="witness_blind",severity="warning",about="key val",instance="a"}', values: '_x20 1x80' }
+      - { series: 'interlock_signer_beacon_nodes_answering{instance="s"}', values: '2x19 0x80' }
+      - { series: 'interlock_signer_beacon_nodes_answering{instance="t"}', values: '2x19 1x80' }
+    alert_rule_test:
+      - { eval_time: 4m, alertname: InterlockForeignSignature, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: InterlockForeignSignature
+        exp_alerts:
+          - exp_labels: { severity: critical, about: key foreign_signature }
+            exp_annotations: { summary: "key foreign_signature: a copy of it signs elsewhere", runbook_url: docs/operating/alerts/InterlockForeignSignature.md }
+      - { eval_time: 4m, alertname: InterlockJailed, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: InterlockJailed
+        exp_alerts:
+          - exp_labels: { severity: critical, about: key jailed }
+            exp_annotations: { summary: "key jailed: its validator is jailed", runbook_url: docs/operating/alerts/InterlockJailed.md }
+      - { eval_time: 4m, alertname: InterlockMissingBlocks, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: InterlockMissingBlocks
+        exp_alerts:
+          - exp_labels: { severity: critical, about: key missing_blocks }
+            exp_annotations: { summary: "key missing_blocks: most recent blocks lack its vote", runbook_url: docs/operating/alerts/InterlockMissingBlocks.md }
+      - { eval_time: 9m, alertname: InterlockKeyWaiting, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: InterlockKeyWaiting
+        exp_alerts:
+          - exp_labels: { severity: critical, about: key waiting }
+            exp_annotations: { summary: "key waiting: it still waits before its first signature", runbook_url: docs/operating/alerts/InterlockKeyWaiting.md }
+      - { eval_time: 9m, alertname: InterlockNotInSet, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: InterlockNotInSet
+        exp_alerts:
+          - exp_labels: { severity: warning, about: key not_in_set }
+            exp_annotations: { summary: "key not_in_set: its validator is not in the validator set", runbook_url: docs/operating/alerts/InterlockNotInSet.md }
+      - { eval_time: 14m, alertname: InterlockWitnessBlind, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: InterlockWitnessBlind
+        exp_alerts:
+          - exp_labels: { severity: warning, about: key val }
+            exp_annotations: { summary: "key val: no witness reads the chain", runbook_url: docs/operating/alerts/InterlockWitnessBlind.md }
+          - exp_labels: { severity: warning, instance: s }
+            exp_annotations: { summary: "s: no witness reads the chain", runbook_url: docs/operating/alerts/InterlockWitnessBlind.md }

@@ -28,15 +28,17 @@ pub(crate) enum Source {
     Directory(AuditReader),
 }
 
+fn unreadable(error: impl std::fmt::Display) -> CliError {
+    CliError::AuditUnreadable { problem: error.to_string() }
+}
+
 impl Source {
     pub(crate) fn open(args: &AuditSourceArgs) -> Result<Self, CliError> {
         let Some(directory) = &args.data_dir else {
             let client = connect(&args.operator)?;
             return Ok(Self::Node { client, id: args.node });
         };
-        let reader = interlock_node::open_audit(directory)
-            .map_err(|error| CliError::AuditUnreadable { problem: error.to_string() })?;
-        Ok(Self::Directory(reader))
+        interlock_node::open_audit(directory).map(Self::Directory).map_err(unreadable)
     }
 
     /// The node that answers. `None`: no node has answered yet, or the source is a directory.
@@ -84,9 +86,7 @@ impl Source {
                 })
             }
             Self::Directory(reader) => {
-                let page = reader
-                    .page(from, PAGE_RECORDS as usize, key)
-                    .map_err(|error| CliError::AuditUnreadable { problem: error.to_string() })?;
+                let page = reader.page(from, PAGE_RECORDS as usize, key).map_err(unreadable)?;
                 Ok(Page {
                     records: page.records.iter().map(|stored| audit_record_to_wire(&stored.record)).collect(),
                     stored: page.records,

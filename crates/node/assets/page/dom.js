@@ -18,8 +18,11 @@ export function fill(parent, ...children) {
   parent.replaceChildren(...children);
 }
 
-/** A table; `columns` are [title, cell of a row, class]. On a narrow screen each row becomes a card. */
-export function table(columns, rows, nothing) {
+/**
+ * A table; `columns` are [title, cell of a row, class]. On a narrow screen each row becomes a card.
+ * `below` can give a row an element that has the whole width.
+ */
+export function table(columns, rows, nothing, below = () => null) {
   if (rows.length === 0) return el("p", "soft", nothing);
   const head = el("tr", "");
   for (const [title, , kind] of columns) head.append(el("th", kind === "number" ? kind : "", title));
@@ -33,6 +36,12 @@ export function table(columns, rows, nothing) {
       line.append(data);
     }
     body.append(line);
+    const wide = below(row);
+    if (wide === null) continue;
+    const data = el("td", "wide", wide);
+    data.colSpan = columns.length;
+    line.className = "continued";
+    body.append(el("tr", "", data));
   }
   return el("table", "", el("thead", "", head), body);
 }

@@ -3,6 +3,15 @@ import { chip, el, fill, known, lasting, plain, table } from "./dom.js";
 
 const at = (id) => document.getElementById(id);
 const HEARD = { now: "well", silent: "critical", closed: "critical", never: "unknown" };
+/** The sign and the words of each outcome of a block. The signs differ without color. */
+const OUTCOMES = {
+  signed: ["", "signed"],
+  missed: ["\u00d7", "missed"],
+  not_included: ["o", "signed, but not included"],
+  foreign: ["!", "signed by a copy"],
+  not_in_set: ["\u2013", "not in the set"],
+  unknown: ["?", "unknown"],
+};
 
 /** What is asked for now. An open group keeps its keys for who sends the same number `opened`. */
 export const wanted = { text: "", troubled: false, group: "", opened: 0, page: 0 };
@@ -45,7 +54,7 @@ export function showKeys(found, askAgain) {
   ];
   const gone = wanted.group === "" ? "no matching key" : "the keys of this group have changed and are in other groups";
   const nothing = found.total === 0 ? "this cluster has no keys" : gone;
-  fill(at("keys"), table(columns, found.keys, nothing));
+  fill(at("keys"), table(columns, found.keys, nothing, (key) => key.blocks && strip(key.blocks)));
   showPages(found, askAgain);
 }
 
@@ -122,6 +131,30 @@ function height(key) {
   const approved = key.approved.map((position) => el("span", "line small soft", position));
   const window = key.window_height === null ? null : el("span", "line small", `reserved to ${plain(key.window_height)}`);
   return el("span", "", plain(key.height), ...approved, window);
+}
+
+function block(outcome) {
+  return el("span", `block is-${outcome}`, OUTCOMES[outcome][0]);
+}
+
+/** The last blocks, oldest first. The line below them counts each sign, and so explains it. */
+function strip({ first_height: first, outcomes, failovers }) {
+  const all = outcomes.map((outcome) => outcome ?? "unknown");
+  const blocks = all.map((outcome, index) => {
+    const made = block(outcome);
+    made.title = `${first + index}: ${OUTCOMES[outcome][1]}`;
+    made.classList.toggle("moved", failovers.includes(first + index));
+    return made;
+  });
+  const counts = Object.entries(OUTCOMES).flatMap(([outcome, [, words]]) => {
+    const count = all.filter((it) => it === outcome).length;
+    return count === 0 ? [] : [el("span", "", block(outcome), ` ${count} ${words}`)];
+  });
+  const moved = failovers.length === 0 ? null : el("span", "", `\u25bc new holder at ${[...new Set(failovers)].reverse().map(plain).join(", ")}`);
+  const row = el("div", "strip", ...blocks);
+  row.setAttribute("aria-hidden", "true");
+  const heights = el("span", "", `Blocks ${plain(first)} to ${plain(first + all.length - 1)}`);
+  return el("div", "", row, el("div", "legend small soft", heights, ...counts, moved));
 }
 
 function showPages(found, askAgain) {

@@ -25,8 +25,8 @@ pub(super) struct Item<'a> {
 /// A lease was granted or returned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Move {
-    pub(super) log_index: u64,
-    pub(super) item: u32,
+    #[serde(skip)]
+    pub(super) at: LogPosition,
     pub(super) at_ms: Option<u64>,
     pub(super) key: String,
     /// The previous holder. `None`: there was none.
@@ -45,17 +45,9 @@ pub(super) struct Move {
     pub(super) waiting: bool,
 }
 
-impl Move {
-    fn place(&self) -> LogPosition {
-        LogPosition { log_index: self.log_index, item: self.item }
-    }
-}
-
 /// A change by an operator or by the cluster itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Change {
-    pub(super) log_index: u64,
-    pub(super) item: u32,
     pub(super) at_ms: Option<u64>,
     pub(super) key: String,
     pub(super) text: String,
@@ -98,18 +90,16 @@ impl History {
             Verdict::Approved(_) | Verdict::Reserved(_) => self.signed(item),
             Verdict::Granted(grant) => {
                 let from = grant.previous.as_ref().map(ToString::to_string);
-                self.moved(item, name(), (from, Some(&grant.holder)), grant.epoch.0);
+                self.moved(item, name(), from, Some(&grant.holder), grant.epoch.0);
             }
             Verdict::Released { epoch } => {
                 let from = item.command.action.holder().map(ToString::to_string);
-                self.moved(item, name(), (from, None), epoch.0);
+                self.moved(item, name(), from, None, epoch.0);
             }
             Verdict::Denied(denial) => self.refused(item, name(), denial.rule().number()),
             Verdict::Changed { .. } | Verdict::RulesRaised { .. } => {
                 let text = summary(item.command, item.verdict);
-                let LogPosition { log_index, item: place } = item.at;
-                let change = Change { log_index, item: place, at_ms: item.at_ms, key: name(), text };
-                push(&mut self.changes, change, CHANGES_MAX);
+                push(&mut self.changes, Change { at_ms: item.at_ms, key: name(), text }, CHANGES_MAX);
             }
             Verdict::AlreadyDone { .. } => {}
         }
@@ -118,9 +108,7 @@ impl History {
     /// Some applied entries were missed. Values that depend on them are unknown from now on.
     pub(super) fn lost_some(&mut self) {
         self.approvals.clear();
-        for waiting in self.moves.iter_mut().filter(|known| known.waiting) {
-            waiting.waiting = false;
-        }
+        self.moves.iter_mut().for_each(|known| known.waiting = false);
         self.waiting.clear();
         self.lost = true;
     }
@@ -129,33 +117,25 @@ impl History {
         let key = item.command.key;
         self.approvals.insert(key, item.at_ms);
         let Some(at) = self.waiting.remove(&key) else { return };
-        if let Some(known) = self.moves.iter_mut().rev().find(|known| known.place() == at) {
+        if let Some(known) = self.moves.iter_mut().rev().find(|known| known.at == at) {
             (known.first_after_ms, known.waiting) = (item.at_ms, false);
         }
     }
 
-    fn moved(
-        &mut self,
-        item: &Item<'_>,
-        key: String,
-        (from, to): (Option<String>, Option<&Holder>),
-        epoch: u64,
-    ) {
+    fn moved(&mut self, item: &Item<'_>, key: String, from: Option<String>, to: Option<&Holder>, epoch: u64) {
         let before = match to {
             Some(_) => self.waiting.insert(item.command.key, item.at),
             None => self.waiting.remove(&item.command.key),
         };
         // The previous lease ended before it was used.
-        let unused = |known: &&mut Move| before == Some(known.place());
+        let unused = |known: &&mut Move| before == Some(known.at);
         if let Some(known) = self.moves.iter_mut().rev().find(unused) {
             known.waiting = false;
         }
         let (why, by_itself) = reason(&item.command.action);
-        let LogPosition { log_index, item: place } = item.at;
         let last_before_ms = self.approvals.get(&item.command.key).copied().flatten();
         let moved = Move {
-            log_index,
-            item: place,
+            at: item.at,
             at_ms: item.at_ms,
             key,
             from,
@@ -170,25 +150,22 @@ impl History {
         push(&mut self.moves, moved, MOVES_MAX);
     }
 
-    fn refused(&mut self, item: &Item<'_>, key: String, rule: u32) {
-        let text = summary(item.command, item.verdict);
+    fn refused(&mut self, item: &Item<'_>, last_key: String, rule: u32) {
+        let count = self.refusals.get(&rule).map_or(0, |before| before.count) + 1;
+        let last_text = summary(item.command, item.verdict);
         let name = item.verdict.rule().name();
-        let fresh = || Refused {
-            rule,
-            name,
-            count: 0,
-            last_at_ms: None,
-            last_key: String::new(),
-            last_text: String::new(),
-        };
-        let refused = self.refusals.entry(rule).or_insert_with(fresh);
-        refused.count += 1;
-        (refused.last_at_ms, refused.last_key, refused.last_text) = (item.at_ms, key, text);
+        self.refusals
+            .insert(rule, Refused { rule, name, count, last_at_ms: item.at_ms, last_key, last_text });
     }
 
     /// The newest lease changes. The newest is first.
     pub(super) fn moves(&self, count: usize) -> Vec<Move> {
         self.moves.iter().rev().take(count).cloned().collect()
+    }
+
+    /// When the key with this name got a new holder.
+    pub(super) fn grants_ms(&self, key: &str) -> Vec<u64> {
+        self.moves.iter().filter(|it| it.key == key && it.to.is_some()).filter_map(|it| it.at_ms).collect()
     }
 
     /// The newest changes by operators. The newest is first.

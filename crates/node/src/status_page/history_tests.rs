@@ -57,6 +57,7 @@ fn a_failover_says_why_from_whom_to_whom_and_how_long_nobody_signed() {
     let over = newest(&history);
     assert_eq!((over.waiting, over.last_before_ms, over.first_after_ms), (false, Some(400), Some(1200)));
     assert_eq!(history.approved_at_ms(KEY), Some(1300));
+    assert_eq!((history.grants_ms("val"), history.grants_ms("other")), (vec![900], Vec::new()));
 }
 
 #[test]
@@ -103,7 +104,7 @@ fn lists_are_bounded() {
         hand_over(&mut history, log_index, "operator ops: drill");
     }
     assert_eq!(history.moves(1000).len(), MOVES_MAX);
-    assert_eq!((newest(&history).log_index, history.waiting.len()), (300, 1));
+    assert_eq!((newest(&history).at.log_index, history.waiting.len()), (300, 1));
     assert_eq!(
         history.moves(1000).iter().filter(|known| known.waiting).count(),
         1,
@@ -140,7 +141,7 @@ fn every_command_of_an_entry_is_listed_and_the_newest_change_is_first() {
     let command = Command { cluster: ClusterId([1; 16]), key: KEY, action };
     for item in [0, 1, 2, 1] {
         let at = LogPosition { log_index: 5, item };
-        history.take(&Item { at, command: &command, verdict: &verdict, at_ms: None }, String::new);
+        history.take(&Item { at, command: &command, verdict: &verdict, at_ms: None }, || item.to_string());
     }
-    assert_eq!(history.changes(2).iter().map(|change| change.item).collect::<Vec<_>>(), [2, 1]);
+    assert_eq!(history.changes(2).iter().map(|change| &*change.key).collect::<Vec<_>>(), ["2", "1"]);
 }

@@ -3,11 +3,12 @@
 use crate::health::KeyLook;
 use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
+use interlock_core::witness::Outcome::{Foreign, Missed, NotInSet, NotIncluded, Signed};
 use interlock_core::{KeyId, KeyRecord, KeyState, SignerId};
-use interlock_health::{Activity, Viewpoint};
+use interlock_health::{Activity, ChainFacts, Viewpoint};
 use interlock_telemetry::metrics::{Kind, Page};
 use serde::Serialize;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 
 /// Number of keys in each state.
 #[derive(Debug, Default, Clone, Copy, Serialize)]
@@ -36,6 +37,7 @@ struct ListedKey {
     height: u64,
     epoch: u64,
     activity: Activity,
+    chain: ChainFacts,
 }
 
 /// The data is read in parts, so the sums may mix slightly different times.
@@ -46,6 +48,7 @@ pub(super) struct Keys {
     unheld: u64,
     shared: u64,
     windows: u64,
+    /// In the order of their IDs.
     listed: Vec<ListedKey>,
     unlisted: u64,
     unlisted_height: u64,
@@ -72,10 +75,12 @@ impl Keys {
     async fn add_activity(&mut self, checks: &KeyLook<'_>) {
         for some in self.listed.chunks_mut(KEYS_AT_ONCE) {
             let ids: Vec<KeyId> = some.iter().map(|listed| listed.key).collect();
-            let mut found = HashMap::new();
-            checks.check(&ids, |facts, health| found.extend([(facts.key, health.activity)]));
-            some.iter_mut()
-                .for_each(|listed| listed.activity = found.remove(&listed.key).unwrap_or_default());
+            checks.check(&ids, |facts, health| {
+                if let Ok(index) = ids.binary_search(&facts.key) {
+                    some[index].activity = health.activity;
+                    some[index].chain = facts.chain.cloned().unwrap_or_default();
+                }
+            });
             tokio::task::yield_now().await;
         }
     }
@@ -90,8 +95,14 @@ impl Keys {
         let height = record.watermark.height();
         if self.listed.len() < listed_max {
             let name = record.name.to_string();
-            let activity = Activity::default();
-            self.listed.push(ListedKey { key, name, height, epoch: record.epoch.0, activity });
+            self.listed.push(ListedKey {
+                key,
+                name,
+                height,
+                epoch: record.epoch.0,
+                activity: Activity::default(),
+                chain: ChainFacts::default(),
+            });
         } else {
             self.unlisted += 1;
             self.unlisted_height = self.unlisted_height.max(height);
@@ -130,12 +141,30 @@ impl Keys {
         let age = |key: &ListedKey| Some(key.activity.signed_ago?.as_secs());
         self.by_key(page, "interlock_key_signature_age_seconds", help, age);
         self.by_key(page, "interlock_key_epoch", "Lease epoch, by key.", |key| Some(key.epoch));
+        self.show_chains(page);
         let help = "Keys without their own series: see metrics.keys_max.";
         page.single("interlock_keys_unlisted", Kind::Gauge, help, self.unlisted);
         let help = "Greatest height of the keys without their own series.";
         page.family("interlock_keys_unlisted_height_max", Kind::Gauge, help);
         if self.unlisted > 0 {
             page.sample(&[], self.unlisted_height);
+        }
+    }
+
+    fn show_chains(&self, page: &mut Page) {
+        let help = "Newest block that a witness saw, by key; only on the leader.";
+        self.by_key(page, "interlock_key_witness_height", help, |key| Some(key.chain.blocks.last()?.height));
+        let help = "Outcomes of the last 100 blocks that a witness saw, by key; only on the leader.";
+        page.family("interlock_key_blocks", Kind::Gauge, help);
+        for key in self.listed.iter().filter(|key| !key.chain.blocks.is_empty()) {
+            for outcome in [Signed, Missed, NotIncluded, Foreign, NotInSet] {
+                page.sample(&[("key", &key.name), ("outcome", outcome.label())], key.chain.count(outcome));
+            }
+        }
+        let help = "Place of the validator on its chain, by key; always 1, and only on the leader.";
+        page.family("interlock_key_standing", Kind::Gauge, help);
+        for (key, standing) in self.listed.iter().filter_map(|key| Some((key, key.chain.standing?))) {
+            page.sample(&[("key", &key.name), ("standing", standing.label())], 1);
         }
     }
 

@@ -7,6 +7,7 @@
 use super::StatusPage;
 use super::groups::{Group, GroupRow, Groups};
 use super::key_counts::States;
+use super::strip::Strip;
 use crate::health::KeyLook;
 use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
@@ -94,6 +95,8 @@ struct Row {
     /// When this node applied the newest approval or reservation. `None`: it has not seen one.
     approved_at_ms: Option<u64>,
     signers: Vec<SignerRow>,
+    /// `None`: the key has no witness, or this node is not the leader.
+    blocks: Option<Strip>,
 }
 
 #[derive(Debug, Serialize)]
@@ -247,15 +250,17 @@ impl Filter {
 }
 
 fn row(checks: &KeyLook<'_>, status_page: &StatusPage, key: KeyId) -> Option<Row> {
-    let approved_at_ms = status_page.history.lock().approved_at_ms(key);
     let mut found = None;
-    checks
-        .check(&[key], |facts, health| found = Some((describe(facts, health), facts.record.holder.clone())));
-    let (mut row, process) = found?;
+    checks.check(&[key], |facts, health| {
+        found = Some((describe(facts, health), facts.record.holder.clone(), facts.chain.cloned()));
+    });
+    let (mut row, process, chain) = found?;
     if let Some((holder, process)) = row.holder.as_mut().zip(process) {
         holder.silent_ms = checks.silence_of(&process).map(millis);
     }
-    Some(Row { approved_at_ms, ..row })
+    let history = status_page.history.lock();
+    let blocks = chain.and_then(|chain| Strip::new(&chain, &history.grants_ms(&row.name)));
+    Some(Row { approved_at_ms: history.approved_at_ms(key), blocks, ..row })
 }
 
 fn describe(facts: &KeyFacts<'_>, health: KeyHealth) -> Row {
@@ -293,6 +298,7 @@ fn describe(facts: &KeyFacts<'_>, health: KeyHealth) -> Row {
         approved: record.watermark.marks().map(|(position, _)| position.to_string()).collect(),
         window_height: record.window_height,
         approved_at_ms: None,
+        blocks: None,
         signers: signers.into_iter().map(signer).collect(),
     }
 }

@@ -20,7 +20,6 @@ pub(super) struct Member {
     /// `None`: the node has no region, or did not answer.
     region: Option<String>,
     peer_address: String,
-    client_address: String,
     /// `None` for this node itself, and for nodes that never answered it.
     answered_ms_ago: Option<u64>,
     round_trip_us: Option<u64>,
@@ -49,7 +48,6 @@ pub(super) fn members(status_page: &StatusPage, shared: &Shared, health: &Health
             leads: health.leader == Some(*id),
             region: region.filter(|region| !region.is_empty()),
             peer_address: node.peer_address.clone(),
-            client_address: node.client_address.clone(),
             answered_ms_ago: answered.map(|(at, _)| millis(at.elapsed())),
             round_trip_us: answered
                 .filter(|_| answers)

@@ -1,5 +1,5 @@
-//! Data for the status page at `/`: the recent history (`history`), the state of each key (`keys`, `groups`), the
-//! members (`members`), and the problems with a summary (`overview`). `metrics` has the metrics for Prometheus.
+//! Data for the status page at `/`: the recent history (`history`), the state of each key (`keys`, `groups`,
+//! `strip`), the members (`members`), and the problems with a summary (`overview`). `metrics` is for Prometheus.
 //!
 //! This folder contains no decisions, no HTML and no guesses. An unknown value is absent in the answer, never zero. All
 //! data has a limit. No reader delays `apply` or heartbeats for longer than a look at
@@ -15,6 +15,7 @@ mod keys;
 mod members;
 mod metrics;
 mod overview;
+mod strip;
 
 pub(crate) use keys::{Filter, key_page};
 pub(crate) use metrics::Scraped;
@@ -117,10 +118,7 @@ pub(crate) async fn ask_regions(
 ) -> String {
     loop {
         for (node_id, node) in others(&cluster) {
-            let is_fresh = |regions: &BTreeMap<u64, (String, Instant)>| {
-                regions.get(&node_id).is_some_and(|(_, at)| at.elapsed() < REGIONS_AGAIN)
-            };
-            if is_fresh(&status_page.regions.lock()) {
+            if status_page.regions.lock().get(&node_id).is_some_and(|(_, at)| at.elapsed() < REGIONS_AGAIN) {
                 continue;
             }
             let answer = asker.ask(node_id, &node).await;

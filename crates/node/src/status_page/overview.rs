@@ -92,7 +92,6 @@ struct Cluster {
     leader: Option<u64>,
     term: u64,
     rules: u32,
-    automation_paused: Option<String>,
     failures_survivable: Option<usize>,
 }
 
@@ -119,9 +118,6 @@ struct Signer {
     certificate_expires_in_seconds: Option<i64>,
     closed: bool,
     keys: usize,
-    unfit: usize,
-    without_node: usize,
-    catching_up: usize,
     /// Its most serious problem.
     problem: Option<Concern>,
 }
@@ -187,7 +183,6 @@ fn cluster(shared: &Shared, health: &Health) -> Cluster {
         leader: health.leader,
         term: shared.raft.metrics().borrow_watched().current_term,
         rules: shared.state.read(|applied| applied.state.rule_version()),
-        automation_paused: shared.automation().paused,
         failures_survivable: health.failures_survivable,
     }
 }
@@ -219,9 +214,6 @@ fn signers(shared: &Shared, health: &Health) -> (Vec<Signer>, usize) {
                 .map(|at| at.saturating_sub(unix_seconds)),
             closed: session.closed_at.is_some(),
             keys: session.keys.len(),
-            unfit: session.keys.values().filter(|key| !key.fit).count(),
-            without_node: session.keys.values().filter(|key| key.node_gone_since.is_some()).count(),
-            catching_up: session.keys.values().filter(|key| key.catching_up_since.is_some()).count(),
             problem: Concern::worst_of(health, &Subject::Signer(holder.signer.clone())),
         });
         (listed.collect(), table.len().saturating_sub(SIGNERS_LISTED))

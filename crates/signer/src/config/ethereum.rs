@@ -1,18 +1,22 @@
 //! `[ethereum]` of `signer.toml`: keys of Ethereum validators, and the server for their clients.
 
-use crate::config::{ConfigError, SignerConfig};
+use crate::config::{ConfigError, NODES_PER_KEY_MAX, OnForeign, SignerConfig};
 use interlock_core::Digest;
 use interlock_keystores::{
     AwsSecrets, AzureSecrets, CloudSecrets, CloudStore, GoogleSecrets, KeyFolder, Passwords,
 };
 use interlock_messages::ethereum::Network;
+use interlock_witness::address::target_of;
 use serde::Deserialize;
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Longest `yield_ms`. After it, a request must have enough time left for a change of leader.
 const YIELD_MAX_MS: u64 = 1_000;
+/// Longest `wait_epochs`: more than an hour on mainnet.
+const WAIT_EPOCHS_MAX: u64 = 10;
 /// Far above any network's configuration.
 const NETWORK_BYTES_MAX: u64 = 1024 * 1024;
 
@@ -56,6 +60,40 @@ pub struct EthereumConfig {
     pub idle_timeout_s: u64,
     /// Serves HTTPS; absent: plain HTTP.
     pub https: Option<HttpsConfig>,
+    /// Looks for copies of the keys; absent: no beacon node is asked.
+    pub witness: Option<BeaconWitnessConfig>,
+}
+
+/// `[ethereum.witness]`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct BeaconWitnessConfig {
+    pub beacon_nodes: Vec<String>,
+    pub on_foreign: OnForeign,
+    /// A key that was added, unfrozen or restored begins when it was not live for this many epochs.
+    pub wait_epochs: u64,
+}
+
+impl BeaconWitnessConfig {
+    fn check(&self) -> Result<(), String> {
+        let nodes = self.beacon_nodes.iter().map(|url| target_of(url).map(|node| node.authority()));
+        let nodes: BTreeSet<_> =
+            nodes.collect::<Result<_, _>>().map_err(|it| format!("beacon_nodes: {it}"))?;
+        if nodes.len() != self.beacon_nodes.len() || !(1..=NODES_PER_KEY_MAX).contains(&nodes.len()) {
+            return Err(format!(
+                "beacon_nodes: give 1 to {NODES_PER_KEY_MAX} addresses, each with its own host or port"
+            ));
+        }
+        if self.on_foreign == OnForeign::Freeze && nodes.len() < 2 {
+            return Err(
+                "a freeze needs two beacon_nodes, because one can lie: add one, or use \"alarm\"".to_owned()
+            );
+        }
+        if self.wait_epochs > WAIT_EPOCHS_MAX {
+            return Err(format!("wait_epochs is {}: use 0 to {WAIT_EPOCHS_MAX}", self.wait_epochs));
+        }
+        Ok(())
+    }
 }
 
 /// `[ethereum.https]`.
@@ -115,6 +153,7 @@ impl Default for EthereumConfig {
             yield_ms: 0,
             idle_timeout_s: 30,
             https: None,
+            witness: None,
         }
     }
 }
@@ -156,6 +195,7 @@ impl EthereumConfig {
         if self.idle_timeout_s == 0 {
             return Err(wrong("idle_timeout_s is 0: give 1 or more"));
         }
+        self.witness.iter().try_for_each(BeaconWitnessConfig::check).map_err(wrong)?;
         self.https.as_ref().map(HttpsConfig::files).transpose().map(drop)
     }
 
@@ -310,6 +350,16 @@ mod tests {
         assert!(problem(|config| config.https = Some(https.clone())).contains("any_client"));
         let both = HttpsConfig { known_clients: Some("f".into()), any_client: true, ..https };
         assert!(problem(|config| config.https = Some(both)).contains("contradicts"));
+        for (witness, remedy) in [
+            ("", "give 1 to 8"),
+            ("beacon_nodes = ['node:5052']", "use http://"),
+            ("beacon_nodes = ['http://node:5052', 'http://node:5052/']", "its own host"),
+            ("beacon_nodes = ['http://node:5052']\non_foreign = 'freeze'", "two beacon_nodes"),
+            ("beacon_nodes = ['http://node:5052']\nwait_epochs = 11", "0 to 10"),
+        ] {
+            let problem = problem(|config| config.witness = Some(toml::from_str(witness).unwrap()));
+            assert!(problem.contains(remedy), "{problem}");
+        }
         let without_folder = |config: &mut EthereumConfig| {
             config.validator_client = config.key_configurations.take();
             config.key_manager = true;

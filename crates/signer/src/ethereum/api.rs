@@ -3,6 +3,7 @@
 use super::keys::{Keys, LoadedKey};
 use super::manager::Manager;
 use super::web3signer::{Answer, Check, CheckData, DeleteRequest, ImportRequest, Route, route};
+use super::witness::Witness;
 use crate::config::EthereumConfig;
 use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
 use crate::sign::{Refused, SignatureLog};
@@ -24,6 +25,8 @@ use tokio::time::Instant;
 
 /// Types that need no approval, but cannot be taken back. They are not urgent, so they wait for the state of their key.
 const FINAL_TYPES: [&str; 2] = ["VOLUNTARY_EXIT", "DEPOSIT"];
+/// Types that are not duties, and so do not make a validator live.
+const NEVER_LIVE: [&str; 3] = ["VOLUNTARY_EXIT", "DEPOSIT", "VALIDATOR_REGISTRATION"];
 
 /// What Web3Signer counts besides signatures.
 #[derive(Debug, Default)]
@@ -38,6 +41,7 @@ pub(crate) struct Counts {
 pub(crate) struct Api {
     pub(crate) keys: Arc<Keys>,
     pub(crate) counts: Counts,
+    pub(super) witness: Option<Arc<Witness>>,
     /// `None`: key managers may not change keys.
     manager: Option<Arc<Manager>>,
     /// Records each signed block and attestation before the answer is sent.
@@ -92,15 +96,16 @@ impl Api {
         }
     }
 
-    pub(crate) fn new(
+    pub(super) fn new(
         keys: Arc<Keys>,
         disk: Arc<dyn Disk>,
         config: &EthereumConfig,
         signature_log: Option<Arc<SignatureLog>>,
+        witness: Option<Arc<Witness>>,
     ) -> Self {
         let folder = config.key_configurations.clone().filter(|_| config.key_manager);
         let manager = folder.map(|folder| Arc::new(Manager::new(Arc::clone(&keys), disk, folder)));
-        Self { keys, counts: Counts::default(), manager, signature_log }
+        Self { keys, counts: Counts::default(), witness, manager, signature_log }
     }
 
     /// The checks have the same order as in Web3Signer: the body comes before the key.
@@ -121,6 +126,7 @@ impl Api {
         {
             self.keys.standing.wait_for_state(key.shared.key.id()).await;
         }
+        let waits = self.wait_refusal(identifier, &request).await;
         // The key can be removed during the wait.
         let Some(key) = self.key(identifier) else {
             self.counts.missing_key.add_one();
@@ -128,7 +134,10 @@ impl Api {
         };
         let signed = match request {
             SignRequest::Slashable(message) => {
-                let signed = signer.sign(&key.shared, message).await;
+                let signed = match waits {
+                    Some(refused) => Err(refused),
+                    None => signer.sign(&key.shared, message).await,
+                };
                 self.report(key.shared.key.id(), message.intent().position(), &signed);
                 let signed = signed.and_then(|signature| {
                     self.record(&key.shared.key, &message, &http_request.body, &signature)?;
@@ -138,6 +147,7 @@ impl Api {
                 counted.add_one();
                 signed
             }
+            SignRequest::Unslashable(_) if let Some(refused) = waits => Err(refused),
             SignRequest::Unslashable(message) if self.keys.standing.is_active(key.shared.key.id()) => {
                 signer.sign_unslashable(&key.shared, message).await
             }
@@ -155,6 +165,15 @@ impl Api {
                 Answer::from(&refused)
             }
         }
+    }
+
+    /// A waiting key signs no message that can make its validator live. Otherwise the wait would never end.
+    async fn wait_refusal(&self, identifier: &str, request: &SignRequest) -> Option<Refused> {
+        let is_free = matches!(request, SignRequest::Unslashable(it) if NEVER_LIVE.contains(&it.type_name()));
+        let witness = self.witness.as_ref().filter(|_| !is_free)?;
+        let key = self.key(identifier)?.shared.key.id();
+        // The refusal of a stopped key must name its state.
+        if self.keys.standing.is_active(key) { witness.check_wait(key).await.err() } else { None }
     }
 
     fn key(&self, identifier: &str) -> Option<Arc<LoadedKey>> {

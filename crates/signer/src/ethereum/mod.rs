@@ -13,6 +13,7 @@ mod manager;
 mod page;
 mod standing;
 mod web3signer;
+mod witness;
 
 pub use enroll::{EnrolledKeys, RefusedKey, enroll_ethereum, enroll_ethereum_again, enroll_ethereum_on};
 pub use guarded::{Newest, NotGuarded};
@@ -39,6 +40,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use witness::Witness;
 
 /// Why a signer of Ethereum validators is not enrolled, does not start, or has stopped.
 #[derive(Debug, thiserror::Error)]
@@ -116,9 +118,6 @@ pub struct EthereumSigner {
 
 /// Makes the checks of a start that need neither the state directory nor the keys. Must be called inside a tokio
 /// runtime.
-///
-/// # Errors
-/// As [`EthereumSigner::start`].
 pub fn check_start_ethereum(config: &SignerConfig) -> Result<(), EthereumError> {
     let ethereum = config.check_ethereum()?;
     check_process(config)?;
@@ -150,17 +149,11 @@ async fn listen(address: SocketAddr) -> Result<(Listener, SocketAddr), EthereumE
 impl EthereumSigner {
     /// Starts a signer on this machine's disk. With a tap, every signature of a block or an attestation is appended to
     /// that file before it is sent.
-    ///
-    /// # Errors
-    /// See [`EthereumError`]. Then nothing is served.
     pub async fn start(config: &SignerConfig, signature_log: Option<&Path>) -> Result<Self, EthereumError> {
         Self::start_on(Arc::new(RealDisk), config, signature_log).await
     }
 
     /// Does the same with the state directory on another disk.
-    ///
-    /// # Errors
-    /// See [`EthereumError`]. Then nothing is served.
     pub async fn start_on(
         disk: Arc<dyn Disk>,
         config: &SignerConfig,
@@ -198,7 +191,10 @@ impl EthereumSigner {
         let signer = process.me.signer.clone();
         let shared_parts = SharedParts { shared_signer, chain, folders, signer, cluster, leader, standing };
         let keys = Arc::new(Keys::new(shared_parts, given_up, loaded));
-        let api = Arc::new(Api::new(Arc::clone(&keys), disk, ethereum, process.signature_log.clone()));
+        let witness = ethereum.witness.clone().map(|it| Witness::start(&keys, it, &mut process.background));
+        let witness = witness.transpose().map_err(|problem| ConfigError::Ethereum { problem })?;
+        let api =
+            Arc::new(Api::new(Arc::clone(&keys), disk, ethereum, process.signature_log.clone(), witness));
         let (listener, address) = listen(ethereum.listen).await?;
         let (hosts, origins) = (Hosts::new(&ethereum.allowed_hosts), Origins::new(&ethereum.allowed_origins));
         let server = Server { listener, https, hosts, origins, idle: ethereum.idle_timeout() };

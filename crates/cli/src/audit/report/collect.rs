@@ -5,6 +5,7 @@
 use super::chain::PeriodChain;
 use super::entry::{Change, Entry, Move};
 use super::period::{Period, rfc3339};
+use super::uptime::{Uptime, Uptimes};
 use crate::key::view::AtView;
 use interlock_core::{Action, AuditChain, KeyId, LogPosition, Position};
 use interlock_node::{ChainReport, StoredRecord};
@@ -69,6 +70,7 @@ pub(super) struct Collected {
     #[serde(rename = "unlisted_requests")]
     pub(super) unlisted: u64,
     pub(super) refusals: Vec<RefusalCount>,
+    pub(super) uptime: Vec<Uptime>,
     /// `None`: the period has no record.
     #[serde(skip)]
     pub(super) chain: Option<ChainReport>,
@@ -92,6 +94,7 @@ pub(super) struct Collector {
     found: Collected,
     double_signs: BTreeMap<(KeyId, Position), Placed<DoubleSign>>,
     refusals: BTreeMap<interlock_core::Rule, u64>,
+    uptimes: Uptimes,
     chain: PeriodChain,
     /// Place and time of the oldest record, and whether the cluster began with it.
     oldest: Option<(LogPosition, Option<u64>, bool)>,
@@ -117,6 +120,7 @@ impl Collector {
         // because it may belong to the period.
         let is_inside = self.newest_ms.is_none_or(|ms| self.period.contains(ms));
         self.has_later_record |= self.newest_ms.is_some_and(|ms| ms >= self.period.to_ms);
+        self.uptimes.add(self.period, record, is_inside);
         if is_inside {
             self.found.records += 1;
             self.found.newest = Some((record.at, record.chain));
@@ -127,7 +131,11 @@ impl Collector {
 
     fn list_or_count(&mut self, stored: &StoredRecord) {
         let record = &stored.record;
-        match Entry::read(&record.command, &record.verdict) {
+        let entry = Entry::read(&record.command, &record.verdict);
+        if entry != Entry::Routine {
+            self.uptimes.note(record);
+        }
+        match entry {
             Entry::Change(what) => self.found.changes.push(Placed { place: self.place(stored), what }),
             Entry::Move(what) => self.found.moves.push(Placed { place: self.place(stored), what }),
             Entry::DoubleSign { position, signer } => {
@@ -166,6 +174,8 @@ impl Collector {
         let missing = self.missing(end);
         let mut found = self.found;
         found.missing = missing;
+        let until_now = Period { to_ms: self.period.to_ms.min(end.now_ms), ..self.period };
+        found.uptime = self.uptimes.finish(until_now, &self.names);
         found.chain = self.chain.finish();
         if let Some(chain) = found.chain.as_ref().filter(|chain| chain.gap_count > 0) {
             let places: Vec<String> =

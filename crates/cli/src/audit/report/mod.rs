@@ -5,6 +5,7 @@ mod collect;
 mod entry;
 mod other_nodes;
 mod period;
+mod uptime;
 mod view;
 
 use super::args::AuditReportArgs;
@@ -29,14 +30,15 @@ pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
         Ok(())
     });
     let damage = damage.await?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let now_ms = millis(now);
+    let now_ms = millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
     let node_id = source.node_id();
     let (found, comparison) = match &source {
         Source::Directory(_) => (collector.finish(End { now_ms, is_current: false }), Comparison::default()),
         Source::Node { client, .. } => {
             let nodes = nodes(client).await;
-            let is_current = node_id.and_then(|id| nodes.get(&id)?.as_ref()).is_some_and(knows_leader);
+            let is_current = node_id
+                .and_then(|id| nodes.get(&id)?.as_ref())
+                .is_some_and(|it| it.leader_heard == Some(true));
             let mut found = collector.finish(End { now_ms, is_current });
             name_keys(client, &mut found).await;
             let others = nodes.into_keys().filter(|id| Some(*id) != node_id);
@@ -63,17 +65,15 @@ async fn nodes(client: &OperatorClient) -> BTreeMap<u64, Option<v1::NodeStatusRe
     reports.into_iter().map(|report| (report.node_id, report.status.ok())).collect()
 }
 
-fn knows_leader(status: &v1::NodeStatusResponse) -> bool {
-    status.leader_heard == Some(true)
-}
-
 /// Adds missing key names. If a key was added before the oldest record, only the cluster has its name. The report is
 /// also correct without these names, so it does not fail if the cluster does not answer.
 async fn name_keys(client: &OperatorClient, found: &mut Collected) {
     let places = found.changes.iter_mut().map(|placed| &mut placed.place);
     let places = places.chain(found.moves.iter_mut().map(|placed| &mut placed.place));
     let places = places.chain(found.double_signs.iter_mut().map(|placed| &mut placed.place));
-    let mut unnamed = places.filter(|place| place.key_name.is_none() && place.key_id.is_some()).peekable();
+    let keys = places.map(|place| (&place.key_id, &mut place.key_name));
+    let keys = keys.chain(found.uptime.iter_mut().map(|uptime| (&uptime.key_id, &mut uptime.key_name)));
+    let mut unnamed = keys.filter(|(id, name)| id.is_some() && name.is_none()).peekable();
     if unnamed.peek().is_none() {
         return;
     }
@@ -83,8 +83,8 @@ async fn name_keys(client: &OperatorClient, found: &mut Collected) {
     };
     let names: BTreeMap<String, String> =
         answer.keys.into_iter().map(|key| (hex::encode(key.key_id), key.name)).collect();
-    for place in unnamed {
-        place.key_name = place.key_id.as_ref().and_then(|id| names.get(id).cloned());
+    for (id, name) in unnamed {
+        *name = id.as_ref().and_then(|id| names.get(id).cloned());
     }
 }
 

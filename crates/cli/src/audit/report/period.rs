@@ -19,9 +19,6 @@ pub(super) struct Period {
 
 impl Period {
     /// Parses both ends. A date means its start in UTC. At the end of the period, the whole day is included.
-    ///
-    /// # Errors
-    /// Names the end that is not a time, or that is before the start.
     pub(super) fn parse(from: &str, to: &str) -> Result<Self, CliError> {
         let from_ms = parse_time_ms("--from", from)?;
         let to_ms = parse_time_ms("--to", to)? + if is_date(to) { DAY_MS } else { 0 };

@@ -4,9 +4,9 @@ use super::collect::{Collected, DoubleSign, Place, Placed};
 use super::entry::{Change, Move};
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
+use super::uptime::{Gap, OUTCOMES, Uptime};
 use crate::audit::PlaceView;
 use crate::output::table;
-use interlock_node::ChainReport;
 use serde::Serialize;
 
 /// What the audit trail never records, and where to find it. A report never shows these as "none".
@@ -80,7 +80,14 @@ impl ReportView {
         found: Collected,
         comparison: Comparison,
     ) -> Self {
-        let chain = found.chain.as_ref().map(|chain| ChainView::new(chain, &found, comparison));
+        let chain = found.chain.as_ref().map(|chain| ChainView {
+            holds: chain.holds(),
+            break_count: chain.break_count,
+            gap_count: chain.gap_count,
+            last_record: found.newest.map(|(at, _)| at.into()),
+            digest: found.newest.map(|(_, digest)| digest.to_string()),
+            comparison,
+        });
         Self {
             from: rfc3339(period.from_ms),
             to: rfc3339(period.to_ms),
@@ -89,19 +96,6 @@ impl ReportView {
             found,
             chain,
             not_recorded: NOT_RECORDED,
-        }
-    }
-}
-
-impl ChainView {
-    fn new(chain: &ChainReport, found: &Collected, comparison: Comparison) -> Self {
-        Self {
-            holds: chain.holds(),
-            break_count: chain.break_count,
-            gap_count: chain.gap_count,
-            last_record: found.newest.map(|(at, _)| at.into()),
-            digest: found.newest.map(|(_, digest)| digest.to_string()),
-            comparison,
         }
     }
 }
@@ -115,6 +109,8 @@ pub(super) fn render(view: &ReportView) -> String {
     for missing in &found.missing {
         text += &format!("INCOMPLETE: {missing}\n");
     }
+    section(&mut text, "Uptime on the chain, in blocks", uptime(&found.uptime));
+    section(&mut text, "Gaps in the uptime", gaps(&found.uptime));
     section(&mut text, "Changes", changes(&found.changes));
     section(&mut text, "Failovers and drills", moves(&found.moves));
     section(&mut text, "Refused double signs", double_signs(&found.double_signs));
@@ -155,10 +151,42 @@ fn time_text(place: &Place) -> String {
     or_dash(place.applied_at.as_ref())
 }
 
-/// The name of the key, or the beginning of its ID.
 fn key(place: &Place) -> String {
-    let id = || place.key_id.as_ref().map(|id| id.chars().take(12).collect());
-    place.key_name.clone().or_else(id).unwrap_or_else(|| "all".to_owned())
+    name_or_id(place.key_name.as_ref(), place.key_id.as_ref())
+}
+
+/// The name of the key, or the beginning of its ID.
+fn name_or_id(name: Option<&String>, id: Option<&String>) -> String {
+    name.cloned().or_else(|| Some(id?.chars().take(12).collect())).unwrap_or_else(|| "all".to_owned())
+}
+
+fn uptime(keys: &[Uptime]) -> Option<String> {
+    let line = |key: &Uptime| {
+        let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
+        let percent = key.percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent:.3} %"));
+        let [signed, missed, not_included, foreign, not_in_set, unknown] =
+            OUTCOMES.map(|it| key.blocks[it].to_string());
+        // At an end of the period, even the number of blocks can be unknown.
+        let more = if key.gaps.iter().any(|gap| gap.heights.is_none()) { ", and more" } else { "" };
+        [name, percent, signed, missed, not_included, foreign, not_in_set, unknown + more]
+    };
+    let head = ["KEY", "UPTIME", "SIGNED", "MISSED", "NOT INCLUDED", "FOREIGN", "NOT IN SET", "UNKNOWN"];
+    rows(head, keys.iter().map(line))
+}
+
+/// Each gap, with its records below it.
+fn gaps(keys: &[Uptime]) -> Option<String> {
+    let mut text = String::new();
+    for key in keys {
+        let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
+        for Gap { outcome, heights, from, to, recorded } in &key.gaps {
+            let heights =
+                heights.map_or_else(String::new, |[first, last]| format!(", heights {first} to {last}"));
+            text += &format!("{name}: {outcome}{heights}, from {from} to {to}\n");
+            text.extend(recorded.iter().map(|record| format!("  {record}\n")));
+        }
+    }
+    (!text.is_empty()).then_some(text)
 }
 
 fn changes(changes: &[Placed<Change>]) -> Option<String> {
@@ -174,28 +202,16 @@ fn moves(moves: &[Placed<Move>]) -> Option<String> {
     let line = |Placed { place, what }: &Placed<Move>| {
         let fenced = what.fenced.as_ref().map(|fenced| format!("old holder fenced: {fenced}"));
         let why: Vec<String> = [what.reason.clone(), fenced].into_iter().flatten().collect();
-        [
-            time_text(place),
-            key(place),
-            what.cause.to_owned(),
-            or_dash(what.from.as_ref()),
-            what.to.clone(),
-            or_dash(what.by.as_ref()),
-            why.join("; "),
-        ]
+        let [from, by] = [what.from.as_ref(), what.by.as_ref()].map(or_dash);
+        [time_text(place), key(place), what.cause.to_owned(), from, what.to.clone(), by, why.join("; ")]
     };
     rows(["TIME", "KEY", "CAUSE", "FROM", "TO", "BY", "REASON"], moves.iter().map(line))
 }
 
 fn double_signs(found: &[Placed<DoubleSign>]) -> Option<String> {
     let line = |Placed { place, what }: &Placed<DoubleSign>| {
-        [
-            time_text(place),
-            key(place),
-            what.position.to_string(),
-            what.signer.clone(),
-            what.requests.to_string(),
-        ]
+        let position = what.position.to_string();
+        [time_text(place), key(place), position, what.signer.clone(), what.requests.to_string()]
     };
     rows(["TIME", "KEY", "POSITION", "SIGNER", "REQUESTS"], found.iter().map(line))
 }

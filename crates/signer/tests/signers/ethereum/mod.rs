@@ -1,6 +1,7 @@
 //! Validator clients of Ethereum ask two signers that share their keys, over HTTP.
 
 mod absent;
+mod beacon_node;
 mod enrollment;
 mod folders;
 mod health;
@@ -14,6 +15,7 @@ mod signing;
 mod sources;
 mod stopped;
 mod support;
+mod witness;
 
 use interlock_checker::{Begin, Bytes, Check, Clock, Event, FORMAT, Floors, History, Scheme, Signed};
 use interlock_client::fake_guard::{CLUSTER, FakeGuard, Inner, PATIENCE};

@@ -1,0 +1,123 @@
+//! A stand-in beacon node with epochs of one second and eight slots, on loopback.
+//!
+//! It follows `ethereum/beacon-APIs`, and these habits of clients: Lighthouse (`http_api`, `validator_seen_at_epoch`)
+//! knows the liveness of no epoch before the previous one, counts an aggregate as live, and answers "not live" while it
+//! syncs. Prysm (`rpc/eth/validator`, `rpc/eth/rewards`) refuses an empty list for liveness, and has rewards only two
+//! epochs later.
+
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+
+pub(super) const NETWORK: &str = "PRESET_BASE: mainnet\nSLOTS_PER_EPOCH: 8\nSLOT_DURATION_MS: 125\n\
+                                  GENESIS_FORK_VERSION: '0x00000000'\nCAPELLA_FORK_VERSION: '0x03000000'\n";
+const GENESIS_TIME: u64 = 1_700_000_000;
+
+pub(super) fn epoch_now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs() - GENESIS_TIME
+}
+
+#[derive(Default)]
+pub(super) struct View {
+    pub(super) root: String,
+    /// Public keys, by index.
+    pub(super) validators: Vec<String>,
+    /// Indices that attest in each epoch.
+    pub(super) attesting: BTreeSet<usize>,
+    /// Indices that only aggregate.
+    pub(super) aggregating: BTreeSet<usize>,
+    pub(super) is_syncing: bool,
+    /// The answer to each request for liveness, instead of the true one.
+    pub(super) liveness: Option<Value>,
+    /// The paths of all requests.
+    pub(super) asked: Vec<String>,
+}
+
+pub(super) struct BeaconNode {
+    pub(super) url: String,
+    pub(super) view: Arc<interlock_host::Mutex<View>>,
+    _server: JoinSet<()>,
+}
+
+impl BeaconNode {
+    pub(super) async fn start(root: &str, validators: Vec<String>) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let view = View { root: format!("0x{root}"), validators, ..View::default() };
+        let view = Arc::new(interlock_host::Mutex::new(view));
+        let served = Arc::clone(&view);
+        let server = JoinSet::from_iter([async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let _client_has_gone = serve(stream, &served).await;
+            }
+        }]);
+        Self { url, view, _server: server }
+    }
+
+    /// Number of requests whose path has this part.
+    pub(super) fn asked(&self, part: &str) -> usize {
+        self.view.lock().asked.iter().filter(|path| path.contains(part)).count()
+    }
+}
+
+async fn serve(stream: TcpStream, view: &interlock_host::Mutex<View>) -> std::io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    let mut head = String::new();
+    while stream.read_line(&mut head).await? > 2 {}
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    let mut body = vec![0; length.unwrap_or(0)];
+    stream.read_exact(&mut body).await?;
+    let path = head.split(' ').nth(1).unwrap_or_default();
+    let (status, answer) = match view.lock().answer(path, &serde_json::from_slice(&body).unwrap_or_default())
+    {
+        Ok(data) => (200, json!({"execution_optimistic": false, "data": data}).to_string()),
+        Err(status) => (status, json!({"code": status, "message": "refused"}).to_string()),
+    };
+    let head =
+        format!("HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n", answer.len());
+    stream.write_all((head + &answer).as_bytes()).await
+}
+
+impl View {
+    fn answer(&mut self, path: &str, body: &Value) -> Result<Value, u16> {
+        self.asked.push(path.to_owned());
+        let texts =
+            |list: &Value| serde_json::from_value::<BTreeSet<String>>(list.clone()).map_err(|_| 400_u16);
+        let attests = |index: &str| !self.is_syncing && self.attesting.contains(&index.parse().unwrap());
+        let (route, last) =
+            path.strip_prefix("/eth/v1/").and_then(|it| it.rsplit_once('/')).ok_or(404_u16)?;
+        Ok(match (route, last, last.parse::<u64>()) {
+            ("beacon", "genesis", _) => {
+                json!({"genesis_time": GENESIS_TIME.to_string(), "genesis_validators_root": self.root})
+            }
+            ("node", "syncing", _) => {
+                json!({"head_slot": (epoch_now() * 8).to_string(), "is_syncing": self.is_syncing})
+            }
+            ("beacon/states/head", "validators", _) => {
+                let ids = texts(&body["ids"])?;
+                let found = self.validators.iter().enumerate().filter(|(_, key)| ids.contains(*key));
+                found
+                    .map(|(index, key)| json!({"index": index.to_string(), "validator": {"pubkey": key}}))
+                    .collect()
+            }
+            ("validator/liveness", _, Ok(epoch))
+                if epoch.abs_diff(epoch_now()) <= 1 && *body != json!([]) =>
+            {
+                let is_live =
+                    |index: &str| attests(index) || self.aggregating.contains(&index.parse().unwrap());
+                let all =
+                    texts(body)?.iter().map(|it| json!({"index": it, "is_live": is_live(it)})).collect();
+                self.liveness.clone().unwrap_or(all)
+            }
+            ("beacon/rewards/attestations", _, Ok(epoch)) if epoch + 2 <= epoch_now() => {
+                let reward = |index: &String| json!({"validator_index": index, "target": if attests(index) { "5000" } else { "-5000" }});
+                json!({"ideal_rewards": [], "total_rewards": texts(body)?.iter().map(reward).collect::<Value>()})
+            }
+            _ => return Err(400),
+        })
+    }
+}

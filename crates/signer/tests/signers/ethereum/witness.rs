@@ -1,0 +1,86 @@
+//! Beacon nodes show that a copy of a key signs elsewhere.
+
+use super::beacon_node::{BeaconNode, NETWORK, epoch_now};
+use super::support::*;
+use super::*;
+use interlock_core::KeyState;
+use interlock_testkit::wait::eventually;
+
+async fn node() -> BeaconNode {
+    BeaconNode::start(MAINNET, (0..KEYS).map(hex_key).collect()).await
+}
+
+async fn watching(world: &World, signer: &str, nodes: &[&BeaconNode], settings: &str) -> EthereumSigner {
+    let mut config = world.config_without_time(signer);
+    world.write("mainnet.yaml", NETWORK);
+    let urls: Vec<&str> = nodes.iter().map(|node| node.url.as_str()).collect();
+    ethereum(&mut config).witness =
+        Some(toml::from_str(&format!("beacon_nodes = {urls:?}\n{settings}")).unwrap());
+    enroll_ethereum(&config, false).await.unwrap();
+    start(&config).await
+}
+
+fn vote(target: u64) -> Value {
+    let mut request = attestation(target, 1);
+    request["attestation"]["slot"] = (target * 8).to_string().into();
+    request
+}
+
+async fn wait_for_vote(signer: &EthereumSigner, number: usize, target: u64) {
+    let signed = async {
+        while status_of(signer, number, &vote(target)).await != 200 {
+            sleep(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(PATIENCE * 3, signed).await.unwrap_or_else(|_| panic!("key {number} does not sign"));
+}
+
+#[tokio::test]
+async fn a_new_key_waits_while_its_old_signer_runs() {
+    let world = World::new().await;
+    let node = node().await;
+    node.view.lock().attesting.insert(0);
+    let alpha = watching(&world, "alpha", &[&node], "wait_epochs = 2").await;
+    let beta = watching(&world, "beta", &[&node], "wait_epochs = 2").await;
+    wait_for_vote(&alpha, 1, 7).await;
+    assert!(node.asked("liveness") >= 2);
+    // An aggregate would make the validator live, so the wait would never end.
+    let is_aggregate = |vector: &&Value| {
+        vector["name"].as_str().unwrap().contains("mainnet")
+            && vector["request"]["type"] == "AGGREGATE_AND_PROOF_V2"
+    };
+    for request in [&vote(7), &world.vectors.iter().find(is_aggregate).unwrap()["request"]] {
+        let (status, refusal) = sign(&alpha, world.key(0), request).await;
+        assert!(status == 412 && refusal.contains("not live for 2 epochs; so far 0"), "{status} {refusal}");
+    }
+
+    // A key that has begun never waits, also at another signer, and without a beacon node.
+    drop(node);
+    drop(alpha);
+    wait_for_vote(&start(&world.config_without_time("alpha")).await, 0, 7).await;
+    wait_for_vote(&beta, 0, 8).await;
+    wait_for_vote(&beta, 1, 8).await;
+}
+
+#[tokio::test]
+async fn only_an_attestation_without_an_approval_that_two_nodes_show_freezes_a_key() {
+    let world = World::new().await;
+    let [copied, lied_about, aggregator, approved, quiet] = [0, 1, 2, 3, 4];
+    let nodes = [node().await, node().await];
+    for node in &nodes {
+        node.view.lock().attesting.extend([copied, approved]);
+        node.view.lock().aggregating.insert(aggregator);
+    }
+    nodes[0].view.lock().attesting.insert(lied_about);
+    let _alpha = watching(&world, "alpha", &[&nodes[0], &nodes[1]], "on_foreign = 'freeze'").await;
+    // Only the guard cluster knows this, not the local watermark.
+    world.raise(approved, attested(epoch_now() + 1000));
+    let state = |number| world.guard.shared.inner().state.key(id(number)).unwrap().state.clone();
+    eventually("the freeze", async || (state(copied) != KeyState::Active).then_some(())).await;
+    assert!(state(copied).to_string().contains("witness: "), "{}", state(copied));
+    let asked = nodes[1].asked("rewards");
+    eventually("another epoch", async || (nodes[1].asked("rewards") > asked).then_some(())).await;
+    for number in [lied_about, aggregator, approved, quiet] {
+        assert_eq!(state(number), KeyState::Active, "key {number}");
+    }
+}
