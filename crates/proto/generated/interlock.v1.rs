@@ -1377,7 +1377,7 @@ pub struct SeenBlock {
     #[prost(enumeration = "BlockOutcome", tag = "3")]
     pub outcome: i32,
 }
-/// Ethereum keys that a beacon node calls live in one epoch. This has no proof, so it never freezes a key.
+/// Ethereum keys that a beacon node calls live in one epoch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LiveReport {
     #[prost(uint64, tag = "1")]
@@ -1387,6 +1387,9 @@ pub struct LiveReport {
     /// At most 1000. Keys that the caller is not registered for are ignored.
     #[prost(bytes = "vec", repeated, tag = "3")]
     pub key_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Freezes the keys without an approval. Liveness is no proof: set this only if two nodes show their attestations.
+    #[prost(bool, tag = "4")]
+    pub freeze: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WitnessResponse {
@@ -1549,15 +1552,9 @@ impl Standing {
 }
 /// Generated client implementations.
 pub mod guard_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
+    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
     use tonic::codegen::http::Uri;
+    use tonic::codegen::*;
     #[derive(Debug, Clone)]
     pub struct GuardClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -1588,22 +1585,18 @@ pub mod guard_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> GuardClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> GuardClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    http::Request<tonic::body::Body>,
+                    Response = http::Response<
+                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    >,
                 >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
+                Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             GuardClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -1643,25 +1636,16 @@ pub mod guard_client {
         pub async fn session(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::SessionRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::SessionEvent>>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::SessionEvent>>, tonic::Status>
+        {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/Session",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/Session");
             let mut req = request.into_streaming_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Guard", "Session"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Session"));
             self.inner.streaming(req, path, codec).await
         }
         /// Asks the leader to approve one payload. Any other node answers UNAVAILABLE with the metadata
@@ -1670,25 +1654,15 @@ pub mod guard_client {
         pub async fn approve(
             &mut self,
             request: impl tonic::IntoRequest<super::ApproveRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ApproveResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ApproveResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/Approve",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/Approve");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Guard", "Approve"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Approve"));
             self.inner.unary(req, path, codec).await
         }
         /// Asks the leader to approve many payloads at once, each for itself: one refusal says nothing about the others. When
@@ -1697,25 +1671,15 @@ pub mod guard_client {
         pub async fn approve_batch(
             &mut self,
             request: impl tonic::IntoRequest<super::ApproveBatchRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ApproveBatchResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ApproveBatchResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/ApproveBatch",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/ApproveBatch");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Guard", "ApproveBatch"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "ApproveBatch"));
             self.inner.unary(req, path, codec).await
         }
         /// Takes a lease that nobody holds; for callers without a session. Afterwards they renew it. Asking again is harmless.
@@ -1723,25 +1687,15 @@ pub mod guard_client {
         pub async fn acquire(
             &mut self,
             request: impl tonic::IntoRequest<super::AcquireRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AcquireResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::AcquireResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/Acquire",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/Acquire");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Guard", "Acquire"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Acquire"));
             self.inner.unary(req, path, codec).await
         }
         /// Says that the caller is alive and how it is, and reads its lease: the answer comes from a read that a majority
@@ -1755,11 +1709,7 @@ pub mod guard_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
             let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/Renew");
             let mut req = request.into_request();
@@ -1772,25 +1722,15 @@ pub mod guard_client {
         pub async fn reserve(
             &mut self,
             request: impl tonic::IntoRequest<super::ReserveRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReserveResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ReserveResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/Reserve",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/Reserve");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Guard", "Reserve"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Reserve"));
             self.inner.unary(req, path, codec).await
         }
         /// Gives a lease back, with what the caller approved itself inside a window that it has dropped for good. A caller without a
@@ -1799,25 +1739,15 @@ pub mod guard_client {
         pub async fn release(
             &mut self,
             request: impl tonic::IntoRequest<super::ReleaseRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ReleaseResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ReleaseResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/Release",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/Release");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Guard", "Release"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Release"));
             self.inner.unary(req, path, codec).await
         }
         /// Reads one key, linearizably.
@@ -1828,15 +1758,9 @@ pub mod guard_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/GetKey",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/GetKey");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "GetKey"));
             self.inner.unary(req, path, codec).await
@@ -1851,15 +1775,9 @@ pub mod guard_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/Report",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/Report");
             let mut req = request.into_request();
             req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Report"));
             self.inner.unary(req, path, codec).await
@@ -1869,25 +1787,15 @@ pub mod guard_client {
         pub async fn set_share(
             &mut self,
             request: impl tonic::IntoRequest<super::SetShareRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetShareResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::SetShareResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/SetShare",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/SetShare");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Guard", "SetShare"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "SetShare"));
             self.inner.unary(req, path, codec).await
         }
         /// Says what the caller has seen on a chain. The leader judges it, and can freeze the key. No approval depends on it.
@@ -1895,38 +1803,22 @@ pub mod guard_client {
         pub async fn witness(
             &mut self,
             request: impl tonic::IntoRequest<super::WitnessRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::WitnessResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::WitnessResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Guard/Witness",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Guard/Witness");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Guard", "Witness"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Guard", "Witness"));
             self.inner.unary(req, path, codec).await
         }
     }
 }
 /// Generated server implementations.
 pub mod guard_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
+    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with GuardServer.
     #[async_trait]
@@ -1934,8 +1826,7 @@ pub mod guard_server {
         /// Server streaming response type for the Session method.
         type SessionStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::SessionEvent, tonic::Status>,
-            >
-            + std::marker::Send
+            > + std::marker::Send
             + 'static;
         /// Kept open by every signer process with every node. The caller says Hello once, then sends heartbeats; the node
         /// says Welcome once, then pushes every change of lease and progress of the caller's keys.
@@ -1956,10 +1847,7 @@ pub mod guard_server {
         async fn approve_batch(
             &self,
             request: tonic::Request<super::ApproveBatchRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ApproveBatchResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::ApproveBatchResponse>, tonic::Status>;
         /// Takes a lease that nobody holds; for callers without a session. Afterwards they renew it. Asking again is harmless.
         /// An identity lease lets its holder run only after the first renewal.
         async fn acquire(
@@ -2005,10 +1893,7 @@ pub mod guard_server {
         async fn set_share(
             &self,
             request: tonic::Request<super::SetShareRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::SetShareResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::SetShareResponse>, tonic::Status>;
         /// Says what the caller has seen on a chain. The leader judges it, and can freeze the key. No approval depends on it.
         /// Asking again is harmless.
         async fn witness(
@@ -2037,10 +1922,7 @@ pub mod guard_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -2084,10 +1966,7 @@ pub mod guard_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -2095,24 +1974,16 @@ pub mod guard_server {
                 "/interlock.v1.Guard/Session" => {
                     #[allow(non_camel_case_types)]
                     struct SessionSvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::StreamingService<super::SessionRequest>
-                    for SessionSvc<T> {
+                    impl<T: Guard> tonic::server::StreamingService<super::SessionRequest> for SessionSvc<T> {
                         type Response = super::SessionEvent;
                         type ResponseStream = T::SessionStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
                         fn call(
                             &mut self,
-                            request: tonic::Request<
-                                tonic::Streaming<super::SessionRequest>,
-                            >,
+                            request: tonic::Request<tonic::Streaming<super::SessionRequest>>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::session(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::session(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2141,21 +2012,12 @@ pub mod guard_server {
                 "/interlock.v1.Guard/Approve" => {
                     #[allow(non_camel_case_types)]
                     struct ApproveSvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::UnaryService<super::ApproveRequest>
-                    for ApproveSvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::ApproveRequest> for ApproveSvc<T> {
                         type Response = super::ApproveResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ApproveRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::ApproveRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::approve(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::approve(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2184,23 +2046,15 @@ pub mod guard_server {
                 "/interlock.v1.Guard/ApproveBatch" => {
                     #[allow(non_camel_case_types)]
                     struct ApproveBatchSvc<T: Guard>(pub Arc<T>);
-                    impl<
-                        T: Guard,
-                    > tonic::server::UnaryService<super::ApproveBatchRequest>
-                    for ApproveBatchSvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::ApproveBatchRequest> for ApproveBatchSvc<T> {
                         type Response = super::ApproveBatchResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ApproveBatchRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::approve_batch(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::approve_batch(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2229,21 +2083,12 @@ pub mod guard_server {
                 "/interlock.v1.Guard/Acquire" => {
                     #[allow(non_camel_case_types)]
                     struct AcquireSvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::UnaryService<super::AcquireRequest>
-                    for AcquireSvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::AcquireRequest> for AcquireSvc<T> {
                         type Response = super::AcquireResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AcquireRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::AcquireRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::acquire(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::acquire(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2272,21 +2117,12 @@ pub mod guard_server {
                 "/interlock.v1.Guard/Renew" => {
                     #[allow(non_camel_case_types)]
                     struct RenewSvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::UnaryService<super::RenewRequest>
-                    for RenewSvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::RenewRequest> for RenewSvc<T> {
                         type Response = super::RenewResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RenewRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::RenewRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::renew(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::renew(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2315,21 +2151,12 @@ pub mod guard_server {
                 "/interlock.v1.Guard/Reserve" => {
                     #[allow(non_camel_case_types)]
                     struct ReserveSvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::UnaryService<super::ReserveRequest>
-                    for ReserveSvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::ReserveRequest> for ReserveSvc<T> {
                         type Response = super::ReserveResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReserveRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::ReserveRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::reserve(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::reserve(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2358,21 +2185,12 @@ pub mod guard_server {
                 "/interlock.v1.Guard/Release" => {
                     #[allow(non_camel_case_types)]
                     struct ReleaseSvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::UnaryService<super::ReleaseRequest>
-                    for ReleaseSvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::ReleaseRequest> for ReleaseSvc<T> {
                         type Response = super::ReleaseResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReleaseRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::ReleaseRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::release(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::release(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2401,21 +2219,12 @@ pub mod guard_server {
                 "/interlock.v1.Guard/GetKey" => {
                     #[allow(non_camel_case_types)]
                     struct GetKeySvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::UnaryService<super::GetKeyRequest>
-                    for GetKeySvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::GetKeyRequest> for GetKeySvc<T> {
                         type Response = super::GetKeyResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetKeyRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::GetKeyRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::get_key(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::get_key(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2444,21 +2253,12 @@ pub mod guard_server {
                 "/interlock.v1.Guard/Report" => {
                     #[allow(non_camel_case_types)]
                     struct ReportSvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::UnaryService<super::ReportRequest>
-                    for ReportSvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::ReportRequest> for ReportSvc<T> {
                         type Response = super::ReportResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ReportRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::ReportRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::report(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::report(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2487,21 +2287,12 @@ pub mod guard_server {
                 "/interlock.v1.Guard/SetShare" => {
                     #[allow(non_camel_case_types)]
                     struct SetShareSvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::UnaryService<super::SetShareRequest>
-                    for SetShareSvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::SetShareRequest> for SetShareSvc<T> {
                         type Response = super::SetShareResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetShareRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::SetShareRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::set_share(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::set_share(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2530,21 +2321,12 @@ pub mod guard_server {
                 "/interlock.v1.Guard/Witness" => {
                     #[allow(non_camel_case_types)]
                     struct WitnessSvc<T: Guard>(pub Arc<T>);
-                    impl<T: Guard> tonic::server::UnaryService<super::WitnessRequest>
-                    for WitnessSvc<T> {
+                    impl<T: Guard> tonic::server::UnaryService<super::WitnessRequest> for WitnessSvc<T> {
                         type Response = super::WitnessResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::WitnessRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::WitnessRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Guard>::witness(&inner, request).await
-                            };
+                            let fut = async move { <T as Guard>::witness(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -2570,25 +2352,13 @@ pub mod guard_server {
                     };
                     Box::pin(fut)
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => Box::pin(async move {
+                    let mut response = http::Response::new(tonic::body::Body::default());
+                    let headers = response.headers_mut();
+                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
+                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+                    Ok(response)
+                }),
             }
         }
     }
@@ -3413,15 +3183,9 @@ impl EventKind {
 }
 /// Generated client implementations.
 pub mod operator_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
+    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
     use tonic::codegen::http::Uri;
+    use tonic::codegen::*;
     #[derive(Debug, Clone)]
     pub struct OperatorClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -3452,22 +3216,18 @@ pub mod operator_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> OperatorClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> OperatorClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    http::Request<tonic::body::Body>,
+                    Response = http::Response<
+                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    >,
                 >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
+                Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             OperatorClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -3509,92 +3269,55 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/AddKey",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/AddKey");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "AddKey"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "AddKey"));
             self.inner.unary(req, path, codec).await
         }
         /// Adds many keys, each for itself. The only way to add shared keys. Asking again is harmless.
         pub async fn add_keys(
             &mut self,
             request: impl tonic::IntoRequest<super::AddKeysRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangesResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ChangesResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/AddKeys",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/AddKeys");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "AddKeys"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "AddKeys"));
             self.inner.unary(req, path, codec).await
         }
         /// Whether keys were removed, to be asked before they are added. Changes nothing; read linearizably.
         pub async fn removed_versions(
             &mut self,
             request: impl tonic::IntoRequest<super::RemovedVersionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RemovedVersionsResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::RemovedVersionsResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/RemovedVersions",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/RemovedVersions");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "RemovedVersions"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "RemovedVersions"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn list_keys(
             &mut self,
             request: impl tonic::IntoRequest<super::ListKeysRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListKeysResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ListKeysResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/ListKeys",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/ListKeys");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "ListKeys"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "ListKeys"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn show_key(
@@ -3604,43 +3327,26 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/ShowKey",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/ShowKey");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "ShowKey"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "ShowKey"));
             self.inner.unary(req, path, codec).await
         }
         /// Why a key would or would not be approved now. Changes nothing; read linearizably.
         pub async fn explain_key(
             &mut self,
             request: impl tonic::IntoRequest<super::ExplainKeyRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExplainKeyResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ExplainKeyResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/ExplainKey",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/ExplainKey");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "ExplainKey"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "ExplainKey"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn freeze_key(
@@ -3650,18 +3356,11 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/FreezeKey",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/FreezeKey");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "FreezeKey"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "FreezeKey"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn unfreeze_key(
@@ -3671,167 +3370,100 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/UnfreezeKey",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/UnfreezeKey");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "UnfreezeKey"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "UnfreezeKey"));
             self.inner.unary(req, path, codec).await
         }
         /// The same for many keys, each for itself. Asking again is harmless.
         pub async fn freeze_keys(
             &mut self,
             request: impl tonic::IntoRequest<super::FreezeKeysRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangesResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ChangesResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/FreezeKeys",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/FreezeKeys");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "FreezeKeys"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "FreezeKeys"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn unfreeze_keys(
             &mut self,
             request: impl tonic::IntoRequest<super::FreezeKeysRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangesResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ChangesResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/UnfreezeKeys",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/UnfreezeKeys");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "UnfreezeKeys"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "UnfreezeKeys"));
             self.inner.unary(req, path, codec).await
         }
         /// Asks the holder to finish its height, then revokes the lease and grants it to a successor in one committed step.
         pub async fn failover(
             &mut self,
             request: impl tonic::IntoRequest<super::FailoverRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FailoverResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::FailoverResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/Failover",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/Failover");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "Failover"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "Failover"));
             self.inner.unary(req, path, codec).await
         }
         /// Answered by any node, from what it knows itself.
         pub async fn node_status(
             &mut self,
             request: impl tonic::IntoRequest<super::NodeStatusRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::NodeStatusResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::NodeStatusResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/NodeStatus",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/NodeStatus");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "NodeStatus"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "NodeStatus"));
             self.inner.unary(req, path, codec).await
         }
         /// Newest audit records of the answering node.
         pub async fn audit_tail(
             &mut self,
             request: impl tonic::IntoRequest<super::AuditTailRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AuditTailResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::AuditTailResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/AuditTail",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/AuditTail");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "AuditTail"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "AuditTail"));
             self.inner.unary(req, path, codec).await
         }
         /// Audit records of the answering node in the order of its log, from a place on.
         pub async fn audit_page(
             &mut self,
             request: impl tonic::IntoRequest<super::AuditPageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AuditPageResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::AuditPageResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/AuditPage",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/AuditPage");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "AuditPage"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "AuditPage"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn set_policy(
@@ -3841,18 +3473,11 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/SetPolicy",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/SetPolicy");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "SetPolicy"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "SetPolicy"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn set_signers(
@@ -3862,18 +3487,11 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/SetSigners",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/SetSigners");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "SetSigners"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "SetSigners"));
             self.inner.unary(req, path, codec).await
         }
         /// Raises a key's record to what the key may have signed elsewhere.
@@ -3884,43 +3502,26 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/ImportClaim",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/ImportClaim");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "ImportClaim"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "ImportClaim"));
             self.inner.unary(req, path, codec).await
         }
         /// The same for many keys, each for itself. Asking again is harmless.
         pub async fn import_claims(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportClaimsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangesResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ChangesResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/ImportClaims",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/ImportClaims");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "ImportClaims"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "ImportClaims"));
             self.inner.unary(req, path, codec).await
         }
         /// Final.
@@ -3931,18 +3532,11 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/RetireKey",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/RetireKey");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "RetireKey"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "RetireKey"));
             self.inner.unary(req, path, codec).await
         }
         /// Removes a key for which nothing was ever approved, so that it can be added again.
@@ -3953,18 +3547,11 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/RemoveKey",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/RemoveKey");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "RemoveKey"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "RemoveKey"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn lift_quarantine(
@@ -3974,67 +3561,40 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/LiftQuarantine",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/LiftQuarantine");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "LiftQuarantine"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "LiftQuarantine"));
             self.inner.unary(req, path, codec).await
         }
         pub async fn lift_quarantines(
             &mut self,
             request: impl tonic::IntoRequest<super::LiftQuarantinesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangesResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ChangesResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/LiftQuarantines",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/LiftQuarantines");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "LiftQuarantines"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "LiftQuarantines"));
             self.inner.unary(req, path, codec).await
         }
         /// Brings the next rule version in force, when every voter says that it knows it.
         pub async fn raise_rules(
             &mut self,
             request: impl tonic::IntoRequest<super::RaiseRulesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RaiseRulesResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::RaiseRulesResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/RaiseRules",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/RaiseRules");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "RaiseRules"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "RaiseRules"));
             self.inner.unary(req, path, codec).await
         }
         /// Pauses or resumes automation, of one key or of all. A paused cluster moves no lease by itself, whichever node leads.
@@ -4045,81 +3605,50 @@ pub mod operator_client {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/SetAutomation",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/SetAutomation");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "SetAutomation"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "SetAutomation"));
             self.inner.unary(req, path, codec).await
         }
         /// The whole record at one linearizable point, as a file for `interlock backup`.
         pub async fn save_backup(
             &mut self,
             request: impl tonic::IntoRequest<super::SaveBackupRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::BackupChunk>>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::BackupChunk>>, tonic::Status>
+        {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/SaveBackup",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/SaveBackup");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "SaveBackup"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "SaveBackup"));
             self.inner.server_streaming(req, path, codec).await
         }
         /// What happens to keys and leases, as the answering node applies it, after what its audit trail says of before.
         pub async fn events(
             &mut self,
             request: impl tonic::IntoRequest<super::EventsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::Event>>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<tonic::codec::Streaming<super::Event>>, tonic::Status>
+        {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Operator/Events",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Operator/Events");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Operator", "Events"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Operator", "Events"));
             self.inner.server_streaming(req, path, codec).await
         }
     }
 }
 /// Generated server implementations.
 pub mod operator_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
+    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with OperatorServer.
     #[async_trait]
@@ -4137,17 +3666,11 @@ pub mod operator_server {
         async fn removed_versions(
             &self,
             request: tonic::Request<super::RemovedVersionsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RemovedVersionsResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::RemovedVersionsResponse>, tonic::Status>;
         async fn list_keys(
             &self,
             request: tonic::Request<super::ListKeysRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListKeysResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::ListKeysResponse>, tonic::Status>;
         async fn show_key(
             &self,
             request: tonic::Request<super::GetKeyRequest>,
@@ -4156,10 +3679,7 @@ pub mod operator_server {
         async fn explain_key(
             &self,
             request: tonic::Request<super::ExplainKeyRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ExplainKeyResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::ExplainKeyResponse>, tonic::Status>;
         async fn freeze_key(
             &self,
             request: tonic::Request<super::FreezeKeyRequest>,
@@ -4181,34 +3701,22 @@ pub mod operator_server {
         async fn failover(
             &self,
             request: tonic::Request<super::FailoverRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::FailoverResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::FailoverResponse>, tonic::Status>;
         /// Answered by any node, from what it knows itself.
         async fn node_status(
             &self,
             request: tonic::Request<super::NodeStatusRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::NodeStatusResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::NodeStatusResponse>, tonic::Status>;
         /// Newest audit records of the answering node.
         async fn audit_tail(
             &self,
             request: tonic::Request<super::AuditTailRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AuditTailResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::AuditTailResponse>, tonic::Status>;
         /// Audit records of the answering node in the order of its log, from a place on.
         async fn audit_page(
             &self,
             request: tonic::Request<super::AuditPageRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AuditPageResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::AuditPageResponse>, tonic::Status>;
         async fn set_policy(
             &self,
             request: tonic::Request<super::SetPolicyRequest>,
@@ -4249,10 +3757,7 @@ pub mod operator_server {
         async fn raise_rules(
             &self,
             request: tonic::Request<super::RaiseRulesRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::RaiseRulesResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::RaiseRulesResponse>, tonic::Status>;
         /// Pauses or resumes automation, of one key or of all. A paused cluster moves no lease by itself, whichever node leads.
         async fn set_automation(
             &self,
@@ -4261,8 +3766,7 @@ pub mod operator_server {
         /// Server streaming response type for the SaveBackup method.
         type SaveBackupStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::BackupChunk, tonic::Status>,
-            >
-            + std::marker::Send
+            > + std::marker::Send
             + 'static;
         /// The whole record at one linearizable point, as a file for `interlock backup`.
         async fn save_backup(
@@ -4270,9 +3774,7 @@ pub mod operator_server {
             request: tonic::Request<super::SaveBackupRequest>,
         ) -> std::result::Result<tonic::Response<Self::SaveBackupStream>, tonic::Status>;
         /// Server streaming response type for the Events method.
-        type EventsStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::Event, tonic::Status>,
-            >
+        type EventsStream: tonic::codegen::tokio_stream::Stream<Item = std::result::Result<super::Event, tonic::Status>>
             + std::marker::Send
             + 'static;
         /// What happens to keys and leases, as the answering node applies it, after what its audit trail says of before.
@@ -4302,10 +3804,7 @@ pub mod operator_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -4349,10 +3848,7 @@ pub mod operator_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -4360,21 +3856,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/AddKey" => {
                     #[allow(non_camel_case_types)]
                     struct AddKeySvc<T: Operator>(pub Arc<T>);
-                    impl<T: Operator> tonic::server::UnaryService<super::AddKeyRequest>
-                    for AddKeySvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::AddKeyRequest> for AddKeySvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AddKeyRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::AddKeyRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::add_key(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::add_key(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4403,21 +3890,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/AddKeys" => {
                     #[allow(non_camel_case_types)]
                     struct AddKeysSvc<T: Operator>(pub Arc<T>);
-                    impl<T: Operator> tonic::server::UnaryService<super::AddKeysRequest>
-                    for AddKeysSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::AddKeysRequest> for AddKeysSvc<T> {
                         type Response = super::ChangesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AddKeysRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::AddKeysRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::add_keys(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::add_keys(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4446,23 +3924,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/RemovedVersions" => {
                     #[allow(non_camel_case_types)]
                     struct RemovedVersionsSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::RemovedVersionsRequest>
-                    for RemovedVersionsSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::RemovedVersionsRequest> for RemovedVersionsSvc<T> {
                         type Response = super::RemovedVersionsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RemovedVersionsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::removed_versions(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::removed_versions(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4491,21 +3961,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/ListKeys" => {
                     #[allow(non_camel_case_types)]
                     struct ListKeysSvc<T: Operator>(pub Arc<T>);
-                    impl<T: Operator> tonic::server::UnaryService<super::ListKeysRequest>
-                    for ListKeysSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::ListKeysRequest> for ListKeysSvc<T> {
                         type Response = super::ListKeysResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListKeysRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::ListKeysRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::list_keys(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::list_keys(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4534,21 +3995,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/ShowKey" => {
                     #[allow(non_camel_case_types)]
                     struct ShowKeySvc<T: Operator>(pub Arc<T>);
-                    impl<T: Operator> tonic::server::UnaryService<super::GetKeyRequest>
-                    for ShowKeySvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::GetKeyRequest> for ShowKeySvc<T> {
                         type Response = super::GetKeyResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetKeyRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::GetKeyRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::show_key(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::show_key(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4577,23 +4029,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/ExplainKey" => {
                     #[allow(non_camel_case_types)]
                     struct ExplainKeySvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::ExplainKeyRequest>
-                    for ExplainKeySvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::ExplainKeyRequest> for ExplainKeySvc<T> {
                         type Response = super::ExplainKeyResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ExplainKeyRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::explain_key(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::explain_key(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4622,23 +4066,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/FreezeKey" => {
                     #[allow(non_camel_case_types)]
                     struct FreezeKeySvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::FreezeKeyRequest>
-                    for FreezeKeySvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::FreezeKeyRequest> for FreezeKeySvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FreezeKeyRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::FreezeKeyRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::freeze_key(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::freeze_key(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4667,23 +4100,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/UnfreezeKey" => {
                     #[allow(non_camel_case_types)]
                     struct UnfreezeKeySvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::FreezeKeyRequest>
-                    for UnfreezeKeySvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::FreezeKeyRequest> for UnfreezeKeySvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FreezeKeyRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::FreezeKeyRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::unfreeze_key(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::unfreeze_key(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4712,23 +4134,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/FreezeKeys" => {
                     #[allow(non_camel_case_types)]
                     struct FreezeKeysSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::FreezeKeysRequest>
-                    for FreezeKeysSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::FreezeKeysRequest> for FreezeKeysSvc<T> {
                         type Response = super::ChangesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::FreezeKeysRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::freeze_keys(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::freeze_keys(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4757,23 +4171,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/UnfreezeKeys" => {
                     #[allow(non_camel_case_types)]
                     struct UnfreezeKeysSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::FreezeKeysRequest>
-                    for UnfreezeKeysSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::FreezeKeysRequest> for UnfreezeKeysSvc<T> {
                         type Response = super::ChangesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::FreezeKeysRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::unfreeze_keys(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::unfreeze_keys(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4802,21 +4208,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/Failover" => {
                     #[allow(non_camel_case_types)]
                     struct FailoverSvc<T: Operator>(pub Arc<T>);
-                    impl<T: Operator> tonic::server::UnaryService<super::FailoverRequest>
-                    for FailoverSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::FailoverRequest> for FailoverSvc<T> {
                         type Response = super::FailoverResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FailoverRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::FailoverRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::failover(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::failover(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4845,23 +4242,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/NodeStatus" => {
                     #[allow(non_camel_case_types)]
                     struct NodeStatusSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::NodeStatusRequest>
-                    for NodeStatusSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::NodeStatusRequest> for NodeStatusSvc<T> {
                         type Response = super::NodeStatusResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::NodeStatusRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::node_status(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::node_status(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4890,23 +4279,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/AuditTail" => {
                     #[allow(non_camel_case_types)]
                     struct AuditTailSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::AuditTailRequest>
-                    for AuditTailSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::AuditTailRequest> for AuditTailSvc<T> {
                         type Response = super::AuditTailResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AuditTailRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::AuditTailRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::audit_tail(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::audit_tail(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4935,23 +4313,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/AuditPage" => {
                     #[allow(non_camel_case_types)]
                     struct AuditPageSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::AuditPageRequest>
-                    for AuditPageSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::AuditPageRequest> for AuditPageSvc<T> {
                         type Response = super::AuditPageResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AuditPageRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::AuditPageRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::audit_page(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::audit_page(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -4980,23 +4347,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/SetPolicy" => {
                     #[allow(non_camel_case_types)]
                     struct SetPolicySvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::SetPolicyRequest>
-                    for SetPolicySvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::SetPolicyRequest> for SetPolicySvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::SetPolicyRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::SetPolicyRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::set_policy(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::set_policy(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5025,23 +4381,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/SetSigners" => {
                     #[allow(non_camel_case_types)]
                     struct SetSignersSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::SetSignersRequest>
-                    for SetSignersSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::SetSignersRequest> for SetSignersSvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SetSignersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::set_signers(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::set_signers(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5070,23 +4418,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/ImportClaim" => {
                     #[allow(non_camel_case_types)]
                     struct ImportClaimSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::ImportClaimRequest>
-                    for ImportClaimSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::ImportClaimRequest> for ImportClaimSvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ImportClaimRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::import_claim(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::import_claim(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5115,23 +4455,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/ImportClaims" => {
                     #[allow(non_camel_case_types)]
                     struct ImportClaimsSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::ImportClaimsRequest>
-                    for ImportClaimsSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::ImportClaimsRequest> for ImportClaimsSvc<T> {
                         type Response = super::ChangesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ImportClaimsRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::import_claims(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::import_claims(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5160,23 +4492,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/RetireKey" => {
                     #[allow(non_camel_case_types)]
                     struct RetireKeySvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::FreezeKeyRequest>
-                    for RetireKeySvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::FreezeKeyRequest> for RetireKeySvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FreezeKeyRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::FreezeKeyRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::retire_key(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::retire_key(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5205,23 +4526,12 @@ pub mod operator_server {
                 "/interlock.v1.Operator/RemoveKey" => {
                     #[allow(non_camel_case_types)]
                     struct RemoveKeySvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::FreezeKeyRequest>
-                    for RemoveKeySvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::FreezeKeyRequest> for RemoveKeySvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::FreezeKeyRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::FreezeKeyRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::remove_key(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::remove_key(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5250,23 +4560,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/LiftQuarantine" => {
                     #[allow(non_camel_case_types)]
                     struct LiftQuarantineSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::LiftQuarantineRequest>
-                    for LiftQuarantineSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::LiftQuarantineRequest> for LiftQuarantineSvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LiftQuarantineRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::lift_quarantine(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::lift_quarantine(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5295,23 +4597,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/LiftQuarantines" => {
                     #[allow(non_camel_case_types)]
                     struct LiftQuarantinesSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::LiftQuarantinesRequest>
-                    for LiftQuarantinesSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::LiftQuarantinesRequest> for LiftQuarantinesSvc<T> {
                         type Response = super::ChangesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::LiftQuarantinesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::lift_quarantines(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::lift_quarantines(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5340,23 +4634,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/RaiseRules" => {
                     #[allow(non_camel_case_types)]
                     struct RaiseRulesSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::RaiseRulesRequest>
-                    for RaiseRulesSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::RaiseRulesRequest> for RaiseRulesSvc<T> {
                         type Response = super::RaiseRulesResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::RaiseRulesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::raise_rules(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::raise_rules(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5385,23 +4671,15 @@ pub mod operator_server {
                 "/interlock.v1.Operator/SetAutomation" => {
                     #[allow(non_camel_case_types)]
                     struct SetAutomationSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::UnaryService<super::SetAutomationRequest>
-                    for SetAutomationSvc<T> {
+                    impl<T: Operator> tonic::server::UnaryService<super::SetAutomationRequest> for SetAutomationSvc<T> {
                         type Response = super::ChangeResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SetAutomationRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::set_automation(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::set_automation(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5430,24 +4708,16 @@ pub mod operator_server {
                 "/interlock.v1.Operator/SaveBackup" => {
                     #[allow(non_camel_case_types)]
                     struct SaveBackupSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::ServerStreamingService<super::SaveBackupRequest>
-                    for SaveBackupSvc<T> {
+                    impl<T: Operator> tonic::server::ServerStreamingService<super::SaveBackupRequest> for SaveBackupSvc<T> {
                         type Response = super::BackupChunk;
                         type ResponseStream = T::SaveBackupStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::SaveBackupRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::save_backup(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::save_backup(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5476,24 +4746,13 @@ pub mod operator_server {
                 "/interlock.v1.Operator/Events" => {
                     #[allow(non_camel_case_types)]
                     struct EventsSvc<T: Operator>(pub Arc<T>);
-                    impl<
-                        T: Operator,
-                    > tonic::server::ServerStreamingService<super::EventsRequest>
-                    for EventsSvc<T> {
+                    impl<T: Operator> tonic::server::ServerStreamingService<super::EventsRequest> for EventsSvc<T> {
                         type Response = super::Event;
                         type ResponseStream = T::EventsStream;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::ResponseStream>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::EventsRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::ResponseStream>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::EventsRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Operator>::events(&inner, request).await
-                            };
+                            let fut = async move { <T as Operator>::events(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -5519,25 +4778,13 @@ pub mod operator_server {
                     };
                     Box::pin(fut)
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => Box::pin(async move {
+                    let mut response = http::Response::new(tonic::body::Body::default());
+                    let headers = response.headers_mut();
+                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
+                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+                    Ok(response)
+                }),
             }
         }
     }
@@ -5765,15 +5012,9 @@ impl ChangeStage {
 }
 /// Generated client implementations.
 pub mod membership_client {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
-    use tonic::codegen::*;
+    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
     use tonic::codegen::http::Uri;
+    use tonic::codegen::*;
     #[derive(Debug, Clone)]
     pub struct MembershipClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5804,22 +5045,18 @@ pub mod membership_client {
             let inner = tonic::client::Grpc::with_origin(inner, origin);
             Self { inner }
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> MembershipClient<InterceptedService<T, F>>
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> MembershipClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
             T: tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-                Response = http::Response<
-                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    http::Request<tonic::body::Body>,
+                    Response = http::Response<
+                        <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                    >,
                 >,
-            >,
-            <T as tonic::codegen::Service<
-                http::Request<tonic::body::Body>,
-            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+            <T as tonic::codegen::Service<http::Request<tonic::body::Body>>>::Error:
+                Into<StdError> + std::marker::Send + std::marker::Sync,
         {
             MembershipClient::new(InterceptedService::new(inner, interceptor))
         }
@@ -5859,25 +5096,15 @@ pub mod membership_client {
         pub async fn members(
             &mut self,
             request: impl tonic::IntoRequest<super::MembersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::MembersResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::MembersResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Membership/Members",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Membership/Members");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Membership", "Members"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Membership", "Members"));
             self.inner.unary(req, path, codec).await
         }
         /// Brings the members one step nearer to the goal, and says how far they are. The goal is absolute and each step looks
@@ -5885,63 +5112,37 @@ pub mod membership_client {
         pub async fn change_members(
             &mut self,
             request: impl tonic::IntoRequest<super::ChangeMembersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangeMembersResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::ChangeMembersResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Membership/ChangeMembers",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Membership/ChangeMembers");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Membership", "ChangeMembers"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Membership", "ChangeMembers"));
             self.inner.unary(req, path, codec).await
         }
         /// Makes another voter the leader: one that is heard and has caught up. Harmless when repeated.
         pub async fn transfer_leader(
             &mut self,
             request: impl tonic::IntoRequest<super::TransferLeaderRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::TransferLeaderResponse>,
-            tonic::Status,
-        > {
+        ) -> std::result::Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
+                .map_err(|e| tonic::Status::unknown(format!("Service was not ready: {}", e.into())))?;
             let codec = crate::CountingCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/interlock.v1.Membership/TransferLeader",
-            );
+            let path = http::uri::PathAndQuery::from_static("/interlock.v1.Membership/TransferLeader");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("interlock.v1.Membership", "TransferLeader"));
+            req.extensions_mut().insert(GrpcMethod::new("interlock.v1.Membership", "TransferLeader"));
             self.inner.unary(req, path, codec).await
         }
     }
 }
 /// Generated server implementations.
 pub mod membership_server {
-    #![allow(
-        unused_variables,
-        dead_code,
-        missing_docs,
-        clippy::wildcard_imports,
-        clippy::let_unit_value,
-    )]
+    #![allow(unused_variables, dead_code, missing_docs, clippy::wildcard_imports, clippy::let_unit_value)]
     use tonic::codegen::*;
     /// Generated trait containing gRPC methods that should be implemented for use with MembershipServer.
     #[async_trait]
@@ -5957,18 +5158,12 @@ pub mod membership_server {
         async fn change_members(
             &self,
             request: tonic::Request<super::ChangeMembersRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ChangeMembersResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::ChangeMembersResponse>, tonic::Status>;
         /// Makes another voter the leader: one that is heard and has caught up. Harmless when repeated.
         async fn transfer_leader(
             &self,
             request: tonic::Request<super::TransferLeaderRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::TransferLeaderResponse>,
-            tonic::Status,
-        >;
+        ) -> std::result::Result<tonic::Response<super::TransferLeaderResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct MembershipServer<T> {
@@ -5991,10 +5186,7 @@ pub mod membership_server {
                 max_encoding_message_size: None,
             }
         }
-        pub fn with_interceptor<F>(
-            inner: T,
-            interceptor: F,
-        ) -> InterceptedService<Self, F>
+        pub fn with_interceptor<F>(inner: T, interceptor: F) -> InterceptedService<Self, F>
         where
             F: tonic::service::Interceptor,
         {
@@ -6038,10 +5230,7 @@ pub mod membership_server {
         type Response = http::Response<tonic::body::Body>;
         type Error = std::convert::Infallible;
         type Future = BoxFuture<Self::Response, Self::Error>;
-        fn poll_ready(
-            &mut self,
-            _cx: &mut Context<'_>,
-        ) -> Poll<std::result::Result<(), Self::Error>> {
+        fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<std::result::Result<(), Self::Error>> {
             Poll::Ready(Ok(()))
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
@@ -6049,23 +5238,12 @@ pub mod membership_server {
                 "/interlock.v1.Membership/Members" => {
                     #[allow(non_camel_case_types)]
                     struct MembersSvc<T: Membership>(pub Arc<T>);
-                    impl<
-                        T: Membership,
-                    > tonic::server::UnaryService<super::MembersRequest>
-                    for MembersSvc<T> {
+                    impl<T: Membership> tonic::server::UnaryService<super::MembersRequest> for MembersSvc<T> {
                         type Response = super::MembersResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::MembersRequest>,
-                        ) -> Self::Future {
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
+                        fn call(&mut self, request: tonic::Request<super::MembersRequest>) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Membership>::members(&inner, request).await
-                            };
+                            let fut = async move { <T as Membership>::members(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -6094,23 +5272,15 @@ pub mod membership_server {
                 "/interlock.v1.Membership/ChangeMembers" => {
                     #[allow(non_camel_case_types)]
                     struct ChangeMembersSvc<T: Membership>(pub Arc<T>);
-                    impl<
-                        T: Membership,
-                    > tonic::server::UnaryService<super::ChangeMembersRequest>
-                    for ChangeMembersSvc<T> {
+                    impl<T: Membership> tonic::server::UnaryService<super::ChangeMembersRequest> for ChangeMembersSvc<T> {
                         type Response = super::ChangeMembersResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::ChangeMembersRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Membership>::change_members(&inner, request).await
-                            };
+                            let fut = async move { <T as Membership>::change_members(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -6139,23 +5309,16 @@ pub mod membership_server {
                 "/interlock.v1.Membership/TransferLeader" => {
                     #[allow(non_camel_case_types)]
                     struct TransferLeaderSvc<T: Membership>(pub Arc<T>);
-                    impl<
-                        T: Membership,
-                    > tonic::server::UnaryService<super::TransferLeaderRequest>
-                    for TransferLeaderSvc<T> {
+                    impl<T: Membership> tonic::server::UnaryService<super::TransferLeaderRequest> for TransferLeaderSvc<T> {
                         type Response = super::TransferLeaderResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
+                        type Future = BoxFuture<tonic::Response<Self::Response>, tonic::Status>;
                         fn call(
                             &mut self,
                             request: tonic::Request<super::TransferLeaderRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Membership>::transfer_leader(&inner, request).await
-                            };
+                            let fut =
+                                async move { <T as Membership>::transfer_leader(&inner, request).await };
                             Box::pin(fut)
                         }
                     }
@@ -6181,25 +5344,13 @@ pub mod membership_server {
                     };
                     Box::pin(fut)
                 }
-                _ => {
-                    Box::pin(async move {
-                        let mut response = http::Response::new(
-                            tonic::body::Body::default(),
-                        );
-                        let headers = response.headers_mut();
-                        headers
-                            .insert(
-                                tonic::Status::GRPC_STATUS,
-                                (tonic::Code::Unimplemented as i32).into(),
-                            );
-                        headers
-                            .insert(
-                                http::header::CONTENT_TYPE,
-                                tonic::metadata::GRPC_CONTENT_TYPE,
-                            );
-                        Ok(response)
-                    })
-                }
+                _ => Box::pin(async move {
+                    let mut response = http::Response::new(tonic::body::Body::default());
+                    let headers = response.headers_mut();
+                    headers.insert(tonic::Status::GRPC_STATUS, (tonic::Code::Unimplemented as i32).into());
+                    headers.insert(http::header::CONTENT_TYPE, tonic::metadata::GRPC_CONTENT_TYPE);
+                    Ok(response)
+                }),
             }
         }
     }

@@ -4,7 +4,8 @@
 use super::session::run_session;
 use super::{Answer, ReserveAnswer, Shared, admission};
 use admission::{caller, calling_signer};
-use interlock_core::{Command, Holder, KeyName, KeyState, Verdict};
+use interlock_core::witness::was_idle_in;
+use interlock_core::{Action, Command, Holder, KeyName, KeyState, Reason, Verdict};
 use interlock_proto::v1::get_key_request::Selector;
 use interlock_proto::v1::guard_server::Guard;
 use interlock_proto::v1::{
@@ -355,8 +356,28 @@ impl Guard for Service {
         Err(Status::unimplemented("like a guard node of an older release"))
     }
 
-    async fn witness(&self, _: Request<v1::WitnessRequest>) -> Result<Response<v1::WitnessResponse>, Status> {
-        Err(Status::unimplemented("like a guard node of an older release"))
+    async fn witness(
+        &self,
+        request: Request<v1::WitnessRequest>,
+    ) -> Result<Response<v1::WitnessResponse>, Status> {
+        let Some(v1::witness_request::Seen::Live(report)) = request.into_inner().seen else {
+            return Err(Status::unimplemented("like a guard node of an older release"));
+        };
+        self.check_leader()?;
+        let mut answer = v1::WitnessResponse::default();
+        for id in report.key_ids {
+            let key = interlock_proto::key_id(&id).map_err(admission::malformed)?;
+            let state = self.shared.inner().state.clone();
+            let is_idle = |record: &&_| was_idle_in(record, report.epoch, report.first_slot);
+            let Some(record) = state.key(key).filter(is_idle) else { continue };
+            if report.freeze {
+                let reason = Reason::parse("witness: live without an approval").unwrap();
+                let action = Action::Freeze { expected_version: record.version, reason };
+                self.shared.apply(&Command { cluster: state.cluster(), key, action });
+            }
+            answer.foreign_key_ids.push(id);
+        }
+        Ok(Response::new(answer))
     }
 
     async fn get_key(

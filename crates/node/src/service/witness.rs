@@ -140,7 +140,14 @@ impl Call<'_> {
             let Some(record) = self.with_key(key, Protocol::Ethereum, idle).flatten() else { continue };
             let text =
                 format!("live in epoch {epoch} without an approval: find the copy of the key and stop it");
-            if self.add_finding(key, &record, text, record.version) {
+            let freezes = report.freeze && record.state == KeyState::Active;
+            if freezes {
+                let reason =
+                    Reason::parse(&format!("{REASON_PREFIX}live in epoch {epoch} without an approval"));
+                let reason = reason.map_err(|error| Status::internal(error.to_string()))?;
+                commands.push(self.command(key, Action::Freeze { expected_version: record.version, reason }));
+            }
+            if self.add_finding(key, &record, text, record.version.saturating_add(freezes.into())) {
                 commands.extend(self.entry(key, Witnessed::Live { epoch }));
             }
             answer.foreign_key_ids.push(key.0.to_vec());

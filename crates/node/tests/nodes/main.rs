@@ -6,6 +6,7 @@ mod append_stream;
 mod approve_batch;
 mod automation;
 mod certificates;
+mod chain_shown;
 mod cluster;
 mod divergence;
 mod events;
