@@ -30,8 +30,13 @@ async fn the_leader_shows_the_last_blocks_and_other_nodes_show_none() {
     let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
     alpha.wait_for_lease(1).await;
     // Alpha got its lease between the times of the last two blocks.
-    let blocks = [(5, 0, v1::BlockOutcome::Signed), (7, 1, v1::BlockOutcome::Missed), (8, 1 << 40, v1::BlockOutcome::Signed)];
-    let blocks = blocks.map(|(height, unix_seconds, it)| v1::SeenBlock { height, unix_seconds, outcome: it.into() });
+    let blocks = [
+        (5, 0, v1::BlockOutcome::Signed),
+        (7, 1, v1::BlockOutcome::Missed),
+        (8, 1 << 40, v1::BlockOutcome::Signed),
+    ];
+    let blocks =
+        blocks.map(|(height, unix_seconds, it)| v1::SeenBlock { height, unix_seconds, outcome: it.into() });
     let standing = v1::Standing::Jailed.into();
     let report = v1::ChainReport { key_id: key, blocks: blocks.to_vec(), standing, ..Default::default() };
     let (leader, strip, metrics) = eventually("blocks on the leader", async || {
@@ -40,10 +45,14 @@ async fn the_leader_shows_the_last_blocks_and_other_nodes_show_none() {
         let keys: Value = serde_json::from_str(&get(&cluster, leader, "/page/keys").await).unwrap();
         let strip = keys["keys"][0]["blocks"].clone();
         let metrics = get(&cluster, leader, "/metrics").await;
-        (strip["failovers"][0] == 7 && metrics.contains("\ninterlock_key_standing{")).then_some((leader, strip, metrics))
+        (strip["failovers"][0] == 7 && metrics.contains("\ninterlock_key_standing{"))
+            .then_some((leader, strip, metrics))
     })
     .await;
-    assert_eq!((&strip["first_height"], &strip["outcomes"]), (&json!(5), &json!(["signed", null, "missed", "signed"])));
+    assert_eq!(
+        (&strip["first_height"], &strip["outcomes"]),
+        (&json!(5), &json!(["signed", null, "missed", "signed"]))
+    );
     for series in [
         "interlock_key_witness_height{key=\"val\"} 8\n",
         "interlock_key_blocks{key=\"val\",outcome=\"signed\"} 2\n",
@@ -67,14 +76,16 @@ async fn a_live_validator_is_frozen_only_on_request_and_without_an_approval() {
         claim: Some(claim_to_wire(&Claim::Ethereum(EthereumClaim { slot: None, epochs }))),
         ..add_key_request()
     };
-    let key = committed(async || cluster.operator(cluster.leader().await).add_key(add.clone()).await).await.key_id;
+    let key =
+        committed(async || cluster.operator(cluster.leader().await).add_key(add.clone()).await).await.key_id;
     let selector = v1::GetKeyRequest { selector: Some(v1::get_key_request::Selector::KeyId(key.clone())) };
     for (epoch, freeze, foreign, reason) in
         [(9, true, 0, ""), (10, false, 1, ""), (10, true, 1, "witness: live in epoch 10 without an approval")]
     {
         let report = v1::LiveReport { epoch, first_slot: epoch * 32, key_ids: vec![key.clone()], freeze };
         assert_eq!(tell(&cluster, Seen::Live(report)).await.foreign_key_ids.len(), foreign, "epoch {epoch}");
-        let shown = committed(async || cluster.operator(cluster.leader().await).show_key(selector.clone()).await);
+        let shown =
+            committed(async || cluster.operator(cluster.leader().await).show_key(selector.clone()).await);
         assert_eq!(shown.await.key.unwrap().state_reason, reason);
     }
 }

@@ -345,3 +345,61 @@ fn a_broken_chain_and_refused_double_signs_reach_the_reader() {
         assert!(text.contains(part), "{part}: {text}");
     }
 }
+
+#[test]
+fn each_gap_of_the_uptime_has_the_records_of_its_time() {
+    use interlock_core::witness::{Outcome, Run, Witnessed};
+    let mut node = Node::new();
+    for rules in node.state.rule_version()..interlock_core::book::RULES_WITH_WITNESS {
+        let action = Action::RaiseRules { expected_rules: rules, rules: rules + 1 };
+        node.apply(100, &Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action });
+    }
+    // A block every 10 s.
+    let saw = |signer: &str, first_height: u32, count: u32, outcome| {
+        let [first_unix_seconds, last_unix_seconds] =
+            [first_height, first_height + count - 1].map(|it| i64::from(it) * 10);
+        let run =
+            Run { first_height: first_height.into(), count, first_unix_seconds, last_unix_seconds, outcome };
+        Action::Witness { signer: holder(signer).signer, seen: Witnessed::Blocks(vec![run]) }
+    };
+    let period = Period { from_ms: 100_000, to_ms: 1_000_000 };
+    let report = |node: &Node| {
+        let mut collector = Collector::new(period);
+        node.trail.iter().for_each(|stored| collector.add(stored.clone()));
+        let found = collector.finish(End { now_ms: 2_000_000, is_current: true });
+        super::super::view::render(&super::super::view::ReportView::new(
+            period,
+            None,
+            found,
+            Default::default(),
+        ))
+    };
+    node.grant(100_000, "alpha", "automatic: no signer holds the lease", None);
+    node.sign(110_000, "alpha", 11, 1);
+    let unseen = report(&node);
+    assert!(
+        unseen.contains("\nval  -       0       0       0             0        0           0, and more\n"),
+        "{unseen}"
+    );
+
+    node.act(500_000, saw("alpha", 5, 45, Outcome::Signed));
+    (0..3).for_each(|_| node.sign(505_000, "beta", 50, 1));
+    node.grant(510_000, "beta", "automatic: session closed", None);
+    node.act(520_000, saw("beta", 50, 2, Outcome::Missed));
+    node.act(530_000, saw("stranger", 50, 30, Outcome::Signed));
+    node.act(900_000, Action::Witness { signer: holder("beta").signer, seen: Witnessed::Live { epoch: 3 } });
+    node.act(1_100_000, saw("beta", 70, 40, Outcome::Signed));
+    let text = report(&node);
+    assert!(
+        text.contains("\nval  77.777 %  70      2       0             0        0           18\n"),
+        "{text}"
+    );
+    let gap = "val: missed, heights 50 to 51, from 1970-01-01T00:08:20.000Z to 1970-01-01T00:08:30.000Z\n";
+    let (_, after) = text.split_once(gap).expect(&text);
+    let records: Vec<_> = after.lines().take_while(|line| line.starts_with("  ")).collect();
+    assert!(
+        records.len() == 3 && records[0].contains("refused") && records[1].contains("session closed"),
+        "{text}"
+    );
+    assert!(text.contains("val: unknown, heights 52 to 69, ") && text.contains("copy-seen"), "{text}");
+}

@@ -1,6 +1,7 @@
 //! What a report says about one record: who changed what, which signer got a lease, and which double sign was refused.
 //! Pure.
 
+use interlock_core::witness::{REASON_PREFIX, Witnessed};
 use interlock_core::{Action, Command, Grounds, Position, Reason, Rule, SignerId, Verdict};
 use interlock_proto::{Identity, Role};
 use serde::Serialize;
@@ -27,7 +28,7 @@ pub(super) enum Entry {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Change {
     pub(super) kind: &'static str,
-    /// The certificate that requested it, or `automatic`; null: the audit trail does not show it.
+    /// The certificate that requested it, `automatic` or `witness`; null: the audit trail does not show it.
     pub(super) by: Option<String>,
     /// Null: the command has no reason.
     pub(super) reason: Option<String>,
@@ -61,9 +62,8 @@ impl Entry {
                 let from = grant.previous.as_ref().map(|previous| previous.signer.to_string());
                 Self::Move(lease_move(action, from, grant.holder.signer.to_string(), grant.epoch.0))
             }
-            (Verdict::Changed { .. } | Verdict::RulesRaised { .. }, action) => {
-                change(action).map_or(Self::Routine, Self::Change)
-            }
+            (Verdict::Changed { .. } | Verdict::RulesRaised { .. }, action)
+            | (_, action @ Action::Witness { .. }) => change(action).map_or(Self::Routine, Self::Change),
             (
                 Verdict::Approved(_)
                 | Verdict::Reserved(_)
@@ -132,25 +132,35 @@ fn change(action: &Action) -> Option<Change> {
         Action::SetAutomation { paused: Some(_), reason, .. } => signed("automation-paused", reason, None),
         Action::SetAutomation { paused: None, reason, .. } => signed("automation-resumed", reason, None),
         Action::RaiseRules { rules, .. } => unsigned("rules-raised", Some(format!("rule version {rules}"))),
+        Action::Witness { seen: Witnessed::ForeignVote { position, .. }, .. } => {
+            unsigned("copy-seen", Some(position.to_string()))
+        }
+        Action::Witness { seen: Witnessed::Live { epoch }, .. } => {
+            unsigned("copy-seen", Some(format!("epoch {epoch}")))
+        }
         Action::Acquire { .. }
         | Action::Release { .. }
         | Action::Handover { .. }
         | Action::Approve { .. }
         | Action::Reserve { .. }
-        | Action::Witness { .. }
+        | Action::Witness { seen: Witnessed::Blocks(_), .. }
         | Action::Report { claim: None, .. } => return None,
     })
 }
 
-/// Splits a reason. Guard nodes put the owner of the certificate before the text, or `automatic` if the reason is their
-/// own.
+/// Splits a reason. Guard nodes put the owner of the certificate before the text, or `automatic` or `witness` if the
+/// reason is their own.
 fn split_author(reason: &Reason) -> (Option<String>, String) {
     let is_identity = |by: &str| {
         let Some((role, name)) = by.split_once(' ') else { return false };
         role.parse::<Role>().is_ok_and(|role| Identity::new(name, role).is_ok())
     };
     match reason.as_str().split_once(": ") {
-        Some((by, text)) if by == AUTOMATIC || is_identity(by) => (Some(by.to_owned()), text.to_owned()),
+        Some((by, text))
+            if by == AUTOMATIC || reason.as_str().starts_with(REASON_PREFIX) || is_identity(by) =>
+        {
+            (Some(by.to_owned()), text.to_owned())
+        }
         _ => (None, reason.as_str().to_owned()),
     }
 }

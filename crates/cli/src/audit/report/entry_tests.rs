@@ -20,6 +20,7 @@ fn a_reason_names_who_gave_it_only_if_a_guard_node_wrote_that() {
     let by = |by: &str, text: &str| (Some(by.to_owned()), text.to_owned());
     assert_eq!(read("operator ops: stolen: call the police"), by("operator ops", "stolen: call the police"));
     assert_eq!(read("automatic: alpha is unreachable"), by("automatic", "alpha is unreachable"));
+    assert_eq!(read("witness: live in epoch 7"), by("witness", "live in epoch 7"));
     for text in ["stolen", "see: the ticket", "operator: stolen", "friend ops: stolen", ""] {
         assert_eq!(read(text), (None, text.to_owned()));
     }

@@ -106,7 +106,7 @@ impl Witness {
     }
 
     async fn observe(&self, network: &Network, epoch: u64, nodes: &mut [Beacon]) {
-        let keys = self.keys.key_map().iter().map(|(key, it)| (it.shared.key.id(), *key)).collect();
+        let keys = self.keys.key_map().iter().map(|(key, it)| (it.shared.key.id(), key.clone())).collect();
         let mut answers = Vec::new();
         for node in nodes {
             match node.liveness(network, epoch, &keys).await {

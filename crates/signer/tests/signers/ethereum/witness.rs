@@ -4,6 +4,7 @@ use super::beacon_node::{BeaconNode, NETWORK, epoch_now};
 use super::support::*;
 use super::*;
 use interlock_core::KeyState;
+use interlock_core::book::RULES_WITH_WITNESS;
 use interlock_testkit::wait::eventually;
 
 async fn node() -> BeaconNode {
@@ -38,6 +39,15 @@ async fn wait_for_vote(signer: &EthereumSigner, number: usize, target: u64) {
 #[tokio::test]
 async fn a_new_key_waits_while_its_old_signer_runs() {
     let world = World::new().await;
+    let in_force = world.guard.shared.inner().state.rule_version();
+    for expected_rules in in_force..RULES_WITH_WITNESS {
+        let action = Action::RaiseRules { expected_rules, rules: expected_rules + 1 };
+        changed(&world.guard, &Command { cluster: CLUSTER, key: KeyId::of_cluster(CLUSTER), action });
+    }
+    for number in 0..2 {
+        world.remove(number);
+        world.add(number, NOTHING);
+    }
     let node = node().await;
     node.view.lock().attesting.insert(0);
     let alpha = watching(&world, "alpha", &[&node], "wait_epochs = 2").await;
@@ -49,7 +59,8 @@ async fn a_new_key_waits_while_its_old_signer_runs() {
         vector["name"].as_str().unwrap().contains("mainnet")
             && vector["request"]["type"] == "AGGREGATE_AND_PROOF_V2"
     };
-    for request in [&vote(7), &world.vectors.iter().find(is_aggregate).unwrap()["request"]] {
+    let aggregate = &world.vectors.iter().find(is_aggregate).unwrap()["request"];
+    for request in [&vote(7), aggregate] {
         let (status, refusal) = sign(&alpha, world.key(0), request).await;
         assert!(status == 412 && refusal.contains("not live for 2 epochs; so far 0"), "{status} {refusal}");
     }
@@ -60,6 +71,13 @@ async fn a_new_key_waits_while_its_old_signer_runs() {
     wait_for_vote(&start(&world.config_without_time("alpha")).await, 0, 7).await;
     wait_for_vote(&beta, 0, 8).await;
     wait_for_vote(&beta, 1, 8).await;
+
+    // After an unfreeze it waits again, and an epoch that no node shows is not a quiet one.
+    let is_refused = async |why| sign(&beta, world.key(0), aggregate).await.1.contains(why).then_some(());
+    world.guard.freeze(id(0));
+    eventually("a frozen key", async || is_refused("not active").await).await;
+    world.guard.unfreeze(id(0));
+    eventually("a waiting key", async || is_refused("so far 0").await).await;
 }
 
 #[tokio::test]
