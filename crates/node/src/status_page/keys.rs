@@ -5,7 +5,7 @@
 //! [`PAGE_KEYS`] keys or groups, and no look holds a lock for long.
 
 use super::StatusPage;
-use super::groups::{Group, GroupRow, Groups};
+use super::groups::{Group, Groups};
 use super::key_counts::States;
 use super::strip::Strip;
 use crate::health::KeyLook;
@@ -14,7 +14,7 @@ use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::{KeyId, KeyRecord};
 use interlock_health::{KeyFacts, KeyHealth, Link, Severity, SignerFacts};
 use interlock_proto::millis;
-use serde::Serialize;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -58,71 +58,13 @@ pub(super) struct Scan {
 #[derive(Debug, Default)]
 pub(super) struct Scans(Vec<(Filter, Instant, Arc<Scan>)>);
 
-#[derive(Debug, Serialize)]
-pub(crate) struct KeyPage {
-    total: usize,
-    matching: usize,
-    page: usize,
-    pages: usize,
-    /// Shown instead of keys if many keys are in the same state.
-    groups: Vec<GroupRow>,
-    keys: Vec<Row>,
-}
-
-#[derive(Debug, Serialize)]
-struct Row {
-    name: String,
-    id: String,
-    chain: String,
-    state: String,
-    severity: &'static str,
-    troubles: Vec<String>,
-    /// Nothing stops the key, but it has not signed lately.
-    idle: bool,
-    /// `None`: this node has not seen the key sign.
-    signed_ms_ago: Option<u64>,
-    /// For a split key: the shares that answer, and all.
-    shares: Option<(usize, usize)>,
-    holder: Option<HolderRow>,
-    /// All signers use the key at the same time, so it has no holder.
-    shared: bool,
-    epoch: u64,
-    height: u64,
-    /// The newest approved position of each kind, for display.
-    approved: Vec<String>,
-    /// The end of the reserved window.
-    window_height: Option<u64>,
-    /// When this node applied the newest approval or reservation. `None`: it has not seen one.
-    approved_at_ms: Option<u64>,
-    signers: Vec<SignerRow>,
-    /// `None`: the key has no witness, or this node is not the leader.
-    blocks: Option<Strip>,
-}
-
-#[derive(Debug, Serialize)]
-struct HolderRow {
-    name: String,
-    /// The state of its session with this node.
-    heard: &'static str,
-    silent_ms: Option<u64>,
-}
-
-#[derive(Debug, Serialize)]
-struct SignerRow {
-    name: String,
-    /// The signer can take the lease now.
-    ready: bool,
-    /// It has a share but no validator node, so it is never ready.
-    cosigner_only: bool,
-}
-
 /// Returns one page of the matching keys, or of their groups. `page` starts at zero. A page beyond the end is empty.
 pub(crate) async fn key_page(
     status_page: &StatusPage,
     shared: &Shared,
     filter: Filter,
     page: usize,
-) -> KeyPage {
+) -> Value {
     let is_grouped = filter.may_group();
     let scan = scan(status_page, shared, filter).await;
     let is_grouped = is_grouped && scan.is_grouped();
@@ -131,9 +73,15 @@ pub(crate) async fn key_page(
     let groups = if is_grouped { scan.groups.rows(from, PAGE_KEYS) } else { Vec::new() };
     let checks = KeyLook::new(&shared.health, shared.health.viewpoint().await);
     let listed = scan.listed.iter().skip(from).take(PAGE_KEYS);
-    let keys = listed.filter_map(|(_, _, key)| row(&checks, status_page, *key)).collect();
-    let pages = rows.div_ceil(PAGE_KEYS);
-    KeyPage { total: scan.total, matching: scan.matching, page, pages, groups, keys }
+    let keys: Vec<_> = listed.filter_map(|(_, _, key)| row(&checks, status_page, *key)).collect();
+    json!({
+        "total": scan.total,
+        "matching": scan.matching,
+        "page": page,
+        "pages": rows.div_ceil(PAGE_KEYS),
+        "groups": groups,
+        "keys": keys,
+    })
 }
 
 /// Looks at all keys, or returns the result of another request that has just done so.
@@ -249,21 +197,24 @@ impl Filter {
     }
 }
 
-fn row(checks: &KeyLook<'_>, status_page: &StatusPage, key: KeyId) -> Option<Row> {
+/// The sessions and the history have their own locks, so they are read after the check.
+fn row(checks: &KeyLook<'_>, status_page: &StatusPage, key: KeyId) -> Option<Value> {
     let mut found = None;
     checks.check(&[key], |facts, health| {
-        found = Some((describe(facts, health), facts.record.holder.clone(), facts.chain.cloned()));
+        found = Some((describe(facts, &health), facts.record.clone(), facts.chain.cloned()));
     });
-    let (mut row, process, chain) = found?;
-    if let Some((holder, process)) = row.holder.as_mut().zip(process) {
-        holder.silent_ms = checks.silence_of(&process).map(millis);
+    let (mut row, record, chain) = found?;
+    if let Some(process) = record.holder.filter(|_| row["holder"].is_object()) {
+        row["holder"]["silent_ms"] = checks.silence_of(&process).map(millis).into();
     }
     let history = status_page.history.lock();
-    let blocks = chain.and_then(|chain| Strip::new(&chain, &history.grants_ms(&row.name)));
-    Some(Row { approved_at_ms: history.approved_at_ms(key), blocks, ..row })
+    row["approved_at_ms"] = history.approved_at_ms(key).into();
+    row["blocks"] =
+        json!(chain.and_then(|chain| Strip::new(&chain, &history.grants_ms(record.name.as_str()))));
+    Some(row)
 }
 
-fn describe(facts: &KeyFacts<'_>, health: KeyHealth) -> Row {
+fn describe(facts: &KeyFacts<'_>, health: &KeyHealth) -> Value {
     let &KeyFacts { key, record, .. } = facts;
     let holder = record.holder.as_ref().zip(facts.holder).map(|(process, holder)| {
         let heard = match holder.link {
@@ -272,35 +223,29 @@ fn describe(facts: &KeyFacts<'_>, health: KeyHealth) -> Row {
             Link::Silent(_) => "silent",
             Link::WithoutKey | Link::Open { .. } => "now",
         };
-        HolderRow { name: process.to_string(), heard, silent_ms: None }
+        json!({ "name": process.to_string(), "heard": heard })
     });
-    let signer = |signer: &SignerFacts<'_>| SignerRow {
-        name: signer.name.to_string(),
-        ready: signer.is_ready,
-        cosigner_only: signer.is_cosigner_only(),
-    };
+    let signer = |it: &SignerFacts<'_>| json!({ "name": it.name.to_string(), "ready": it.is_ready, "cosigner_only": it.is_cosigner_only() });
     let mut signers: Vec<_> = facts.holder.iter().chain(facts.others).collect();
     signers.sort_by_key(|signer| signer.name);
-    Row {
-        name: record.name.to_string(),
-        id: key.to_string(),
-        chain: record.chain.to_string(),
-        state: record.state.to_string(),
-        severity: health.severity().name(),
-        troubles: health.problems.into_iter().map(|problem| problem.text).collect(),
-        idle: health.activity.is_idle,
-        signed_ms_ago: health.activity.signed_ago.map(millis),
-        shares: health.activity.shares,
-        holder,
-        shared: record.policy.shared,
-        epoch: record.epoch.0,
-        height: record.watermark.height(),
-        approved: record.watermark.marks().map(|(position, _)| position.to_string()).collect(),
-        window_height: record.window_height,
-        approved_at_ms: None,
-        blocks: None,
-        signers: signers.into_iter().map(signer).collect(),
-    }
+    json!({
+        "name": record.name.as_str(),
+        "id": key.to_string(),
+        "chain": record.chain.to_string(),
+        "state": record.state.to_string(),
+        "severity": health.severity().name(),
+        "troubles": health.problems.iter().map(|problem| &problem.text).collect::<Vec<_>>(),
+        "idle": health.activity.is_idle,
+        "signed_ms_ago": health.activity.signed_ago.map(millis),
+        "shares": health.activity.shares,
+        "holder": holder,
+        "shared": record.policy.shared,
+        "epoch": record.epoch.0,
+        "height": record.watermark.height(),
+        "approved": record.watermark.marks().map(|(position, _)| position.to_string()).collect::<Vec<_>>(),
+        "window_height": record.window_height,
+        "signers": signers.into_iter().map(signer).collect::<Vec<_>>(),
+    })
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
 //! Data for the status page at `/`: the recent history (`history`), the state of each key (`keys`, `groups`,
-//! `strip`), the members (`members`), and the problems with a summary (`overview`). `metrics` is for Prometheus.
+//! `strip`), and the members, signers and problems (`overview`). `metrics` is for Prometheus.
 //!
 //! This folder contains no decisions, no HTML and no guesses. An unknown value is absent in the answer, never zero. All
 //! data has a limit. No reader delays `apply` or heartbeats for longer than a look at
@@ -12,7 +12,6 @@ mod groups;
 mod history;
 mod key_counts;
 mod keys;
-mod members;
 mod metrics;
 mod overview;
 mod strip;
