@@ -22,7 +22,7 @@ fn run(heights: std::ops::Range<u64>, outcome: Outcome) -> Run {
 fn the_uptime_equals_a_count_of_single_blocks() {
     let mut labels = std::collections::BTreeSet::new();
     for seed in 0..=255 {
-        let dice = Sha256::digest([seed]).map(u64::from);
+        let dice = <[u8; 32]>::from(Sha256::digest([seed])).map(u64::from);
         let period =
             Period { from_ms: ms(dice[0] % 40) + dice[1] % 2, to_ms: ms(60 + dice[2] % 80) + dice[3] % 2 };
         let mut uptimes = Uptimes::default();
