@@ -118,6 +118,8 @@ pub enum Scheme {
     EthereumStamp,
     /// BLS12-381 over the signing root of such a message.
     EthereumBls,
+    /// A program says what it signed ([`crate::signbytes::reported`]). Its signature is not verified.
+    Reported,
 }
 
 /// A call.

@@ -28,6 +28,7 @@ pub(crate) struct Model {
     cometbft: Option<Newest>,
     blocks: Option<Newest>,
     attestations: Option<Newest>,
+    generic: Option<Newest>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -61,6 +62,7 @@ impl Model {
             Lane::Cometbft => self.cometbft,
             Lane::Blocks => self.blocks,
             Lane::Attestations => self.attestations,
+            Lane::Generic => self.generic,
         }
     }
 
@@ -69,6 +71,7 @@ impl Model {
             Lane::Cometbft => &mut self.cometbft,
             Lane::Blocks => &mut self.blocks,
             Lane::Attestations => &mut self.attestations,
+            Lane::Generic => &mut self.generic,
         }
     }
 

@@ -19,6 +19,8 @@ pub enum Position {
     Block { slot: u64 },
     /// An Ethereum attestation.
     Attestation { target_epoch: u64, source_epoch: u64 },
+    /// A message of any other chain. The numbers are compared in order.
+    Generic { first: u64, second: u64, third: u64 },
 }
 
 /// A step of a CometBFT round, in the order of the protocol.
@@ -38,6 +40,7 @@ pub(crate) enum Lane {
     Cometbft,
     Blocks,
     Attestations,
+    Generic,
 }
 
 impl Position {
@@ -46,6 +49,7 @@ impl Position {
             Self::Cometbft { .. } => Lane::Cometbft,
             Self::Block { .. } => Lane::Blocks,
             Self::Attestation { .. } => Lane::Attestations,
+            Self::Generic { .. } => Lane::Generic,
         }
     }
 
@@ -56,6 +60,7 @@ impl Position {
             Self::Cometbft { height, .. } => height,
             Self::Block { slot } => slot,
             Self::Attestation { target_epoch, .. } => target_epoch,
+            Self::Generic { first, .. } => first,
         }
     }
 
@@ -85,6 +90,7 @@ impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Cometbft { height, round, step } => write!(f, "height {height} round {round} {step}"),
+            Self::Generic { first, second, third } => write!(f, "position {first}/{second}/{third}"),
             Self::Block { slot } => write!(f, "block slot {slot}"),
             Self::Attestation { target_epoch, source_epoch } => {
                 write!(f, "attestation source epoch {source_epoch} target epoch {target_epoch}")

@@ -1,7 +1,7 @@
 //! Every signature needs an earlier approval: a committed approval of exactly this payload for its process, or a
 //! committed window of its process.
 
-use super::replay::Replay;
+use super::replay::{Approval, Replay};
 use super::trails::Committed;
 use super::{KeyHistory, Signature};
 use crate::bytes::Digest;
@@ -10,12 +10,22 @@ use crate::model::is_of;
 use crate::position::{Position, Step};
 use crate::report::{Check, Report};
 use crate::signbytes::Message;
+use std::collections::HashMap;
 
 /// Finds every signature without an approval, or with only a later one.
 pub(crate) fn check(key: &KeyHistory, replay: &Replay<'_>, clock: Clock, report: &mut Report) {
+    let mut by_payload: HashMap<Digest, Vec<&Approval<'_>>> = HashMap::new();
+    for ((_, payload), approvals) in &replay.approvals {
+        by_payload.entry(*payload).or_default().extend(approvals);
+    }
     for signature in &key.signatures {
         let (position, covers) = match signature.message {
             Message::Guarded { position, payload } => (position, cover(signature, position, payload, replay)),
+            Message::Reported { position, payload, .. } => {
+                let approvals = by_payload.get(&payload).into_iter().flatten();
+                let own = approvals.filter(|approval| is_for(signature, approval.holder));
+                (position, own.map(|approval| approval.item).collect())
+            }
             Message::Extension { height, round } => {
                 let position = Position::Cometbft { height, round, step: Step::Precommit };
                 (position, cover_extension(signature, position, replay))

@@ -49,6 +49,7 @@ impl Signature {
     pub(crate) fn evidence(&self) -> Evidence {
         let what = match self.message {
             Message::Guarded { position, payload } => format!("{position}, payload {payload}"),
+            Message::Reported { position, payload, .. } => format!("{position}, payload {payload}"),
             Message::Extension { height, round } => format!("extension of height {height} round {round}"),
             Message::Free => "a message that no chain punishes".to_owned(),
         };

@@ -22,7 +22,11 @@ pub(crate) fn check(key: &KeyHistory, report: &mut Report) {
     in_order.sort_by_key(|signature| signature.seen.at_ns);
     let mut first_at: BTreeMap<Position, Vec<(Digest, &Signature)>> = BTreeMap::new();
     for signature in in_order {
-        let Message::Guarded { position, payload } = signature.message else { continue };
+        let (Message::Guarded { position, payload } | Message::Reported { position, content: payload, .. }) =
+            signature.message
+        else {
+            continue;
+        };
         let known = first_at.entry(slot(position)).or_default();
         if known.iter().any(|(known, _)| *known == payload) {
             continue;

@@ -3,6 +3,7 @@
 pub(crate) mod bls;
 pub mod cometbft;
 pub mod ethereum;
+pub mod reported;
 pub mod write;
 
 use crate::bytes::Digest;
@@ -21,6 +22,14 @@ pub enum Message {
         /// The part that must not differ at this position.
         payload: Digest,
     },
+    /// A message of a user's program ([`reported`]).
+    Reported {
+        position: Position,
+        /// The part that must not differ at this position: the block and the payload.
+        content: Digest,
+        /// What needs an approval. The program chooses the position of that approval.
+        payload: Digest,
+    },
     /// A vote extension. It belongs to the precommit at this position.
     Extension { height: u64, round: u32 },
     /// A message that cannot cause slashing.
@@ -35,6 +44,8 @@ pub enum SignBytesError {
     /// The bytes are not an Ethereum message.
     #[error(transparent)]
     Ethereum(#[from] ethereum::MessageError),
+    #[error(transparent)]
+    Reported(#[from] reported::ReportError),
     /// The message is for another chain than the key.
     #[error("signed for chain {signed:?}, the key is for {key:?}")]
     Chain {
@@ -72,6 +83,7 @@ pub fn message(key: &Key, sign_bytes: &[u8]) -> Result<Message, SignBytesError> 
     match key.scheme {
         Scheme::CometbftEd25519 | Scheme::CometbftStamp => cometbft_message(&key.chain, sign_bytes),
         Scheme::EthereumStamp | Scheme::EthereumBls => Ok(ethereum::read(sign_bytes)?),
+        Scheme::Reported => Ok(reported::read(sign_bytes)?),
     }
 }
 
@@ -82,6 +94,7 @@ pub(crate) fn verify(key: &Key, sign_bytes: &[u8], signature: &[u8]) -> bool {
         Scheme::CometbftEd25519 => verify_ed25519(public_key, sign_bytes, signature),
         Scheme::CometbftStamp | Scheme::EthereumStamp => stamp(public_key, sign_bytes) == signature,
         Scheme::EthereumBls => false,
+        Scheme::Reported => true,
     }
 }
 
