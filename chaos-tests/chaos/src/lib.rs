@@ -33,7 +33,7 @@ pub use outcome::{
     ProcessEnd, Promise, RoundTrip, SignaturePoint, Totals, Verdict, Violation, WorldSize,
 };
 pub use scenario::{
-    ClusterPlan, DiskTrouble, Fault, FixedFault, Floors, LinkTrouble, LoadPlan, PRESETS, Preset,
+    ClusterPlan, DiskTrouble, Fault, FixedFault, Floors, LinkTrouble, LoadPlan, OwnProgram, PRESETS, Preset,
     RandomFaults, Scenario, ScenarioError, Shape, Target, preset,
 };
 pub use schedule::{Line, Scheduled, schedule};

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use crate::scenario::preset;
+use crate::scenario::{OwnProgram, preset};
 
 /// The outcome of a complete run. `result.json` of a report contains it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -19,6 +19,9 @@ pub struct Outcome {
     pub seed: u64,
     /// What `interlock --version` said.
     pub program: String,
+    /// The program of `--program`.
+    #[serde(default)]
+    pub own_program: Option<OwnProgram>,
     /// When the run began, ms since 1970.
     pub began_unix_ms: u64,
     /// How long faults could occur, as requested.
@@ -271,10 +274,14 @@ impl Outcome {
     /// file.
     #[must_use]
     pub fn replay(&self) -> String {
-        let scenario = match preset(&self.scenario) {
+        let mut scenario = match preset(&self.scenario) {
             Some(preset) => format!("--preset {}", preset.name),
             None => "--scenario FILE".to_owned(),
         };
+        if let Some(OwnProgram { command, is_library }) = &self.own_program {
+            let library = if *is_library { " --library" } else { "" };
+            scenario += &format!(" --program '{}'{library}", command.replace('\'', r"'\''"));
+        }
         let seconds = self.duration_ms.div_ceil(1_000);
         format!("interlock chaos run {scenario} --duration {seconds}s --seed {} --report DIR", self.seed)
     }

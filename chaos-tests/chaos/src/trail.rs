@@ -21,7 +21,7 @@ pub struct UnsupportedProtocol {
 /// Translates one applied item of a node to an item of a history.
 ///
 /// # Errors
-/// If it is about a key of another protocol than CometBFT and Ethereum.
+/// If it is about a Tezos key.
 pub fn applied(
     node: u64,
     at: LogPosition,
@@ -72,7 +72,10 @@ pub fn position(position: interlock_core::Position) -> Result<Position, Unsuppor
         interlock_core::Position::EthereumAttestation { source_epoch, target_epoch } => {
             Ok(Position::Attestation { target_epoch, source_epoch })
         }
-        other => Err(UnsupportedProtocol { what: other.to_string() }),
+        interlock_core::Position::Generic([first, second, third]) => {
+            Ok(Position::Generic { first, second, third })
+        }
+        other @ interlock_core::Position::Tezos(_) => Err(UnsupportedProtocol { what: other.to_string() }),
     }
 }
 
@@ -87,7 +90,7 @@ fn step(step: cometbft::Step) -> Step {
 /// What an item changed for its key.
 ///
 /// # Errors
-/// If it is about a key of another protocol than CometBFT and Ethereum.
+/// If it is about a Tezos key.
 pub fn item(command: &Command, verdict: &Verdict) -> Result<Item, UnsupportedProtocol> {
     match verdict {
         Verdict::Denied(denial) => {
@@ -204,6 +207,13 @@ fn claimed(claim: &Claim) -> Result<(Option<u64>, Vec<Mark>), UnsupportedProtoco
             let positions = block.into_iter().chain(attestation);
             Ok((None, positions.map(|position| Mark { position, payload: None }).collect()))
         }
-        Claim::Tezos(_) | Claim::Generic(_) => Err(UnsupportedProtocol { what: "a claim".to_owned() }),
+        Claim::Generic(claim) => {
+            let mark = |[first, second, third]: [u64; 3]| Mark {
+                position: Position::Generic { first, second, third },
+                payload: None,
+            };
+            Ok((claim.floor_height, claim.newest.map(mark).into_iter().collect()))
+        }
+        Claim::Tezos(_) => Err(UnsupportedProtocol { what: "a claim".to_owned() }),
     }
 }

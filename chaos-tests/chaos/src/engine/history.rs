@@ -6,9 +6,10 @@ use std::io::{BufWriter, Write as _};
 use std::path::Path;
 use std::time::Instant;
 
-use interlock_checker::signbytes::{Message, message};
+use interlock_checker::signbytes::{Message, message, reported};
 use interlock_checker::{
-    Answer as Answered, Ask, Begin, Bytes, Clock, Event, FORMAT, Fault, Floors, History, Key, Phase, Scheme,
+    Answer as Answered, Ask, Begin, Bytes, Clock, Digest, Event, FORMAT, Fault, Floors, History, Key, Phase,
+    Scheme,
 };
 
 use super::run::{Observed, RunOptions};
@@ -79,7 +80,7 @@ fn key(key: &GuardedKey, scenario: &Scenario) -> Key {
     Key {
         key: key.id.clone(),
         public_key: Bytes(key.public().as_bytes().to_vec()),
-        scheme: Scheme::CometbftEd25519,
+        scheme: if key.is_generic { Scheme::Reported } else { Scheme::CometbftEd25519 },
         chain: key.chain_id.clone(),
         windows: scenario.cluster.window_heights > 0,
         within_ns: u64::try_from(scenario.liveness_budget.as_nanos()).ok(),
@@ -95,7 +96,7 @@ pub(super) fn write(history: &History, path: &Path) -> Result<(), ChaosError> {
 }
 
 /// The wall clock time of a moment in this process.
-fn unix_ns(world: &World, at: Instant) -> u64 {
+pub(super) fn unix_ns(world: &World, at: Instant) -> u64 {
     let since = at.checked_duration_since(world.began);
     let began_ns = world.began_unix_ms * 1_000_000;
     match since {
@@ -124,10 +125,9 @@ fn add_answers(history: &mut History, world: &World, keys: &[Key], makers: &Make
     for (call, answer) in (1..).zip(made) {
         let Answer { key, signer, sign_bytes, asked_at, heard_at, reply, .. } = answer;
         let key = &keys[key];
-        let Ok(Message::Guarded { position, payload }) = message(key, &sign_bytes) else { continue };
+        let Some(ask) = ask(key, &sign_bytes, &reply) else { continue };
         let (by, source) =
             (signer_name(signer).to_owned(), format!("validator beside {}", signer_name(signer)));
-        let ask = Ask::Sign { position, payload };
         let asked = interlock_checker::Asked { call, key: key.key.clone(), by, ask };
         history.push(unix_ns(world, asked_at), source.clone(), Event::Asked(asked));
         let answer = match reply {
@@ -137,6 +137,20 @@ fn add_answers(history: &mut History, world: &World, keys: &[Key], makers: &Make
         };
         let answered = interlock_checker::Answered { call, answer };
         history.push(unix_ns(world, heard_at), source, Event::Answered(answered));
+    }
+}
+
+fn ask(key: &Key, request: &[u8], reply: &Reply) -> Option<Ask> {
+    match (key.scheme, reply) {
+        // The checker expects rising positions. On a chain with slots, an earlier step of the same slot is a repeat.
+        (Scheme::Reported, Reply::Signature(_)) => None,
+        (Scheme::Reported, _) => {
+            Some(Ask::Sign { position: reported::position(request).ok()?, payload: Digest::of(request) })
+        }
+        _ => match message(key, request) {
+            Ok(Message::Guarded { position, payload }) => Some(Ask::Sign { position, payload }),
+            _ => None,
+        },
     }
 }
 

@@ -31,7 +31,10 @@ pub(super) struct Seen<'a> {
 pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     let mut violations = Vec::new();
     checked(report, seen.world, &mut violations);
-    hidden(seen, &mut violations);
+    match seen.scenario.program {
+        Some(_) => unjudged(seen.world, &mut violations),
+        None => hidden(seen, &mut violations),
+    }
     trails(seen, &mut violations);
     ends(outcome, &mut violations);
     life(outcome, seen, &mut violations);
@@ -85,6 +88,19 @@ fn hidden(seen: &Seen<'_>, violations: &mut Vec<Violation>) {
         };
         let text = format!("a signature from {} at {:?} {what}", signer_name(answer.signer), answer.place);
         violations.push(violation(promise, Some(names[answer.key].0), text));
+    }
+}
+
+/// Finds reports of a user's program that the checker did not get.
+fn unjudged(world: &World, violations: &mut Vec<Violation>) {
+    for pipes in world.programs.pipes().iter() {
+        if let Some(problem) = &pipes.lines().problem {
+            violations.push(violation(
+                Promise::Evidence,
+                None,
+                format!("the program beside {}: {problem}", pipes.signer),
+            ));
+        }
     }
 }
 

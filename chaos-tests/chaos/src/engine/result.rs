@@ -45,6 +45,7 @@ pub(super) fn outcome(
         about: scenario.about.clone(),
         seed: options.seed,
         program: observed.program.clone(),
+        own_program: scenario.program.clone(),
         began_unix_ms: world.began_unix_ms,
         duration_ms: u64::try_from(options.duration.as_millis()).unwrap_or(u64::MAX),
         healed_ms: world.ms_of(observed.healed),

@@ -12,7 +12,7 @@ use crate::health::{self, Look};
 use crate::outcome::{FaultRecord, NotPossible, Outcome, Verdict};
 use crate::scenario::Scenario;
 use crate::schedule::{Scheduled, schedule};
-use crate::world::{Supervisor, World};
+use crate::world::{Station, Supervisor, World};
 
 /// Number of round trips that are measured after healing.
 const RTT_SAMPLES: usize = 9;
@@ -154,6 +154,9 @@ impl Drop for Stop<'_> {
 
 /// Signers end first, so that there are no approvals while the nodes end.
 fn end_processes(world: &World) -> Result<(), ChaosError> {
+    // How a user's program handles SIGTERM is not judged.
+    let programs = if world.programs.is_library() { &world.signers } else { &world.programs.stations };
+    programs.iter().try_for_each(Station::kill)?;
     for station in world.all_signers().chain(&world.nodes) {
         if !station.end(END_GRACE)? {
             station.kill()?;

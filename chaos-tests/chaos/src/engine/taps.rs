@@ -6,6 +6,7 @@ use std::path::Path;
 use interlock_testkit::tezos;
 use serde::Deserialize;
 
+use super::history::unix_ns;
 use crate::error::ChaosError;
 use crate::load::{Answer, Reply};
 use crate::world::{SIGNER_NAMES, World};
@@ -68,10 +69,29 @@ pub(super) fn read_all(world: &World) -> Result<Vec<Tapped>, ChaosError> {
             all.extend(read(signer, path)?);
         }
     }
+    all.extend(reported(world));
     // The checker cannot read Tezos messages.
     all.retain(|tapped| tapped.key != tezos::CHAIN.0);
     all.sort_by_key(|tapped| tapped.time_unix_ns);
     Ok(all)
+}
+
+/// The signatures that a user's programs reported.
+fn reported(world: &World) -> Vec<Tapped> {
+    let mut all = Vec::new();
+    for pipes in world.programs.pipes().iter() {
+        // A program may have answered after its last request was given up.
+        pipes.read();
+        all.extend(pipes.lines().signed.iter().map(|(at, report)| Tapped {
+            holder: pipes.signer.clone(),
+            source: pipes.output.file_name().unwrap_or_default().to_string_lossy().into_owned(),
+            time_unix_ns: unix_ns(world, *at),
+            key: world.keys[0].chain_id.clone(),
+            sign_bytes: report.clone().into_bytes(),
+            signature: Vec::new(),
+        }));
+    }
+    all
 }
 
 /// Reads one tap. If the last line is incomplete, a kill interrupted the write. Then its signature was never sent.

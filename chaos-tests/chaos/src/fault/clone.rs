@@ -9,7 +9,7 @@ use super::target::draw_below;
 use super::{InjectError, InjectedFault, copy};
 use crate::error::ChaosError;
 use crate::world::start::{enroll, signer_spec};
-use crate::world::{CLONES, GuardedKey, Role, Station, World};
+use crate::world::{CLONES, GuardedKey, PROGRAM_STATE, Role, SIGNER_NAMES, Station, World};
 
 /// A process that cannot run ends within this time.
 const STARTS_WITHIN: Duration = Duration::from_millis(500);
@@ -19,10 +19,13 @@ pub(super) fn strike(world: &World, with_state: bool, draw: u64) -> Result<Injec
     let (host, claim) = host.ok_or_else(|| InjectError::Busy("every host for clones has one".to_owned()))?;
     let originals: Vec<Original<'_>> = originals(world).collect();
     let original = originals[draw_below(draw, originals.len())];
-    let mut process =
+    let mut processes =
         start(world, original, host, with_state).inspect_err(|_| world.stop_clone_validators(host))?;
     world.rest(STARTS_WITHIN);
-    if process.exit_status().map_err(ChaosError::from)?.is_some() {
+    for process in &mut processes {
+        if process.exit_status().map_err(ChaosError::from)?.is_none() {
+            continue;
+        }
         world.stop_clone_validators(host);
         let log = process.log_tail();
         return Err(InjectError::Busy(format!(
@@ -35,8 +38,10 @@ pub(super) fn strike(world: &World, with_state: bool, draw: u64) -> Result<Injec
     Ok(InjectedFault::lasting(what, move |world| {
         world.stop_clone_validators(host);
         // If the process ended without an order, it refused to run. Its log shows the reason.
-        if process.exit_status()?.is_none() {
-            process.kill()?;
+        for mut process in processes {
+            if process.exit_status()?.is_none() {
+                process.kill()?;
+            }
         }
         drop(claim);
         Ok::<(), ChaosError>(())
@@ -62,7 +67,7 @@ fn start(
     original: Original<'_>,
     clone: usize,
     with_state: bool,
-) -> Result<Process, InjectError> {
+) -> Result<Vec<Process>, InjectError> {
     let (station, host) = (original.station, CLONES[clone]);
     let name = world.next_clone_name(&station.name);
     let home = world.files.home.join(format!("{name}-disk"));
@@ -91,6 +96,21 @@ fn start(
         enroll(world, host, &config, &[]).map_err(InjectError::busy)?;
     }
     world.taps().push((signer.to_owned(), world.files.tap(&name)));
-    let started = world.lab.host(host)?.start(&signer_spec(&world.files, &name, &config))?;
-    Ok(started.map_err(ChaosError::from)?)
+    let mut specs = Vec::new();
+    if !world.programs.is_library() {
+        specs.push(signer_spec(&world.files, &name, &config));
+    }
+    if let Some(own) = &world.programs.own {
+        if with_state {
+            let program = world.programs.stations.iter().find(|program| program.host() == signer);
+            let files = program.unwrap_or(station).disk_root.join(PROGRAM_STATE);
+            copy(&files, &home.join(PROGRAM_STATE)).map_err(InjectError::busy)?;
+        }
+        let (spec, validator) =
+            world.drive_program(own, SIGNER_NAMES.len() + clone, (signer, &name), &home)?;
+        world.add_clone_validator(clone, validator);
+        specs.push(spec);
+    }
+    let start = |spec| Ok(world.lab.host(host)?.start(spec)?.map_err(ChaosError::from)?);
+    specs.iter().map(start).collect()
 }

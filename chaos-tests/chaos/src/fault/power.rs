@@ -1,6 +1,7 @@
 //! A power cut: a process ends immediately, and its disk keeps only synced data and random parts of the rest.
 
-use super::{InjectError, InjectedFault, find};
+use super::target::find_machines;
+use super::{InjectError, InjectedFault};
 use crate::random::mix;
 use crate::scenario::Target;
 use crate::world::World;
@@ -9,7 +10,7 @@ pub(super) fn strike(world: &World, target: Target, draw: u64) -> Result<Injecte
     if let Some(reason) = &world.no_disks {
         return Err(InjectError::Impossible(reason.clone()));
     }
-    let struck = find(world, target, draw)?;
+    let struck = find_machines(world, target, draw)?;
     for station in struck.stations(world) {
         station.kill()?;
     }

@@ -2,7 +2,7 @@
 
 use crate::fault::InjectError;
 use crate::scenario::Target;
-use crate::world::{Claim, Role, Station, World};
+use crate::world::{Claim, Role, Station, World, signer_name};
 
 /// The affected processes. No other fault can affect them meanwhile.
 #[derive(Debug)]
@@ -20,14 +20,30 @@ impl InjectedFault {
 
 /// Finds and claims them.
 pub(crate) fn find(world: &World, target: Target, draw: u64) -> Result<InjectedFault, InjectError> {
+    find_roles(world, target, draw, target == Target::Everything)
+}
+
+/// Like [`find`], for a fault of whole machines: a user's program fails with the signer on its host.
+pub(crate) fn find_machines(world: &World, target: Target, draw: u64) -> Result<InjectedFault, InjectError> {
+    find_roles(world, target, draw, true)
+}
+
+fn find_roles(
+    world: &World,
+    target: Target,
+    draw: u64,
+    with_programs: bool,
+) -> Result<InjectedFault, InjectError> {
+    let programs = 0..world.programs.stations.len();
     let mut roles = match target {
+        Target::Validator if !programs.is_empty() => vec![Role::Program(holder(world, draw)?)],
         Target::Leader => vec![leader(world)?],
         Target::Node => vec![pick(&nodes(world), draw)?],
         Target::AllNodes => nodes(world),
-        Target::Holder => vec![holder(world, draw)?],
+        Target::Holder => vec![Role::Signer(holder(world, draw)?)],
         Target::Signer => vec![pick(&all_signers(world), draw)?],
         Target::AllSigners => all_signers(world),
-        Target::LeaderAndHolder => vec![leader(world)?, holder(world, draw)?],
+        Target::LeaderAndHolder => vec![leader(world)?, Role::Signer(holder(world, draw)?)],
         Target::Validator => {
             signers(world).get(draw_below(draw, world.signers.len())).map_or_else(Vec::new, |role| {
                 let Role::Signer(index) = role else { return Vec::new() };
@@ -40,6 +56,9 @@ pub(crate) fn find(world: &World, target: Target, draw: u64) -> Result<InjectedF
     let agents = (0..world.agents.len()).filter(|index| roles.contains(&Role::Signer(*index)));
     let agents: Vec<Role> = agents.map(Role::Agent).collect();
     roles.extend(agents);
+    let programs = programs.filter(|index| with_programs && roles.contains(&Role::Signer(*index)));
+    let programs: Vec<Role> = programs.map(Role::Program).collect();
+    roles.extend(programs);
     if roles.is_empty() {
         return Err(InjectError::Busy("no target".to_owned()));
     }
@@ -75,11 +94,11 @@ pub(crate) fn leader(world: &World) -> Result<Role, InjectError> {
     }
 }
 
-/// The holder of a random key.
-fn holder(world: &World, draw: u64) -> Result<Role, InjectError> {
+/// The index of the holder of a random key.
+fn holder(world: &World, draw: u64) -> Result<usize, InjectError> {
     let key = &world.keys[draw_below(draw, world.keys.len())];
     match world.holder(key) {
-        Ok(Some(index)) => Ok(Role::Signer(index)),
+        Ok(Some(index)) => Ok(index),
         Ok(None) => Err(InjectError::Busy(format!("no signer holds the lease of {}", key.name))),
         Err(error) => Err(InjectError::busy(error)),
     }
@@ -107,6 +126,7 @@ fn name(world: &World, role: Role) -> String {
             .signers
             .get(index)
             .map_or_else(String::new, |signer| format!("the validators beside {}", signer.name)),
+        Role::Program(index) => format!("the program beside {}", signer_name(index)),
         role => world.station(role).map_or_else(String::new, |station| station.name.clone()),
     }
 }

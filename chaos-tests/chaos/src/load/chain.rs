@@ -78,7 +78,20 @@ impl Part {
     }
 }
 
+impl Number {
+    /// A random step up to this one.
+    pub(crate) fn earlier(self, draw: u64) -> Self {
+        Self(draw % (self.0 + 1))
+    }
+}
+
 impl Step {
+    /// The request for a user's program: `HEIGHT ROUND STEP BLOCK`.
+    pub(crate) fn request_line(self, flavour: u64) -> String {
+        let block = hex::encode(block_of(self.height, flavour).hash);
+        format!("{} {} {} {block}", self.height, self.round, self.part as u8 + 1)
+    }
+
     pub(crate) fn place(self) -> Place {
         Place { height: self.height, round: self.round, step: self.part.name() }
     }

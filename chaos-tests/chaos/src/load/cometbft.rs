@@ -22,14 +22,14 @@ use crate::random::mix;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Like a CometBFT node, it waits this long for an answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before it tries a port again that is still in use.
 const LISTEN_PAUSE: Duration = Duration::from_millis(5);
 /// A block that no validator requests normally.
-const PROVOKING_FLAVOUR: u64 = 1 << 40;
+pub(super) const PROVOKING_FLAVOUR: u64 = 1 << 40;
 
 /// A node that was reset repeats this many heights.
-const OLD_HEIGHTS: i64 = 3;
+pub(super) const OLD_HEIGHTS: i64 = 3;
 
 /// A validator node of one key.
 #[derive(Debug, Clone)]

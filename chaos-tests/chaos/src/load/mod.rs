@@ -10,6 +10,7 @@ mod clock;
 mod cometbft;
 mod duties;
 mod more_kinds;
+mod program;
 mod validator;
 
 pub(crate) use answers::{Answer, Answers, Reply};
@@ -19,4 +20,5 @@ pub(crate) use clock::{ChainClock, Requests};
 pub(crate) use cometbft::CometbftNode;
 pub(crate) use duties::{FIRST_EPOCH, GENESIS_VALIDATORS_ROOT, Network, NetworkPlan};
 pub(crate) use more_kinds::{BAKER_ADDRESS, Baker, SelfSigningNode};
+pub(crate) use program::{Pipes, ProgramDriver};
 pub(crate) use validator::Validator;

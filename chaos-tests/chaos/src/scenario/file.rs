@@ -166,6 +166,7 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
         random,
         liveness_budget,
         floors: Floors { signatures, failovers, refusals, faults, duties },
+        program: None,
     })
 }
 

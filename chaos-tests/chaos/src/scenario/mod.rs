@@ -6,6 +6,7 @@ mod error;
 mod fault;
 mod file;
 mod presets;
+mod program;
 mod span;
 
 use std::path::Path;
@@ -14,6 +15,7 @@ use std::time::Duration;
 pub use error::ScenarioError;
 pub use fault::{DiskTrouble, Fault, LinkTrouble, Shape, Target};
 pub use presets::{PRESETS, Preset, preset};
+pub use program::OwnProgram;
 
 /// A checked scenario.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,6 +33,8 @@ pub struct Scenario {
     pub liveness_budget: Duration,
     /// What must happen at least, so that the run proves something.
     pub floors: Floors,
+    /// See [`Scenario::with_program`].
+    pub program: Option<OwnProgram>,
 }
 
 /// The guard nodes and the links between their regions.

@@ -32,6 +32,7 @@ pub const PRESETS: &[Preset] = presets![
     "ethereum",
     "restore",
     "health",
+    "own-signer",
     "everything",
 ];
 

@@ -14,6 +14,8 @@ pub(crate) enum Role {
     EthereumSigner(usize),
     /// The agent on the same host.
     Agent(usize),
+    /// The user's program on the same host.
+    Program(usize),
     /// The validators on a signer's host, by the signer's index.
     Validator(usize),
     /// A host for a clone, by index.

@@ -43,17 +43,24 @@ impl World {
 
     /// Starts the validators of a clone, on the host with this index.
     pub(crate) fn start_clone_validators(&self, host: usize, keys: &[&GuardedKey]) -> Result<(), ChaosError> {
-        for key in keys {
-            let validator = self.start_validator(CLONES[host], SIGNER_NAMES.len() + host, key)?;
-            self.clones.validators.lock().unwrap_or_else(PoisonError::into_inner).push((host, validator));
+        for key in keys.iter().filter(|key| !key.is_generic) {
+            self.add_clone_validator(
+                host,
+                self.start_validator(CLONES[host], SIGNER_NAMES.len() + host, key)?,
+            );
         }
         Ok(())
+    }
+
+    /// Keeps a validator until the clone on this host ends.
+    pub(crate) fn add_clone_validator(&self, host: usize, validator: Validator) {
+        self.clones.validators.lock().unwrap_or_else(PoisonError::into_inner).push((host, validator));
     }
 
     /// Starts the client for a clone of a signer of Ethereum keys.
     pub(crate) fn start_clone_client(&self, host: usize) -> Result<(), ChaosError> {
         let client = self.start_client(CLONES[host], SIGNER_NAMES.len() + host)?;
-        self.clones.validators.lock().unwrap_or_else(PoisonError::into_inner).push((host, client));
+        self.add_clone_validator(host, client);
         Ok(())
     }
 

@@ -22,6 +22,17 @@ const PATIENT_TIMING: (u64, u64, u64) = (400, 2_000, 3_000);
 const PATIENT_FAILOVER: &str =
     "\n[failover]\nheartbeat_timeout_ms = 4000\nstalled_ms = 4000\nbackoff_max_ms = 10000\n";
 
+/// Where a signer serves a user's program, on the loopback of its host.
+pub(super) const LOCAL_API: &str = "127.0.0.1:7406";
+
+fn generic_sections(key: &GuardedKey) -> String {
+    let GuardedKey { name, chain_id, .. } = key;
+    format!(
+        "\n[generic]\nlisten = {LOCAL_API:?}\n\n[[key]]\nname = {name:?}\nprotocol = \"generic\"\nchain_id = {chain_id:?}\npublic_key = {:?}\n",
+        key.public_text()
+    )
+}
+
 /// The directory of one world.
 #[derive(Debug)]
 pub(crate) struct Files {
@@ -110,6 +121,10 @@ impl Files {
     ) -> Result<PathBuf, FilesError> {
         let mut sections = String::new();
         for key in keys {
+            if key.is_generic {
+                sections += &generic_sections(key);
+                continue;
+            }
             let store = if key.is_split {
                 self.share_store(name)
             } else {

@@ -33,6 +33,8 @@ pub(crate) struct GuardedKey {
     pub(crate) is_late: bool,
     /// Whether it exists only as shares. Then a third signer helps these two.
     pub(crate) is_split: bool,
+    /// Whether a user's program signs, with its own key. Then this key only gives the guard cluster a public key.
+    pub(crate) is_generic: bool,
 }
 
 impl GuardedKey {
@@ -40,7 +42,9 @@ impl GuardedKey {
         let signers = scenario.load.signers;
         let key = SigningKey::from_bytes(&[42 + u8::try_from(index).unwrap_or_default(); 32]);
         let chain_id = format!("chaos-{}", index + 1);
-        let chain = ChainIdentity::Cometbft(chain_id.parse().expect("letters and digits"));
+        let is_generic = scenario.program.is_some();
+        let protocol = if is_generic { ChainIdentity::Generic } else { ChainIdentity::Cometbft };
+        let chain = protocol(chain_id.parse().expect("letters and digits"));
         Self {
             index,
             name: format!("val-{}", index + 1),
@@ -50,6 +54,7 @@ impl GuardedKey {
             signers: [index % signers, (index + 1) % signers],
             is_late: scenario.is_late(index, scenario.load.keys),
             is_split: scenario.load.every_kind && index == 0,
+            is_generic,
         }
     }
 
@@ -57,9 +62,9 @@ impl GuardedKey {
         self.key.verifying_key()
     }
 
-    /// As CometBFT writes it.
+    /// As `interlock key add` reads it.
     pub(crate) fn public_text(&self) -> String {
-        public_key_text(&self.key)
+        if self.is_generic { hex::encode(self.public()) } else { public_key_text(&self.key) }
     }
 
     pub(crate) fn port(&self) -> u16 {

@@ -12,6 +12,7 @@ mod more_kinds;
 mod net;
 mod operator;
 mod plan;
+mod programs;
 mod restore;
 pub(crate) mod start;
 mod station;
@@ -33,6 +34,7 @@ pub(crate) use claims::{Claim, Role};
 pub(crate) use ethereum::{Ethereum, EthereumKey};
 pub(crate) use keys::GuardedKey;
 pub(crate) use plan::{CLONES, SIGNER_NAMES, signer_name};
+pub(crate) use programs::PROGRAM_STATE;
 pub(crate) use station::{BadEnd, Station};
 pub(crate) use supervisor::Supervisor;
 
@@ -51,6 +53,7 @@ pub(crate) struct World {
     pub(crate) ethereum: Ethereum,
     /// By the index of the signer on the same host.
     pub(crate) agents: Vec<Station>,
+    pub(crate) programs: programs::Programs,
     /// The IDs of the keys whose messages the checker cannot read.
     pub(crate) unchecked_keys: Vec<String>,
     pub(crate) answers: Arc<Answers>,
@@ -174,6 +177,7 @@ impl World {
             Role::Signer(index) => self.signers.get(index),
             Role::EthereumSigner(index) => self.ethereum.signers.get(index),
             Role::Agent(index) => self.agents.get(index),
+            Role::Program(index) => self.programs.stations.get(index),
             Role::Validator(_) | Role::CloneHost(_) | Role::Members | Role::Chains => None,
         }
     }
@@ -218,9 +222,9 @@ impl World {
         LineSettings::delay(if is_far { self.plan.rtt / 2 } else { Duration::ZERO })
     }
 
-    /// The signers and agents of all kinds of keys.
+    /// The signers and agents of all kinds of keys, and the user's programs.
     pub(crate) fn all_signers(&self) -> impl Iterator<Item = &Station> {
-        self.signers.iter().chain(&self.ethereum.signers).chain(&self.agents)
+        self.signers.iter().chain(&self.ethereum.signers).chain(&self.agents).chain(&self.programs.stations)
     }
 
     /// The name and the key ID of each key, by its index among all keys.

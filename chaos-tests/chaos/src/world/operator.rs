@@ -86,7 +86,12 @@ impl World {
     pub(crate) fn add_key(&self, key: &GuardedKey, claim: &[&str]) -> Result<(), ChaosError> {
         let (public_key, windows) = (key.public_text(), self.plan.window_heights.to_string());
         let mut arguments = vec!["key", "add", "--name", &key.name, "--chain-id", &key.chain_id];
-        arguments.extend(["--public-key", &public_key, "--window-heights", &windows]);
+        arguments.extend(["--public-key", &public_key]);
+        arguments.extend(if key.is_generic {
+            ["--protocol", "generic"]
+        } else {
+            ["--window-heights", &windows]
+        });
         arguments.extend(claim);
         arguments.extend(key.signer_names().into_iter().flat_map(|signer| ["--signer", signer]));
         self.insist("a leader who takes keys", &arguments).map(drop)

@@ -15,7 +15,7 @@ use super::keys::GuardedKey;
 use super::net::Net;
 use super::plan::{SIGNER_NAMES, hosts, node_host, region_pairs};
 use super::station::Station;
-use super::{Ethereum, PlacedValidator, World, WorldPlan, claims, ethereum, more_kinds, unix_ms};
+use super::{Ethereum, PlacedValidator, World, WorldPlan, claims, ethereum, more_kinds, programs, unix_ms};
 use crate::disk::Disk;
 use crate::error::ChaosError;
 use crate::load::{Answers, Chain, ChainPlan};
@@ -47,6 +47,7 @@ pub(super) fn start(
         keys: (0..scenario.load.keys).map(|index| GuardedKey::new(index, scenario)).collect(),
         ethereum: Ethereum::new(scenario, seed),
         agents: Vec::new(),
+        programs: programs::Programs::new(scenario),
         unchecked_keys: Vec::new(),
         answers: Arc::new(Answers::default()),
         files,
@@ -76,17 +77,28 @@ pub(super) fn start(
         world.add_key(key, &["--never-signed"])?;
     }
     start_validators(&mut world, scenario, seed)?;
+    start_signers(&mut world, scenario)?;
+    Ok(world)
+}
+
+/// Starts all signers, and waits until each key has signed.
+fn start_signers(world: &mut World, scenario: &Scenario) -> Result<(), ChaosError> {
     if scenario.load.every_kind {
-        more_kinds::start(&mut world)?;
+        more_kinds::start(world)?;
     }
     for index in 0..scenario.load.signers {
-        let signer = signer(&mut world, index)?;
+        let mut signer = signer(world, index)?;
+        if let Some(own) = &scenario.program {
+            programs::start(world, own, index, &mut signer)?;
+        }
         signer.start(&world.lab)?;
         world.signers.push(signer);
     }
-    ethereum::start(&mut world, scenario)?;
-    await_signatures(&world, false)?;
-    Ok(world)
+    ethereum::start(world, scenario)?;
+    match scenario.program {
+        Some(_) => programs::await_signature(world, scenario),
+        None => await_signatures(world, false),
+    }
 }
 
 /// The port of the status page, on the loopback of each host.
@@ -176,7 +188,7 @@ fn start_validators(world: &mut World, scenario: &Scenario, seed: u64) -> Result
     };
     world.chains = world.keys.iter().map(chain).collect();
     let mut validators = Vec::new();
-    for key in &world.keys {
+    for key in world.keys.iter().filter(|key| !key.is_generic) {
         for signer in key.signers {
             let validator = world.start_validator(SIGNER_NAMES[signer], signer, key)?;
             validators.push(PlacedValidator { signer, validator });

@@ -21,7 +21,7 @@ const EXCUSED_AFTER: Duration = Duration::from_secs(5);
 pub(crate) struct Station {
     pub(crate) name: String,
     host: String,
-    spec: ProcessSpec,
+    pub(super) spec: ProcessSpec,
     // Before the disk, so that the process ends first.
     state: Mutex<State>,
     /// The root of its disk, for data that must not be lost.

@@ -108,6 +108,7 @@ pub(crate) fn good() -> Outcome {
         about: "Every fault that this machine can have, at random".to_owned(),
         seed: 20_261_124,
         program: "interlock 0.1.0".to_owned(),
+        own_program: None,
         began_unix_ms: 1_795_524_054_000,
         duration_ms: 75_000,
         healed_ms: 76_200,

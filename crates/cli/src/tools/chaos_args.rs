@@ -28,6 +28,13 @@ pub struct ChaosRunArgs {
     /// Name of an included scenario
     #[arg(long, value_name = "NAME")]
     pub preset: Option<String>,
+    /// Shell command of your own signer, which replaces the simulated validators; docs/own-signer.md has its input
+    /// and output
+    #[arg(long, value_name = "COMMAND", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub program: Option<String>,
+    /// The program contains the Rust library, so no signer runs beside it
+    #[arg(long, requires = "program")]
+    pub library: bool,
     /// How long faults are injected: 90s, 10m, 1h
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = read_time)]
     pub duration: Duration,

@@ -4,7 +4,7 @@
 //! module starts the program again in its own Linux namespaces, and converts the verdict to an exit code.
 
 use interlock_chaos::{
-    ChaosError, Entered, NotPossible, Outcome, PRESETS, RunOptions, Scenario, Verdict, preset,
+    ChaosError, Entered, NotPossible, Outcome, OwnProgram, PRESETS, RunOptions, Scenario, Verdict, preset,
 };
 use interlock_checker::{Class, Report, check_file};
 use interlock_cli::tools::chaos_args::{ChaosCheckArgs, ChaosCommand, ChaosPresetsArgs, ChaosRunArgs};
@@ -45,7 +45,11 @@ fn presets(args: &ChaosPresetsArgs) -> Result<(), CliError> {
 }
 
 fn run_scenario(args: &ChaosRunArgs) -> Result<(), CliError> {
-    let scenario = scenario(args)?;
+    let mut scenario = scenario(args)?;
+    if let Some(command) = args.program.clone() {
+        let program = OwnProgram { command, is_library: args.library };
+        scenario = scenario.with_program(program).map_err(|error| CliError::Scenario(error.into()))?;
+    }
     check_directory(&args.report)?;
     let seed = match args.seed {
         Some(seed) => seed,
