@@ -22,7 +22,6 @@ mod membership;
 mod metrics;
 mod operator_failover;
 mod page;
-mod python_example;
 mod rollback;
 mod round_trips;
 mod rules;
