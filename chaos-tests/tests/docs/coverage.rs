@@ -35,7 +35,7 @@ fn each_command_of_the_pages_is_run_or_listed() {
         not_run.extend(super::page::not_run(&text).into_iter().map(|verb| (name.clone(), verb)));
         let is_walked = super::PAGES
             .iter()
-            .chain([&super::FIRST, &super::RESTORE, &super::three_machines::PAGE])
+            .chain([&super::FIRST, &super::RESTORE, &super::three_machines::PAGE, &super::own_signer::PAGE])
             .any(|page| name == format!("docs/{page}"));
         assert_eq!(
             !super::page::blocks(&text).is_empty(),

@@ -8,6 +8,7 @@
 
 mod coverage;
 mod machines;
+mod own_signer;
 mod page;
 mod real_chain;
 mod standins;

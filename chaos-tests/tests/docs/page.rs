@@ -75,7 +75,7 @@ pub(crate) fn blocks(page: &str) -> Vec<Block> {
             ["sh", host, "goes-on"] => blocks.push(block(host, End::GoesOn, "", text)),
             ["toml", host, file] => blocks.push(block(host, End::File, file, text)),
             ["output"] => blocks.last_mut().expect("output follows commands").output = text,
-            ["" | "toml" | "yaml" | "console"] => {}
+            ["" | "toml" | "yaml" | "console" | "rust"] => {}
             other => panic!("line {line}: {other:?} is neither run nor known"),
         }
     }
