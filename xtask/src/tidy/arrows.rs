@@ -117,7 +117,7 @@ const ARROWS: [Arrow; 37] = [
         ],
         &[PRIVVAL, STORE, TESTKIT],
     ),
-    arrow(COMPARE, &[BENCH, MESSAGES, CORE, CLIENT, HOST, TLS, TESTKIT], &[]),
+    arrow(COMPARE, &[BENCH, MESSAGES, CORE, CLIENT, HOST, LEASE, TLS, TESTKIT], &[]),
     arrow(
         "chaos-tests",
         &[CORE, TESTKIT],
