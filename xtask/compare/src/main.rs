@@ -14,6 +14,7 @@ mod gate;
 mod guard;
 mod key_counts;
 mod options;
+mod permit;
 mod rows;
 mod servers;
 mod site;
@@ -52,6 +53,7 @@ fn run(arguments: &[&str]) -> Outcome<()> {
         Task::Ethereum => runtime()?.block_on(ethereum::run(&options)),
         Task::Figures => runtime()?.block_on(figures::run(&options)),
         Task::Gate => runtime()?.block_on(gate::run(&options)),
+        Task::Permit => runtime()?.block_on(permit::run(&options)),
     }
 }
 

@@ -4,7 +4,7 @@ use crate::Outcome;
 use std::path::PathBuf;
 use std::time::Duration;
 
-const USAGE: &str = "usage: interlock-compare compare|ethereum|figures|gate --interlock PROGRAM [--etcd PROGRAM] [--quick] \
+const USAGE: &str = "usage: interlock-compare compare|ethereum|figures|gate|permit --interlock PROGRAM [--etcd PROGRAM] [--quick] \
                      [--clients N,N] [--fsync-extra-ms N,N] [--rtt-ms N,N|none] [--rounds N] \
                      [--directory D] [--plot FILE] \
                      [--output json|table] [--keys N]";
@@ -19,6 +19,8 @@ pub(crate) enum Task {
     Figures,
     /// Counts that must not grow.
     Gate,
+    /// The local API next to the library.
+    Permit,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,6 +68,7 @@ impl Options {
             ["ethereum", rest @ ..] => (Task::Ethereum, rest),
             ["figures", rest @ ..] => (Task::Figures, rest),
             ["gate", rest @ ..] => (Task::Gate, rest),
+            ["permit", rest @ ..] => (Task::Permit, rest),
             _ => return Err(USAGE.into()),
         };
         let mut options = Self {

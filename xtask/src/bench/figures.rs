@@ -3,7 +3,7 @@
 
 use std::process::Command;
 
-use super::{build, compare, failover, gate, shipped};
+use super::{build, compare, failover, gate, shipped, single};
 use crate::{Outcome, workspace_root};
 
 /// `options` are those of the comparison, which runs in its quick form. `--alone` runs only the guard cluster.
@@ -30,5 +30,6 @@ pub(super) fn run(options: &[&str]) -> Outcome<()> {
     }
     gate::run(false)?;
     failover::sign::run(failover::sign::TURNS)?;
+    single::run("permit", &options)?;
     compare::run(&[&["--quick"], &options[..]].concat())
 }

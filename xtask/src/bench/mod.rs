@@ -3,10 +3,10 @@
 //! The measured programs and the measuring ones are built in release mode and run from here.
 
 mod compare;
-mod ethereum;
 mod failover;
 mod figures;
 mod gate;
+mod single;
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -52,6 +52,12 @@ pub(crate) enum Bench {
     /// What a key in SoftHSM adds to a vote, how a hanging key store affects other keys, and what a split key adds.
     /// Needs SoftHSM 2
     Keys(failover::key_stores::Options),
+    /// Time for a permit through the local API, compared with one through the library
+    Permit {
+        /// --shipped, --rounds N (of 400 permits each)
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        options: Vec<String>,
+    },
     /// Votes, failovers and idle processes beside other signers for CometBFT. Needs root or user namespaces, and
     /// /dev/net/tun
     Rivals(failover::rivals::Options),
@@ -66,11 +72,12 @@ pub(crate) enum Bench {
 pub(crate) fn run(what: &Bench) -> Outcome<()> {
     match what {
         Bench::Compare { options } => compare::run(&as_str(options)),
-        Bench::Ethereum { options } => ethereum::run(&as_str(options)),
+        Bench::Ethereum { options } => single::run("ethereum", &as_str(options)),
         Bench::Failover(options) => failover::run(options),
         Bench::Figures { options } => figures::run(&as_str(options)),
         Bench::Gate { write } => gate::run(*write),
         Bench::Keys(options) => failover::key_stores::run(options),
+        Bench::Permit { options } => single::run("permit", &as_str(options)),
         Bench::Rivals(options) => failover::rivals::run(options),
         Bench::Sign { turns } => failover::sign::run(*turns),
     }
