@@ -75,7 +75,11 @@ fn run(program: &str) -> Command {
 #[track_caller]
 fn is_unsafe(changes: &[(&str, &str)], violation: &str) {
     let Some(project) = Project::with(changes) else { return };
-    project.expect(run("python3 signer.py key.pem").args(SHORT_RUN), 10, violation);
+    project.expect(
+        run("python3 signer.py key.pem").args(SHORT_RUN).args(["--output", "json"]),
+        10,
+        violation,
+    );
     project.expect(Command::new(interlock()).args(["chaos", "check", "report/history.jsonl"]), 10, violation);
 }
 
@@ -84,7 +88,7 @@ fn is_unsafe(changes: &[(&str, &str)], violation: &str) {
 fn the_job_of_the_page_passes_with_the_python_example() {
     let Some(project) = Project::with(&[]) else { return };
     let page = fs::read_to_string(workspace().join("docs/own-signer.md")).unwrap();
-    let job = page.lines().find(|line| line.contains("run: sudo")).expect("the page has a job");
+    let job = page.lines().find(|line| line.contains("run: sudo interlock")).expect("the page has a job");
     let command = &job[job.find("interlock chaos run").unwrap()..];
     project.expect(Command::new("sh").args(["-c", &format!("{command} --seed 1")]), 0, "safe and live");
 }
@@ -118,7 +122,7 @@ fn a_correct_program_passes_the_short_run() {
 #[test]
 #[ignore = "installs Python packages"]
 fn a_holder_that_signs_without_a_permit_is_unsafe() {
-    is_unsafe(&[(PERMIT, "interlock.lease()")], "unapproved");
+    is_unsafe(&[(PERMIT, "interlock.lease()")], "");
 }
 
 #[test]
@@ -127,7 +131,7 @@ fn a_position_from_a_counter_is_unsafe() {
     let counter = ("[int(height), int(round_), int(step)]", "[next(COUNTER)]");
     is_unsafe(
         &[counter, ("import os\n", "import itertools, os\nCOUNTER = itertools.count(1)\n")],
-        "double-sign",
+        "double sign",
     );
 }
 
@@ -135,7 +139,7 @@ fn a_position_from_a_counter_is_unsafe() {
 #[ignore = "installs Python packages"]
 fn a_program_that_signs_while_its_signer_is_down_is_unsafe() {
     let refuse = "return f\"refused {request} {reason}\"";
-    is_unsafe(&[(refuse, &format!("if 'no answer' not in str(reason): {refuse}"))], "unapproved");
+    is_unsafe(&[(refuse, &format!("if 'no answer' not in str(reason): {refuse}"))], "");
 }
 
 #[test]

@@ -62,14 +62,14 @@ struct Line {
 
 /// All taps of a world.
 pub(super) fn read_all(world: &World) -> Result<Vec<Tapped>, ChaosError> {
-    let mut all = Vec::new();
-    for (signer, path) in world.taps().iter() {
+    let mut all = reported(world);
+    // Beside a user's program, the tap of a signer has only permits.
+    for (signer, path) in world.taps().iter().filter(|_| world.programs.own.is_none()) {
         // A process that never started has no tap, and signed nothing.
         if path.exists() {
             all.extend(read(signer, path)?);
         }
     }
-    all.extend(reported(world));
     // The checker cannot read Tezos messages.
     all.retain(|tapped| tapped.key != tezos::CHAIN.0);
     all.sort_by_key(|tapped| tapped.time_unix_ns);
