@@ -122,7 +122,7 @@ fn a_correct_program_passes_the_short_run() {
 #[test]
 #[ignore = "installs Python packages"]
 fn a_holder_that_signs_without_a_permit_is_unsafe() {
-    is_unsafe(&[(PERMIT, "interlock.lease()")], "");
+    is_unsafe(&[(PERMIT, "interlock.lease()")], "signed without approval");
 }
 
 #[test]
@@ -139,7 +139,10 @@ fn a_position_from_a_counter_is_unsafe() {
 #[ignore = "installs Python packages"]
 fn a_program_that_signs_while_its_signer_is_down_is_unsafe() {
     let refuse = "return f\"refused {request} {reason}\"";
-    is_unsafe(&[(refuse, &format!("if 'no answer' not in str(reason): {refuse}"))], "");
+    is_unsafe(
+        &[(refuse, &format!("if 'no answer' not in str(reason): {refuse}"))],
+        "signed without approval",
+    );
 }
 
 #[test]
