@@ -164,7 +164,7 @@ impl Approvals {
         Self { version: record.version, since: now, start, complete_above, list: VecDeque::new() }
     }
 
-    /// `false`: an operator has changed the key, perhaps with an import. Start again with [`Self::new`].
+    /// `false`: an operator has changed the key, such as with an import. Start again with [`Self::new`].
     pub fn fits(&self, record: &KeyRecord) -> bool {
         self.version == record.version
     }

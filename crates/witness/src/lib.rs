@@ -2,7 +2,7 @@
 //!
 //! This crate has no private key, and cannot call the guard cluster. The leader judges the reports
 //! (`interlock_core::witness`). Chain nodes are not trusted: a signature counts only if it verifies for the configured
-//! chain ID. Each node is read by itself, so one node cannot hide what another one shows.
+//! chain ID. Each node is read separately, so one node cannot hide what another one shows.
 //!
 //! `follow` and `stream` read nodes, and `wire` parses what they read. `notes` is the pure memory between them and the
 //! reports.
