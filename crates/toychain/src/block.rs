@@ -32,7 +32,6 @@ pub(crate) fn steps_at(height: i64) -> &'static [Step] {
 
 /// The request of a node for a step: the common block, with this node's time.
 pub(crate) fn request(height: i64, step: Step, node: usize, address: &[u8]) -> Request {
-    let timestamp = Some(clock_of(node));
     let block_id = block_id(AGREED, height);
     match step {
         Step::Proposal => Request::Proposal(Proposal {
@@ -41,36 +40,28 @@ pub(crate) fn request(height: i64, step: Step, node: usize, address: &[u8]) -> R
             round: 0,
             pol_round: -1,
             block_id,
-            timestamp,
+            timestamp: Some(clock_of(node)),
             signature: Vec::new(),
         }),
-        Step::Prevote => Request::Vote(vote(SignedMsgType::Prevote, height, block_id, timestamp, address)),
+        Step::Prevote => Request::Vote(vote(SignedMsgType::Prevote, height, block_id, node, address)),
         Step::Precommit => {
-            let mut precommit = vote(SignedMsgType::Precommit, height, block_id, timestamp, address);
-            precommit.extension = extension(height);
-            Request::Vote(precommit)
+            let precommit = vote(SignedMsgType::Precommit, height, block_id, node, address);
+            Request::Vote(Vote { extension: extension(height), ..precommit })
         }
     }
 }
 
 /// A vote at the same position for another block. Signing it is a double sign.
 pub(crate) fn rival_vote(msg_type: SignedMsgType, height: i64, node: usize, address: &[u8]) -> Request {
-    Request::Vote(vote(msg_type, height, block_id(RIVAL, height), Some(clock_of(node)), address))
+    Request::Vote(vote(msg_type, height, block_id(RIVAL, height), node, address))
 }
 
-fn vote(
-    msg_type: SignedMsgType,
-    height: i64,
-    block_id: BlockId,
-    timestamp: Option<Timestamp>,
-    address: &[u8],
-) -> Vote {
+fn vote(msg_type: SignedMsgType, height: i64, block_id: BlockId, node: usize, address: &[u8]) -> Vote {
     Vote {
         msg_type: msg_type.into(),
         height,
-        round: 0,
         block_id,
-        timestamp,
+        timestamp: Some(clock_of(node)),
         validator_address: address.to_vec(),
         validator_index: VALIDATOR_INDEX,
         ..Vote::default()

@@ -2,16 +2,6 @@
 
 use ed25519_dalek::VerifyingKey;
 use interlock_privval::Address;
-use std::time::Duration;
-
-/// Default time from one height to the next.
-const BLOCK_INTERVAL_MS: u64 = 100;
-/// Default wait of a height for our precommit. After that, the chain continues without it.
-const PRECOMMIT_WAIT_MS: u64 = 1_000;
-/// After this wait for an answer, a node closes the connection.
-const ANSWER_TIMEOUT_MS: u64 = 5_000;
-/// After this time without a message, a node sends a ping. It is two thirds of the answer timeout.
-const PING_INTERVAL_MS: u64 = 3_333;
 
 #[derive(Clone, Debug)]
 pub struct ChainConfig {
@@ -28,7 +18,7 @@ pub struct ChainConfig {
     pub precommit_wait_ms: u64,
     /// After this wait for an answer, a node closes the connection.
     pub answer_timeout_ms: u64,
-    /// After this time without a message, a node sends a ping.
+    /// After this time without a message, a node sends a ping. By default, two thirds of the answer timeout.
     pub ping_interval_ms: u64,
 }
 
@@ -40,27 +30,10 @@ impl ChainConfig {
             validator_key,
             listen,
             first_height: 1,
-            block_interval_ms: BLOCK_INTERVAL_MS,
-            precommit_wait_ms: PRECOMMIT_WAIT_MS,
-            answer_timeout_ms: ANSWER_TIMEOUT_MS,
-            ping_interval_ms: PING_INTERVAL_MS,
+            block_interval_ms: 100,
+            precommit_wait_ms: 1_000,
+            answer_timeout_ms: 5_000,
+            ping_interval_ms: 3_333,
         }
-    }
-
-    pub(crate) fn block_interval(&self) -> Duration {
-        Duration::from_millis(self.block_interval_ms)
-    }
-
-    /// Counted from the start of the height, like the block interval.
-    pub(crate) fn precommit_wait(&self) -> Duration {
-        Duration::from_millis(self.precommit_wait_ms).max(self.block_interval())
-    }
-
-    pub(crate) fn answer_timeout(&self) -> Duration {
-        Duration::from_millis(self.answer_timeout_ms)
-    }
-
-    pub(crate) fn ping_interval(&self) -> Duration {
-        Duration::from_millis(self.ping_interval_ms)
     }
 }

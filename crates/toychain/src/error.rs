@@ -5,13 +5,10 @@ use interlock_privval::BindError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// There is no address in the configuration.
     #[error("the chain has no nodes; give at least one address to listen on")]
     NoNodes,
-    /// The block interval is zero.
     #[error("the block interval is 0 ms; give at least 1")]
     NoBlockInterval,
-    /// A node cannot listen.
     #[error(transparent)]
     Bind(#[from] BindError),
 }
@@ -20,16 +17,11 @@ pub enum StartError {
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     #[error("there is no node {node}; the chain has {count} nodes, counted from 0")]
-    NoSuchNode {
-        /// The index given.
-        node: usize,
-        count: usize,
-    },
+    NoSuchNode { node: usize, count: usize },
     #[error("node {node} is stopped; start it first")]
     Stopped { node: usize },
     #[error("node {node} is running already")]
     Running { node: usize },
-    /// It cannot listen again.
     #[error(transparent)]
     Bind(#[from] BindError),
 }
@@ -63,17 +55,12 @@ pub enum DoubleSignOutcome {
 /// Why an attempted double sign has no outcome. The signer may have signed in each case.
 #[derive(Debug, thiserror::Error)]
 pub enum DoubleSignError {
-    /// There is no earlier vote, so nothing can conflict.
     #[error("nothing was signed yet, so nothing can conflict")]
     NothingSigned,
-    /// The node does not exist.
     #[error(transparent)]
     Node(#[from] NodeError),
     #[error("the signer gave no answer: {reason}")]
-    NoAnswer {
-        /// What came instead.
-        reason: String,
-    },
+    NoAnswer { reason: String },
     /// The answer is neither a refusal nor a valid signature.
     #[error("the signer's answer is invalid: {reason}")]
     InvalidAnswer { reason: String },

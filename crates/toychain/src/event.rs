@@ -39,14 +39,6 @@ pub enum Event {
         node: usize,
         answer: String,
     },
-    /// A node was killed.
-    NodeStopped {
-        node: usize,
-    },
-    /// A node was restarted.
-    NodeStarted {
-        node: usize,
-    },
     HeightStarted {
         height: i64,
     },

@@ -69,11 +69,14 @@ enum Payload {
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     /// In order of time.
-    records: Vec<SignatureRecord>,
+    pub(crate) records: Vec<SignatureRecord>,
     /// The different payloads at each position, each with the index of its first record.
     payloads: BTreeMap<Position, Vec<(Payload, usize)>>,
-    last_vote: Option<Position>,
-    report: Report,
+    /// Type and height of the newest vote.
+    pub(crate) last_vote: Option<(SignedMsgType, i64)>,
+    /// Highest height with our precommit.
+    pub(crate) precommitted: Option<i64>,
+    pub(crate) report: Report,
 }
 
 impl Ledger {
@@ -92,45 +95,14 @@ impl Ledger {
             self.report.conflicts.push(conflict);
         }
         if position.msg_type != SignedMsgType::Proposal {
-            self.last_vote = Some(position);
+            self.last_vote = Some((position.msg_type, position.height));
+        }
+        if position.msg_type == SignedMsgType::Precommit {
+            self.precommitted = self.precommitted.max(Some(position.height));
         }
         self.report.signatures += 1;
         self.records.push(record);
         conflicts_with.is_some()
-    }
-
-    pub(crate) fn end_height(&mut self, is_signed: bool) {
-        self.report.heights += 1;
-        if is_signed {
-            self.report.signed += 1;
-        } else {
-            self.report.missed += 1;
-        }
-    }
-
-    pub(crate) fn count_refusal(&mut self) {
-        self.report.refused += 1;
-    }
-
-    pub(crate) fn count_refused_double_sign(&mut self) {
-        self.report.refused_double_signs += 1;
-    }
-
-    pub(crate) fn count_invalid(&mut self) {
-        self.report.invalid += 1;
-    }
-
-    pub(crate) fn report(&self) -> Report {
-        self.report.clone()
-    }
-
-    pub(crate) fn records(&self) -> &[SignatureRecord] {
-        &self.records
-    }
-
-    /// Type and height of the newest vote.
-    pub(crate) fn last_vote(&self) -> Option<(SignedMsgType, i64)> {
-        self.last_vote.map(|position| (position.msg_type, position.height))
     }
 
     /// The newest signature that `node` received.
@@ -173,7 +145,6 @@ mod tests {
         };
         SignatureRecord {
             at: Instant::now(),
-
             node,
             height: request.height(),
             step: request.step(),
@@ -194,7 +165,7 @@ mod tests {
         assert!(!ledger.record(asked(3, Step::Prevote, 1)));
         assert!(!ledger.record(asked(3, Step::Precommit, 1)));
         assert!(!ledger.record(asked(4, Step::Prevote, 0)));
-        assert_eq!((ledger.report().signatures, ledger.report().conflicts.len()), (4, 0));
+        assert_eq!((ledger.report.signatures, ledger.report.conflicts.len()), (4, 0));
     }
 
     #[test]
@@ -206,11 +177,11 @@ mod tests {
             ledger.record(asked(height, Step::Precommit, 0));
         }
         assert!(ledger.record(rival(1)));
-        let conflict = &ledger.report().conflicts[0];
+        let conflict = &ledger.report.conflicts[0];
         assert_eq!((conflict.first.node, conflict.second.node, conflict.first.height), (0, 1, 3));
         // The same bytes again repeat a known conflict, and do not add another one.
         assert!(!ledger.record(rival(1)));
-        assert_eq!(ledger.report().conflicts.len(), 1);
+        assert_eq!(ledger.report.conflicts.len(), 1);
     }
 
     #[test]

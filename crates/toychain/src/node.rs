@@ -14,6 +14,7 @@ use rand_core::OsRng;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::JoinSet;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Most retries after transport errors. There is a pause before each.
@@ -21,10 +22,17 @@ const RETRIES_MAX: u32 = 50;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Receives the outcome of an attempted double sign.
-pub(crate) type Attempt = oneshot::Sender<Result<DoubleSignOutcome, DoubleSignError>>;
+type Attempt = oneshot::Sender<Result<DoubleSignOutcome, DoubleSignError>>;
 
-/// A running node. Dropping it closes its sockets.
-pub(crate) struct Node {
+/// Controls a node. Dropping it ends the node.
+pub(crate) struct RunningNode {
+    pub(crate) task: JoinSet<()>,
+    pub(crate) attempts: mpsc::Sender<Attempt>,
+    pub(crate) cut: watch::Sender<()>,
+}
+
+/// Dropping it closes its sockets.
+struct Node {
     index: usize,
     shared: Arc<Shared>,
     listener: Listener,
@@ -40,44 +48,34 @@ pub(crate) struct Node {
     last_exchange: Instant,
 }
 
-impl Node {
-    pub(crate) fn new(
-        index: usize,
-        shared: Arc<Shared>,
-        listener: Listener,
-        heights: watch::Receiver<i64>,
-        attempts: mpsc::Receiver<Attempt>,
-        cut: watch::Receiver<()>,
-    ) -> Self {
-        let identity = SigningKey::generate(&mut OsRng);
-        let last_exchange = Instant::now();
-        Self {
+impl RunningNode {
+    pub(crate) fn start(index: usize, shared: &Arc<Shared>, listener: Listener) -> Self {
+        let (attempts, incoming) = mpsc::channel(1);
+        let cut = watch::Sender::new(());
+        let node = Node {
             index,
-            shared,
+            shared: shared.clone(),
             listener,
-            identity,
+            identity: SigningKey::generate(&mut OsRng),
             link: None,
             is_key_checked: false,
-            heights,
-            attempts,
-            cut,
-            last_exchange,
-        }
+            heights: shared.height.subscribe(),
+            attempts: incoming,
+            cut: cut.subscribe(),
+            last_exchange: Instant::now(),
+        };
+        Self { task: JoinSet::from_iter([node.run()]), attempts, cut }
     }
+}
 
-    /// Runs until the chain is gone. To kill a node, its task is canceled.
-    pub(crate) async fn run(mut self) {
+impl Node {
+    /// Runs until its task is canceled.
+    async fn run(mut self) {
         loop {
             self.ensure_link().await;
-            let next_ping = self.last_exchange + self.shared.config.ping_interval();
+            let next_ping = self.last_exchange + Duration::from_millis(self.shared.config.ping_interval_ms);
             tokio::select! {
-                changed = self.heights.changed() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                    let height = *self.heights.borrow_and_update();
-                    self.sign_height(height).await;
-                }
+                Ok(()) = self.heights.changed() => self.sign_height().await,
                 Some(attempt) = self.attempts.recv() => {
                     let outcome = self.attempt_double_sign().await;
                     // The caller may have stopped waiting. The ledger has the outcome anyway.
@@ -89,66 +87,50 @@ impl Node {
         }
     }
 
-    async fn sign_height(&mut self, height: i64) {
+    async fn sign_height(&mut self) {
+        let height = *self.heights.borrow_and_update();
         for step in block::steps_at(height) {
-            if *self.heights.borrow() != height {
-                return;
-            }
-            self.sign_step(height, *step).await;
-        }
-    }
-
-    async fn sign_step(&mut self, height: i64, step: Step) {
-        let request = block::request(height, step, self.index, &self.validator_address());
-        let message = request.to_message(&self.shared.config.chain_id);
-        for _ in 0..RETRIES_MAX {
-            self.ensure_link().await;
-            if *self.heights.borrow() != height {
-                return;
-            }
-            let asked_at = Instant::now();
-            match self.exchange(message.clone()).await {
-                Ok(answer) => {
-                    let answer = self.judge(&request, answer);
-                    self.shared.settle(self.index, &request, answer, asked_at.elapsed());
+            let request = block::request(height, *step, self.index, &self.validator_address());
+            for _ in 0..RETRIES_MAX {
+                self.ensure_link().await;
+                if *self.heights.borrow() != height {
                     return;
                 }
-                Err(reason) => {
-                    self.drop_link(&reason);
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                let asked_at = Instant::now();
+                if let Ok(answer) = self.ask(&request).await {
+                    self.shared.settle(self.index, &request, answer, asked_at.elapsed());
+                    break;
                 }
+                tokio::time::sleep(RETRY_PAUSE).await;
             }
         }
     }
 
     /// Requests a vote that conflicts with the newest vote of any node.
     async fn attempt_double_sign(&mut self) -> Result<DoubleSignOutcome, DoubleSignError> {
-        let last_vote = self.shared.ledger().last_vote();
+        let last_vote = self.shared.ledger.borrow().last_vote;
         let (msg_type, height) = last_vote.ok_or(DoubleSignError::NothingSigned)?;
         let request = block::rival_vote(msg_type, height, self.index, &self.validator_address());
+        let step = request.step();
         let asked_at = Instant::now();
-        let answer = match self.exchange(request.to_message(&self.shared.config.chain_id)).await {
-            Ok(answer) => self.judge(&request, answer),
-            Err(reason) => {
-                self.drop_link(&reason);
-                return Err(DoubleSignError::NoAnswer { reason });
-            }
-        };
-        match answer {
+        match self.ask(&request).await.map_err(|reason| DoubleSignError::NoAnswer { reason })? {
             Answer::Refused(error) => {
-                self.shared.ledger().count_refused_double_sign();
-                Ok(DoubleSignOutcome::Refused {
-                    height,
-                    step: request.step(),
-                    description: error.description,
-                })
+                self.shared.count(|report| report.refused_double_signs += 1);
+                Ok(DoubleSignOutcome::Refused { height, step, description: error.description })
             }
-            Answer::Signed { sign_bytes, signature } => {
-                self.shared.record(self.index, &request, sign_bytes, signature, asked_at.elapsed());
-                Ok(DoubleSignOutcome::Signed { height, step: request.step() })
+            answer @ Answer::Signed { .. } => {
+                self.shared.settle(self.index, &request, answer, asked_at.elapsed());
+                Ok(DoubleSignOutcome::Signed { height, step })
             }
             Answer::Invalid(fault) => Err(DoubleSignError::InvalidAnswer { reason: fault.to_string() }),
         }
+    }
+
+    /// Requests a signature, and checks the answer. Without an answer, it closes the connection.
+    async fn ask(&mut self, request: &Request) -> Result<Answer, String> {
+        let answer = self.exchange(request.to_message(&self.shared.config.chain_id)).await;
+        let answer = answer.inspect_err(|reason| self.drop_link(reason))?;
+        Ok(request.check(&self.shared.config.chain_id, &self.shared.config.validator_key, answer))
     }
 
     async fn ping(&mut self) {
@@ -197,7 +179,7 @@ impl Node {
 
     /// Sends one request. Returns its answer, or why there is none.
     async fn exchange(&mut self, request: Message) -> Result<Message, String> {
-        let timeout = self.shared.config.answer_timeout();
+        let timeout = Duration::from_millis(self.shared.config.answer_timeout_ms);
         let Some(link) = self.link.as_mut() else {
             return Err("no signer is connected".to_owned());
         };
@@ -211,10 +193,6 @@ impl Node {
         };
         self.last_exchange = Instant::now();
         answer.unwrap_or_else(|_| Err(format!("no answer within {} ms", timeout.as_millis())))
-    }
-
-    fn judge(&self, request: &Request, answer: Message) -> Answer {
-        request.check(&self.shared.config.chain_id, &self.shared.config.validator_key, answer)
     }
 
     fn drop_link(&mut self, reason: &str) {

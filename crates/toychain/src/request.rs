@@ -6,8 +6,8 @@
 use crate::event::Step;
 use ed25519_dalek::{Signature, VerifyingKey};
 use interlock_privval::{
-    Message, Proposal, RemoteSignerError, SignProposalRequest, SignVoteRequest, SignedMsgType,
-    SignedVoteResponse, Vote, proposal_sign_bytes, vote_extension_sign_bytes, vote_sign_bytes,
+    Message, Proposal, RemoteSignerError, SignProposalRequest, SignVoteRequest, SignedMsgType, Vote,
+    proposal_sign_bytes, vote_extension_sign_bytes, vote_sign_bytes,
 };
 
 /// A message for which a node requests a signature.
@@ -89,30 +89,20 @@ impl Request {
     /// Judges an answer.
     pub(crate) fn check(&self, chain_id: &str, key: &VerifyingKey, answer: Message) -> Answer {
         match (self, answer) {
-            (Self::Proposal(_), Message::SignedProposalResponse(response)) if response.error.is_some() => {
-                Answer::Refused(response.error.unwrap_or_default())
-            }
-            (Self::Vote(_), Message::SignedVoteResponse(response)) if response.error.is_some() => {
-                Answer::Refused(response.error.unwrap_or_default())
-            }
-            (Self::Proposal(_), Message::SignedProposalResponse(response)) => {
-                self.check_signature(key, self.sign_bytes(chain_id), response.proposal.signature)
-            }
-            (Self::Vote(vote), Message::SignedVoteResponse(response)) => {
-                self.check_vote(chain_id, key, vote, response)
-            }
+            (Self::Proposal(_), Message::SignedProposalResponse(response)) => match response.error {
+                Some(error) => Answer::Refused(error),
+                None => self.check_signature(key, self.sign_bytes(chain_id), response.proposal.signature),
+            },
+            (Self::Vote(asked), Message::SignedVoteResponse(response)) => match response.error {
+                Some(error) => Answer::Refused(error),
+                None => self.check_vote(chain_id, key, asked, response.vote),
+            },
             (_, other) => Answer::Invalid(Fault::OtherKind { step: self.step(), answer: other.name() }),
         }
     }
 
-    fn check_vote(
-        &self,
-        chain_id: &str,
-        key: &VerifyingKey,
-        asked: &Vote,
-        answer: SignedVoteResponse,
-    ) -> Answer {
-        let extension_signature = &answer.vote.extension_signature;
+    fn check_vote(&self, chain_id: &str, key: &VerifyingKey, asked: &Vote, answer: Vote) -> Answer {
+        let extension_signature = &answer.extension_signature;
         match (asked.needs_extension_signature(), extension_signature.is_empty()) {
             (true, true) => return Answer::Invalid(Fault::MissingExtensionSignature),
             (false, false) => return Answer::Invalid(Fault::SurplusExtensionSignature { step: self.step() }),
@@ -123,8 +113,8 @@ impl Request {
             }
             _ => {}
         }
-        let voted = Vote { timestamp: answer.vote.timestamp, ..asked.clone() };
-        self.check_signature(key, vote_sign_bytes(chain_id, &voted), answer.vote.signature)
+        let voted = Vote { timestamp: answer.timestamp, ..asked.clone() };
+        self.check_signature(key, vote_sign_bytes(chain_id, &voted), answer.signature)
     }
 
     fn check_signature(&self, key: &VerifyingKey, sign_bytes: Vec<u8>, signature: Vec<u8>) -> Answer {
@@ -144,7 +134,7 @@ mod tests {
     use super::*;
     use crate::block;
     use ed25519_dalek::{Signer, SigningKey};
-    use interlock_privval::{PingResponse, SignedProposalResponse, Timestamp};
+    use interlock_privval::{PingResponse, SignedProposalResponse, SignedVoteResponse, Timestamp};
 
     const CHAIN: &str = "toy";
 

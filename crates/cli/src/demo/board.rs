@@ -1,21 +1,29 @@
-//! The present state of the demo, for the screen.
+//! The present state of the demo, for the screen. The chain sends its events. The guard cluster is asked regularly, as
+//! an operator would ask it.
 
 use super::files::NODE_COUNT;
-use super::screen::Status;
-use interlock_toychain::Event;
+use super::screen::{Screen, Status};
+use super::stage::{Stage, leader_of};
+use super::world::lease_of;
+use interlock_client::OperatorClient;
+use interlock_toychain::{Chain, Event};
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::broadcast::error::RecvError;
 
 /// Rates and latencies are calculated over this time.
 const WINDOW: Duration = Duration::from_secs(2);
+const LEASE_INTERVAL: Duration = Duration::from_millis(100);
+const LEADER_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The state that is shown.
 #[derive(Default)]
 pub(super) struct Board {
-    pub(super) leader: Option<u64>,
+    leader: Option<u64>,
     pub(super) dead_nodes: BTreeSet<u64>,
-    pub(super) holder: Option<String>,
-    pub(super) epoch: u64,
+    holder: Option<String>,
+    epoch: u64,
     height: i64,
     signed: u64,
     missed: u64,
@@ -25,8 +33,46 @@ pub(super) struct Board {
     pub(super) double_signs: u64,
 }
 
+/// Starts the tasks that update the board.
+pub(super) fn watch(stage: &mut Stage<Board>, chain: &Chain) {
+    let screen = Arc::clone(&stage.screen);
+    let mut events = chain.events();
+    stage.watchers.spawn(async move {
+        loop {
+            match events.recv().await {
+                Ok(event) => screen.board().record(&event),
+                // Numbers on the screen may now be too low. The result comes from the ledger of the chain.
+                Err(RecvError::Lagged(_)) => {}
+                Err(RecvError::Closed) => return,
+            }
+        }
+    });
+    stage.watchers.spawn(watch_lease(Arc::clone(&stage.screen), stage.operator.clone()));
+    stage.watchers.spawn(watch_leader(Arc::clone(&stage.screen), stage.operator.clone()));
+}
+
+async fn watch_lease(screen: Arc<Screen<Board>>, operator: OperatorClient) {
+    loop {
+        // During an election there is no answer. Then the screen keeps the last state.
+        if let Ok(Some(lease)) = lease_of(&operator).await {
+            let mut board = screen.board();
+            board.holder = lease.holder.map(|holder| holder.signer);
+            board.epoch = lease.epoch;
+        }
+        tokio::time::sleep(LEASE_INTERVAL).await;
+    }
+}
+
+async fn watch_leader(screen: Arc<Screen<Board>>, operator: OperatorClient) {
+    loop {
+        let leader = leader_of(&operator).await;
+        screen.board().leader = leader.map(|leader| leader.node_id);
+        tokio::time::sleep(LEADER_INTERVAL).await;
+    }
+}
+
 impl Board {
-    pub(super) fn record(&mut self, event: &Event) {
+    fn record(&mut self, event: &Event) {
         match event {
             Event::HeightStarted { height } => self.height = *height,
             Event::HeightSigned { .. } => self.signed += 1,
@@ -36,13 +82,6 @@ impl Board {
             }
             _ => {}
         }
-    }
-
-    /// The state on one line.
-    pub(super) fn line(&mut self) -> String {
-        let holder = self.holder.clone().unwrap_or_else(|| "none".to_owned());
-        let pace = self.pace();
-        format!("height {}, lease {holder} (epoch {}), {pace}", self.height, self.epoch)
     }
 
     fn pace(&mut self) -> String {

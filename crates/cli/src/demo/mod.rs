@@ -4,15 +4,12 @@
 //! All numbers are measured. The toy chain counts signatures and conflicts, and does not know the approval rules.
 
 mod board;
-mod children;
 mod ethereum;
 mod files;
 mod gaps;
-mod nodes;
-mod ports;
 mod screen;
+mod stage;
 mod story;
-mod watch;
 mod world;
 
 use crate::error::CliError;
@@ -87,7 +84,7 @@ pub enum DemoError {
     Operator(#[from] OperatorError),
     #[error("the attempted double sign was not answered: {0}")]
     DoubleSign(#[from] DoubleSignError),
-    #[error("{step}: not within {waited_ms} ms; last seen: {seen}")]
+    #[error("{step}: not within {waited_ms} ms; last seen:\n{seen}")]
     Late { step: &'static str, waited_ms: u128, seen: String },
     #[error("{0}")]
     MustNotHappen(String),
@@ -129,10 +126,10 @@ fn render(summary: &Summary) -> String {
     )
 }
 
-fn random_u16() -> Result<u16, DemoError> {
-    let mut bytes = [0; 2];
+fn random<const N: usize>() -> Result<[u8; N], DemoError> {
+    let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(|error| DemoError::Random(error.to_string()))?;
-    Ok(u16::from_be_bytes(bytes))
+    Ok(bytes)
 }
 
 #[cfg(test)]

@@ -1,9 +1,8 @@
 //! Shows the demo on stderr. A terminal is redrawn in place; other outputs get one line for each event.
 
-use std::fmt::Write as _;
 use std::io::{IsTerminal as _, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// A hexadecimal word with at least this many digits is a digest, and is shortened.
 const DIGEST_DIGITS_MIN: usize = 32;
@@ -13,30 +12,25 @@ const COLUMNS: usize = 80;
 const ROWS: usize = 24;
 /// Width of the time before each event.
 const TIME_COLUMNS: usize = 9;
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 const HIDE_CURSOR_AND_WRAPPING: &str = "\x1b[?25l\x1b[?7l";
 const SHOW_CURSOR_AND_WRAPPING: &str = "\x1b[?25h\x1b[?7h";
 
 /// The present state of a demo.
-pub(super) trait Status {
+pub(super) trait Status: Default + Send + 'static {
     /// The lines that the screen always shows.
     fn lines(&mut self) -> Vec<String>;
 }
 
-/// Clones share the screen.
 pub(super) struct Screen<S> {
-    board: Arc<Mutex<S>>,
-    shown: Arc<Mutex<ScreenState>>,
-}
-
-impl<S> Clone for Screen<S> {
-    fn clone(&self) -> Self {
-        Self { board: Arc::clone(&self.board), shown: Arc::clone(&self.shown) }
-    }
-}
-
-struct ScreenState {
     is_terminal: bool,
     started_at: Instant,
+    board: Mutex<S>,
+    shown: Mutex<Shown>,
+}
+
+#[derive(Default)]
+struct Shown {
     /// The lines about all events so far.
     story: Vec<String>,
     /// How many lines are on the terminal. The next frame replaces them.
@@ -44,13 +38,12 @@ struct ScreenState {
 }
 
 impl<S: Status> Screen<S> {
-    pub(super) fn new(board: S) -> Self {
+    pub(super) fn new() -> Self {
         let is_terminal = std::io::stderr().is_terminal();
         if is_terminal {
             print(HIDE_CURSOR_AND_WRAPPING);
         }
-        let shown = ScreenState { is_terminal, started_at: Instant::now(), story: Vec::new(), lines: 0 };
-        Self { board: Arc::new(Mutex::new(board)), shown: Arc::new(Mutex::new(shown)) }
+        Self { is_terminal, started_at: Instant::now(), board: Mutex::default(), shown: Mutex::default() }
     }
 
     pub(super) fn board(&self) -> MutexGuard<'_, S> {
@@ -59,47 +52,41 @@ impl<S: Status> Screen<S> {
 
     /// Shows an event.
     pub(super) fn say(&self, text: &str) {
-        let lines = {
-            let mut shown = self.shown();
-            let lines = timed(shown.started_at.elapsed().as_secs_f64(), &shorten_digests(text));
-            shown.story.extend(lines.iter().cloned());
-            lines
-        };
-        if self.shown().is_terminal {
-            self.render();
-        } else {
+        let lines = timed(self.started_at.elapsed().as_secs_f64(), &shorten_digests(text));
+        if !self.is_terminal {
             print(&(lines.join("\n") + "\n"));
+        }
+        self.shown().story.extend(lines);
+        self.tick();
+    }
+
+    pub(super) async fn redraw(self: Arc<Self>) {
+        loop {
+            tokio::time::sleep(REDRAW_INTERVAL).await;
+            self.tick();
         }
     }
 
     /// Shows the present state again. Only a terminal is redrawn.
     pub(super) fn tick(&self) {
-        if self.shown().is_terminal {
-            self.render();
+        if !self.is_terminal {
+            return;
         }
-    }
-
-    fn render(&self) {
         let status = self.board().lines();
         let mut shown = self.shown();
-        let lines = frame(shown.started_at.elapsed().as_secs_f64(), status, &shown.story);
-        let mut text = String::new();
-        if shown.lines > 0 {
-            let _infallible = write!(text, "\x1b[{}A", shown.lines);
-        }
-        for line in &lines {
-            let _infallible = write!(text, "\r\x1b[2K{line}\n");
-        }
+        let lines = frame(self.started_at.elapsed().as_secs_f64(), status, &shown.story);
+        let mut text = if shown.lines > 0 { format!("\x1b[{}A", shown.lines) } else { String::new() };
+        text.extend(lines.iter().map(|line| format!("\r\x1b[2K{line}\n")));
         shown.lines = lines.len();
         print(&text);
     }
 
-    fn shown(&self) -> MutexGuard<'_, ScreenState> {
+    fn shown(&self) -> MutexGuard<'_, Shown> {
         self.shown.lock().expect("no thread panics while it draws")
     }
 }
 
-impl Drop for ScreenState {
+impl<S> Drop for Screen<S> {
     fn drop(&mut self) {
         if self.is_terminal {
             print(SHOW_CURSOR_AND_WRAPPING);

@@ -1,14 +1,16 @@
-//! The files of the demo with a CometBFT chain: those of the guard cluster, and one validator key.
+//! The validator key of the demo with a CometBFT chain, and the configuration of its signers.
 
-use super::DemoError;
-use super::children::Children;
-use super::files::{Files, PAIR, SIGNERS};
-use super::ports::free_ports;
+use super::board::Board;
+use super::files::{PAIR, SIGNERS, free_addresses, signer_options};
+use super::stage::Stage;
+use super::{DemoError, random};
 use crate::new_files::{NewFile, create_all};
 use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_toychain::{Address, SigningKey, VerifyingKey};
+use interlock_client::{KeySelector, OperatorClient, OperatorError};
+use interlock_proto::v1;
+use interlock_toychain::{Address, SigningKey};
 use sha2::{Digest as _, Sha256};
 
 pub(super) const CHAIN_ID: &str = "interlock-demo-1";
@@ -20,80 +22,69 @@ pub(super) fn share_of(signer: &str) -> String {
     format!("shares/{signer}/share.json")
 }
 
-/// The files, and the validator key.
-pub(super) struct World {
-    pub(super) files: Files,
-    validator: SigningKey,
-    /// If the key is split, where each signer answers the others.
-    cosigner_ports: Option<Vec<u16>>,
+pub(super) async fn lease_of(operator: &OperatorClient) -> Result<Option<v1::Lease>, OperatorError> {
+    let answer = operator.show_key(&KeySelector::Name(KEY_NAME.to_owned())).await?;
+    Ok(answer.key.and_then(|key| key.lease))
 }
 
-impl World {
-    pub(super) fn create() -> Result<Self, DemoError> {
-        let mut seed = [0; 32];
-        getrandom::fill(&mut seed).map_err(|error| DemoError::Random(error.to_string()))?;
-        let world =
-            Self { files: Files::create()?, validator: SigningKey::from_bytes(&seed), cosigner_ports: None };
-        let key = NewFile { path: world.files.path(KEY_FILE), mode: 0o600, text: &world.key_file() };
-        create_all(world.files.directory(), &[key]).map_err(PkiError::from)?;
-        Ok(world)
+pub(super) struct Validator {
+    pub(super) key: SigningKey,
+    /// Where each signer answers the others. Empty unless the key is split.
+    cosigners: Vec<String>,
+}
+
+impl Validator {
+    /// Creates a key, and its file as CometBFT writes it.
+    pub(super) fn create(stage: &Stage<Board>) -> Result<Self, DemoError> {
+        let key = SigningKey::from_bytes(&random()?);
+        let document = serde_json::json!({
+            "address": hex::encode_upper(&Sha256::digest(key.verifying_key())[..20]),
+            "pub_key": {"type": "tendermint/PubKeyEd25519", "value": BASE64.encode(key.verifying_key())},
+            "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": BASE64.encode(key.to_keypair_bytes())},
+        });
+        let file = NewFile { path: stage.files.path(KEY_FILE), mode: 0o600, text: &document.to_string() };
+        create_all(&stage.files.path(""), &[file]).map_err(PkiError::from)?;
+        Ok(Self { key, cosigners: Vec::new() })
     }
 
-    /// Writes the configuration of a signer, when the address of its validator node is known. Each signer serves the
-    /// validator node with the same index. Returns the name of the file.
-    pub(super) fn write_signer(&self, node: usize, address: &Address) -> Result<String, DemoError> {
-        let (mut cosigners, mut place) = (String::new(), format!("key_file = {KEY_FILE:?}"));
-        for (signer, port) in self.cosigner_ports.iter().flatten().enumerate() {
-            let (name, address) = (SIGNERS[signer], format!("127.0.0.1:{port}"));
-            if signer == node {
+    /// Replaces the key file by three shares, of which any two sign.
+    pub(super) async fn split(&mut self, stage: &Stage<Board>) -> Result<(), DemoError> {
+        let signers = signer_options(&SIGNERS);
+        stage
+            .run(&format!("key-file split --key-file {KEY_FILE} --threshold 2 --out shares {signers}"))
+            .await?;
+        self.cosigners = free_addresses(SIGNERS.len())?;
+        std::fs::remove_file(stage.files.path(KEY_FILE)).map_err(DemoError::Scratch)
+    }
+
+    pub(super) fn signers(&self) -> &'static [&'static str] {
+        if self.cosigners.is_empty() { PAIR } else { &SIGNERS }
+    }
+
+    /// The command that adds the key to the guard cluster.
+    pub(super) fn add_command(&self) -> String {
+        format!(
+            "key add --config operator.toml --name {KEY_NAME} --chain-id {CHAIN_ID} --public-key {} --never-signed {}",
+            BASE64.encode(self.key.verifying_key()),
+            signer_options(self.signers())
+        )
+    }
+
+    /// The sections about the key for a signer. Each signer serves the validator node with the same index.
+    pub(super) fn sections(&self, node: usize, address: &Address) -> String {
+        let mut cosigners = String::new();
+        let mut place = format!("key_file = {KEY_FILE:?}");
+        for (name, address) in SIGNERS.into_iter().zip(&self.cosigners) {
+            if name == SIGNERS[node] {
                 cosigners += &format!("\n[listen]\ncosigners = {address:?}\n");
                 place = format!("[key.store]\nkind = \"share\"\nfile = {:?}\nthreshold = 2", share_of(name));
             } else {
                 cosigners += &format!("\n[[cosigner]]\nname = {name:?}\naddress = {address:?}\n");
             }
         }
-        let key = format!(
-            "\n[[key]]\nname = {KEY_NAME:?}\nchain_id = {CHAIN_ID:?}\n{place}\n\
+        format!(
+            "{cosigners}\n[[key]]\nname = {KEY_NAME:?}\nchain_id = {CHAIN_ID:?}\n{place}\n\
              \n[[key.node]]\nname = \"validator-{node}\"\naddress = \"{address}\"\n"
-        );
-        self.files.write_signer(SIGNERS[node], &(cosigners + &key))
-    }
-
-    /// Replaces the key file by three shares, of which any two sign.
-    pub(super) async fn split_key(&mut self) -> Result<(), DemoError> {
-        let mut arguments =
-            vec!["key-file", "split", "--key-file", KEY_FILE, "--threshold", "2", "--out", "shares"];
-        arguments.extend(SIGNERS.iter().flat_map(|name| ["--signer", name]));
-        Children::run(&self.files, "key-file split", &arguments).await?;
-        self.cosigner_ports = Some(free_ports(SIGNERS.len())?);
-        std::fs::remove_file(self.files.path(KEY_FILE)).map_err(DemoError::Scratch)
-    }
-
-    pub(super) fn signers(&self) -> &'static [&'static str] {
-        if self.cosigner_ports.is_some() { &SIGNERS } else { PAIR }
-    }
-
-    /// The key file, as CometBFT writes it.
-    fn key_file(&self) -> String {
-        let public = self.validator.verifying_key();
-        let address: String =
-            Sha256::digest(public.as_bytes())[..20].iter().map(|byte| format!("{byte:02X}")).collect();
-        let document = serde_json::json!({
-            "address": address,
-            "pub_key": {"type": "tendermint/PubKeyEd25519", "value": BASE64.encode(public.as_bytes())},
-            "priv_key": {
-                "type": "tendermint/PrivKeyEd25519",
-                "value": BASE64.encode(self.validator.to_keypair_bytes()),
-            },
-        });
-        document.to_string()
-    }
-
-    pub(super) fn public_key(&self) -> VerifyingKey {
-        self.validator.verifying_key()
-    }
-
-    pub(super) fn public_key_text(&self) -> String {
-        BASE64.encode(self.public_key().as_bytes())
+        )
     }
 }

@@ -1,12 +1,11 @@
 //! Two validator clients that ask for attestations and check the answers. A signature counts only if it is valid.
 
-use super::DemoError;
+use crate::demo::{DemoError, random};
 use blst::BLST_ERROR;
 use blst::min_pk::{PublicKey, SecretKey, Signature};
 use interlock_http::{Client, Request, Settings, StatusCode, header};
 use interlock_messages::ethereum::{Network, SignRequest};
 use serde_json::Value;
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::task::JoinSet;
@@ -25,7 +24,7 @@ pub(super) struct Clients {
     keys: Vec<(SecretKey, PublicKey)>,
     /// One connection for each signer.
     signers: Vec<Arc<Client>>,
-    epoch: u64,
+    pub(super) epoch: u64,
 }
 
 /// The results of one epoch, or the sum of several.
@@ -43,13 +42,13 @@ pub(super) struct Epoch {
 }
 
 impl Epoch {
-    pub(super) fn add(&mut self, other: Self) {
+    pub(super) fn add(&mut self, other: &Self) {
         self.duties += other.duties;
         self.missed += other.missed;
         self.signed = [self.signed[0] + other.signed[0], self.signed[1] + other.signed[1]];
         self.conflicts += other.conflicts;
         self.refused += other.refused;
-        self.refusal = self.refusal.take().or(other.refusal);
+        self.refusal = self.refusal.take().or(other.refusal.clone());
     }
 }
 
@@ -62,16 +61,14 @@ enum SignerAnswer {
 }
 
 impl Clients {
-    pub(super) fn new(network: &str, validators: usize, ports: &[u16]) -> Result<Self, DemoError> {
+    pub(super) fn new(network: &str, validators: usize, addresses: &[String]) -> Result<Self, DemoError> {
         let cannot = |why: String| DemoError::MustNotHappen(why);
         let network = Network::named(network).ok_or_else(|| cannot(format!("{network} is not known")))?;
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let slot = network.slot_at(now.as_secs());
         let slot = slot.ok_or_else(|| cannot("the clock of this machine is years behind".to_owned()))?;
         let key = |_| {
-            let mut seed = [0; 32];
-            getrandom::fill(&mut seed).map_err(|error| DemoError::Random(error.to_string()))?;
-            let secret = SecretKey::key_gen(&seed, &[]).expect("the seed is long enough");
+            let secret = SecretKey::key_gen(&random::<32>()?, &[]).expect("the seed is long enough");
             let public = secret.sk_to_pk();
             Ok((secret, public))
         };
@@ -82,8 +79,8 @@ impl Clients {
             answer_bytes_max: 64 * 1024,
             reuse: true,
         };
-        let signer = |port: &u16| {
-            let target = format!("http://127.0.0.1:{port}").parse();
+        let signer = |address: &String| {
+            let target = format!("http://{address}").parse();
             let client = target.and_then(|target| Client::new(target, &settings()));
             client.map(Arc::new).map_err(|error| cannot(error.to_string()))
         };
@@ -91,7 +88,7 @@ impl Clients {
             epoch: network.epoch_of(slot).saturating_sub(EPOCHS_AGO),
             network,
             keys: (0..validators).map(key).collect::<Result<_, DemoError>>()?,
-            signers: ports.iter().map(signer).collect::<Result<_, _>>()?,
+            signers: addresses.iter().map(signer).collect::<Result<_, _>>()?,
         })
     }
 
@@ -102,15 +99,8 @@ impl Clients {
 
     /// A key configuration file of Web3Signer.
     pub(super) fn key_configuration(&self) -> String {
-        self.keys.iter().fold(String::new(), |mut text, (secret, _)| {
-            let secret = hex::encode(secret.to_bytes());
-            let _infallible = write!(text, "---\ntype: file-raw\nprivateKey: \"0x{secret}\"\n");
-            text
-        })
-    }
-
-    pub(super) fn epoch(&self) -> u64 {
-        self.epoch
+        let secrets = self.keys.iter().map(|(secret, _)| hex::encode(secret.to_bytes()));
+        secrets.map(|secret| format!("---\ntype: file-raw\nprivateKey: \"0x{secret}\"\n")).collect()
     }
 
     /// Whether a signer answers that it is healthy.
