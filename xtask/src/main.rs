@@ -27,6 +27,7 @@ mod tidy;
 mod upgrade;
 mod validator;
 mod watch;
+mod witness;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -78,6 +79,8 @@ enum Task {
     Test(suite::Options),
     /// A real CometBFT network signs with Interlock while parts of it are killed; one JSON line
     RealChain(real_chain::Options),
+    /// Forgotten copies of keys on a Cosmos SDK chain that slashes, and what the witness costs
+    Witness(witness::Options),
     /// Real Ethereum validator clients sign with Interlock while parts of it are killed, and two clients use the same
     /// keys; one line for each run
     Ethereum(ethereum::Options),
@@ -139,6 +142,7 @@ fn main() -> ExitCode {
     let outcome = match task {
         Task::Test(options) => suite::run(&options),
         Task::RealChain(options) => real_chain::run(&options),
+        Task::Witness(options) => witness::run(&options),
         Task::Ethereum(options) => ethereum::run(&options),
         Task::Solana(options) => solana::run(&options).and_then(whole),
         Task::Soak(options) => soak::run(&options),

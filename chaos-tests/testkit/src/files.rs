@@ -266,11 +266,17 @@ pub fn public_key_text(key: &SigningKey) -> String {
     BASE64.encode(key.verifying_key().as_bytes())
 }
 
+/// The address of a validator in commits.
+#[must_use]
+pub fn validator_address(key: &SigningKey) -> String {
+    hex::encode_upper(&Sha256::digest(key.verifying_key())[..ADDRESS_BYTES])
+}
+
 /// The content of CometBFT's `priv_validator_key.json`.
 #[must_use]
 pub fn validator_key_file(key: &SigningKey) -> String {
     serde_json::json!({
-        "address": hex::encode_upper(&Sha256::digest(key.verifying_key())[..ADDRESS_BYTES]),
+        "address": validator_address(key),
         "pub_key": {"type": "tendermint/PubKeyEd25519", "value": public_key_text(key)},
         "priv_key": {"type": "tendermint/PrivKeyEd25519", "value": BASE64.encode(key.to_keypair_bytes())},
     })

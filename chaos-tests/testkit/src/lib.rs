@@ -24,6 +24,7 @@ pub mod process;
 pub mod program;
 mod skip;
 pub mod software;
+pub mod stakechain;
 pub mod tezos;
 pub mod tools;
 pub mod validator_key;

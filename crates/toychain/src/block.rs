@@ -32,7 +32,7 @@ pub(crate) fn steps_at(height: i64) -> &'static [Step] {
 
 /// The request of a node for a step: the common block, with this node's time.
 pub(crate) fn request(height: i64, step: Step, node: usize, address: &[u8]) -> Request {
-    let block_id = block_id(AGREED, height);
+    let block_id = agreed(height);
     match step {
         Step::Proposal => Request::Proposal(Proposal {
             msg_type: SignedMsgType::Proposal.into(),
@@ -73,6 +73,10 @@ fn extension(height: i64) -> Vec<u8> {
     if height % 2 == 0 { format!("price at height {height}").into_bytes() } else { Vec::new() }
 }
 
+pub(crate) fn agreed(height: i64) -> BlockId {
+    block_id(AGREED, height)
+}
+
 /// A name for the block instead of a real digest, because nothing reads the blocks of this chain.
 fn block_id(flavour: u8, height: i64) -> BlockId {
     let mut hash = vec![flavour; 24];
@@ -82,7 +86,7 @@ fn block_id(flavour: u8, height: i64) -> BlockId {
     BlockId { hash, part_set_header: PartSetHeader { total: 1, hash: parts_hash } }
 }
 
-fn clock_of(node: usize) -> Timestamp {
+pub(crate) fn clock_of(node: usize) -> Timestamp {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let skew = std::time::Duration::from_millis(CLOCK_SKEW_MS_PER_NODE.saturating_mul(node as u64));
     let now = since_epoch + skew;

@@ -1,12 +1,14 @@
 //! The chain: it advances heights. Its user can kill nodes, cut their connections, and attempt double signs.
 
+use crate::block;
 use crate::config::ChainConfig;
 use crate::error::{DoubleSignError, DoubleSignOutcome, NodeError, NotConnected, StartError};
-use crate::event::Event;
+use crate::event::{Event, Step};
 use crate::ledger::{Report, SignatureRecord};
 use crate::node::RunningNode;
 use crate::shared::Shared;
-use interlock_privval::{Address, Listener};
+use ed25519_dalek::{Signer as _, SigningKey};
+use interlock_privval::{Address, Listener, PeerId};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{Mutex, OwnedMutexGuard, broadcast, oneshot};
@@ -27,7 +29,8 @@ pub struct Chain {
     /// `None` while a node is stopped.
     nodes: Mutex<Vec<Option<RunningNode>>>,
     addresses: Vec<Address>,
-    clock: JoinSet<()>,
+    /// The clock, and the copies of the key.
+    tasks: JoinSet<()>,
     /// The clock holds this lock during each height. The lock is fair, so a pause gets it before the next height.
     turn: Arc<Mutex<()>>,
     /// That lock, while the chain is paused.
@@ -53,8 +56,8 @@ impl Chain {
         }
         let turn = Arc::<Mutex<()>>::default();
         let pause = Some(turn.clone().lock_owned().await).into();
-        let clock = JoinSet::from_iter([pass_heights(shared.clone(), turn.clone())]);
-        Ok(Self { shared, nodes: Mutex::new(nodes), addresses, clock, turn, pause })
+        let tasks = JoinSet::from_iter([pass_heights(shared.clone(), turn.clone())]);
+        Ok(Self { shared, nodes: Mutex::new(nodes), addresses, tasks, turn, pause })
     }
 
     /// The addresses of the nodes, in the order of the configuration, with the chosen ports.
@@ -170,9 +173,31 @@ impl Chain {
         Ok(())
     }
 
+    /// Starts a node that signs the votes for the common blocks with a copy of the key. Its index is the number of nodes.
+    /// Returns its first height.
+    pub fn start_copy(&mut self, key: SigningKey) -> i64 {
+        let shared = self.shared.clone();
+        let node = self.addresses.len();
+        let mut heights = shared.height.subscribe();
+        let first_height = *heights.borrow_and_update() + 1;
+        self.tasks.spawn(async move {
+            while heights.changed().await.is_ok() {
+                let height = *heights.borrow_and_update();
+                for step in [Step::Prevote, Step::Precommit] {
+                    let request =
+                        block::request(height, step, node, PeerId::of(&key.verifying_key()).as_bytes());
+                    let sign_bytes = request.sign_bytes(&shared.config.chain_id);
+                    let signature = key.sign(&sign_bytes).to_vec();
+                    shared.record(node, &request, sign_bytes, signature, false);
+                }
+            }
+        });
+        first_height
+    }
+
     /// Stops everything and returns the final report.
     pub async fn stop(mut self) -> Report {
-        self.clock.shutdown().await;
+        self.tasks.shutdown().await;
         for running in self.nodes.get_mut().iter_mut().flatten() {
             running.task.shutdown().await;
         }

@@ -1,7 +1,9 @@
 //! The configuration of a toy chain. The defaults are those of a standard CometBFT node, except for the block interval.
 
+use crate::rpc::Rpc;
 use ed25519_dalek::VerifyingKey;
 use interlock_privval::Address;
+use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 pub struct ChainConfig {
@@ -20,6 +22,8 @@ pub struct ChainConfig {
     pub answer_timeout_ms: u64,
     /// After this time without a message, a node sends a ping. By default, two thirds of the answer timeout.
     pub ping_interval_ms: u64,
+    /// Gets the votes and blocks of the chain.
+    pub rpc: Option<Arc<Rpc>>,
 }
 
 impl ChainConfig {
@@ -34,6 +38,7 @@ impl ChainConfig {
             precommit_wait_ms: 1_000,
             answer_timeout_ms: 5_000,
             ping_interval_ms: 3_333,
+            rpc: None,
         }
     }
 }

@@ -15,6 +15,7 @@ mod event;
 mod ledger;
 mod node;
 mod request;
+mod rpc;
 mod shared;
 
 pub use chain::Chain;
@@ -22,6 +23,7 @@ pub use config::ChainConfig;
 pub use error::{DoubleSignError, DoubleSignOutcome, NodeError, NotConnected, StartError};
 pub use event::{Event, Step};
 pub use ledger::{Conflict, Report, SignatureRecord};
+pub use rpc::{Rpc, VoteEvents};
 
 // Types of the configuration, so that users of this crate need neither of the two other crates.
 pub use ed25519_dalek::{Signer, SigningKey, VerifyingKey};

@@ -5,7 +5,7 @@
 
 use crate::block;
 use crate::error::{DoubleSignError, DoubleSignOutcome};
-use crate::event::{Event, Step};
+use crate::event::Event;
 use crate::request::{Answer, Request};
 use crate::shared::Shared;
 use ed25519_dalek::SigningKey;

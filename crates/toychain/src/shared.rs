@@ -4,6 +4,7 @@ use crate::config::ChainConfig;
 use crate::event::Event;
 use crate::ledger::{Ledger, Report, SignatureRecord};
 use crate::request::{Answer, Request};
+use interlock_privval::{Vote, decode_canonical_vote};
 use std::time::{Duration, Instant};
 use tokio::sync::{broadcast, watch};
 
@@ -43,6 +44,31 @@ impl Shared {
         self.ledger.send_modify(|ledger| change(&mut ledger.report));
     }
 
+    /// Adds a valid signature to the ledger, and publishes it. Returns whether it conflicts with an earlier one.
+    pub(crate) fn record(
+        &self,
+        node: usize,
+        request: &Request,
+        sign_bytes: Vec<u8>,
+        signature: Vec<u8>,
+        is_repeat: bool,
+    ) -> bool {
+        if let (Some(rpc), Request::Vote(asked)) = (&self.config.rpc, request) {
+            let timestamp = decode_canonical_vote(&sign_bytes).ok().map(|signed| signed.timestamp);
+            rpc.add_vote(Vote { timestamp, signature: signature.clone(), ..asked.clone() });
+        }
+        let height = request.height();
+        let step = request.step();
+        let mut conflicts = false;
+        self.ledger.send_modify(|ledger| {
+            // The clock is read under the lock, so the ledger is in the order of time.
+            let at = Instant::now();
+            conflicts =
+                ledger.record(SignatureRecord { at, node, height, step, sign_bytes, signature, is_repeat });
+        });
+        conflicts
+    }
+
     /// Adds an answer to the ledger, then sends its event.
     pub(crate) fn settle(&self, node: usize, request: &Request, answer: Answer, latency: Duration) {
         let height = request.height();
@@ -50,13 +76,7 @@ impl Shared {
         match answer {
             Answer::Signed { sign_bytes, signature } => {
                 let is_repeat = sign_bytes != request.sign_bytes(&self.config.chain_id);
-                let mut conflicts = false;
-                self.ledger.send_modify(|ledger| {
-                    // The clock is read under the lock, so the ledger is in the order of time.
-                    let at = Instant::now();
-                    let record = SignatureRecord { at, node, height, step, sign_bytes, signature, is_repeat };
-                    conflicts = ledger.record(record);
-                });
+                let conflicts = self.record(node, request, sign_bytes, signature, is_repeat);
                 let latency_us = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
                 self.emit(Event::Signed { node, height, step, latency_us, is_repeat });
                 if conflicts {
@@ -75,6 +95,9 @@ impl Shared {
     }
 
     pub(crate) fn end_height(&self, height: i64, is_signed: bool) {
+        if let Some(rpc) = &self.config.rpc {
+            rpc.commit(height);
+        }
         self.count(|report| {
             report.heights += 1;
             report.signed += u64::from(is_signed);

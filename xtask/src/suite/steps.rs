@@ -81,6 +81,7 @@ fn full() -> Vec<Step> {
         step("chain-split-0.38", task("real-chain --split")).needing(GO),
         chain("chain-split-1.0", "1.0.1 --split"),
         chain("chain-horcrux", "0.38.25 --from-horcrux"),
+        step("witness", Work::Alone("witness runs --runs 3 --jobs 1".to_owned())).needing(GO),
         step("ethereum", task("ethereum")).needing(GO),
         cuts("power-cuts", "--layers simulated,kills"),
         cuts("power-cuts-ext4", "--layers ext4 --file-system-cuts 40"),

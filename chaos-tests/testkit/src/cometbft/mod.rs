@@ -8,10 +8,12 @@ mod config;
 mod install;
 mod network;
 mod rpc;
+mod votes;
 
 pub use config::{ConfigError, set_value};
 pub use install::{VERSION, go_is_there, install};
 pub use network::{
     GUARDED_NODES, Identity, Layout, LayoutError, Network, NetworkError, NodeHome, PLAIN_NODES,
 };
-pub use rpc::{CommitVote, Rpc, RpcError, Status, VoteFlag};
+pub use rpc::{CommitVote, Rpc, RpcError, SigningInfo, Status, VoteFlag};
+pub use votes::{SeenVote, VoteLog};

@@ -67,6 +67,44 @@ pub struct CommitVote {
     pub signature: Vec<u8>,
 }
 
+/// What the slashing module of the Cosmos SDK knows about a validator.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SigningInfo {
+    /// How many commits it has counted.
+    pub blocks: u64,
+    /// How many of them lack its vote, within the window of the chain.
+    pub missed: u64,
+    pub was_jailed: bool,
+}
+
+impl SigningInfo {
+    /// Decodes `cosmos.slashing.v1beta1.ValidatorSigningInfo`.
+    fn decode(bytes: &[u8]) -> Option<Self> {
+        let mut bytes = bytes.iter();
+        let mut info = Self::default();
+        while let Some(tag) = bytes.next() {
+            let number = varint(&mut bytes)?;
+            match tag >> 3 {
+                3 => info.blocks = number,
+                // `jailed_until`. The time 0 has no bytes.
+                4 => info.was_jailed = number > 0,
+                6 => info.missed = number,
+                _ => {}
+            }
+            // The number was a length.
+            if tag & 7 == 2 {
+                bytes = bytes.as_slice().get(usize::try_from(number).ok()?..)?.iter();
+            }
+        }
+        Some(info)
+    }
+}
+
+fn varint(bytes: &mut std::slice::Iter<'_, u8>) -> Option<u64> {
+    let byte = u64::from(*bytes.next()?);
+    Some(if byte < 0x80 { byte } else { byte & 0x7f | varint(bytes)? << 7 })
+}
+
 /// The RPC endpoint of one node.
 #[derive(Debug, Clone, Copy)]
 pub struct Rpc {
@@ -111,6 +149,15 @@ impl Rpc {
         }
         let items = json::array(&result, "/block/evidence/evidence")?;
         Ok(items.iter().map(Value::to_string).collect())
+    }
+
+    /// The record of a validator after the block at `height`. `address` is hex.
+    pub fn signing_info(&self, address: &str, height: u64) -> Result<SigningInfo, RpcError> {
+        let path = format!("/abci_query?path=%22/store/slashing/key%22&data=0x0114{address}&height={height}");
+        let result = self.ask(&path)?;
+        let bytes = BASE64.decode(json::text(&result, "/response/value")?).ok();
+        let info = bytes.as_deref().and_then(SigningInfo::decode);
+        info.ok_or_else(|| RpcError::Malformed { address: self.address, path, answer: result.to_string() })
     }
 
     fn ask(&self, path: &str) -> Result<Value, RpcError> {

@@ -4,7 +4,7 @@
 use super::files::NODE_COUNT;
 use super::screen::{Screen, Status};
 use super::stage::{Stage, leader_of};
-use super::world::lease_of;
+use super::world::key_of;
 use interlock_client::OperatorClient;
 use interlock_toychain::{Chain, Event};
 use std::collections::{BTreeSet, VecDeque};
@@ -54,7 +54,7 @@ pub(super) fn watch(stage: &mut Stage<Board>, chain: &Chain) {
 async fn watch_lease(screen: Arc<Screen<Board>>, operator: OperatorClient) {
     loop {
         // During an election there is no answer. Then the screen keeps the last state.
-        if let Ok(Some(lease)) = lease_of(&operator).await {
+        if let Some(lease) = key_of(&operator).await.and_then(|key| key.lease) {
             let mut board = screen.board();
             board.holder = lease.holder.map(|holder| holder.signer);
             board.epoch = lease.epoch;

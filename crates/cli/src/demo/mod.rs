@@ -31,6 +31,9 @@ pub(crate) struct DemoArgs {
     /// With a split key: three machines, of which any two sign
     #[arg(long, conflicts_with = "ethereum")]
     pub(crate) split: bool,
+    /// With a forgotten copy of the key: the witness notices it on the chain, and freezes the key
+    #[arg(long, conflicts_with_all = ["ethereum", "split"])]
+    pub(crate) forgotten_copy: bool,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
 }
@@ -47,6 +50,16 @@ pub(crate) struct Summary {
     conflicts: usize,
     refused_double_signs: u64,
     failovers: Vec<Failover>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    forgotten_copy: Option<ForgottenCopy>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ForgottenCopy {
+    /// The first vote of the copy.
+    first_height: i64,
+    /// The last vote of a signer.
+    last_signed_height: i64,
 }
 
 /// A change of the holder or of the leader.
@@ -102,7 +115,7 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), CliError> {
         let summary = within_limits(Box::pin(ethereum::run_all())).await?;
         return output::show(args.output, &summary, ethereum::render);
     }
-    output::show(args.output, &within_limits(Box::pin(story::run_all(args.split))).await?, render)
+    output::show(args.output, &within_limits(Box::pin(story::run_all(args))).await?, render)
 }
 
 async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> Result<T, DemoError> {
@@ -115,6 +128,13 @@ async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> 
 }
 
 fn render(summary: &Summary) -> String {
+    if let Some(ForgottenCopy { first_height, last_signed_height }) = summary.forgotten_copy {
+        return format!(
+            "signatures {}, conflicting {}\nthe copy signed from height {first_height}, Interlock up to height \
+             {last_signed_height}\n",
+            summary.signatures, summary.conflicts
+        );
+    }
     let rows =
         summary.failovers.iter().map(|failover| [failover.cause.to_owned(), failover.gap_ms.to_string()]);
     format!(
@@ -143,6 +163,7 @@ mod tests {
             conflicts: 0,
             refused_double_signs: 1,
             failovers: vec![Failover { cause: "signer killed", gap_ms: 250 }],
+            forgotten_copy: None,
         };
         let expected = "{\"signatures\":3,\"conflicts\":0,\"refused_double_signs\":1,\
                         \"failovers\":[{\"cause\":\"signer killed\",\"gap_ms\":250}]}";

@@ -8,7 +8,7 @@ use crate::new_files::{NewFile, create_all};
 use crate::pki::PkiError;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_client::{KeySelector, OperatorClient, OperatorError};
+use interlock_client::{KeySelector, OperatorClient};
 use interlock_proto::v1;
 use interlock_toychain::{Address, SigningKey};
 use sha2::{Digest as _, Sha256};
@@ -22,9 +22,9 @@ pub(super) fn share_of(signer: &str) -> String {
     format!("shares/{signer}/share.json")
 }
 
-pub(super) async fn lease_of(operator: &OperatorClient) -> Result<Option<v1::Lease>, OperatorError> {
-    let answer = operator.show_key(&KeySelector::Name(KEY_NAME.to_owned())).await?;
-    Ok(answer.key.and_then(|key| key.lease))
+/// `None` if the guard cluster does not answer.
+pub(super) async fn key_of(operator: &OperatorClient) -> Option<v1::Key> {
+    operator.show_key(&KeySelector::Name(KEY_NAME.to_owned())).await.ok()?.key
 }
 
 pub(super) struct Validator {

@@ -51,3 +51,15 @@ fn a_split_key_signs_without_one_machine_and_its_stolen_share_gives_no_key() {
     assert!(result["refused_double_signs"].as_u64().unwrap() >= 2, "{result}");
     assert!(ended.stderr.contains("one share does not give the key"), "{ended:?}");
 }
+
+#[test]
+fn a_forgotten_copy_is_noticed_and_the_key_is_frozen() {
+    let (ended, result) = run("demo --forgotten-copy --output json");
+    assert_eq!(result["conflicts"], 0);
+    let height = |name: &str| result["forgotten_copy"][name].as_u64().unwrap();
+    assert!(
+        height("first_height") > 1 && height("last_signed_height") > 0,
+        "the key signed before: {result}"
+    );
+    assert!(ended.stderr.contains("froze the key") && ended.stderr.contains("witness: "), "{ended:?}");
+}

@@ -1,18 +1,23 @@
 //! The steps of the demo. It waits for conditions, each with a deadline. Pauses only let the chain produce more blocks.
 
+mod copy;
 mod split;
 
 use super::board::{self, Board};
-use super::files::SIGNERS;
+use super::files::{SIGNERS, free_addresses};
 use super::gaps::longest_silence;
 use super::stage::{Stage, leader_of};
-use super::world::{CHAIN_ID, KEY_NAME, Validator, lease_of};
-use super::{DemoError, Failover, STEP_TIMEOUT, Summary};
+use super::world::{CHAIN_ID, KEY_NAME, Validator, key_of};
+use super::{DemoArgs, DemoError, Failover, ForgottenCopy, STEP_TIMEOUT, Summary};
 use interlock_client::OperatorClient;
 use interlock_core::Rule;
 use interlock_proto::{millis, v1};
-use interlock_toychain::{Address, Chain, ChainConfig, Conflict, DoubleSignOutcome, Report, SignatureRecord};
+use interlock_toychain::{
+    Address, Chain, ChainConfig, Conflict, DoubleSignOutcome, Report, Rpc, SignatureRecord,
+};
+use std::sync::Arc;
 use std::time::Instant;
+use tokio::net::TcpListener;
 
 /// Time between two blocks.
 const BLOCK_INTERVAL_MS: u64 = 100;
@@ -30,39 +35,60 @@ struct Story {
 }
 
 /// Runs all steps. Returns what happened.
-pub(super) async fn run_all(is_split: bool) -> Result<Summary, DemoError> {
-    let mut story = Story::set_up(is_split).await?;
-    let result = if is_split { story.faults_of_split_key().await } else { story.faults().await };
+pub(super) async fn run_all(args: &DemoArgs) -> Result<Summary, DemoError> {
+    let stage = Stage::create()?;
+    let mut validator = Validator::create(&stage)?;
+    stage.say("made certificates, configurations and one validator key");
+    if args.split {
+        validator.split(&stage).await?;
+        stage.say("split the key for machines alpha, beta and gamma, and deleted it; any two sign together");
+    }
+    let mut story = Story::set_up(stage, &validator, args).await?;
+    let result = if args.forgotten_copy {
+        story.forgotten_copy(validator.key).await.map(Some)
+    } else if args.split {
+        story.faults_of_split_key().await.map(|()| None)
+    } else {
+        story.faults().await.map(|()| None)
+    };
     let report = story.chain.stop().await;
     story.stage.end().await?;
-    result?;
-    judge(&report, story.failovers)
+    judge(&report, story.failovers, result?)
 }
 
 impl Story {
-    async fn set_up(is_split: bool) -> Result<Self, DemoError> {
-        let mut stage = Stage::create()?;
-        let mut validator = Validator::create(&stage)?;
-        stage.say("made certificates, configurations and one validator key");
-        if is_split {
-            validator.split(&stage).await?;
-            stage.say(
-                "split the key for machines alpha, beta and gamma, and deleted it; any two sign together",
-            );
-        }
+    async fn set_up(
+        mut stage: Stage<Board>,
+        validator: &Validator,
+        args: &DemoArgs,
+    ) -> Result<Self, DemoError> {
         stage.start_nodes().await?;
-        let chain = Chain::start(chain_config(&stage, &validator)).await?;
+        let mut config = chain_config(&stage, validator);
+        let mut witness = String::new();
+        if args.forgotten_copy {
+            stage.raise_rules().await?;
+            let address = free_addresses(1)?.concat();
+            let listener = TcpListener::bind(&address).await;
+            let listener =
+                listener.map_err(|source| DemoError::Spawn { name: "the RPC".to_owned(), source })?;
+            let rpc = config.rpc.insert(Rpc::new(CHAIN_ID, &config.validator_key, 4));
+            stage.watchers.spawn(Arc::clone(rpc).serve(listener));
+            witness =
+                format!("rpc_address = \"http://{address}\"\n\n[key.witness]\non_foreign = \"freeze\"\n");
+        }
+        let chain = Chain::start(config).await?;
         board::watch(&mut stage, &chain);
         let mut story = Self { stage, chain, failovers: Vec::new() };
-        story.start_signers(&validator).await?;
+        story.start_signers(validator, &witness).await?;
         story.chain.begin().await;
         let holder = SIGNERS[story.holder().await?];
-        let others = if is_split { "the others add their shares" } else { "beta is the standby" };
+        let others = if args.split { "the others add their shares" } else { "beta is the standby" };
         story.stage.say(&format!("signer {holder} holds the lease, {others}; the chain begins"));
         Ok(story)
     }
 
-    async fn start_signers(&mut self, validator: &Validator) -> Result<(), DemoError> {
+    /// `witness` is further TOML, after the section of the validator node.
+    async fn start_signers(&mut self, validator: &Validator, witness: &str) -> Result<(), DemoError> {
         self.stage.run(&validator.add_command()).await?;
         let signers = validator.signers();
         for (node, name) in signers.iter().enumerate() {
@@ -70,7 +96,9 @@ impl Story {
             if node + 1 == signers.len() {
                 self.holder().await?;
             }
-            self.stage.enroll(name, &validator.sections(node, &self.chain.addresses()[node])).await?;
+            self.stage
+                .enroll(name, &(validator.sections(node, &self.chain.addresses()[node]) + witness))
+                .await?;
             self.stage.start("signer", name)?;
         }
         Ok(self.chain.wait_until_connected(STEP_TIMEOUT).await?)
@@ -228,7 +256,7 @@ impl Story {
     /// Waits for a holder, and returns its index.
     async fn holder(&mut self) -> Result<usize, DemoError> {
         let holder = async |operator: &OperatorClient| {
-            let holder = lease_of(operator).await.ok()??.holder?;
+            let holder = key_of(operator).await?.lease?.holder?;
             SIGNERS.iter().position(|signer| *signer == holder.signer)
         };
         self.stage.wait_for("a signer holds the lease", holder).await
@@ -256,7 +284,11 @@ fn chain_config(stage: &Stage<Board>, validator: &Validator) -> ChainConfig {
     config
 }
 
-fn judge(report: &Report, failovers: Vec<Failover>) -> Result<Summary, DemoError> {
+fn judge(
+    report: &Report,
+    failovers: Vec<Failover>,
+    forgotten_copy: Option<ForgottenCopy>,
+) -> Result<Summary, DemoError> {
     if let Some(conflict) = report.conflicts.first() {
         let Conflict { first, second } = conflict;
         return Err(DemoError::MustNotHappen(format!(
@@ -274,7 +306,7 @@ fn judge(report: &Report, failovers: Vec<Failover>) -> Result<Summary, DemoError
             report.invalid
         )));
     }
-    if report.refused_double_signs == 0 {
+    if report.refused_double_signs == 0 && forgotten_copy.is_none() {
         return Err(DemoError::MustNotHappen("no attempted double sign was refused".to_owned()));
     }
     Ok(Summary {
@@ -282,5 +314,6 @@ fn judge(report: &Report, failovers: Vec<Failover>) -> Result<Summary, DemoError
         conflicts: report.conflicts.len(),
         refused_double_signs: report.refused_double_signs,
         failovers,
+        forgotten_copy,
     })
 }

@@ -1,0 +1,89 @@
+//! Three guard nodes with default settings, which get keys and signers while they run.
+
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use interlock_testkit::files::{ClusterFiles, Member, public_key_text, validator_key_file};
+use interlock_testkit::process::{Process, ProcessSpec, RunError, run_to_end};
+use interlock_testkit::wait::{Seen, wait_until};
+use interlock_toychain::SigningKey;
+use serde_json::Value;
+
+use crate::Outcome;
+
+/// Longest wait for a condition. It is long enough for a busy machine.
+pub(super) const DEADLINE: Duration = Duration::from_secs(180);
+/// Each check runs a program or asks a node, and must leave the processors to the chain.
+const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) struct Guard {
+    pub(super) files: ClusterFiles,
+    pub(super) nodes: Vec<Process>,
+    members: Vec<Member>,
+}
+
+/// Repeats `look` until it succeeds. Its error describes what is missing.
+pub(super) fn wait<T>(what: &str, mut look: impl FnMut() -> Outcome<T>) -> Outcome<T> {
+    let found = wait_until(what, DEADLINE, || {
+        look().map_or_else(
+            |missing| {
+                std::thread::sleep(LOOK_INTERVAL);
+                Seen::Pending(missing.to_string())
+            },
+            Seen::Done,
+        )
+    });
+    Ok(found?)
+}
+
+/// For [`wait`].
+pub(super) fn require(holds: bool, otherwise: impl ToString) -> Outcome<()> {
+    if holds { Ok(()) } else { Err(otherwise.to_string().into()) }
+}
+
+impl Guard {
+    pub(super) fn start(interlock: &Path, directory: &Path) -> Outcome<Self> {
+        let files = ClusterFiles::create(interlock, directory)?;
+        let members = (1..=3).map(Member::on_free_ports).collect::<Result<Vec<_>, _>>()?;
+        let configs = files.found(&members, |_| String::new())?.1;
+        files.write_operator("tester", &members)?;
+        let nodes = (1..).zip(configs).map(|(id, config)| files.node_spec(id, &config).start());
+        let guard = Self { nodes: nodes.collect::<Result<_, _>>()?, files, members };
+        guard.insist("cluster raise-rules --newest")?;
+        Ok(guard)
+    }
+
+    /// Runs a command of an operator. No argument may contain a space.
+    pub(super) fn operate(&self, line: &str) -> Result<String, RunError> {
+        let mut command = Command::new(&self.files.program);
+        run_to_end(command.args(line.split(' ')).arg("--config").arg(self.files.operator_config()))
+    }
+
+    /// Repeats a command until it succeeds. A cluster that is starting or busy may have no leader.
+    pub(super) fn insist(&self, line: &str) -> Outcome<String> {
+        wait(line, || Ok(self.operate(line)?))
+    }
+
+    pub(super) fn show_key(&self, name: &str) -> Outcome<Value> {
+        Ok(serde_json::from_str(&self.insist(&format!("key show {name} --output json"))?)?)
+    }
+
+    /// Adds a key with these further options. Returns the setting that names its file.
+    pub(super) fn add_key(&self, name: &str, key: &SigningKey, options: &str) -> Outcome<String> {
+        self.insist(&format!("key add --name {name} --public-key {} {options}", public_key_text(key)))?;
+        let file = self.files.write_private(&format!("keys/{name}.json"), &validator_key_file(key))?;
+        Ok(format!("key_file = {file:?}"))
+    }
+
+    /// Configures and enrolls a signer. Returns how to start it.
+    pub(super) fn signer(&self, name: &str, keys: &str) -> Outcome<ProcessSpec> {
+        let files = &self.files;
+        let config = files.write_signer((name, name), &files.state_dir(name), &self.members, keys)?;
+        let mut enroll = Command::new(&files.program);
+        enroll.args(["signer", "enroll", "--config"]).arg(&config);
+        wait("an enrolled signer", || Ok(run_to_end(&mut enroll)?))?;
+        let spec = ProcessSpec::new(name, &files.program, files.log(name));
+        Ok(spec.argument("signer").argument("start").argument("--config").argument(config))
+    }
+}
