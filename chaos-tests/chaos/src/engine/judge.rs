@@ -8,7 +8,7 @@ use interlock_checker::{Class, Report};
 use super::run::{Observed, RunOptions};
 use super::taps::Tapped;
 use super::trail::NodeTrail;
-use super::{duties, history};
+use super::{duties, history, witness};
 use crate::health;
 use crate::load::Reply;
 use crate::outcome::{Outcome, Promise, Verdict, Violation};
@@ -45,6 +45,7 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     };
     outcome.health = health::judge(&facts, &mut violations);
     evidence(outcome, seen, &mut violations);
+    violations.extend(witness::judge(&seen.world.key_names(), &seen.observed.unseen_keys, seen.trails));
     outcome.verdict = Verdict::of(&violations);
     outcome.violations = violations;
 }

@@ -11,6 +11,7 @@ mod result;
 mod run;
 mod taps;
 mod trail;
+mod witness;
 
 pub use run::{RunOptions, run};
 pub use trail::{NodeTrail, read_trail};

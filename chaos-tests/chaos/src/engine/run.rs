@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::faults::strike_all;
-use super::{history, judge, life, result, taps, trail};
+use super::{history, judge, life, result, taps, trail, witness};
 use crate::error::ChaosError;
 use crate::fault::{copy, not_possible};
 use crate::health::{self, Look};
@@ -45,6 +45,7 @@ pub(super) struct Observed {
     pub(super) not_possible: Vec<NotPossible>,
     pub(super) program: String,
     pub(super) supervisor: Supervisor,
+    pub(super) unseen_keys: Vec<String>,
 }
 
 /// Runs a scenario. `say` receives progress messages, one line at a time.
@@ -140,7 +141,8 @@ fn observe(
         looks.push(last);
         (faults, looks, healed, life, rtt.ok().map(|rtt| rtt.median()))
     });
-    Observed { planned, faults, looks, healed, life, rtt, not_possible, program, supervisor }
+    let unseen_keys = witness::unseen_keys(world);
+    Observed { planned, faults, looks, healed, life, rtt, not_possible, program, supervisor, unseen_keys }
 }
 
 /// Stops the supervisor at the end of its scope, which waits for it. This also works if code in the scope panics.

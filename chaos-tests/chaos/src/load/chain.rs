@@ -5,13 +5,14 @@
 //! validators request different blocks, like nodes that received different proposals. If the guard cluster let both
 //! sign, the test would notice immediately.
 
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use interlock_privval::{
     BlockId, PartSetHeader, PeerId, Proposal, SignedMsgType, Timestamp, Vote, proposal_sign_bytes,
     vote_sign_bytes,
 };
-use interlock_toychain::VerifyingKey;
+use interlock_toychain::{Rpc, VerifyingKey};
 
 use super::answers::Place;
 use super::clock::ChainClock;
@@ -40,6 +41,7 @@ pub(crate) struct Chain {
     plan: ChainPlan,
     pub(crate) chain_id: String,
     validator_address: Vec<u8>,
+    pub(super) rpc: Arc<Rpc>,
 }
 
 /// Number of a step since the chain began.
@@ -97,7 +99,8 @@ impl Payload {
 impl Chain {
     pub(crate) fn begin(chain_id: &str, validator: &VerifyingKey, plan: ChainPlan) -> Self {
         let validator_address = PeerId::of(validator).as_bytes().to_vec();
-        Self { clock: ChainClock::begin(), plan, chain_id: chain_id.to_owned(), validator_address }
+        let rpc = Rpc::new(chain_id, validator, 4);
+        Self { clock: ChainClock::begin(), plan, chain_id: chain_id.to_owned(), validator_address, rpc }
     }
 
     /// Where the chain is.
@@ -140,10 +143,10 @@ impl Chain {
     pub(crate) fn payload(&self, step: Step, flavour: u64, validator: u64) -> Payload {
         let Step { height, round, part } = step;
         let block_id = block_of(height, flavour);
-        let since_began = i64::try_from(self.clock.age(Instant::now()).as_secs()).unwrap_or(i64::MAX);
-        // Each validator has its own clock.
-        let nanos = i32::try_from(validator % 1_000).unwrap_or_default();
-        let timestamp = Some(Timestamp { seconds: 1_700_000_000 + since_began, nanos });
+        // The real time, because a witness does not judge old votes. Each validator has its own clock.
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let nanos = now.subsec_micros().cast_signed() * 1_000 + (validator % 1_000) as i32;
+        let timestamp = Some(Timestamp { seconds: now.as_secs().cast_signed(), nanos });
         let msg_type = match part {
             Part::Proposal => {
                 let msg_type = SignedMsgType::Proposal.into();

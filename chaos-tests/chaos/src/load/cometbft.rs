@@ -137,6 +137,11 @@ impl CometbftNode {
             Ok(Err(_)) => return Reply::Nothing("the connection ended before the answer"),
             Ok(Ok(answer)) => answer,
         };
+        if let Message::SignedVoteResponse(response) = &answer
+            && response.error.is_none()
+        {
+            self.chain.rpc.add_vote(response.vote.clone());
+        }
         let (error, signature) = match answer {
             Message::SignedVoteResponse(response) => (response.error, response.vote.signature),
             Message::SignedProposalResponse(response) => (response.error, response.proposal.signature),

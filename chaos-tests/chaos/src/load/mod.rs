@@ -11,6 +11,7 @@ mod cometbft;
 mod duties;
 mod more_kinds;
 mod validator;
+pub(crate) mod witness;
 
 pub(crate) use answers::{Answer, Answers, Reply};
 pub(crate) use chain::{Chain, ChainPlan};

@@ -8,6 +8,7 @@ use interlock_privval::Address;
 use super::plan::{CLONES, SIGNER_NAMES};
 use super::{GuardedKey, World};
 use crate::error::ChaosError;
+use crate::load::witness::WatchedNode;
 use crate::load::{CometbftNode, Validator};
 
 #[derive(Debug, Default)]
@@ -33,7 +34,7 @@ impl World {
             provocation: self.plan.provocation,
             answers: Arc::clone(&self.answers),
         };
-        Validator::start(&self.lab.host(host)?.clone(), work)
+        Validator::start(&self.lab.host(host)?.clone(), WatchedNode(work))
     }
 
     /// A name for another process of a signer.

@@ -7,6 +7,7 @@ use std::time::Duration;
 use interlock_testkit::files::{ClusterFiles, FilesError, Member, key_sections};
 
 use super::keys::GuardedKey;
+use crate::load::witness::witness_section;
 use crate::scenario::Scenario;
 
 /// Failover timing for one machine that runs everything. The default is for separate machines. Distant nodes need
@@ -119,6 +120,7 @@ impl Files {
             let node = format!("validator-{process}-{}", key.index + 1);
             let address = format!("tcp://127.0.0.1:{}", key.port());
             sections += &key_sections((&key.name, &key.chain_id), &store, (&node, &address));
+            sections += &witness_section(key.index);
         }
         self.write_signer((name, process), state, &self.members, &(sections + more))
     }
