@@ -183,6 +183,7 @@ impl<'w> Trial<'w> {
         let world = self.world;
         self.copy.process.as_mut().map_or(Ok(()), Process::must_run)?;
         let shown = world.guard.show_key(&self.name)?;
+        let ended_at = world.height()?;
         for site in &mut self.sites {
             // A signer that ends in order records the blocks that it has seen.
             site.signer.terminate(DEADLINE)?;
@@ -198,7 +199,7 @@ impl<'w> Trial<'w> {
             is_frozen: json::text(&shown, "/state")?.starts_with("frozen"),
             evidence: world.evidence_against(&self.address)?,
             jailed: jail_text(&shown),
-            uptime: (world.scenario == Scenario::Uptime).then(|| self.uptime()).transpose()?,
+            uptime: (world.scenario == Scenario::Uptime).then(|| self.uptime(ended_at)).transpose()?,
         })
     }
 
@@ -217,7 +218,7 @@ impl<'w> Trial<'w> {
         Ok(first)
     }
 
-    fn uptime(&self) -> Outcome<Uptime> {
+    fn uptime(&self, ended_at: u64) -> Outcome<Uptime> {
         // A report is complete only for a period that has ended.
         let to = OffsetDateTime::from(SystemTime::now() + Duration::from_secs(1)).replace_nanosecond(0)?;
         let to = to.format(&Rfc3339)?;
@@ -226,14 +227,17 @@ impl<'w> Trial<'w> {
         let report: Value = serde_json::from_str(&report)?;
         let of_key = json::array(&report, "/uptime")?.iter().find(|it| it["key_name"] == self.name.as_str());
         let of_key = of_key.ok_or("the report has no uptime of the key")?;
-        let last_height = json::number(of_key, "/last_height")?;
-        // The chain counts a commit in the next block.
+        let blocks = |outcome: &str| json::number(of_key, &format!("/blocks/{outcome}"));
+        let signed = blocks("signed")?;
+        let missed = blocks("missed")? + blocks("not_included")?;
+        // The validator is in the set from the first block on. The chain counts a commit in the next block.
+        let last_height = signed + missed + blocks("unknown")?;
         let counted = self.world.relay().signing_info(&self.address, last_height + 1)?;
         require(counted.missed > 0, "the outage cost no block")?;
         Ok(Uptime {
-            last_height,
-            signed: json::number(of_key, "/signed")?,
-            missed: json::number(of_key, "/missed")? + json::number(of_key, "/not_included")?,
+            unreported: ended_at.saturating_sub(last_height),
+            signed,
+            missed,
             chain_signed: counted.blocks - counted.missed,
             chain_missed: counted.missed,
         })

@@ -6,6 +6,9 @@ use serde::Serialize;
 
 use super::runs::Scenario;
 
+/// A commit is final one block later, and the witness asks once a second.
+const UNREPORTED_MAX: u64 = 3;
+
 /// All numbers without a unit are heights.
 #[derive(Debug, Clone, Serialize)]
 pub(super) struct Run {
@@ -26,10 +29,11 @@ pub(super) struct Run {
     pub(super) uptime: Option<Uptime>,
 }
 
-/// Blocks up to a height, in the audit report and in the slashing module of the chain.
+/// The blocks from the first one on, in the audit report and in the slashing module of the chain.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub(super) struct Uptime {
-    pub(super) last_height: u64,
+    /// The newest blocks, which the witness had not read when its signers ended. Neither side counts them.
+    pub(super) unreported: u64,
     pub(super) signed: u64,
     pub(super) missed: u64,
     pub(super) chain_signed: u64,
@@ -78,6 +82,7 @@ impl Run {
                 (names("double sign"), "the jail for a double sign was not reported"),
             ],
             Scenario::Uptime => &[
+                (self.uptime.is_some_and(|it| it.unreported <= UNREPORTED_MAX), "the report lacks blocks"),
                 (self.uptime.is_some_and(is_equal), "the report differs from the chain"),
                 (!self.is_frozen, "the key was frozen without a copy"),
                 (self.evidence.is_none(), "the validator was slashed"),
