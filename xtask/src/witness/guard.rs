@@ -1,4 +1,4 @@
-//! Three guard nodes with default settings, which get keys and signers while they run.
+//! Three guard nodes, which get keys and signers while they run.
 
 use std::path::Path;
 use std::process::Command;
@@ -16,6 +16,11 @@ use crate::Outcome;
 pub(super) const DEADLINE: Duration = Duration::from_secs(180);
 /// Each check runs a program or asks a node, and must leave the processors to the chain.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
+/// Dozens of processes share the processors. One cluster guards most validators of a chain here, so a few timeouts would
+/// halt the chain permanently: a node does not repeat a refused request.
+const PATIENT_NODE: &str = "\n[failover]\nheartbeat_timeout_ms = 5000\n\n[timing]\nheartbeat_interval_ms = 300\n\
+    election_timeout_min_ms = 3000\nelection_timeout_max_ms = 4000\n";
+const PATIENT_SIGNER: &str = "\n[timing]\nattempt_timeout_ms = 2000\nprobe_timeout_ms = 5000\n";
 
 pub(super) struct Guard {
     pub(super) files: ClusterFiles,
@@ -46,7 +51,7 @@ impl Guard {
     pub(super) fn start(interlock: &Path, directory: &Path) -> Outcome<Self> {
         let files = ClusterFiles::create(interlock, directory)?;
         let members = (1..=3).map(Member::on_free_ports).collect::<Result<Vec<_>, _>>()?;
-        let configs = files.found(&members, |_| String::new())?.1;
+        let configs = files.found(&members, |_| PATIENT_NODE.to_owned())?.1;
         files.write_operator("tester", &members)?;
         let nodes = (1..).zip(configs).map(|(id, config)| files.node_spec(id, &config).start());
         let guard = Self { nodes: nodes.collect::<Result<_, _>>()?, files, members };
@@ -79,7 +84,12 @@ impl Guard {
     /// Configures and enrolls a signer. Returns how to start it.
     pub(super) fn signer(&self, name: &str, keys: &str) -> Outcome<ProcessSpec> {
         let files = &self.files;
-        let config = files.write_signer((name, name), &files.state_dir(name), &self.members, keys)?;
+        let config = files.write_signer(
+            (name, name),
+            &files.state_dir(name),
+            &self.members,
+            &format!("{PATIENT_SIGNER}{keys}"),
+        )?;
         let mut enroll = Command::new(&files.program);
         enroll.args(["signer", "enroll", "--config"]).arg(&config);
         wait("an enrolled signer", || Ok(run_to_end(&mut enroll)?))?;

@@ -14,12 +14,12 @@ impl Story {
         self.stage.wait_for("the witness sees the votes of the key", has_seen_votes).await?;
         self.stage.say("the signers read the chain; each vote of the key there is their own");
         self.stage.keep_running(1_000).await?;
-        self.stage.say("an old machine starts; it has a copy of the key, and never asks Interlock");
+        self.stage.say("an old machine starts, and signs with a forgotten copy of the key");
         let first_height = self.chain.start_copy(key);
         let is_frozen =
             async |operator: &OperatorClient| key_of(operator).await.filter(|key| key.state == "frozen");
         let frozen = self.stage.wait_for("the witness freezes the key", is_frozen).await?;
-        self.stage.say("the witness found a signature that was never approved, and froze the key");
+        self.stage.say("the witness found a vote that was never approved, and froze the key");
         self.stage.say(&format!("  {}", frozen.state_reason));
         let mut events = self.chain.events();
         while !matches!(events.recv().await, Ok(Event::Refused { .. })) {}
