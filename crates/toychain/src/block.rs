@@ -32,8 +32,7 @@ pub(crate) fn steps_at(height: i64) -> &'static [Step] {
 
 /// The request of a node for a step: the common block, with this node's time.
 pub(crate) fn request(height: i64, step: Step, node: usize, address: &[u8]) -> Request {
-    let timestamp = Some(clock_of(node));
-    let block_id = block_id(AGREED, height);
+    let block_id = agreed(height);
     match step {
         Step::Proposal => Request::Proposal(Proposal {
             msg_type: SignedMsgType::Proposal.into(),
@@ -41,36 +40,28 @@ pub(crate) fn request(height: i64, step: Step, node: usize, address: &[u8]) -> R
             round: 0,
             pol_round: -1,
             block_id,
-            timestamp,
+            timestamp: Some(clock_of(node)),
             signature: Vec::new(),
         }),
-        Step::Prevote => Request::Vote(vote(SignedMsgType::Prevote, height, block_id, timestamp, address)),
+        Step::Prevote => Request::Vote(vote(SignedMsgType::Prevote, height, block_id, node, address)),
         Step::Precommit => {
-            let mut precommit = vote(SignedMsgType::Precommit, height, block_id, timestamp, address);
-            precommit.extension = extension(height);
-            Request::Vote(precommit)
+            let precommit = vote(SignedMsgType::Precommit, height, block_id, node, address);
+            Request::Vote(Vote { extension: extension(height), ..precommit })
         }
     }
 }
 
 /// A vote at the same position for another block. Signing it is a double sign.
 pub(crate) fn rival_vote(msg_type: SignedMsgType, height: i64, node: usize, address: &[u8]) -> Request {
-    Request::Vote(vote(msg_type, height, block_id(RIVAL, height), Some(clock_of(node)), address))
+    Request::Vote(vote(msg_type, height, block_id(RIVAL, height), node, address))
 }
 
-fn vote(
-    msg_type: SignedMsgType,
-    height: i64,
-    block_id: BlockId,
-    timestamp: Option<Timestamp>,
-    address: &[u8],
-) -> Vote {
+fn vote(msg_type: SignedMsgType, height: i64, block_id: BlockId, node: usize, address: &[u8]) -> Vote {
     Vote {
         msg_type: msg_type.into(),
         height,
-        round: 0,
         block_id,
-        timestamp,
+        timestamp: Some(clock_of(node)),
         validator_address: address.to_vec(),
         validator_index: VALIDATOR_INDEX,
         ..Vote::default()
@@ -82,6 +73,10 @@ fn extension(height: i64) -> Vec<u8> {
     if height % 2 == 0 { format!("price at height {height}").into_bytes() } else { Vec::new() }
 }
 
+pub(crate) fn agreed(height: i64) -> BlockId {
+    block_id(AGREED, height)
+}
+
 /// A name for the block instead of a real digest, because nothing reads the blocks of this chain.
 fn block_id(flavour: u8, height: i64) -> BlockId {
     let mut hash = vec![flavour; 24];
@@ -91,7 +86,7 @@ fn block_id(flavour: u8, height: i64) -> BlockId {
     BlockId { hash, part_set_header: PartSetHeader { total: 1, hash: parts_hash } }
 }
 
-fn clock_of(node: usize) -> Timestamp {
+pub(crate) fn clock_of(node: usize) -> Timestamp {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let skew = std::time::Duration::from_millis(CLOCK_SKEW_MS_PER_NODE.saturating_mul(node as u64));
     let now = since_epoch + skew;

@@ -12,6 +12,7 @@ mod duties;
 mod more_kinds;
 mod program;
 mod validator;
+pub(crate) mod witness;
 
 pub(crate) use answers::{Answer, Answers, Reply};
 pub(crate) use chain::{Chain, ChainPlan};

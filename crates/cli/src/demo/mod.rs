@@ -4,15 +4,12 @@
 //! All numbers are measured. The toy chain counts signatures and conflicts, and does not know the approval rules.
 
 mod board;
-mod children;
 mod ethereum;
 mod files;
 mod gaps;
-mod nodes;
-mod ports;
 mod screen;
+mod stage;
 mod story;
-mod watch;
 mod world;
 
 use crate::error::CliError;
@@ -34,6 +31,9 @@ pub(crate) struct DemoArgs {
     /// With a split key: three machines, of which any two sign
     #[arg(long, conflicts_with = "ethereum")]
     pub(crate) split: bool,
+    /// With a forgotten copy of the key: the witness notices it on the chain, and freezes the key
+    #[arg(long, conflicts_with_all = ["ethereum", "split"])]
+    pub(crate) forgotten_copy: bool,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
 }
@@ -50,6 +50,16 @@ pub(crate) struct Summary {
     conflicts: usize,
     refused_double_signs: u64,
     failovers: Vec<Failover>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    forgotten_copy: Option<ForgottenCopy>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct ForgottenCopy {
+    /// The first vote of the copy.
+    first_height: i64,
+    /// The last vote of a signer.
+    last_signed_height: i64,
 }
 
 /// A change of the holder or of the leader.
@@ -87,7 +97,7 @@ pub enum DemoError {
     Operator(#[from] OperatorError),
     #[error("the attempted double sign was not answered: {0}")]
     DoubleSign(#[from] DoubleSignError),
-    #[error("{step}: not within {waited_ms} ms; last seen: {seen}")]
+    #[error("{step}: not within {waited_ms} ms; last seen:\n{seen}")]
     Late { step: &'static str, waited_ms: u128, seen: String },
     #[error("{0}")]
     MustNotHappen(String),
@@ -105,7 +115,7 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), CliError> {
         let summary = within_limits(Box::pin(ethereum::run_all())).await?;
         return output::show(args.output, &summary, ethereum::render);
     }
-    output::show(args.output, &within_limits(Box::pin(story::run_all(args.split))).await?, render)
+    output::show(args.output, &within_limits(Box::pin(story::run_all(args))).await?, render)
 }
 
 async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> Result<T, DemoError> {
@@ -118,6 +128,13 @@ async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> 
 }
 
 fn render(summary: &Summary) -> String {
+    if let Some(ForgottenCopy { first_height, last_signed_height }) = summary.forgotten_copy {
+        return format!(
+            "signatures {}, conflicting {}\nthe copy signed from height {first_height}, Interlock up to height \
+             {last_signed_height}\n",
+            summary.signatures, summary.conflicts
+        );
+    }
     let rows =
         summary.failovers.iter().map(|failover| [failover.cause.to_owned(), failover.gap_ms.to_string()]);
     format!(
@@ -129,10 +146,10 @@ fn render(summary: &Summary) -> String {
     )
 }
 
-fn random_u16() -> Result<u16, DemoError> {
-    let mut bytes = [0; 2];
+fn random<const N: usize>() -> Result<[u8; N], DemoError> {
+    let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(|error| DemoError::Random(error.to_string()))?;
-    Ok(u16::from_be_bytes(bytes))
+    Ok(bytes)
 }
 
 #[cfg(test)]
@@ -146,6 +163,7 @@ mod tests {
             conflicts: 0,
             refused_double_signs: 1,
             failovers: vec![Failover { cause: "signer killed", gap_ms: 250 }],
+            forgotten_copy: None,
         };
         let expected = "{\"signatures\":3,\"conflicts\":0,\"refused_double_signs\":1,\
                         \"failovers\":[{\"cause\":\"signer killed\",\"gap_ms\":250}]}";
