@@ -26,23 +26,19 @@ impl<T> Default for Histogram<T> {
 }
 
 impl<T> Histogram<T> {
-    /// Nothing was counted so far.
     pub fn new() -> Self {
         Self { counts: [0; BUCKETS], unused: PhantomData }
     }
 
-    /// Counts a number.
     pub fn record(&mut self, value: u64) {
         self.record_n(value, 1);
     }
 
-    /// Counts a number `times` times.
     pub fn record_n(&mut self, value: u64, times: u64) {
         let bucket = (u64::BITS - value.leading_zeros()) as usize;
         self.counts[bucket] = self.counts[bucket].saturating_add(times);
     }
 
-    /// Numbers that were counted.
     pub fn total(&self) -> u64 {
         self.counts.iter().fold(0, |total, count| total.saturating_add(*count))
     }
@@ -118,12 +114,10 @@ pub struct AsciiChart {
 }
 
 impl AsciiChart {
-    /// Without any.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// With one more.
     #[must_use]
     pub fn add(mut self, name: &str, histogram: Histogram) -> Self {
         self.series.push((name.to_owned(), histogram));

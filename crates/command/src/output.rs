@@ -39,7 +39,6 @@ impl FromArgMatches for OutputFormat {
     }
 }
 
-/// Writes data to stdout.
 pub fn data(text: &str) -> Result<(), CommandError> {
     let mut stdout = std::io::stdout().lock();
     stdout.write_all(printable(text).as_bytes()).and_then(|()| stdout.flush()).map_err(CommandError::Output)

@@ -14,7 +14,6 @@ pub use crate::floor::Floor;
 /// Why a command was refused. The text begins with the rule, which `docs/spec/rules.md` explains.
 #[derive(Clone, PartialEq, Eq, Debug, Encode, Decode)]
 pub enum Denial {
-    /// The key was never added.
     #[n(0)]
     UnknownKey {
         #[n(0)]
@@ -27,7 +26,6 @@ pub enum Denial {
         #[n(1)]
         asked: ClusterId,
     },
-    /// The key may not sign now.
     #[n(2)]
     NotActive {
         #[n(0)]
@@ -87,7 +85,6 @@ pub enum Denial {
         #[n(2)]
         asked: Digest,
     },
-    /// The height lies too far ahead.
     #[n(9)]
     Jump {
         #[n(0)]
@@ -172,7 +169,6 @@ pub enum Denial {
         #[n(1)]
         asked: Position,
     },
-    /// The height is above the window of this process.
     #[n(20)]
     BeyondWindow {
         #[n(0)]
@@ -256,7 +252,6 @@ pub enum Denial {
         #[n(2)]
         asked: u32,
     },
-    /// The command needs rules that are not in force yet.
     #[n(31)]
     RulesTooOld {
         #[n(0)]
@@ -264,7 +259,6 @@ pub enum Denial {
         #[n(1)]
         needed: u32,
     },
-    /// The source in the claim is later than its target.
     #[n(33)]
     ClaimUnsound {
         #[n(0)]
@@ -272,7 +266,6 @@ pub enum Denial {
         #[n(1)]
         target_epoch: u64,
     },
-    /// The claim is higher than any chain can be.
     #[n(35)]
     ClaimTooHigh {
         #[n(0)]
@@ -280,7 +273,6 @@ pub enum Denial {
         #[n(1)]
         height_max: u64,
     },
-    /// The round lies too far ahead.
     #[n(36)]
     RoundJump {
         #[n(0)]
@@ -290,7 +282,6 @@ pub enum Denial {
         #[n(2)]
         max_jump_rounds: u32,
     },
-    /// The window would start at or below the floor.
     #[n(34)]
     HeightBelowFloor {
         #[n(0)]
@@ -310,7 +301,6 @@ pub enum Denial {
         #[n(0)]
         lease_ttl_ms: u32,
     },
-    /// An automatic failover while automation is paused.
     #[n(38)]
     AutomationPaused {
         #[n(0)]
@@ -379,7 +369,6 @@ pub enum Denial {
         #[n(0)]
         name: KeyName,
     },
-    /// The target epoch lies too far ahead.
     #[n(47)]
     EpochJump {
         #[n(0)]

@@ -58,10 +58,8 @@ pub struct BlockMark {
 /// Newest attestation. After an import, it combines the highest source with the highest target.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 pub struct AttestationMark {
-    /// Newest source epoch.
     #[n(0)]
     pub source_epoch: u64,
-    /// Newest target epoch.
     #[n(1)]
     pub target_epoch: u64,
     /// Signing root of the attestation with this target; `None` if it was imported.
@@ -94,10 +92,8 @@ pub struct EthereumClaim {
 /// Highest source and highest target. They may come from different attestations.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 pub struct ClaimedEpochs {
-    /// Highest source epoch.
     #[n(0)]
     pub source_epoch: u64,
-    /// Highest target epoch.
     #[n(1)]
     pub target_epoch: u64,
 }
@@ -156,7 +152,6 @@ impl EthereumRecord {
         block.max(self.attestation.map_or(0, |attestation| first_slot(attestation.target_epoch)))
     }
 
-    /// Newest target epoch.
     pub(crate) fn target_epoch(&self) -> Option<u64> {
         self.attestation.map(|newest| newest.target_epoch)
     }
@@ -207,7 +202,6 @@ impl EthereumRecord {
         }
     }
 
-    /// Records an approval.
     pub(crate) fn advance(&mut self, intent: &EthereumIntent) -> Result<(), Invariant> {
         match *intent {
             EthereumIntent::Block { slot, signing_root } => {

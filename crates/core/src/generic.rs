@@ -85,7 +85,6 @@ impl GenericRecord {
         }
     }
 
-    /// Records an approval.
     pub(crate) fn advance(&mut self, intent: &GenericIntent) -> Result<(), Invariant> {
         let rises = self.newest.is_none_or(|newest| intent.position > newest.position)
             && self.floor_height.is_none_or(|floor| intent.position[0] > floor);

@@ -106,7 +106,6 @@ pub enum Refused {
     /// The request does not match the current state of the key.
     #[error("{0}")]
     Denied(Denial),
-    /// The key has no identity lease.
     #[error("the key has no identity lease, so its lease is not renewed")]
     NotIdentity,
     #[error("the lease (lease epoch {epoch}) is moving")]
@@ -119,12 +118,7 @@ pub enum Refused {
     OtherTerm { received_in: u64, term: u64 },
     /// The sender saw an epoch that this leader has not applied yet.
     #[error("the lease epoch is {applied} here, but the command expected {expected}; retry")]
-    NotApplied {
-        /// The epoch that this leader has applied.
-        applied: Epoch,
-        /// The epoch that the sender saw.
-        expected: Epoch,
-    },
+    NotApplied { applied: Epoch, expected: Epoch },
     /// The holder may be running.
     #[error(
         "{holder} may run until its identity lease expires, in {} ms at the earliest", left.as_millis()
@@ -168,9 +162,6 @@ impl Gate {
 
     /// Acknowledges a renewal, and returns the time to live of the lease. Call this after a majority has confirmed the
     /// leader since the receipt. `record` must be the record as applied now.
-    ///
-    /// # Errors
-    /// If the lease has moved or is being moved, the key was stopped, or the term has changed.
     pub fn acknowledge(
         &self,
         receipt: Receipt,
@@ -192,10 +183,6 @@ impl Gate {
     /// Whether the leader of this term may propose a command. `record` is the key's record as this leader has applied
     /// it, or `None` for an unknown key. If the command takes an identity lease from its holder, the result is a
     /// [`Move`].
-    ///
-    /// # Errors
-    /// If the holder's node may still run, the lease is already being moved, or this leader has not applied what the
-    /// sender saw.
     pub fn admit(
         &mut self,
         term: u64,

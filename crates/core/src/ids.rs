@@ -176,7 +176,6 @@ impl fmt::Display for Holder {
 /// Position of a command in the log. One log entry contains a batch of commands.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 pub struct LogPosition {
-    /// Raft log index of the entry.
     #[n(0)]
     pub log_index: u64,
     /// Index of the command inside the entry, from zero.

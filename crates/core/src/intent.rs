@@ -24,16 +24,12 @@ const ROUND_JUMP_MAX: u32 = 10_000;
 /// One payload for which a signer requests an approval.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 pub enum Intent {
-    /// A CometBFT proposal, prevote or precommit.
     #[n(0)]
     Cometbft(#[n(0)] CometbftIntent),
-    /// An Ethereum block or attestation.
     #[n(1)]
     Ethereum(#[n(0)] EthereumIntent),
-    /// A Tezos block, preattestation or attestation.
     #[n(2)]
     Tezos(#[n(0)] TezosIntent),
-    /// A payload at a position of up to three numbers.
     #[n(3)]
     Generic(#[n(0)] GenericIntent),
 }
@@ -41,7 +37,6 @@ pub enum Intent {
 /// The position of a payload in its protocol. Compare it only with positions of the same protocol, by its rules.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 pub enum Position {
-    /// Height, round, step.
     #[n(0)]
     Cometbft(#[n(0)] cometbft::Position),
     #[n(1)]
@@ -56,7 +51,6 @@ pub enum Position {
         #[n(1)]
         target_epoch: u64,
     },
-    /// Kind, level, round.
     #[n(3)]
     Tezos(#[n(0)] tezos::Position),
     /// Three numbers. Unused numbers are zero.
@@ -73,7 +67,6 @@ pub enum Watermark {
     Ethereum(#[n(0)] EthereumRecord),
     #[n(2)]
     Tezos(#[n(0)] TezosRecord),
-    /// Of a key of any other chain.
     #[n(3)]
     Generic(#[n(0)] GenericRecord),
 }
@@ -88,7 +81,6 @@ pub enum Claim {
     Ethereum(#[n(0)] EthereumClaim),
     #[n(2)]
     Tezos(#[n(0)] TezosClaim),
-    /// For a key of any other chain.
     #[n(3)]
     Generic(#[n(0)] GenericClaim),
 }
@@ -383,9 +375,6 @@ impl Watermark {
     }
 
     /// Raises the watermark to the maximum of itself and the claim, by the rules of this version.
-    ///
-    /// # Errors
-    /// If the claim is for another protocol, is inconsistent, or is higher than any chain can be.
     pub(crate) fn raise(&mut self, claim: &Claim, rules: u32) -> Result<(), Denial> {
         let before = self.height();
         self.raise_to(claim, rules)?;

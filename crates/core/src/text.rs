@@ -16,31 +16,11 @@ use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TextError {
     #[error("{what} is empty: use 1 to {max} bytes")]
-    Empty {
-        /// Which kind of text.
-        what: &'static str,
-        /// Longest length accepted, bytes.
-        max: usize,
-    },
+    Empty { what: &'static str, max: usize },
     #[error("{what} has {len} bytes: use at most {max}")]
-    TooLong {
-        /// Which kind of text.
-        what: &'static str,
-        /// Length given, bytes.
-        len: usize,
-        /// Longest length accepted, bytes.
-        max: usize,
-    },
-    /// The text contains a character outside the alphabet of the type.
+    TooLong { what: &'static str, len: usize, max: usize },
     #[error("{what} contains {found:?}: use only {allowed}")]
-    Character {
-        /// Which kind of text.
-        what: &'static str,
-        /// The first offending character.
-        found: char,
-        /// The alphabet in words.
-        allowed: &'static str,
-    },
+    Character { what: &'static str, found: char, allowed: &'static str },
 }
 
 /// Whether a character controls a terminal, ends a line, changes the direction of text, or has no width. The joiners
@@ -118,9 +98,6 @@ macro_rules! bounded_text {
 
         impl $name {
             /// Parses a text.
-            ///
-            /// # Errors
-            /// If the text is empty, too long, or contains a character outside the alphabet of this type.
             pub fn parse(text: &str) -> Result<Self, TextError> {
                 parse($what, $max, $alphabet, text)?;
                 Ok(Self(<$storage>::from(Box::<str>::from(text))))

@@ -111,13 +111,10 @@ pub struct TezosClaim {
     /// No level up to this one may be signed.
     #[n(0)]
     pub floor_level: Option<u32>,
-    /// Highest block.
     #[n(1)]
     pub block: Option<LevelRound>,
-    /// Highest preattestation.
     #[n(2)]
     pub preattestation: Option<LevelRound>,
-    /// Highest attestation.
     #[n(3)]
     pub attestation: Option<LevelRound>,
 }
@@ -200,7 +197,6 @@ impl TezosRecord {
         }
     }
 
-    /// Records an approval.
     pub(crate) fn advance(&mut self, intent: &TezosIntent) -> Result<(), Invariant> {
         let Position { kind, level, round } = intent.position;
         let at = LevelRound { level, round };

@@ -20,14 +20,12 @@ pub enum Verdict {
     Granted(#[n(0)] Grant),
     #[n(2)]
     Released {
-        /// The epoch that ended.
         #[n(0)]
         epoch: Epoch,
     },
     /// An operator's change was recorded.
     #[n(3)]
     Changed {
-        /// The record's new version.
         #[n(0)]
         version: u64,
     },
@@ -37,10 +35,8 @@ pub enum Verdict {
         /// The rule that would have made the change.
         #[n(0)]
         rule: Rule,
-        /// The lease epoch in force.
         #[n(1)]
         epoch: Epoch,
-        /// The record version in force.
         #[n(2)]
         version: u64,
     },
@@ -52,7 +48,6 @@ pub enum Verdict {
     Reserved(#[n(0)] Reserved),
     #[n(7)]
     RulesRaised {
-        /// The version in force.
         #[n(0)]
         rules: u32,
     },
@@ -100,7 +95,6 @@ pub struct Grant {
     pub holder: Holder,
     #[n(1)]
     pub epoch: Epoch,
-    /// The previous holder, if there was one.
     #[n(2)]
     pub previous: Option<Holder>,
 }

@@ -38,7 +38,6 @@ impl<K: PartialEq> FirstSeen<K> {
 #[derive(Debug, Default)]
 pub struct Assessment {
     of_keys: Vec<Problem>,
-    /// The number of keys with each kind of problem.
     counts: BTreeMap<(Kind, Severity), usize>,
     /// A signer has each problem once, with the first key and the number of further ones.
     of_signers: BTreeMap<(Subject, Kind), (Problem, KeyName, usize)>,

@@ -57,7 +57,6 @@ pub fn render(checks: &[Check], is_verbose: bool) -> (bool, String) {
     }
 }
 
-/// The checks of a guard node.
 pub fn node_probe(facts: &NodeFacts) -> Vec<Check> {
     let problems = assess_node(facts);
     let check = |name, kind, passed: &str| {
@@ -127,7 +126,6 @@ impl SignerProbeFacts {
     }
 }
 
-/// The checks of a signer of keys with a lease.
 pub fn signer_probe(facts: &SignerProbeFacts) -> Vec<Check> {
     let keys = facts.keys;
     let of_keys = |name, count: usize, failure: &str, passed| {

@@ -89,7 +89,6 @@ impl KeyFacts<'_> {
     }
 }
 
-/// The problems of the holder of a lease.
 pub(crate) fn assess_holder(facts: &KeyFacts<'_>, key: &Subject, found: &mut Vec<Problem>) {
     let Some(holder) = &facts.holder else {
         return found.push(Problem::critical(Kind::NoHolder, key, "no signer holds the lease"));

@@ -14,17 +14,11 @@ pub struct BlockingClient {
 
 impl BlockingClient {
     /// Runs the exchanges of `client` on the calling thread.
-    ///
-    /// # Errors
-    /// If the operating system gives no sockets.
     pub fn new(client: Client) -> io::Result<Self> {
         Ok(Self { client, runtime: Builder::new_current_thread().enable_all().build()? })
     }
 
     /// Sends one request, like [`Client::send`].
-    ///
-    /// # Errors
-    /// As [`Client::send`].
     pub fn send(&self, request: Request) -> Result<Answer, HttpError> {
         self.runtime.block_on(self.client.send(request))
     }

@@ -9,25 +9,20 @@ use std::str::FromStr;
 /// Why a server cannot be used. No message shows more of an address than its host.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
-    /// Not an address with a host.
     #[error("it is not an address such as https://host:port/path")]
     Malformed,
     /// The address has a user name or a password, which could be sent without encryption, or stay in a log.
     #[error("it has a user name or a password: use a token file")]
     HasCredentials,
-    /// Neither https nor http.
     #[error("{0}: only https, and http on this machine")]
     Scheme(String),
     /// Others on the network could read the traffic.
     #[error("{host} is another machine: use https, or allow http explicitly")]
     PlainHttp { host: String },
-    /// The file of the CAs cannot be read.
     #[error("cannot read the CAs in {path}: {reason}")]
     Authorities { path: PathBuf, reason: String },
-    /// Our own certificate or its key cannot be read.
     #[error("unusable client certificate: {reason}")]
     ClientCertificate { reason: String },
-    /// The token cannot be a header value.
     #[error("the token has characters that HTTP headers cannot have")]
     Token,
 }
@@ -82,9 +77,6 @@ const fn usual_port(is_secure: bool) -> u16 {
 impl Target {
     /// Parses an address for private data. Accepts https and this machine. Accepts plain http to other machines only if
     /// `allow_http` is set.
-    ///
-    /// # Errors
-    /// If the address is invalid, or others on the network could read the traffic.
     pub fn private(url: &str, allow_http: bool) -> Result<Self, TargetError> {
         let target: Self = url.parse()?;
         if target.is_secure || allow_http || target.is_here() {
@@ -93,7 +85,6 @@ impl Target {
         Err(TargetError::PlainHttp { host: target.host })
     }
 
-    /// Whether it is this machine.
     pub fn is_here(&self) -> bool {
         let address = self.host.parse::<IpAddr>();
         self.host == "localhost" || address.is_ok_and(|ip| ip.to_canonical().is_loopback())
@@ -108,7 +99,6 @@ impl Target {
         }
     }
 
-    /// Whether it has a path of its own.
     pub fn has_path(&self) -> bool {
         self.base != "/"
     }

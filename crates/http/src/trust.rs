@@ -24,7 +24,6 @@ const SYSTEM_FILES: [&str; 4] = [
 pub struct ClientCertificate<'a> {
     /// The certificate, and the chain up to its CA.
     pub chain: &'a [u8],
-    /// Its private key.
     pub key: &'a [u8],
 }
 

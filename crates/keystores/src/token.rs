@@ -76,7 +76,6 @@ impl TokenLog {
     }
 }
 
-/// The text for an operator.
 pub fn expiry_text(left: Duration) -> String {
     let (count, unit) = match left.as_secs() {
         seconds @ DAY_SECONDS.. => (seconds / DAY_SECONDS, "day(s)"),

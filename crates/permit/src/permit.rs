@@ -29,9 +29,6 @@ impl ExpectedApproval {
     }
 
     /// Converts the answer of the guard cluster into a permit.
-    ///
-    /// # Errors
-    /// If the answer differs from the request in any field.
     pub fn permit(&self, approved: Approved) -> Result<Permit, EchoMismatch> {
         Permit::new(self, approved)
     }
@@ -41,32 +38,21 @@ impl ExpectedApproval {
 /// caller. Nothing is signed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EchoMismatch {
-    /// Of another cluster.
     #[error("asked cluster {asked}, but cluster {answered} answered")]
     Cluster { asked: ClusterId, answered: ClusterId },
-    /// For another key.
     #[error("asked for key {asked}, but the approval is for key {answered}")]
     Key { asked: KeyId, answered: KeyId },
-    /// At another position.
     #[error("asked for {asked}, but the approval is for {answered}")]
     Position { asked: Position, answered: Position },
-    /// Of another payload.
     #[error("asked for payload {asked}, but the approval is for payload {answered}")]
     Payload { asked: Digest, answered: Digest },
-    /// Under another lease.
     #[error("asked under lease epoch {asked}, but the approval is under lease epoch {answered}")]
     Epoch { asked: Epoch, answered: Epoch },
     /// The timestamp to sign with is missing, or the protocol has none.
     #[error("asked for {asked}, the approval {}", if *answered { "has a timestamp" } else { "has no timestamp" })]
-    Timestamp {
-        asked: Position,
-        /// Whether the answer has a timestamp.
-        answered: bool,
-    },
-    /// The window belongs to another process.
+    Timestamp { asked: Position, answered: bool },
     #[error("asked as process {asked}, but the window belongs to {answered}")]
     Holder { asked: Incarnation, answered: Holder },
-    /// A shorter window.
     #[error("asked for heights up to {asked}, but the window ends at {answered}")]
     Window { asked: u64, answered: u64 },
 }
@@ -125,7 +111,6 @@ impl Permit {
         self.approved.epoch
     }
 
-    /// Whether the payload was already approved before.
     #[must_use]
     pub fn is_repeat(&self) -> bool {
         self.approved.approval == Approval::Repeat

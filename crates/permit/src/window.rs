@@ -22,9 +22,6 @@ pub struct ExpectedWindow {
 
 impl ExpectedWindow {
     /// Converts the answer of the guard cluster into a reservation.
-    ///
-    /// # Errors
-    /// If the answer does not match the request.
     pub fn reservation(&self, reserved: Reserved) -> Result<Reservation, EchoMismatch> {
         Reservation::new(self, reserved)
     }
@@ -60,7 +57,6 @@ impl Reservation {
         Ok(Self { reserved: Box::new(reserved) })
     }
 
-    /// Last height of the window.
     pub fn up_to_height(&self) -> u64 {
         self.reserved.up_to_height
     }
@@ -89,7 +85,6 @@ pub struct Closed {
 }
 
 impl Closed {
-    /// The epoch of the lease to give back.
     pub fn epoch(&self) -> Epoch {
         self.epoch
     }
@@ -135,13 +130,11 @@ impl Window {
         self.windows.clone().reserved((*reservation.reserved).clone()).is_ok()
     }
 
-    /// Last height of the open window.
     #[must_use]
     pub fn up_to_height(&self) -> Option<u64> {
         self.windows.up_to_height()
     }
 
-    /// Lease epoch of the open window.
     #[must_use]
     pub fn epoch(&self) -> Option<Epoch> {
         self.windows.epoch()
@@ -154,9 +147,6 @@ impl Window {
     }
 
     /// Approves one payload from memory; `None` if no window is open. Then ask the guard cluster.
-    ///
-    /// # Errors
-    /// If a rule refuses, or the height is above the window.
     pub fn permit(&mut self, intent: &Intent) -> Option<Result<Permit, NoPermit>> {
         let epoch = self.windows.epoch()?;
         let asked = ExpectedApproval::new(self.cluster, self.key, epoch, intent);

@@ -157,9 +157,6 @@ fn generic_claim_to_wire(claim: &GenericClaim) -> v1::GenericClaim {
 }
 
 /// Parses a policy. All settings must be present.
-///
-/// # Errors
-/// If a setting is missing.
 pub fn policy_from_wire(wire: Option<&v1::Policy>) -> Result<Policy, ConversionError> {
     use v1::policy::Lease;
     let wire = required("policy", wire)?;

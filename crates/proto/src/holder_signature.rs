@@ -22,7 +22,6 @@ pub struct HolderSignature {
     pub position: Position,
     /// The signature of the message with [`Self::timestamp`].
     pub signature: Vec<u8>,
-    /// The timestamp that was signed.
     pub timestamp: Timestamp,
     /// The signature of the vote extension. Only precommits for a block have one; otherwise empty.
     pub extension_signature: Vec<u8>,

@@ -42,13 +42,10 @@ impl fmt::Display for Role {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
-    /// Not one of the four roles.
     #[error("{0:?} is not a role: use node, signer, operator or viewer")]
     Role(String),
-    /// Not of the form `<name>.<role>.interlock`.
     #[error("{0:?} is not an identity such as <name>.<role>.interlock")]
     Form(String),
-    /// The name has characters that are not allowed in a DNS label.
     #[error("the name {0:?} is not valid in a certificate: use 1 to 63 lower-case letters, digits and '-'")]
     Name(String),
 }
@@ -73,9 +70,6 @@ pub struct Identity {
 
 impl Identity {
     /// Creates an identity from its parts.
-    ///
-    /// # Errors
-    /// If the name is not a valid DNS label.
     pub fn new(name: &str, role: Role) -> Result<Self, IdentityError> {
         let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if name.is_empty() || name.len() > 63 || !name.chars().all(fits) {
@@ -93,12 +87,10 @@ impl Identity {
         (self.role == Role::Node).then(|| self.name.parse().ok()).flatten()
     }
 
-    /// The DNS name in the certificate.
     pub fn dns_name(&self) -> String {
         format!("{}.{}.{SUFFIX}", self.name, self.role)
     }
 
-    /// Parses the DNS name in a certificate.
     pub fn from_dns_name(dns_name: &str) -> Result<Self, IdentityError> {
         let form = || IdentityError::Form(dns_name.to_owned());
         let mut parts = dns_name.split('.');

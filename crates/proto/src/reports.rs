@@ -17,9 +17,6 @@ pub fn report_to_wire(key: KeyId, claim: Option<&Claim>) -> v1::KeyReport {
 }
 
 /// Returns a command for each key of the request, and one more if the signer has finished.
-///
-/// # Errors
-/// If a field is missing or malformed.
 pub fn reports_from_wire(
     signer: &SignerId,
     request: &v1::ReportRequest,

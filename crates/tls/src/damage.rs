@@ -8,7 +8,6 @@ pub(crate) const RESTORE: &str = "restore the file from a good copy";
 pub(crate) const CERTIFICATE: &str = "the content of a certificate is damaged";
 pub(crate) const LIST: &str = "the content of a revocation list is damaged";
 
-/// Why a text is not PEM.
 pub(crate) fn of_pem(error: &pem::Error) -> String {
     match error {
         pem::Error::MissingSectionEnd { .. } => "a block has no END line, so the file is incomplete",
@@ -20,7 +19,6 @@ pub(crate) fn of_pem(error: &pem::Error) -> String {
     .to_owned()
 }
 
-/// Why a certificate cannot be used with its key.
 pub(crate) fn of_pair(error: &Error) -> &'static str {
     match error {
         Error::InconsistentKeys(_) => "the private key does not belong to it",

@@ -253,7 +253,6 @@ fn write_error(path: &Path, source: std::io::Error) -> CliError {
     PkiError::Directory { path: path.to_owned(), source }.into()
 }
 
-/// Reports what was created, and the next steps.
 fn report_created(args: &SetupArgs, shares: &[Share], signers: &[SignerArg], keys: &Keys) {
     let directory = args.dir.display();
     for share in shares {

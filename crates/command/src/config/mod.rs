@@ -66,7 +66,6 @@ pub struct ConfigFile {
 }
 
 impl ConfigFile {
-    /// Reads and parses `path`.
     pub fn read<T: DeserializeOwned>(path: &Path) -> Result<(Self, T), ConfigError> {
         let text = document::read_text(path, MAX_CONFIG_BYTES).map_err(|source| match source.kind() {
             io::ErrorKind::FileTooLarge => ConfigError::TooLarge { path: path.to_owned() },

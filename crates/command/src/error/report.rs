@@ -15,7 +15,6 @@ struct ErrorView {
     code: String,
     /// What failed, with its causes.
     message: String,
-    /// What to do.
     hint: String,
     /// The command that shows the page of the code.
     page: String,

@@ -42,7 +42,6 @@ impl Settings {
         (self.automation != Automation::default()).then_some(&self.automation)
     }
 
-    /// The rule version in force.
     pub fn rules(&self) -> u32 {
         self.rules
     }

@@ -113,7 +113,6 @@ impl Journal {
         self.failed.clone().map_or(Ok(()), |reason| Err(JournalError::Failed(reason)))
     }
 
-    /// The newest record of a key.
     pub(crate) fn record(&self, key: KeyId) -> Option<&[u8]> {
         self.records.get(&key).map(Vec::as_slice)
     }

@@ -62,7 +62,6 @@ pub(super) struct Service {
 }
 
 impl Service {
-    /// A service of a cloud.
     pub(super) fn open(address: &str, settings: &Settings<'_>) -> Result<Self, Failure> {
         Self::in_cloud(address, false, settings)
     }
@@ -133,7 +132,6 @@ impl Service {
     }
 }
 
-/// A request that posts a form.
 pub(super) fn post_form(path: &str, fields: &[(&str, &str)]) -> Request {
     let form = HeaderValue::from_static("application/x-www-form-urlencoded");
     Request::post(path, form_of(fields)).header(CONTENT_TYPE, form)

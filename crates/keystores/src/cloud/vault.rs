@@ -23,7 +23,6 @@ pub(crate) struct VaultKey {
     pub(crate) port: u16,
     /// Path of the secret, such as `/v1/secret/data/validator`.
     pub(crate) path: String,
-    /// Field of the secret.
     pub(crate) field: String,
     pub(crate) login: VaultLogin,
     pub(crate) uses_tls: bool,

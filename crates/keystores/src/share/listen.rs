@@ -33,7 +33,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(2);
 /// After this idle time, the server checks that the client is alive. It waits as long again for the answer.
 const KEEPALIVE: Duration = Duration::from_secs(5);
 
-/// The signer that sent a request.
 pub(super) fn caller_of<T>(request: &Request<T>) -> Result<SignerId, Status> {
     let caller = request.extensions().get().and_then(signer_of);
     caller.ok_or_else(|| Status::permission_denied("only signers get an answer"))

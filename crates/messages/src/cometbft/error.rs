@@ -15,18 +15,14 @@ pub enum RequestError {
         "the validator node uses chain {asked:?}, but this key is for chain \"{ours}\"; check priv_validator_laddr"
     )]
     WrongChain {
-        /// The key's chain.
         ours: ChainId,
         /// The chain in the request, cut to [`REQUEST_TEXT_MAX_CHARS`].
         asked: String,
     },
-    /// The type in the message does not match the request.
     #[error("the message has type {found}, not {expected}")]
     WrongType { found: i32, expected: &'static str },
-    /// Heights begin at 1.
     #[error("height {height} is not positive")]
     HeightNotPositive { height: i64 },
-    /// Rounds begin at 0.
     #[error("round {round} is negative")]
     NegativeRound { round: i32 },
     /// The value is neither a round nor -1, which means none.
@@ -37,24 +33,12 @@ pub enum RequestError {
         "the block id has a hash of {hash_len} bytes, {total} parts and a parts hash of {parts_hash_len} bytes; \
          expected 32, at least 1, 32, or for a nil vote all zero"
     )]
-    MalformedBlockId {
-        /// Length of the block hash, in bytes.
-        hash_len: usize,
-        /// Number of parts.
-        total: u32,
-        /// Length of the hash of the parts, in bytes.
-        parts_hash_len: usize,
-    },
+    MalformedBlockId { hash_len: usize, total: u32, parts_hash_len: usize },
     #[error("the proposal has no block")]
     ProposalWithoutBlock,
     /// Protobuf cannot express this time.
     #[error("the timestamp ({seconds} s, {nanos} ns) is outside the years 1 to 9999")]
-    BadTimestamp {
-        /// Seconds since the Unix epoch.
-        seconds: i64,
-        /// Nanoseconds within the second.
-        nanos: i32,
-    },
+    BadTimestamp { seconds: i64, nanos: i32 },
     /// `SignBytes` of 1.x.
     #[error("SignBytes is refused: the bytes could be a vote without an approval")]
     AnyBytes,
@@ -64,10 +48,5 @@ pub enum RequestError {
     /// Only a precommit for a block can have an extension. An extension signature for any other vote makes the node
     /// panic.
     #[error("a {what} has an extension of {extension_len} bytes; only a precommit for a block can have one")]
-    UnexpectedExtension {
-        /// Which vote.
-        what: &'static str,
-        /// Length of the extension, in bytes.
-        extension_len: usize,
-    },
+    UnexpectedExtension { what: &'static str, extension_len: usize },
 }

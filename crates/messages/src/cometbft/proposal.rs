@@ -27,9 +27,6 @@ pub struct ProposalToSign {
 }
 
 /// Parses a proposal request from `node` for the key of chain `chain_id`.
-///
-/// # Errors
-/// If it is for another chain or malformed.
 pub fn parse_sign_proposal(
     chain_id: &ChainId,
     request: SignProposalRequest,
@@ -52,7 +49,6 @@ pub fn parse_sign_proposal(
 }
 
 impl ProposalToSign {
-    /// The intent for the approval request.
     pub fn intent(&self) -> Intent {
         Intent::Cometbft(self.intent.clone())
     }
@@ -72,9 +68,6 @@ impl ProposalToSign {
     }
 
     /// The reply with the signature of [`Self::sign_bytes`].
-    ///
-    /// # Errors
-    /// If the signature is empty or too long.
     pub fn reply(&self, signature: &[u8]) -> Result<SignedProposalResponse, ReplyError> {
         check_signature(signature)?;
         Ok(SignedProposalResponse::signed(Proposal {

@@ -11,9 +11,6 @@ use interlock_core::ChainId;
 use interlock_privval::{SignBytesRequest, raw_bytes_sign_bytes};
 
 /// Parses a request for the key of chain `chain_id`.
-///
-/// # Errors
-/// If it is not from Celestia, is for another chain, or is malformed.
 pub fn parse_sign_bytes(
     chain_id: &ChainId,
     request: &SignBytesRequest,

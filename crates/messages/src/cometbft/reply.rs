@@ -16,21 +16,12 @@ const ERROR_CODE: i32 = 0;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ReplyError {
-    /// Not a signature.
     #[error("a signature has 1 to {SIGNATURE_MAX_BYTES} bytes, this one has {len}")]
-    SignatureLength {
-        /// Length given, bytes.
-        len: usize,
-    },
+    SignatureLength { len: usize },
     /// An extension signature must be present exactly for a precommit for a block. Otherwise, the node panics. A 1.x
     /// node can state that it needs none.
     #[error("extension signature: needed {needed}, given {given}")]
-    ExtensionSignature {
-        /// Whether the vote needs an extension signature.
-        needed: bool,
-        /// Whether one was given.
-        given: bool,
-    },
+    ExtensionSignature { needed: bool, given: bool },
 }
 
 pub(super) fn check_signature(signature: &[u8]) -> Result<(), ReplyError> {

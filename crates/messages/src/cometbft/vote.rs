@@ -25,9 +25,6 @@ pub struct VoteToSign {
 }
 
 /// Parses a vote request from `node` for the key of chain `chain_id`.
-///
-/// # Errors
-/// If it is for another chain or malformed.
 pub fn parse_sign_vote(
     chain_id: &ChainId,
     request: SignVoteRequest,
@@ -75,7 +72,6 @@ fn sign_bytes_at(chain_id: &ChainId, vote: &Vote, timestamp: Timestamp) -> Vec<u
 }
 
 impl VoteToSign {
-    /// The intent for the approval request.
     pub fn intent(&self) -> Intent {
         Intent::Cometbft(self.intent.clone())
     }

@@ -170,7 +170,6 @@ pub struct Address {
 }
 
 impl Address {
-    /// The binary form.
     pub fn to_bytes(&self) -> Vec<u8> {
         [&[self.curve as u8][..], &self.hash].concat()
     }

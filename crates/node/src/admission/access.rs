@@ -26,7 +26,6 @@ pub(crate) enum Kind {
 pub(crate) struct Method {
     /// `/package.Service/Method`.
     pub(crate) path: &'static str,
-    /// Who may call it.
     pub(crate) roles: &'static [Role],
     pub(crate) kind: Kind,
 }

@@ -72,7 +72,6 @@ pub enum FailoverError {
         "backoff_ms {first}, backoff_dead_max_ms {dead_max}, backoff_max_ms {max}: use increasing values up to {BACKOFF_MAX_MS} ms"
     )]
     Backoff { first: u64, dead_max: u64, max: u64 },
-    /// A region is repeated, or its name is not valid.
     #[error("region_order: {region:?} is repeated, empty or longer than {REGION_BYTES_MAX} bytes")]
     Region { region: String },
 }

@@ -33,7 +33,6 @@ impl History {
         Self { level: 1, moved_at: now, lost: vec![(from, now)] }
     }
 
-    /// Adds a further failover.
     pub(crate) fn moved(&mut self, settings: &Failover, from: SignerId, now: Instant) {
         self.level = (self.level_at(settings, now) + 1).min(LEVEL_MAX);
         self.moved_at = now;
@@ -52,7 +51,6 @@ impl History {
         (until > now).then_some(until)
     }
 
-    /// Whether this signer lost the lease recently.
     pub(crate) fn was_lost_by(&self, settings: &Failover, signer: &SignerId, now: Instant) -> bool {
         self.lost.iter().any(|(lost_by, at)| lost_by == signer && is_recent(settings, *at, now))
     }

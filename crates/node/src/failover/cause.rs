@@ -8,17 +8,12 @@ pub(crate) enum Cause {
     NoHolder,
     /// The holder's process closed its session and did not reconnect.
     SessionClosed,
-    /// The holder is unreachable.
     HeartbeatsMissed,
-    /// The holder's disk or key backend does not work.
     Unfit,
-    /// The holder's validator node is disconnected.
     NodeGone,
-    /// The holder's validator node is catching up with its chain.
     CatchingUp,
     /// A standby's own validator node requested a position that the holder does not sign.
     Stalled,
-    /// No signer of a shared key can sign.
     NoSigner,
 }
 

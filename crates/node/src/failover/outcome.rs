@@ -47,7 +47,6 @@ pub(crate) enum Event {
     Moved(Vec<(LeaseMove, Result<Verdict, ProposeError>)>),
     /// A reported signature was checked. If it was not approved, its key was frozen.
     ReportChecked(KeyId),
-    /// The leadership could not be transferred.
     LeadershipNotMoved(String),
 }
 

@@ -21,7 +21,6 @@ pub(crate) struct DiskProbe {
 #[derive(Default)]
 struct State {
     running_since: Option<Instant>,
-    /// The error of the last probe.
     error: Option<String>,
     free_bytes: Option<u64>,
 }

@@ -21,9 +21,7 @@ const READ: &[Role] = &[Role::Operator, Role::Viewer];
 /// The caller at the other end of a connection.
 #[derive(Debug, Clone)]
 pub(super) enum Visitor {
-    /// Over plain HTTP, from this address.
     Plain(SocketAddr),
-    /// Over TLS, with a certificate.
     Tls(Box<CallerInfo>),
 }
 

@@ -11,7 +11,6 @@ use interlock_telemetry::otlp::is_exported;
 use tokio::sync::broadcast::error::RecvError;
 use tracing::{Level, debug, debug_span};
 
-/// Whether log lines or spans are needed.
 pub(crate) fn is_wanted() -> bool {
     tracing::enabled!(Level::DEBUG)
 }

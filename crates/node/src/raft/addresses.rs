@@ -26,7 +26,6 @@ impl Addresses {
         found.map_or(address, |known| &known.address)
     }
 
-    /// Stores the addresses of the newest membership.
     pub(crate) fn set(&self, addresses: BTreeMap<u64, String>) {
         if *self.of_members.borrow() == addresses {
             return;

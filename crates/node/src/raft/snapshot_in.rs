@@ -10,7 +10,6 @@ pub(crate) fn transfer_id(header: &proto::SnapshotHeader) -> TransferId {
     TransferId { meta: header.meta.clone(), total_bytes: header.total_bytes, checksum: header.checksum }
 }
 
-/// Receives the chunks after the header.
 pub(crate) async fn receive(
     inbox: &SnapshotInbox,
     cluster: ClusterId,

@@ -7,9 +7,7 @@ use interlock_core::{Claim, KeyRecord, Position, Watermark};
 /// The result of comparing a claim with a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Compared {
-    /// Some part of the claim is lower than the record.
     pub(super) below: bool,
-    /// Some part of the claim is higher than the record.
     pub(super) above: bool,
 }
 

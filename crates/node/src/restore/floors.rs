@@ -46,7 +46,6 @@ pub struct KeyFloor {
 }
 
 impl KeyFloor {
-    /// Whether a source shows how far the key signed.
     pub fn is_covered(&self) -> bool {
         self.is_retired || self.is_identity || self.heard.iter().any(|(_, covers)| covers.is_ok())
     }
@@ -60,7 +59,6 @@ impl KeyFloor {
 /// Why the floors are missing or wrong. Nothing was created.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FloorError {
-    /// No source shows how far a key signed.
     #[error("key {name}: signing history after this state was saved is missing{}", why(doubts))]
     Uncovered { name: KeyName, doubts: Vec<Doubt> },
     #[error(
@@ -74,7 +72,6 @@ pub enum FloorError {
     /// Zero heights would change nothing.
     #[error("--bump-heights 0 means that no key signed since: use at least 1")]
     NoBump,
-    /// The protocol cannot express this height.
     #[error("key {name}: height {height} is too high for its protocol")]
     TooHigh { name: KeyName, height: u64 },
     #[error(

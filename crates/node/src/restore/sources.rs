@@ -12,9 +12,11 @@ pub const EPOCH_MARGIN: u64 = 1;
 /// A source that shows what keys may have signed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum FloorSource {
-    /// A signing history of one key.
-    Claim { key: KeyName, claim: Claim, origin: ClaimOrigin },
-    /// The local watermark of one signer.
+    Claim {
+        key: KeyName,
+        claim: Claim,
+        origin: ClaimOrigin,
+    },
     Watermark {
         key: KeyId,
         claim: Claim,
@@ -35,7 +37,6 @@ pub enum FloorSource {
     },
     /// The present epoch of an Ethereum network.
     Epoch {
-        /// The network.
         genesis_validators_root: Digest,
         epoch: u64,
         slots_per_epoch: u64,
@@ -44,7 +45,9 @@ pub enum FloorSource {
     },
     /// An estimate for every key: it signed at most this many heights after the record was saved. It covers no key. If
     /// a key was idle, its record is below the position of its chain, and the record does not show by how much.
-    Bump { heights: u64 },
+    Bump {
+        heights: u64,
+    },
 }
 
 /// Where a signing history comes from.
@@ -54,11 +57,9 @@ pub enum ClaimOrigin {
     ByHand,
     /// `interlock key export`.
     Export {
-        /// The cluster that exported it.
         cluster: ClusterId,
         /// The exported state is the one after this log entry.
         log_index: u64,
-        /// State of the key in the export.
         state: StateName,
     },
     /// Unknown. An export of an older release does not name its origin, and it was made before the loss.
@@ -108,12 +109,7 @@ pub enum Doubt {
     },
     /// Watermarks of some signers are missing. Those signers may have signed more.
     #[error("the local watermarks of {found} of {signers} signers were given: it takes all")]
-    SignersMissing {
-        /// Number of signers whose watermarks were given.
-        found: usize,
-        /// Number of signers that may have signed with the key.
-        signers: usize,
-    },
+    SignersMissing { found: usize, signers: usize },
     /// The watermarks are older than the record. The cluster had approved more before the record was saved.
     #[error(
         "the local watermarks are older than this state: copy them again from the state directories of the stopped signers"

@@ -26,9 +26,6 @@ const SERVICES: [&str; 4] = [
 ];
 
 /// Adds both services. Returns what [`report_health`] needs.
-///
-/// # Errors
-/// If the API description in this program cannot be decoded.
 pub(crate) fn add_reflection<L>(
     router: Router<L>,
 ) -> Result<(Router<L>, HealthReporter), tonic_reflection::server::Error> {

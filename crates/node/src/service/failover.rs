@@ -129,7 +129,6 @@ async fn drain(
     (drained, started.elapsed())
 }
 
-/// Whether the holder is reachable.
 fn is_reachable(shared: &Shared, holder: &Holder) -> bool {
     let patience = Duration::from_millis(shared.settings.heartbeat_timeout_ms);
     shared.sessions.read(|sessions| {

@@ -34,7 +34,6 @@ pub(super) fn share(command: &mut Command) {
     }
 }
 
-/// Proposes all commands together.
 pub(super) async fn propose(shared: &Shared, commands: Vec<Command>) -> Result<v1::ChangesResponse, Status> {
     let keys: Vec<KeyId> = commands.iter().map(|command| command.key).collect();
     response(keys, shared.proposer.propose_each(commands).await)

@@ -34,7 +34,6 @@ impl OperatorService {
         Self { shared, event_streams: Arc::new(Semaphore::new(super::events::STREAMS_MAX)) }
     }
 
-    /// Parses and proposes an operator's change.
     async fn change<T: KeyChange>(
         &self,
         request: Request<T>,

@@ -51,7 +51,6 @@ impl<T: Send + 'static> EventSender<T> {
         }
     }
 
-    /// Waits until the reader has gone.
     pub(super) fn gone(&self) -> impl Future<Output = ()> + Send + use<T> {
         let events = self.events.clone();
         async move { events.closed().await }

@@ -52,7 +52,6 @@ impl KeySummary {
         Self { holder: None, ..Self::of(record) }
     }
 
-    /// Whether this summary still matches the record.
     fn still_matches(&self, record: &KeyRecord) -> bool {
         self.holder == record.holder
             && self.epoch == record.epoch

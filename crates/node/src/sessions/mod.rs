@@ -52,7 +52,6 @@ const SIGNED_WAITING_MAX: usize = 1_024;
 /// One signer process.
 #[derive(Debug, Clone)]
 pub(crate) struct Session {
-    /// When the process connected.
     pub(crate) opened_at: Instant,
     /// When its last message arrived.
     pub(crate) heard_at: Instant,
@@ -93,7 +92,6 @@ impl Session {
     }
 }
 
-/// A signer has too many processes.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("signer {signer} already has {SESSIONS_PER_SIGNER_MAX} sessions: stop its surplus processes")]
 pub(crate) struct TooManySessions {

@@ -11,7 +11,6 @@ const SAME_AGAIN: Duration = Duration::from_secs(60);
 /// Number of alarms that are remembered. This is more than there can be at the same time.
 const RECENT_MAX: usize = 4_096;
 
-/// The message for an alarm or for its end.
 pub(super) fn of_alarm(news: &News) -> Message {
     let is_warning = news.kind.is_warning();
     let kind = match (is_warning, news.over) {

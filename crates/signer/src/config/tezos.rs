@@ -17,9 +17,7 @@ pub struct TezosConfig {
     pub authorized_keys: Vec<String>,
     /// Other machines may send requests that are not authenticated.
     pub any_client: bool,
-    /// Whether clients may list the addresses of all keys.
     pub allow_list_known_keys: bool,
-    /// Whether clients may request the proof of possession of a tz4 key.
     pub allow_to_prove_possession: bool,
     /// Serves HTTPS; absent: plain HTTP.
     pub https: Option<HttpsConfig>,
@@ -95,7 +93,6 @@ impl TezosConfig {
         Ok(())
     }
 
-    /// The keys that authenticate requests.
     pub(crate) fn authorized(&self) -> Result<Vec<PublicKey>, ConfigError> {
         let parse = |text: &String| text.parse().map_err(|error| wrong(format!("authorized_keys: {error}")));
         self.authorized_keys.iter().map(parse).collect()

@@ -13,13 +13,11 @@ use interlock_privval::Address;
 const FILE: &str = "noise.key";
 const KEY_BYTES: usize = 32;
 
-/// Whether a validator node is dialed over `noise://`.
 fn is_used(config: &SignerConfig) -> bool {
     let mut nodes = config.keys.iter().flat_map(|key| &key.nodes);
     nodes.any(|node| matches!(node.address, Address::Noise { .. }))
 }
 
-/// The key, if there is one.
 pub(crate) fn read(disk: &dyn Disk, config: &SignerConfig) -> Result<Option<SigningKey>, DiskError> {
     match read_all(disk, &config.state_dir.join(FILE), KEY_BYTES as u64) {
         // Too short: it was being written when the machine stopped.

@@ -33,9 +33,7 @@ pub(crate) trait KeysPage: Send + Sync + 'static {
     fn checks(&self, tls: &TlsMaterial) -> Vec<Check>;
     /// The guard nodes, and whether there is a session with each.
     fn sessions(&self) -> Vec<(u64, bool)>;
-    /// The outcomes of sign requests.
     fn requests(&self) -> &SignMetrics;
-    /// Adds the metrics of the keys.
     fn show(&self, page: &mut Page);
     /// Whether other machines may read metrics without the token.
     fn is_open_to(&self, _: &HeaderMap) -> bool {
@@ -111,7 +109,6 @@ async fn show_metrics<K: KeysPage>(
 }
 
 impl<K: KeysPage> Site<K> {
-    /// The page that Prometheus reads.
     fn page(&self) -> String {
         let mut page = Page::default();
         page.family("interlock_signer_build_info", Kind::Gauge, "The program that runs; always 1.");

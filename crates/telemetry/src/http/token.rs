@@ -11,19 +11,13 @@ const TOKEN_BYTES_MAX: usize = 1024;
 pub enum TokenError {
     #[error("cannot read {path}: {source}")]
     Read { path: PathBuf, source: std::io::Error },
-    /// The variable is not set, or is not text.
     #[error("the environment variable {name} is missing")]
     NoVariable { name: String },
-    /// It is not a single line, or is too short.
     #[error(
         "{path} has a token of {found} bytes; use {TOKEN_BYTES_MIN} to {TOKEN_BYTES_MAX} visible characters without spaces, for example from \
             `openssl rand -hex 16`"
     )]
-    Unsound {
-        path: PathBuf,
-        /// Length of the text, without the end of the line.
-        found: usize,
-    },
+    Unsound { path: PathBuf, found: usize },
 }
 
 /// The secret. Never printed.

@@ -51,7 +51,6 @@ impl GoogleSecrets {
         self.project.as_ref().map(drop).ok_or("google_secrets: project is missing")
     }
 
-    /// Gets an access token.
     pub(super) fn token(&self, variable: Variables<'_>) -> Result<Hidden, Failure> {
         if self.metadata {
             let host = variable("GCE_METADATA_HOST");
