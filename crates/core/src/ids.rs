@@ -5,15 +5,15 @@ use crate::text::SignerId;
 use core::cmp::Ordering;
 use core::fmt;
 use core::ops::RangeInclusive;
-use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
 
 macro_rules! fixed_bytes {
     ($(#[$doc:meta])* $name:ident, $len:literal) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-        pub struct $name(pub [u8; $len]);
+        #[derive(Clone, Copy, PartialEq, Eq, Hash, Encode, Decode)]
+        #[cbor(transparent)]
+        pub struct $name(#[cbor(n(0), with = "minicbor::bytes")] pub [u8; $len]);
 
         impl Ord for $name {
             /// Compares the bytes in order. The first eight bytes, compared as one number, nearly always decide,
@@ -33,7 +33,7 @@ macro_rules! fixed_bytes {
         impl $name {
             /// The first eight bytes as a number with the same order.
             #[inline]
-            fn prefix(&self) -> u64 {
+            pub(crate) fn prefix(&self) -> u64 {
                 self.0.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes))
             }
         }
@@ -47,26 +47,6 @@ macro_rules! fixed_bytes {
         impl fmt::Debug for $name {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
                 write!(f, "{self}")
-            }
-        }
-
-        impl<C> Encode<C> for $name {
-            fn encode<W: minicbor::encode::Write>(
-                &self,
-                e: &mut minicbor::Encoder<W>,
-                _: &mut C,
-            ) -> Result<(), minicbor::encode::Error<W::Error>> {
-                e.bytes(&self.0)?.ok()
-            }
-        }
-
-        impl<'b, C> Decode<'b, C> for $name {
-            fn decode(
-                d: &mut minicbor::Decoder<'b>,
-                context: &mut C,
-            ) -> Result<Self, minicbor::decode::Error> {
-                let bytes: ByteArray<$len> = Decode::decode(d, context)?;
-                Ok(Self(*bytes))
             }
         }
     };
@@ -97,11 +77,6 @@ impl KeyId {
             id[..8].copy_from_slice(&prefix.to_be_bytes());
         }
         Self(first)..=Self(last)
-    }
-
-    /// The first eight bytes as a number: the prefix for [`Self::starting_with`].
-    pub(crate) fn beginning(self) -> u64 {
-        self.prefix()
     }
 
     /// The ID of a key on a chain. One public key on two chains has two IDs.

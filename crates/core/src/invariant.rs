@@ -6,51 +6,41 @@
 //! every restart when it replays the command.
 
 use crate::key::{KeyRecord, KeyState};
-use core::fmt;
 use minicbor::{Decode, Encode};
 
 /// What must never happen.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode, thiserror::Error)]
 #[cbor(index_only)]
 pub enum Invariant {
     /// S3: a lease epoch decreased, or the holder changed without a new epoch.
     #[n(0)]
+    #[error("S3: a new holder needs a new epoch, and epochs never fall")]
     EpochRises,
     /// S4: a watermark or floor decreased.
     #[n(1)]
+    #[error("S4: a watermark never falls")]
     WatermarkRises,
     /// There is a window without a holder, or a window ended without excluding its heights.
     #[n(2)]
+    #[error("a window belongs to a holder and leaves no height open")]
     WindowSettled,
     /// The identity or protocol of the record changed.
     #[n(3)]
+    #[error("a key's identity never changes")]
     ProtocolFixed,
     /// A retired key became usable again, or the version decreased.
     #[n(4)]
+    #[error("versions never fall and a retired key stays so")]
     VersionRises,
     /// An identity lease lost its holder without a release or a new holder, or its time to live changed while it was
     /// held.
     #[n(5)]
+    #[error("an identity lease ends by a release or a grant, and its time to live stays")]
     IdentityKept,
     /// A shared key has a holder or a window.
     #[n(6)]
+    #[error("a shared key has no holder and no window")]
     SharedFree,
-}
-
-impl fmt::Display for Invariant {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::EpochRises => "S3: a new holder needs a new epoch, and epochs never fall",
-            Self::WatermarkRises => "S4: a watermark never falls",
-            Self::WindowSettled => "a window belongs to a holder and leaves no height open",
-            Self::ProtocolFixed => "a key's identity never changes",
-            Self::VersionRises => "versions never fall and a retired key stays so",
-            Self::IdentityKept => {
-                "an identity lease ends by a release or a grant, and its time to live stays"
-            }
-            Self::SharedFree => "a shared key has no holder and no window",
-        })
-    }
 }
 
 /// Compares the record before a command with the record after it.

@@ -17,17 +17,17 @@ pub(crate) struct Names(BTreeSet<(u64, u64)>);
 
 impl Names {
     pub(crate) fn insert(&mut self, name: &KeyName, key: KeyId) {
-        self.0.insert((hash(name), key.beginning()));
+        self.0.insert((hash(name), key.prefix()));
     }
 
     pub(crate) fn remove(&mut self, name: &KeyName, key: KeyId) {
-        self.0.remove(&(hash(name), key.beginning()));
+        self.0.remove(&(hash(name), key.prefix()));
     }
 
     pub(crate) fn find<'a>(&self, name: &KeyName, records: &'a Records) -> Option<(KeyId, &'a KeyRecord)> {
         let hash = hash(name);
-        let beginnings = self.0.range((hash, 0)..=(hash, u64::MAX)).map(|(_, beginning)| *beginning);
-        let candidates = beginnings.flat_map(|beginning| records.range(KeyId::starting_with(beginning)));
+        let prefixes = self.0.range((hash, 0)..=(hash, u64::MAX)).map(|(_, prefix)| *prefix);
+        let candidates = prefixes.flat_map(|prefix| records.range(KeyId::starting_with(prefix)));
         candidates.map(|(key, record)| (*key, &**record)).find(|(_, record)| record.name == *name)
     }
 }
@@ -77,7 +77,7 @@ mod tests {
         let [a, b] = ["a", "b"].map(|name| KeyName::parse(name).unwrap());
         let key = |name| book.key_named(name).unwrap().0;
         let mut names = Names::default();
-        names.0.insert((hash(&a), key(&b).beginning()));
+        names.0.insert((hash(&a), key(&b).prefix()));
         assert_eq!(names.find(&a, &records), None, "the candidate is called b");
         names.insert(&a, key(&a));
         assert_eq!(names.find(&a, &records).unwrap().0, key(&a), "after or before the candidate called b");
@@ -88,7 +88,7 @@ mod tests {
     fn keys_that_begin_alike_are_all_candidates() {
         let [mut low, mut high] = [KeyId([7; 32]), KeyId([7; 32])];
         (low.0[31], high.0[31]) = (0, u8::MAX);
-        let candidates = KeyId::starting_with(low.beginning());
+        let candidates = KeyId::starting_with(low.prefix());
         assert!(candidates.contains(&low) && candidates.contains(&high));
         let mut next = low;
         next.0[7] += 1;

@@ -5,6 +5,7 @@
 
 use blst::min_pk::SecretKey;
 use blstrs::{G2Projective, Scalar};
+use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 use zeroize::Zeroizing;
 
@@ -15,29 +16,8 @@ pub(super) const SUITE: &[u8] = b"BLS_SIG_BLS12381G2_XMD:SHA-256_SSWU_RO_POP_";
 /// once.
 const KEPT: usize = 128;
 
-static CACHE: Mutex<PointCache> = Mutex::new(PointCache { points: Vec::new(), next: 0 });
-
-/// The newest messages as points.
-struct PointCache {
-    points: Vec<(Box<[u8]>, G2Projective)>,
-    /// Index of the oldest one, once there are [`KEPT`].
-    next: usize,
-}
-
-impl PointCache {
-    fn find(&self, message: &[u8]) -> Option<G2Projective> {
-        self.points.iter().find(|(known, _)| **known == *message).map(|(_, point)| *point)
-    }
-
-    fn keep(&mut self, message: &[u8], point: G2Projective) {
-        if self.points.len() < KEPT {
-            self.points.push((message.into(), point));
-        } else {
-            self.points[self.next] = (message.into(), point);
-            self.next = (self.next + 1) % KEPT;
-        }
-    }
-}
+/// The newest messages as points, the oldest first.
+static CACHE: Mutex<VecDeque<(Box<[u8]>, G2Projective)>> = Mutex::new(VecDeque::new());
 
 pub(super) fn sign(key: &SecretKey, message: &[u8]) -> [u8; 96] {
     let bytes = Zeroizing::new(key.to_bytes());
@@ -48,11 +28,15 @@ pub(super) fn sign(key: &SecretKey, message: &[u8]) -> [u8; 96] {
 
 fn point(message: &[u8]) -> G2Projective {
     let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
-    let known = cache().find(message);
+    let known = cache().iter().find(|(known, _)| **known == *message).map(|(_, point)| *point);
     known.unwrap_or_else(|| {
         // No lock is held here. Two threads may compute the same point, but neither waits for the other.
         let point = G2Projective::hash_to_curve(message, SUITE, &[]);
-        cache().keep(message, point);
+        let mut cache = cache();
+        if cache.len() == KEPT {
+            cache.pop_front();
+        }
+        cache.push_back((message.into(), point));
         point
     })
 }
@@ -101,7 +85,7 @@ mod tests {
                 assert_eq!([sign(&key, &message), sign(&key, &message)], [expected; 2], "round {round}");
             }
         }
-        assert_eq!(CACHE.lock().unwrap().points.len(), KEPT);
+        assert_eq!(CACHE.lock().unwrap().len(), KEPT);
     }
 
     #[test]

@@ -7,24 +7,25 @@
 
 use interlock_core::{Action, ClusterId, Command, Epoch, KeyId};
 use minicbor::{Decode, Encode};
+use std::borrow::Cow;
 
 /// Most keys in one run. A run of this size also fits into an entry that already has other commands.
 const RUN_KEYS_MAX: usize = 2048;
 
 /// One command, and further keys with the same request. Without further keys, it has the same bytes as the command.
 #[derive(Encode, Decode)]
-pub(super) struct Run {
+pub(super) struct Run<'a> {
     #[n(0)]
     cluster: ClusterId,
     #[n(1)]
     key: KeyId,
     #[n(2)]
-    action: Action,
+    action: Cow<'a, Action>,
     #[n(3)]
     further: Option<Vec<KeyId>>,
 }
 
-impl Run {
+impl Run<'_> {
     /// Number of commands that it represents.
     pub(super) fn len(&self) -> usize {
         1 + self.further.as_ref().map_or(0, Vec::len)
@@ -32,22 +33,9 @@ impl Run {
 
     pub(super) fn expand(self, commands: &mut Vec<Command>) {
         let Self { cluster, key, action, further } = self;
-        let command = |key| Command { cluster, key, action: action.clone() };
+        let command = |key| Command { cluster, key, action: Action::clone(&action) };
         commands.extend(std::iter::once(key).chain(further.into_iter().flatten()).map(command));
     }
-}
-
-/// Like [`Run`], but borrowed from existing commands.
-#[derive(Encode)]
-struct BorrowedRun<'a> {
-    #[n(0)]
-    cluster: ClusterId,
-    #[n(1)]
-    key: KeyId,
-    #[n(2)]
-    action: &'a Action,
-    #[n(3)]
-    further: Option<Vec<KeyId>>,
 }
 
 /// How many commands at the start make the same request for different keys. Only approvals of shared keys can: for
@@ -71,7 +59,7 @@ pub(super) fn encode_first(
     if let [Command { cluster, key, action }, further @ ..] = &commands[..count] {
         let further: Vec<KeyId> = further.iter().map(|command| command.key).collect();
         let further = Some(further).filter(|further| !further.is_empty());
-        minicbor::encode(BorrowedRun { cluster: *cluster, key: *key, action, further }, body)?;
+        minicbor::encode(Run { cluster: *cluster, key: *key, action: Cow::Borrowed(action), further }, body)?;
     }
     Ok(count)
 }
