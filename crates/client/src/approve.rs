@@ -142,7 +142,7 @@ impl GuardClient {
                 }
             };
             // An attempt that the deadline interrupts has an unknown outcome. So start none that is too late.
-            let may_retry = Instant::now() + RETRY_PAUSE < deadline - self.attempt_timeout() / 2;
+            let may_retry = Instant::now() + RETRY_PAUSE < deadline - self.attempt_timeout / 2;
             let (mut left, mut whole) = (Vec::new(), None);
             for (mut asked, answered) in open.into_iter().zip(answered) {
                 asked.after_unknown |= after_unknown;
@@ -227,9 +227,7 @@ async fn ask(
     let is_alone = matches!(&*request.items, [item] if item.further_key_ids.is_empty());
     let Some(item) = request.items.pop_if(|_| is_alone) else {
         let answer = rpc.approve_batch(request).await?;
-        return Ok(
-            answer.map(|answer| answer.outcomes.into_iter().map(|answered| answered.outcome).collect())
-        );
+        return Ok(answer.map(|answer| answer.outcomes.into_iter().map(|item| item.outcome).collect()));
     };
     let v1::ApproveBatchRequest { cluster_id, incarnation, .. } = request;
     let v1::ApproveItem { key_id, epoch, intent, .. } = item;

@@ -132,8 +132,7 @@ impl Channels {
             }
         }
         let nodes = build(endpoints, |guard| {
-            let address = DialAddress::new(&guard.address);
-            Ok(node(address, endpoint(guard)?.connect_lazy()))
+            Ok(node(DialAddress::new(&guard.address), endpoint(guard)?.connect_lazy()))
         })?;
         Ok(Self { nodes: Arc::new(watch::Sender::new(nodes)), tls: None })
     }
@@ -235,12 +234,8 @@ pub(crate) fn status_text(status: &tonic::Status) -> String {
         None if status.message().is_empty() => status.code().description().to_owned(),
         None => status.message().to_owned(),
         Some(cause) => {
-            let mut causes = vec![cause.to_string()];
-            let mut source = cause.source();
-            while let Some(cause) = source {
-                causes.push(cause.to_string());
-                source = cause.source();
-            }
+            let causes = std::iter::successors(Some(cause), |&cause| cause.source());
+            let mut causes: Vec<String> = causes.map(ToString::to_string).collect();
             // Some layers repeat the error that they pass on.
             causes.dedup();
             if causes.len() > 1 {

@@ -51,7 +51,7 @@ pub struct GuardClient {
     pub(crate) leader: LeaderClient,
     pub(crate) cluster: ClusterId,
     pub(crate) incarnation: Incarnation,
-    attempt_timeout: Duration,
+    pub(crate) attempt_timeout: Duration,
     pub(crate) together: Arc<SharedCalls>,
 }
 
@@ -94,10 +94,7 @@ impl GuardClient {
         let share = share.map(|share| interlock_proto::share_to_wire("", share));
         let request =
             v1::SetShareRequest { cluster_id: self.cluster.0.to_vec(), key_id: key.0.to_vec(), share };
-        let call = |channel| {
-            let request = request.clone();
-            async move { Rpc::new(channel).set_share(request).await }
-        };
+        let call = |channel| async { Rpc::new(channel).set_share(request.clone()).await };
         match self.leader.call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => Ok(answer.key),
             CallOutcome::Rejected { .. } => Ok(None),
@@ -105,14 +102,6 @@ impl GuardClient {
                 Err(GetKeyError::Unavailable { message })
             }
         }
-    }
-
-    pub(crate) fn leader(&self) -> &LeaderClient {
-        &self.leader
-    }
-
-    pub(crate) fn attempt_timeout(&self) -> Duration {
-        self.attempt_timeout
     }
 
     pub(crate) fn limits(&self, deadline: Instant) -> CallLimits {

@@ -215,14 +215,8 @@ fn classify(node_id: u64, address: Option<&str>, status: Status) -> Failure {
 
 /// Whether there was no connection for the request. The connector's own error means exactly that.
 fn never_sent(status: &Status) -> bool {
-    let mut source = std::error::Error::source(status);
-    while let Some(error) = source {
-        if error.is::<tonic::ConnectError>() {
-            return true;
-        }
-        source = error.source();
-    }
-    false
+    let mut causes = std::iter::successors(std::error::Error::source(status), |&error| error.source());
+    causes.any(|error| error.is::<tonic::ConnectError>())
 }
 
 /// The address of a member for clients, according to `node_id`.

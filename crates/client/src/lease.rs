@@ -64,7 +64,7 @@ impl GuardClient {
             expected_epoch: expected.0,
         };
         let call = |channel| async { Rpc::new(channel).acquire(request.clone()).await };
-        match self.leader().call(self.limits(deadline), call).await {
+        match self.leader.call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => self.acquire_outcome(answer),
             CallOutcome::NotCommitted { message } => AcquireOutcome::Unavailable { message },
             CallOutcome::Rejected { status, .. } => {
@@ -78,9 +78,7 @@ impl GuardClient {
         let lease = match answer.outcome {
             Some(acquire_response::Outcome::Lease(lease)) => lease,
             Some(acquire_response::Outcome::Denied(denied)) => return AcquireOutcome::Denied(denied.into()),
-            None => {
-                return AcquireOutcome::Unknown { message: "the answer has no outcome".to_owned() };
-            }
+            None => return AcquireOutcome::Unknown { message: "the answer has no outcome".to_owned() },
         };
         match lease.holder {
             Some(holder) if holder.incarnation == self.incarnation().0 => {
@@ -100,10 +98,10 @@ impl GuardClient {
             key_id: health.key.0.to_vec(),
             incarnation: self.incarnation().0.to_vec(),
             health: Some(health.to_wire(None)),
-            certificate_expires_at: self.leader().channels().certificate_expires_at(),
+            certificate_expires_at: self.leader.channels().certificate_expires_at(),
         };
         let call = |channel| async { Rpc::new(channel).renew(request.clone()).await };
-        match self.leader().call(self.limits(deadline), call).await {
+        match self.leader.call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => match self.renewed(&answer) {
                 Ok(renewed) => RenewOutcome::Confirmed(renewed),
                 Err(error) => {

@@ -62,12 +62,11 @@ impl GuardClient {
             up_to_height,
         };
         let call = |channel| async { Rpc::new(channel).reserve(request.clone()).await };
-        match self.leader().call(self.limits(deadline), call).await {
+        match self.leader.call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, after_unknown } => verdict(&asked, answer, after_unknown),
             CallOutcome::NotCommitted { message } => ReserveOutcome::Unavailable { message },
             CallOutcome::Rejected { status, .. } => {
-                let message = status_text(&status);
-                ReserveOutcome::Unknown(UnknownCause::Rejected(message))
+                ReserveOutcome::Unknown(UnknownCause::Rejected(status_text(&status)))
             }
             CallOutcome::Unknown { message } => ReserveOutcome::Unknown(UnknownCause::NoVerdict(message)),
         }
@@ -98,7 +97,7 @@ impl GuardClient {
             give_back: give_back.map(watermark_to_wire),
         };
         let call = |channel| async { Rpc::new(channel).release(request.clone()).await };
-        match self.leader().call(self.limits(deadline), call).await {
+        match self.leader.call(self.limits(deadline), call).await {
             CallOutcome::Answered { answer, .. } => match answer.outcome {
                 Some(release_response::Outcome::Done(_)) => ReleaseOutcome::Released,
                 Some(release_response::Outcome::Denied(denied)) => ReleaseOutcome::Denied(denied.into()),

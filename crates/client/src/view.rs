@@ -55,10 +55,10 @@ impl KeyView {
             epoch: Epoch(lease.epoch),
             active: wire.active,
             shared: wire.shared,
-            approved: wire.approved.map(position_from_wire_owned).transpose()?,
+            approved: wire.approved.as_ref().map(position_from_wire).transpose()?,
             content: content_from_wire(wire)?,
             window_heights: wire.window_heights,
-            signed: wire.signed.map(position_from_wire_owned).transpose()?,
+            signed: wire.signed.as_ref().map(position_from_wire).transpose()?,
             signatures,
             log_index: wire.log_index,
         };
@@ -111,10 +111,6 @@ fn content_from_wire(wire: &v1::KeyUpdate) -> Result<Option<Content>, Conversion
     let length = ConversionError::Length { field: "approved_payload", len: payload.len(), expected: 32 };
     let payload = payload.as_slice().try_into().map(Digest).map_err(|_| length)?;
     Ok(Some(Content { payload, timestamp: timestamp_from_wire(timestamp) }))
-}
-
-fn position_from_wire_owned(wire: v1::CometbftPosition) -> Result<Position, ConversionError> {
-    position_from_wire(&wire)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! the metadata. The reason: a transport may also return UNAVAILABLE after it delivered the request. Every status
 //! without the marker is `Unknown`: the request may have been committed. Never mix the two.
 
+use crate::ConversionError;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
@@ -34,6 +35,13 @@ pub fn exhausted(message: &str) -> Status {
     let mut status = Status::new(Code::ResourceExhausted, message);
     status.metadata_mut().insert(OUTCOME_KEY, MetadataValue::from_static(NOT_COMMITTED));
     status
+}
+
+/// The request is not valid, so nothing was proposed.
+impl From<ConversionError> for Status {
+    fn from(error: ConversionError) -> Self {
+        Self::invalid_argument(error.to_string())
+    }
 }
 
 /// Reads the guarantee from a status; `None` means that the outcome is unknown.

@@ -71,11 +71,9 @@ impl ConfigFile {
             io::ErrorKind::FileTooLarge => ConfigError::TooLarge { path: path.to_owned() },
             _ => ConfigError::Unreadable { path: path.to_owned(), source },
         })?;
-        let value = toml::from_str(&text).map_err(|error| ConfigError::Wrong {
-            path: path.to_owned(),
-            problem: describe(&text, &error),
-        })?;
-        Ok((Self { path: path.to_owned() }, value))
+        let file = Self { path: path.to_owned() };
+        let value = toml::from_str(&text).map_err(|error| file.wrong(describe(&text, &error)))?;
+        Ok((file, value))
     }
 
     /// The directory of the file. Relative paths in a configuration start here.
@@ -117,17 +115,17 @@ impl ConfigFile {
 
     /// The file must be there and readable.
     pub fn require_file(&self, field: &'static str, file: &Path) -> Result<(), ConfigError> {
-        if credentials::is_missing(file) {
-            let (path, file) = (self.path.clone(), file.to_owned());
+        let path = self.path.clone();
+        let file = file.to_owned();
+        if credentials::is_missing(&file) {
             return Err(ConfigError::NoCredentials { path, field, file });
         }
-        let missing = |source| ConfigError::FileMissing {
-            path: self.path.clone(),
+        document::open(&file).map(drop).map_err(|source| ConfigError::FileMissing {
+            path,
             field,
-            file: file.to_owned(),
+            file,
             source,
-        };
-        document::open(file).map(drop).map_err(missing)
+        })
     }
 }
 
@@ -158,16 +156,12 @@ pub fn require_tls(file: &ConfigFile, tls: &TlsFiles) -> Result<(), ConfigError>
 /// lines.
 fn describe(text: &str, error: &toml::de::Error) -> String {
     let message = error.message().trim_end().replace('\n', "; ");
-    match error.span() {
-        Some(span) => {
-            let number = text[..span.start.min(text.len())].matches('\n').count() + 1;
-            let line = text.lines().nth(number - 1).unwrap_or_default();
-            match line.split_once('=') {
-                Some((field, _)) => format!("line {number}, {}: {message}", field.trim()),
-                None => format!("line {number}: {message}"),
-            }
-        }
-        None => message,
+    let Some(span) = error.span() else { return message };
+    let number = text[..span.start.min(text.len())].matches('\n').count() + 1;
+    let line = text.lines().nth(number - 1).unwrap_or_default();
+    match line.split_once('=') {
+        Some((field, _)) => format!("line {number}, {}: {message}", field.trim()),
+        None => format!("line {number}: {message}"),
     }
 }
 

@@ -84,16 +84,11 @@ fn first_paragraph(text: &str) -> String {
 }
 
 fn causes(error: &dyn Error) -> Vec<String> {
-    let (mut causes, mut last, mut next) = (Vec::new(), error.to_string(), error.source());
-    while let Some(cause) = next {
-        let text = cause.to_string();
-        // Some errors only repeat the text of their cause.
-        if text != last {
-            causes.push(text.clone());
-        }
-        (last, next) = (text, cause.source());
-    }
-    causes
+    let errors = std::iter::successors(Some(error), |&error| error.source());
+    let mut texts: Vec<String> = errors.map(ToString::to_string).collect();
+    // Some errors only repeat the text of their cause.
+    texts.dedup();
+    texts.split_off(1)
 }
 
 #[cfg(test)]

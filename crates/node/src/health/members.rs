@@ -5,7 +5,7 @@ use crate::membership::reachable;
 use interlock_health::{MemberFacts, Viewpoint};
 use openraft::async_runtime::WatchReceiver as _;
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 /// What earlier looks have shown.
 #[derive(Default)]
@@ -39,13 +39,7 @@ impl Members {
             let is_voter = membership.voter_ids().any(|voter| voter == id);
             if id == raft.id {
                 let disk_error = monitor.disk.error(now);
-                return MemberFacts {
-                    id,
-                    is_voter,
-                    silent_for: Duration::ZERO,
-                    unsynced_for: None,
-                    disk_error,
-                };
+                return MemberFacts { id, is_voter, disk_error, ..MemberFacts::default() };
             }
             let new = Known { since: now, synced: None, leader_had: None, worked_at: now };
             let known = self.known.entry(id).or_insert(new);

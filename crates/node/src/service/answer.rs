@@ -2,12 +2,19 @@
 
 use crate::proposer::ProposeError;
 use interlock_core::Verdict;
+use interlock_proto::v1::change_response::Outcome;
 use interlock_proto::{ConversionError, NotCommitted, not_committed, v1};
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
+
+pub(super) type Reply<T> = Result<Response<T>, Status>;
 
 /// The request is not valid. Nothing was proposed.
 pub(super) fn malformed(error: &ConversionError) -> Status {
-    Status::invalid_argument(error.to_string())
+    error.clone().into()
+}
+
+pub(super) fn internal(error: impl std::fmt::Display) -> Status {
+    Status::internal(error.to_string())
 }
 
 /// There is no result. The two kinds of errors stay separate: only `NotCommitted` promises that the command was not
@@ -25,21 +32,15 @@ pub(super) fn unexpected_verdict(verdict: &Verdict) -> Status {
     Status::new(Code::Unknown, "internal error: the decision does not match the request")
 }
 
-/// The result of a change by an operator, or of a release.
-pub(super) enum Changed {
-    Done(v1::Done),
-    Denied(v1::Denied),
-}
-
 /// Converts the result of any command except an approval.
-pub(super) fn changed(verdict: &Verdict) -> Result<Changed, Status> {
-    let done = |already, epoch, version| Changed::Done(v1::Done { already, epoch, version });
+pub(super) fn changed(verdict: &Verdict) -> Result<Outcome, Status> {
+    let done = |already, epoch, version| Outcome::Done(v1::Done { already, epoch, version });
     match verdict {
         Verdict::Changed { version } => Ok(done(false, 0, *version)),
         Verdict::Granted(grant) => Ok(done(false, grant.epoch.0, 0)),
         Verdict::Released { epoch } => Ok(done(false, epoch.0, 0)),
         Verdict::AlreadyDone { epoch, version, .. } => Ok(done(true, epoch.0, *version)),
-        Verdict::Denied(denial) => Ok(Changed::Denied(interlock_proto::denied_to_wire(denial))),
+        Verdict::Denied(denial) => Ok(Outcome::Denied(interlock_proto::denied_to_wire(denial))),
         Verdict::RulesRaised { rules } => Ok(done(false, 0, u64::from(*rules))),
         Verdict::Approved(_) | Verdict::Reserved(_) => Err(unexpected_verdict(verdict)),
     }

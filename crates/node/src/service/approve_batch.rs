@@ -27,13 +27,11 @@ pub(super) async fn serve(
     if count == 0 || count > APPROVE_BATCH_MAX {
         return Err(Status::invalid_argument(format!("{count} keys: give 1 to {APPROVE_BATCH_MAX}")));
     }
-    let parsed = || Ok((cluster_id(&request.cluster_id)?, incarnation(&request.incarnation)?));
-    let (cluster, incarnation) =
-        parsed().map_err(|error: ConversionError| Status::invalid_argument(error.to_string()))?;
+    let cluster = cluster_id(&request.cluster_id)?;
+    let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
     let mut commands = Vec::with_capacity(count);
     let mut is_further = Vec::with_capacity(count);
     for (index, item) in request.items.iter().enumerate() {
-        let holder = Holder { signer: signer.clone(), incarnation };
         add_commands(cluster, &holder, item, &mut commands)
             .map_err(|error| Status::invalid_argument(format!("item {index}: {error}")))?;
         is_further.push(false);
@@ -100,12 +98,8 @@ fn is_alike(one: &Approved, other: &Approved) -> bool {
 
 /// If no item was committed, returns the first reason.
 pub(super) fn none_committed(verdicts: &[Result<Verdict, ProposeError>]) -> Option<ProposeError> {
-    let not_committed = |verdict: &Result<Verdict, ProposeError>| match verdict {
-        Err(error @ ProposeError::NotCommitted { .. }) => Some(error.clone()),
-        Ok(_) | Err(ProposeError::Unknown(_)) => None,
-    };
-    let refused: Option<Vec<ProposeError>> = verdicts.iter().map(not_committed).collect();
-    refused?.into_iter().next()
+    let is_not_committed = |verdict: &Result<_, _>| matches!(verdict, Err(ProposeError::NotCommitted { .. }));
+    verdicts.first().filter(|_| verdicts.iter().all(is_not_committed)).cloned()?.err()
 }
 
 fn outcome(verdict: Result<Verdict, ProposeError>) -> v1::ItemOutcome {

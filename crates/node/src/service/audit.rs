@@ -1,6 +1,7 @@
 //! Answers from the audit trail. They need files, so they never run on a thread of the runtime.
 
 use crate::audit_wire::{audit_record_to_wire, stored_record_to_wire};
+use crate::service::answer::internal;
 use interlock_core::{KeyId, LogPosition};
 use interlock_proto::v1;
 use interlock_store::{AuditReader, AuditRecord, DiskError};
@@ -45,8 +46,5 @@ async fn read<T: Send + 'static>(
     ask: impl FnOnce(&AuditReader) -> Result<T, DiskError> + Send + 'static,
 ) -> Result<T, Status> {
     let reader = reader.clone();
-    let asked = interlock_host::blocking(move || ask(&reader)).await;
-    asked
-        .map_err(|error| Status::internal(error.to_string()))?
-        .map_err(|error| Status::internal(error.to_string()))
+    interlock_host::blocking(move || ask(&reader)).await.map_err(internal)?.map_err(internal)
 }

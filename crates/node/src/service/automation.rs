@@ -1,23 +1,21 @@
 //! Handles pauses of automatic failover, and confirmations by operators that a holder is fenced.
 
 use crate::service::Shared;
-use crate::service::answer::malformed;
 use crate::service::keys::KeyChange;
 use crate::service::operator::reason;
 use interlock_core::{Action, ClusterId, Command, Grounds, KeyId, KeyRecord};
-use interlock_proto::{ConversionError, Identity, holder_to_wire, key_id, v1};
+use interlock_proto::{ConversionError, Identity, holder_to_wire, key_id, millis, v1};
 use tonic::Status;
 
 impl KeyChange for v1::SetAutomationRequest {
     fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status> {
         use v1::set_automation_request::{Change, Subject};
-        let missing = |field| malformed(&ConversionError::Missing { field });
-        let key = match self.subject.as_ref().ok_or_else(|| missing("subject"))? {
+        let key = match self.subject.as_ref().ok_or(ConversionError::Missing { field: "subject" })? {
             Subject::All(v1::Nothing {}) => KeyId::of_cluster(cluster),
-            Subject::KeyId(bytes) => key_id(bytes).map_err(|error| malformed(&error))?,
+            Subject::KeyId(bytes) => key_id(bytes)?,
         };
         let reason = reason(who, &self.reason)?;
-        let paused = match self.change.ok_or_else(|| missing("change"))? {
+        let paused = match self.change.ok_or(ConversionError::Missing { field: "change" })? {
             Change::Pause(v1::Nothing {}) => Some(reason.clone()),
             Change::Resume(v1::Nothing {}) => None,
         };
@@ -59,7 +57,7 @@ pub(super) fn refuse_if_unexpired(
     grounds: Option<&Grounds>,
 ) -> Option<v1::failover_response::Outcome> {
     let (holder, left) = shared.proposer.identity().may_run(key, record, grounds)?;
-    let left_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX).saturating_add(1);
+    let left_ms = millis(left).saturating_add(1);
     let refused = v1::NotRunOut { holder: Some(holder_to_wire(&holder)), left_ms };
     Some(v1::failover_response::Outcome::NotRunOut(refused))
 }

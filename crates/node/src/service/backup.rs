@@ -2,6 +2,7 @@
 
 use crate::revocations;
 use crate::service::Shared;
+use crate::service::answer::internal;
 use futures::{Stream, stream};
 use interlock_proto::{Identity, v1};
 use interlock_store::{Backup, BackupOrigin, Roster};
@@ -18,7 +19,7 @@ pub(super) type BackupStream = Pin<Box<dyn Stream<Item = Result<v1::BackupChunk,
 pub(super) async fn save(shared: &Shared, who: &Identity) -> Result<BackupStream, Status> {
     let cluster = &shared.cluster;
     cluster.linearizable().await?;
-    let state = cluster.state.copy().await.map_err(|error| Status::internal(error.to_string()))?;
+    let state = cluster.state.copy().await.map_err(internal)?;
     let origin = BackupOrigin {
         node_id: cluster.local.node_id,
         saved_at_unix_seconds: SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |age| age.as_secs()),
@@ -33,8 +34,7 @@ pub(super) async fn save(shared: &Shared, who: &Identity) -> Result<BackupStream
         backup.encode()
     };
     // Digests and encoding of a large state take long, so they do not run on a thread of the runtime.
-    let bytes =
-        interlock_host::blocking(encode).await.map_err(|error| Status::internal(error.to_string()))?;
+    let bytes = interlock_host::blocking(encode).await.map_err(internal)?;
     tracing::info!(bytes = bytes.len(), %who, "backup saved");
     Ok(Box::pin(stream::iter(pieces(bytes))))
 }

@@ -12,12 +12,6 @@ const KEYS_NAMED: usize = 16;
 /// Largest number of signers in one answer.
 const SIGNERS_MAX: usize = 1_000;
 
-#[derive(Debug, Default)]
-struct Missing {
-    count: u64,
-    named: Vec<KeyId>,
-}
-
 /// Returns the signers without a session. It reads all keys in small steps, because `apply` waits for each step.
 pub(super) fn disconnected(cluster: &Cluster, sessions: &Table) -> Vec<v1::DisconnectedSigner> {
     let open = sessions.iter().filter(|(_, session)| session.closed_at.is_none());
@@ -31,11 +25,11 @@ pub(super) fn disconnected(cluster: &Cluster, sessions: &Table) -> Vec<v1::Disco
             records.for_each(|(key, record)| add(&mut missing, &connected, key, record, leads));
         });
     }
-    missing.into_iter().map(|(signer, missing)| to_wire(&signer, &missing)).collect()
+    missing.into_values().collect()
 }
 
 fn add(
-    missing: &mut BTreeMap<SignerId, Missing>,
+    missing: &mut BTreeMap<SignerId, v1::DisconnectedSigner>,
     connected: &BTreeSet<&SignerId>,
     key: KeyId,
     record: &KeyRecord,
@@ -50,19 +44,12 @@ fn add(
         if missing.len() >= SIGNERS_MAX && !missing.contains_key(signer) {
             continue;
         }
-        let of_signer = missing.entry(signer.clone()).or_default();
-        of_signer.count += 1;
-        if of_signer.named.len() < KEYS_NAMED {
-            of_signer.named.push(key);
+        let new = || v1::DisconnectedSigner { signer: signer.to_string(), key_count: 0, key_ids: Vec::new() };
+        let of_signer = missing.entry(signer.clone()).or_insert_with(new);
+        of_signer.key_count += 1;
+        if of_signer.key_ids.len() < KEYS_NAMED {
+            of_signer.key_ids.push(key.0.to_vec());
         }
-    }
-}
-
-fn to_wire(signer: &SignerId, missing: &Missing) -> v1::DisconnectedSigner {
-    v1::DisconnectedSigner {
-        signer: signer.to_string(),
-        key_count: missing.count,
-        key_ids: missing.named.iter().map(|key| key.0.to_vec()).collect(),
     }
 }
 
@@ -90,13 +77,15 @@ mod tests {
 
     #[test]
     fn a_full_list_takes_no_new_signer_but_counts_all_keys_of_the_listed_ones() {
-        let other = |number: usize| (SignerId::parse(&format!("s{number}")).unwrap(), Missing::default());
-        let mut missing: BTreeMap<SignerId, Missing> = (1..SIGNERS_MAX).map(other).collect();
+        let other = |number: usize| {
+            (SignerId::parse(&format!("s{number}")).unwrap(), v1::DisconnectedSigner::default())
+        };
+        let mut missing: BTreeMap<SignerId, v1::DisconnectedSigner> = (1..SIGNERS_MAX).map(other).collect();
         for key in 0..20 {
             add(&mut missing, &BTreeSet::new(), KeyId([key; 32]), &record(None, None), true);
         }
         let alpha = SignerId::parse("alpha").unwrap();
-        let listed = to_wire(&alpha, &missing[&alpha]);
+        let listed = &missing[&alpha];
         assert_eq!((missing.len(), listed.key_count, listed.key_ids.len()), (SIGNERS_MAX, 20, KEYS_NAMED));
     }
 }

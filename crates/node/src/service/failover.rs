@@ -9,7 +9,7 @@ use crate::service::answer::{no_verdict, unexpected_verdict};
 use crate::service::{Shared, automation, candidates, operator};
 use interlock_core::{Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, KeyState, Verdict};
 use interlock_proto::v1::failover_response::Outcome;
-use interlock_proto::{Identity, denied_to_wire, holder_to_wire, lease_to_wire, v1};
+use interlock_proto::{Identity, denied_to_wire, holder_to_wire, lease_to_wire, millis, v1};
 use std::time::{Duration, Instant};
 use tonic::Status;
 
@@ -58,7 +58,10 @@ pub(super) async fn failover(
     Ok(match &verdict {
         Verdict::Granted(grant) => {
             let lease = Outcome::Lease(lease_to_wire(Some(&grant.holder), grant.epoch));
-            v1::FailoverResponse { grant_ms: Some(ms(granting.elapsed())), ..answer(lease, previous, waited) }
+            v1::FailoverResponse {
+                grant_ms: Some(millis(granting.elapsed())),
+                ..answer(lease, previous, waited)
+            }
         }
         Verdict::AlreadyDone { epoch, .. } => {
             let lease = Outcome::Lease(lease_to_wire(Some(&to), *epoch));
@@ -125,7 +128,7 @@ async fn drain(
     } else {
         Drained::Gone
     };
-    tracing::info!(key = %record.name, %holder, ?drained, ms = ms(started.elapsed()), "holder asked to finish");
+    tracing::info!(key = %record.name, %holder, ?drained, ms = millis(started.elapsed()), "holder asked to finish");
     (drained, started.elapsed())
 }
 
@@ -168,14 +171,10 @@ fn answer(
         outcome: Some(outcome),
         previous: previous.map(holder_to_wire),
         drain: drain.into(),
-        drain_ms: waited.map(|(_, waited)| ms(waited)),
+        drain_ms: waited.map(|(_, waited)| millis(waited)),
         grant_ms: None,
         already: false,
     }
-}
-
-fn ms(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! The calls of signers.
 
 use crate::admission::caller::{caller, calling_signer};
-use crate::service::answer::{Changed, changed, malformed, no_verdict, unexpected_verdict};
+use crate::service::answer::{Reply, changed, no_verdict, unexpected_verdict};
 use crate::service::session::{self, SessionStream};
 use crate::service::{Shared, approve_batch, operator, report, split_keys, unary};
 use interlock_core::text::word;
 use interlock_core::{Action, Command, Epoch, Holder, Verdict};
 use interlock_proto::v1::guard_server::Guard;
+use interlock_proto::v1::{approve_response, change_response, release_response, reserve_response};
 use interlock_proto::{
     RequestId, Role, approved_to_wire, cluster_id, denied_to_wire, incarnation, intent_from_wire, key_id,
     key_to_wire, reserved_to_wire, v1, watermark_from_wire,
@@ -24,44 +25,39 @@ impl GuardService {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         Self { shared }
     }
+
+    /// The command of a signer that is registered for the key.
+    fn command(&self, cluster: &[u8], key: &[u8], action: Action) -> Result<Command, Status> {
+        let command = Command { cluster: cluster_id(cluster)?, key: key_id(key)?, action };
+        check_registered(&self.shared, &command)?;
+        Ok(command)
+    }
 }
 
 #[tonic::async_trait]
 impl Guard for GuardService {
     type SessionStream = SessionStream;
 
-    async fn session(
-        &self,
-        request: Request<Streaming<v1::SessionRequest>>,
-    ) -> Result<Response<SessionStream>, Status> {
+    async fn session(&self, request: Request<Streaming<v1::SessionRequest>>) -> Reply<SessionStream> {
         let signer = calling_signer(&request)?;
         session::serve(Arc::clone(&self.shared), signer, request.into_inner()).await.map(Response::new)
     }
 
-    async fn approve(
-        &self,
-        request: Request<v1::ApproveRequest>,
-    ) -> Result<Response<v1::ApproveResponse>, Status> {
+    async fn approve(&self, request: Request<v1::ApproveRequest>) -> Reply<v1::ApproveResponse> {
         let signer = calling_signer(&request)?;
         let id = RequestId::of(request.metadata());
         let request = request.into_inner();
-        let parse = || {
-            let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
-            let intent = intent_from_wire(request.intent.as_ref())?;
-            let action = Action::Approve { holder, epoch: Epoch(request.epoch), intent };
-            Ok(Command { cluster: cluster_id(&request.cluster_id)?, key: key_id(&request.key_id)?, action })
-        };
-        let command = parse().map_err(|error| malformed(&error))?;
-        check_registered(&self.shared, &command)?;
+        let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
+        let intent = intent_from_wire(request.intent.as_ref())?;
+        let action = Action::Approve { holder, epoch: Epoch(request.epoch), intent };
+        let command = self.command(&request.cluster_id, &request.key_id, action)?;
         let verdict = match split_keys::check_pace(&self.shared, &command) {
             Ok(()) => self.shared.proposer.propose_as(id, command).await.map_err(no_verdict)?,
             Err(denial) => Verdict::Denied(denial),
         };
         let outcome = match &verdict {
-            Verdict::Approved(approved) => {
-                v1::approve_response::Outcome::Approved(approved_to_wire(approved))
-            }
-            Verdict::Denied(denial) => v1::approve_response::Outcome::Denied(denied_to_wire(denial)),
+            Verdict::Approved(approved) => approve_response::Outcome::Approved(approved_to_wire(approved)),
+            Verdict::Denied(denial) => approve_response::Outcome::Denied(denied_to_wire(denial)),
             _ => return Err(unexpected_verdict(&verdict)),
         };
         Ok(Response::new(v1::ApproveResponse { outcome: Some(outcome) }))
@@ -70,103 +66,75 @@ impl Guard for GuardService {
     async fn approve_batch(
         &self,
         request: Request<v1::ApproveBatchRequest>,
-    ) -> Result<Response<v1::ApproveBatchResponse>, Status> {
+    ) -> Reply<v1::ApproveBatchResponse> {
         let signer = calling_signer(&request)?;
         approve_batch::serve(&self.shared, signer, request.into_inner()).await.map(Response::new)
     }
 
-    async fn acquire(
-        &self,
-        request: Request<v1::AcquireRequest>,
-    ) -> Result<Response<v1::AcquireResponse>, Status> {
+    async fn acquire(&self, request: Request<v1::AcquireRequest>) -> Reply<v1::AcquireResponse> {
         let received_at = Instant::now();
         let signer = calling_signer(&request)?;
-        let command = unary::parse_acquire(signer, request.get_ref())?;
-        check_registered(&self.shared, &command)?;
-        unary::acquire(&self.shared, command, received_at).await.map(Response::new)
+        let request = request.into_inner();
+        let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
+        let action =
+            Action::Acquire { holder: holder.clone(), expected_epoch: Epoch(request.expected_epoch) };
+        let command = self.command(&request.cluster_id, &request.key_id, action)?;
+        unary::acquire(&self.shared, &holder, command, received_at).await.map(Response::new)
     }
 
-    async fn renew(&self, request: Request<v1::RenewRequest>) -> Result<Response<v1::RenewResponse>, Status> {
+    async fn renew(&self, request: Request<v1::RenewRequest>) -> Reply<v1::RenewResponse> {
         let received_at = Instant::now();
         let signer = calling_signer(&request)?;
         unary::renew(&self.shared, signer, request.get_ref(), received_at).await.map(Response::new)
     }
 
-    async fn reserve(
-        &self,
-        request: Request<v1::ReserveRequest>,
-    ) -> Result<Response<v1::ReserveResponse>, Status> {
+    async fn reserve(&self, request: Request<v1::ReserveRequest>) -> Reply<v1::ReserveResponse> {
         let signer = calling_signer(&request)?;
         let request = request.into_inner();
-        let parse = || {
-            let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
-            let (epoch, height, up_to_height) = (Epoch(request.epoch), request.height, request.up_to_height);
-            let action = Action::Reserve { holder, epoch, height, up_to_height };
-            Ok(Command { cluster: cluster_id(&request.cluster_id)?, key: key_id(&request.key_id)?, action })
-        };
-        let command = parse().map_err(|error| malformed(&error))?;
-        check_registered(&self.shared, &command)?;
+        let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
+        let (epoch, height, up_to_height) = (Epoch(request.epoch), request.height, request.up_to_height);
+        let action = Action::Reserve { holder, epoch, height, up_to_height };
+        let command = self.command(&request.cluster_id, &request.key_id, action)?;
         let verdict = self.shared.proposer.propose(command).await.map_err(no_verdict)?;
         let outcome = match &verdict {
-            Verdict::Reserved(reserved) => {
-                v1::reserve_response::Outcome::Reserved(reserved_to_wire(reserved))
-            }
-            Verdict::Denied(denial) => v1::reserve_response::Outcome::Denied(denied_to_wire(denial)),
+            Verdict::Reserved(reserved) => reserve_response::Outcome::Reserved(reserved_to_wire(reserved)),
+            Verdict::Denied(denial) => reserve_response::Outcome::Denied(denied_to_wire(denial)),
             _ => return Err(unexpected_verdict(&verdict)),
         };
         Ok(Response::new(v1::ReserveResponse { outcome: Some(outcome) }))
     }
 
-    async fn release(
-        &self,
-        request: Request<v1::ReleaseRequest>,
-    ) -> Result<Response<v1::ReleaseResponse>, Status> {
+    async fn release(&self, request: Request<v1::ReleaseRequest>) -> Reply<v1::ReleaseResponse> {
         let signer = calling_signer(&request)?;
         let request = request.into_inner();
-        let parse = || {
-            let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
-            let give_back = request.give_back.as_ref();
-            let give_back = give_back.map(|given| watermark_from_wire(Some(given))).transpose()?;
-            let action = Action::Release { holder, epoch: Epoch(request.epoch), give_back };
-            Ok(Command { cluster: cluster_id(&request.cluster_id)?, key: key_id(&request.key_id)?, action })
-        };
-        let command = parse().map_err(|error| malformed(&error))?;
-        check_registered(&self.shared, &command)?;
-        if let Some(holder) = command.action.holder() {
-            // Do this before the lease is free. The signer that returns it must not get it again.
-            self.shared.sessions.withdrawn(holder, Instant::now());
-        }
+        let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
+        let give_back = request.give_back.as_ref();
+        let give_back = give_back.map(|given| watermark_from_wire(Some(given))).transpose()?;
+        let action = Action::Release { holder: holder.clone(), epoch: Epoch(request.epoch), give_back };
+        let command = self.command(&request.cluster_id, &request.key_id, action)?;
+        // Do this before the lease is free. The signer that returns it must not get it again.
+        self.shared.sessions.withdrawn(&holder, Instant::now());
         let verdict = self.shared.proposer.propose(command).await.map_err(no_verdict)?;
         let outcome = match changed(&verdict)? {
-            Changed::Done(done) => v1::release_response::Outcome::Done(done),
-            Changed::Denied(denied) => v1::release_response::Outcome::Denied(denied),
+            change_response::Outcome::Done(done) => release_response::Outcome::Done(done),
+            change_response::Outcome::Denied(denied) => release_response::Outcome::Denied(denied),
         };
         Ok(Response::new(v1::ReleaseResponse { outcome: Some(outcome) }))
     }
 
-    async fn report(
-        &self,
-        request: Request<v1::ReportRequest>,
-    ) -> Result<Response<v1::ReportResponse>, Status> {
+    async fn report(&self, request: Request<v1::ReportRequest>) -> Reply<v1::ReportResponse> {
         let signer = calling_signer(&request)?;
         report::serve(&self.shared, &signer, request.get_ref()).await.map(Response::new)
     }
 
-    async fn set_share(
-        &self,
-        request: Request<v1::SetShareRequest>,
-    ) -> Result<Response<v1::SetShareResponse>, Status> {
+    async fn set_share(&self, request: Request<v1::SetShareRequest>) -> Reply<v1::SetShareResponse> {
         let signer = calling_signer(&request)?;
         split_keys::set_share(&self.shared, signer, request.get_ref()).await.map(Response::new)
     }
 
-    async fn get_key(
-        &self,
-        request: Request<v1::GetKeyRequest>,
-    ) -> Result<Response<v1::GetKeyResponse>, Status> {
+    async fn get_key(&self, request: Request<v1::GetKeyRequest>) -> Reply<v1::GetKeyResponse> {
         let who = caller(&request, &[Role::Signer, Role::Operator, Role::Viewer])?;
-        let found = operator::find_key(&self.shared, request.get_ref()).await?;
-        let (key, record) = found;
+        let (key, record) = operator::find_key(&self.shared, request.get_ref()).await?;
         if who.role == Role::Signer && !record.signers.iter().any(|signer| signer.as_str() == who.name) {
             let (key, signer) = (word(&record.name), &who.name);
             return Err(Status::permission_denied(format!(
@@ -195,15 +163,12 @@ pub(super) fn check_registered(shared: &Shared, command: &Command) -> Result<(),
     else {
         return Ok(());
     };
-    let name = shared.state.read(|applied| {
-        let record = applied.state.key(command.key)?;
-        (!record.is_registered(&holder.signer)).then(|| record.name.clone())
-    });
-    match name {
-        Some(name) => {
-            let signer = &holder.signer;
+    let signer = &holder.signer;
+    shared.state.read(|applied| match applied.state.key(command.key) {
+        Some(record) if !record.is_registered(signer) => {
+            let name = &record.name;
             Err(Status::permission_denied(format!("signer {signer} is not registered for key {name}")))
         }
-        None => Ok(()),
-    }
+        _ => Ok(()),
+    })
 }

@@ -1,7 +1,6 @@
 //! Converts an operator's request about one key to a command. Nothing is decided here. If a field is missing, the error
 //! names it.
 
-use crate::service::answer::malformed;
 use crate::service::operator::{invalid, reason};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::{
@@ -18,13 +17,12 @@ pub(super) trait KeyChange {
 }
 
 fn command(cluster: ClusterId, key: &[u8], action: Action) -> Result<Command, Status> {
-    let key = key_id(key).map_err(|error| malformed(&error))?;
-    Ok(Command { cluster, key, action })
+    Ok(Command { cluster, key: key_id(key)?, action })
 }
 
 /// The cluster that a statement about the old cluster is for. The rules refuse a command for another cluster (R2).
 fn addressed(named: Option<&[u8]>, ours: ClusterId) -> Result<ClusterId, Status> {
-    named.map_or(Ok(ours), cluster_id).map_err(|error| malformed(&error))
+    Ok(named.map_or(Ok(ours), cluster_id)?)
 }
 
 impl KeyChange for v1::AddKeyRequest {
@@ -36,7 +34,7 @@ impl KeyChange for v1::AddKeyRequest {
             chain,
             public_key: PublicKey::new(&self.public_key).map_err(|error| invalid(&error))?,
             signers: signers(&self.signers)?,
-            claim: claim_from_wire(self.claim.as_ref()).map_err(|error| malformed(&error))?,
+            claim: claim_from_wire(self.claim.as_ref())?,
             policy: Policy {
                 max_jump_heights: self.max_jump_heights.unwrap_or(defaults.max_jump_heights),
                 lock_rule: self.lock_rule.unwrap_or(defaults.lock_rule),
@@ -58,7 +56,7 @@ impl KeyChange for v1::AddKeyRequest {
 
 impl KeyChange for v1::SetPolicyRequest {
     fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status> {
-        let policy = policy_from_wire(self.policy.as_ref()).map_err(|error| malformed(&error))?;
+        let policy = policy_from_wire(self.policy.as_ref())?;
         let (expected_version, reason) = (self.expected_version, reason(who, &self.reason)?);
         command(cluster, &self.key_id, Action::SetPolicy { expected_version, policy, reason })
     }
@@ -74,7 +72,7 @@ impl KeyChange for v1::SetSignersRequest {
 
 impl KeyChange for v1::ImportClaimRequest {
     fn parse(&self, who: &Identity, cluster: ClusterId) -> Result<Command, Status> {
-        let claim = claim_from_wire(self.claim.as_ref()).map_err(|error| malformed(&error))?;
+        let claim = claim_from_wire(self.claim.as_ref())?;
         let (expected_version, jump_confirmed) = (self.expected_version, self.jump_confirmed);
         let reason = reason(who, &self.reason)?;
         let action = Action::Import { expected_version, claim, jump_confirmed, reason };
@@ -124,20 +122,12 @@ fn chain(protocol: &str, name: &str) -> Result<ChainIdentity, Status> {
 }
 
 fn root(hex: &str) -> Result<Digest, Status> {
-    let wrong = || {
-        Status::invalid_argument(format!("genesis validators root {hex:?} is not 64 lower-case hex digits"))
-    };
-    let bytes = hex.as_bytes();
-    let canonical = bytes.iter().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
-    if bytes.len() != 64 || !canonical {
-        return Err(wrong());
+    if hex.len() != 64 || !hex.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f')) {
+        let text = format!("genesis validators root {hex:?} is not 64 lower-case hex digits");
+        return Err(Status::invalid_argument(text));
     }
-    let mut root = [0; 32];
-    for (byte, digits) in root.iter_mut().zip(hex.as_bytes().chunks(2)) {
-        let digits = std::str::from_utf8(digits).map_err(|_| wrong())?;
-        *byte = u8::from_str_radix(digits, 16).map_err(|_| wrong())?;
-    }
-    Ok(Digest(root))
+    let byte = |at: usize| u8::from_str_radix(&hex[2 * at..2 * at + 2], 16).expect("these are hex digits");
+    Ok(Digest(std::array::from_fn(byte)))
 }
 
 fn signers(names: &[String]) -> Result<Vec<SignerId>, Status> {

@@ -6,14 +6,9 @@ use interlock_proto::{encoded_bytes, key_to_wire, v1};
 /// Size of the keys in one answer, in bytes. The last key may exceed it. It is far below the message limit.
 const PAGE_BYTES_MAX: usize = 256 * 1024;
 
-/// Some keys, and whether more follow.
-pub(super) struct Page {
-    pub(super) keys: Vec<v1::Key>,
-    pub(super) more: bool,
-}
-
-pub(super) fn page(state: &State, after: Option<KeyId>) -> Page {
-    let mut page = Page { keys: Vec::new(), more: false };
+/// Sets only `keys` and `more`.
+pub(super) fn page(state: &State, after: Option<KeyId>) -> v1::ListKeysResponse {
+    let mut page = v1::ListKeysResponse::default();
     let mut bytes = 0;
     for (key, record) in state.keys_after(after) {
         if bytes >= PAGE_BYTES_MAX {

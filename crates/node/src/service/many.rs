@@ -5,10 +5,9 @@
 
 use crate::proposer::ProposeError;
 use crate::service::Shared;
-use crate::service::answer::{Changed, changed, no_verdict};
+use crate::service::answer::{changed, no_verdict};
 use crate::service::approve_batch::none_committed;
 use interlock_core::{Action, Command, KeyId, Verdict};
-use interlock_proto::v1::change_response::Outcome;
 use interlock_proto::{CHANGES_MAX, v1};
 use tonic::Status;
 
@@ -54,11 +53,7 @@ fn response(
 }
 
 pub(super) fn change(key: KeyId, verdict: &Verdict) -> Result<v1::ChangeResponse, Status> {
-    let outcome = match changed(verdict)? {
-        Changed::Done(done) => Outcome::Done(done),
-        Changed::Denied(denied) => Outcome::Denied(denied),
-    };
-    Ok(v1::ChangeResponse { outcome: Some(outcome), key_id: key.0.to_vec() })
+    Ok(v1::ChangeResponse { outcome: Some(changed(verdict)?), key_id: key.0.to_vec() })
 }
 
 #[cfg(test)]

@@ -3,9 +3,9 @@
 
 use crate::admission::caller::caller;
 use crate::service::Shared;
-use crate::service::answer::{malformed, no_verdict};
+use crate::service::answer::{Reply, internal, no_verdict};
 use crate::service::keys::{self, KeyChange};
-use crate::service::keys_page::{Page, page};
+use crate::service::keys_page::page;
 use crate::service::{condition, many};
 use interlock_core::book::RULES_WITH_SEEN_REMOVALS;
 use interlock_core::command::OldCluster;
@@ -34,10 +34,7 @@ impl OperatorService {
         Self { shared, event_streams: Arc::new(Semaphore::new(super::events::STREAMS_MAX)) }
     }
 
-    async fn change<T: KeyChange>(
-        &self,
-        request: Request<T>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn change<T: KeyChange>(&self, request: Request<T>) -> Reply<v1::ChangeResponse> {
         let who = caller(&request, CHANGE)?;
         self.propose(request.get_ref().parse(&who, self.shared.local.cluster)?).await
     }
@@ -87,7 +84,7 @@ impl OperatorService {
         &self,
         request: Request<v1::FreezeKeyRequest>,
         action: fn(u64, Reason) -> Action,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    ) -> Reply<v1::ChangeResponse> {
         let who = caller(&request, CHANGE)?;
         self.propose(keys::state_change(request.get_ref(), &who, self.shared.local.cluster, action)?).await
     }
@@ -96,14 +93,14 @@ impl OperatorService {
         &self,
         request: Request<v1::FreezeKeysRequest>,
         action: fn(u64, Reason) -> Action,
-    ) -> Result<Response<v1::ChangesResponse>, Status> {
+    ) -> Reply<v1::ChangesResponse> {
         let (who, cluster) = (caller(&request, CHANGE)?, self.shared.local.cluster);
         let command = |key: &v1::FreezeKeyRequest| keys::state_change(key, &who, cluster, action);
         let commands = many::parse(&request.get_ref().keys, command)?;
         many::propose(&self.shared, commands).await.map(Response::new)
     }
 
-    async fn propose(&self, command: Command) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn propose(&self, command: Command) -> Reply<v1::ChangeResponse> {
         let key = command.key;
         let verdict = self.shared.proposer.propose(command).await.map_err(no_verdict)?;
         many::change(key, &verdict).map(Response::new)
@@ -136,42 +133,33 @@ pub(super) fn find_applied(
     request: &v1::GetKeyRequest,
 ) -> Result<(KeyId, KeyRecord), Status> {
     use v1::get_key_request::Selector;
-    let selector = request.selector.as_ref().ok_or_else(|| Status::invalid_argument("key name missing"))?;
-    let found = match selector {
-        Selector::KeyId(bytes) => {
-            let key = key_id(bytes).map_err(|error| malformed(&error))?;
-            shared.state.read(|applied| applied.state.key(key).map(|record| (key, record.clone())))
-        }
-        Selector::Name(name) => {
-            let name = KeyName::parse(name).map_err(|error| invalid(&error))?;
-            shared
-                .state
-                .read(|applied| applied.state.key_named(&name).map(|(key, record)| (key, record.clone())))
-        }
-    };
-    found.ok_or_else(|| {
-        let what = match selector {
-            Selector::KeyId(bytes) => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
-            Selector::Name(name) => name.clone(),
-        };
+    let unknown = |what: &dyn std::fmt::Display| {
         Status::not_found(format!("R1 KeyKnown: unknown key {what}; `interlock key list` shows all"))
+    };
+    shared.state.read(|applied| {
+        let (key, record) = match &request.selector {
+            Some(Selector::KeyId(bytes)) => {
+                let key = key_id(bytes)?;
+                (key, applied.state.key(key).ok_or_else(|| unknown(&key))?)
+            }
+            Some(Selector::Name(name)) => {
+                let name = KeyName::parse(name).map_err(|error| invalid(&error))?;
+                applied.state.key_named(&name).ok_or_else(|| unknown(&name))?
+            }
+            None => return Err(Status::invalid_argument("key name missing")),
+        };
+        Ok((key, record.clone()))
     })
 }
 
 #[tonic::async_trait]
 impl Operator for OperatorService {
-    async fn add_key(
-        &self,
-        request: Request<v1::AddKeyRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn add_key(&self, request: Request<v1::AddKeyRequest>) -> Reply<v1::ChangeResponse> {
         let who = caller(&request, CHANGE)?;
         self.propose(self.add_key_command(request.get_ref(), &who)?).await
     }
 
-    async fn add_keys(
-        &self,
-        request: Request<v1::AddKeysRequest>,
-    ) -> Result<Response<v1::ChangesResponse>, Status> {
+    async fn add_keys(&self, request: Request<v1::AddKeysRequest>) -> Reply<v1::ChangesResponse> {
         let who = caller(&request, CHANGE)?;
         let v1::AddKeysRequest { keys, shared } = request.into_inner();
         let mut commands = many::parse(&keys, |add| self.add_key_command(add, &who))?;
@@ -184,7 +172,7 @@ impl Operator for OperatorService {
     async fn removed_versions(
         &self,
         request: Request<v1::RemovedVersionsRequest>,
-    ) -> Result<Response<v1::RemovedVersionsResponse>, Status> {
+    ) -> Reply<v1::RemovedVersionsResponse> {
         let who = caller(&request, READ)?;
         let add = |add: &v1::AddKeyRequest| add.parse(&who, self.shared.local.cluster);
         let commands = many::parse(&request.get_ref().keys, add)?;
@@ -196,51 +184,35 @@ impl Operator for OperatorService {
         Ok(Response::new(v1::RemovedVersionsResponse { keys }))
     }
 
-    async fn import_claims(
-        &self,
-        request: Request<v1::ImportClaimsRequest>,
-    ) -> Result<Response<v1::ChangesResponse>, Status> {
+    async fn import_claims(&self, request: Request<v1::ImportClaimsRequest>) -> Reply<v1::ChangesResponse> {
         let who = caller(&request, CHANGE)?;
         let import = |import: &v1::ImportClaimRequest| import.parse(&who, self.shared.local.cluster);
         let commands = many::parse(&request.get_ref().claims, import)?;
         many::propose(&self.shared, commands).await.map(Response::new)
     }
 
-    async fn freeze_keys(
-        &self,
-        request: Request<v1::FreezeKeysRequest>,
-    ) -> Result<Response<v1::ChangesResponse>, Status> {
+    async fn freeze_keys(&self, request: Request<v1::FreezeKeysRequest>) -> Reply<v1::ChangesResponse> {
         self.change_states(request, |expected_version, reason| Action::Freeze { expected_version, reason })
             .await
     }
 
-    async fn unfreeze_keys(
-        &self,
-        request: Request<v1::FreezeKeysRequest>,
-    ) -> Result<Response<v1::ChangesResponse>, Status> {
+    async fn unfreeze_keys(&self, request: Request<v1::FreezeKeysRequest>) -> Reply<v1::ChangesResponse> {
         self.change_states(request, |expected_version, reason| Action::Unfreeze { expected_version, reason })
             .await
     }
 
-    async fn list_keys(
-        &self,
-        request: Request<v1::ListKeysRequest>,
-    ) -> Result<Response<v1::ListKeysResponse>, Status> {
+    async fn list_keys(&self, request: Request<v1::ListKeysRequest>) -> Reply<v1::ListKeysResponse> {
         caller(&request, READ)?;
-        let after = request.get_ref().after_key_id.as_deref().map(key_id).transpose();
-        let after = after.map_err(|error| malformed(&error))?;
+        let after = request.get_ref().after_key_id.as_deref().map(key_id).transpose()?;
         self.shared.linearizable().await?;
-        let Page { mut keys, more } = self.shared.state.read(|applied| page(&applied.state, after));
-        condition::add_troubles(&self.shared, &mut keys).await;
-        let cluster_id = self.shared.local.cluster.0.to_vec();
-        let automation = Some(self.shared.automation());
-        Ok(Response::new(v1::ListKeysResponse { cluster_id, keys, more, automation }))
+        let mut page = self.shared.state.read(|applied| page(&applied.state, after));
+        condition::add_troubles(&self.shared, &mut page.keys).await;
+        page.cluster_id = self.shared.local.cluster.0.to_vec();
+        page.automation = Some(self.shared.automation());
+        Ok(Response::new(page))
     }
 
-    async fn show_key(
-        &self,
-        request: Request<v1::GetKeyRequest>,
-    ) -> Result<Response<v1::GetKeyResponse>, Status> {
+    async fn show_key(&self, request: Request<v1::GetKeyRequest>) -> Reply<v1::GetKeyResponse> {
         caller(&request, READ)?;
         let (key, record) = find_key(&self.shared, request.get_ref()).await?;
         let cluster_id = self.shared.local.cluster.0.to_vec();
@@ -250,42 +222,27 @@ impl Operator for OperatorService {
         Ok(Response::new(v1::GetKeyResponse { cluster_id, key: Some(key), automation }))
     }
 
-    async fn explain_key(
-        &self,
-        request: Request<v1::ExplainKeyRequest>,
-    ) -> Result<Response<v1::ExplainKeyResponse>, Status> {
+    async fn explain_key(&self, request: Request<v1::ExplainKeyRequest>) -> Reply<v1::ExplainKeyResponse> {
         caller(&request, READ)?;
         super::explain::explain(&self.shared, request.get_ref()).await.map(Response::new)
     }
 
-    async fn freeze_key(
-        &self,
-        request: Request<v1::FreezeKeyRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn freeze_key(&self, request: Request<v1::FreezeKeyRequest>) -> Reply<v1::ChangeResponse> {
         self.change_state(request, |expected_version, reason| Action::Freeze { expected_version, reason })
             .await
     }
 
-    async fn unfreeze_key(
-        &self,
-        request: Request<v1::FreezeKeyRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn unfreeze_key(&self, request: Request<v1::FreezeKeyRequest>) -> Reply<v1::ChangeResponse> {
         self.change_state(request, |expected_version, reason| Action::Unfreeze { expected_version, reason })
             .await
     }
 
-    async fn failover(
-        &self,
-        request: Request<v1::FailoverRequest>,
-    ) -> Result<Response<v1::FailoverResponse>, Status> {
+    async fn failover(&self, request: Request<v1::FailoverRequest>) -> Reply<v1::FailoverResponse> {
         let who = caller(&request, CHANGE)?;
         super::failover::failover(&self.shared, &who, request.get_ref()).await.map(Response::new)
     }
 
-    async fn node_status(
-        &self,
-        request: Request<v1::NodeStatusRequest>,
-    ) -> Result<Response<v1::NodeStatusResponse>, Status> {
+    async fn node_status(&self, request: Request<v1::NodeStatusRequest>) -> Reply<v1::NodeStatusResponse> {
         caller(&request, READ)?;
         let shared = Arc::clone(&self.shared);
         let v1::NodeStatusRequest { with_health, brief } = *request.get_ref();
@@ -293,15 +250,12 @@ impl Operator for OperatorService {
         let leader = shared.present_leader().await;
         // The status names every key of every session, so this takes long.
         let status = interlock_host::blocking(move || super::status::status(&shared, leader, brief)).await;
-        let status = status.map_err(|error| Status::internal(error.to_string()))?;
+        let status = status.map_err(internal)?;
         let health = health.as_deref().map(super::status::health_to_wire);
         Ok(Response::new(v1::NodeStatusResponse { health, ..status }))
     }
 
-    async fn audit_tail(
-        &self,
-        request: Request<v1::AuditTailRequest>,
-    ) -> Result<Response<v1::AuditTailResponse>, Status> {
+    async fn audit_tail(&self, request: Request<v1::AuditTailRequest>) -> Reply<v1::AuditTailResponse> {
         caller(&request, READ)?;
         let request = request.get_ref();
         let key = audit_filter(request.count, request.key_id.as_deref())?;
@@ -309,10 +263,7 @@ impl Operator for OperatorService {
         Ok(Response::new(v1::AuditTailResponse { records }))
     }
 
-    async fn audit_page(
-        &self,
-        request: Request<v1::AuditPageRequest>,
-    ) -> Result<Response<v1::AuditPageResponse>, Status> {
+    async fn audit_page(&self, request: Request<v1::AuditPageRequest>) -> Reply<v1::AuditPageResponse> {
         caller(&request, READ)?;
         let request = request.get_ref();
         let key = audit_filter(request.count, request.key_id.as_deref())?;
@@ -320,91 +271,64 @@ impl Operator for OperatorService {
         Ok(Response::new(super::audit::page(&self.shared.audit, from, request.count, key).await?))
     }
 
-    async fn set_policy(
-        &self,
-        request: Request<v1::SetPolicyRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn set_policy(&self, request: Request<v1::SetPolicyRequest>) -> Reply<v1::ChangeResponse> {
         let who = caller(&request, CHANGE)?;
         self.propose(self.set_policy_command(request.get_ref(), &who)?).await
     }
 
-    async fn set_signers(
-        &self,
-        request: Request<v1::SetSignersRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn set_signers(&self, request: Request<v1::SetSignersRequest>) -> Reply<v1::ChangeResponse> {
         self.change(request).await
     }
 
-    async fn import_claim(
-        &self,
-        request: Request<v1::ImportClaimRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn import_claim(&self, request: Request<v1::ImportClaimRequest>) -> Reply<v1::ChangeResponse> {
         self.change(request).await
     }
 
     async fn lift_quarantine(
         &self,
         request: Request<v1::LiftQuarantineRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    ) -> Reply<v1::ChangeResponse> {
         self.change(request).await
     }
 
     async fn lift_quarantines(
         &self,
         request: Request<v1::LiftQuarantinesRequest>,
-    ) -> Result<Response<v1::ChangesResponse>, Status> {
+    ) -> Reply<v1::ChangesResponse> {
         let (who, cluster) = (caller(&request, CHANGE)?, self.shared.local.cluster);
         let commands = many::parse(&request.get_ref().keys, |key| key.parse(&who, cluster))?;
         many::propose(&self.shared, commands).await.map(Response::new)
     }
 
-    async fn retire_key(
-        &self,
-        request: Request<v1::FreezeKeyRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn retire_key(&self, request: Request<v1::FreezeKeyRequest>) -> Reply<v1::ChangeResponse> {
         self.change_state(request, |expected_version, reason| Action::Retire { expected_version, reason })
             .await
     }
 
-    async fn remove_key(
-        &self,
-        request: Request<v1::FreezeKeyRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn remove_key(&self, request: Request<v1::FreezeKeyRequest>) -> Reply<v1::ChangeResponse> {
         self.change_state(request, |expected_version, reason| Action::Remove { expected_version, reason })
             .await
     }
 
-    async fn set_automation(
-        &self,
-        request: Request<v1::SetAutomationRequest>,
-    ) -> Result<Response<v1::ChangeResponse>, Status> {
+    async fn set_automation(&self, request: Request<v1::SetAutomationRequest>) -> Reply<v1::ChangeResponse> {
         self.change(request).await
     }
 
-    async fn raise_rules(
-        &self,
-        request: Request<v1::RaiseRulesRequest>,
-    ) -> Result<Response<v1::RaiseRulesResponse>, Status> {
+    async fn raise_rules(&self, request: Request<v1::RaiseRulesRequest>) -> Reply<v1::RaiseRulesResponse> {
         caller(&request, CHANGE)?;
         super::rules::raise(&self.shared).await.map(Response::new)
     }
 
     type SaveBackupStream = super::backup::BackupStream;
 
-    async fn save_backup(
-        &self,
-        request: Request<v1::SaveBackupRequest>,
-    ) -> Result<Response<Self::SaveBackupStream>, Status> {
+    async fn save_backup(&self, request: Request<v1::SaveBackupRequest>) -> Reply<Self::SaveBackupStream> {
         let who = caller(&request, CHANGE)?;
         super::backup::save(&self.shared, &who).await.map(Response::new)
     }
 
     type EventsStream = super::events::EventStream;
 
-    async fn events(
-        &self,
-        request: Request<v1::EventsRequest>,
-    ) -> Result<Response<Self::EventsStream>, Status> {
+    async fn events(&self, request: Request<v1::EventsRequest>) -> Reply<Self::EventsStream> {
         caller(&request, READ)?;
         super::events::open(&self.shared, &self.event_streams, request.get_ref()).map(Response::new)
     }
@@ -414,5 +338,5 @@ fn audit_filter(count: u32, key: Option<&[u8]>) -> Result<Option<KeyId>, Status>
     if count == 0 || count > AUDIT_RECORDS_MAX {
         return Err(Status::invalid_argument(format!("count: use 1 to {AUDIT_RECORDS_MAX}")));
     }
-    key.map(key_id).transpose().map_err(|error| malformed(&error))
+    Ok(key.map(key_id).transpose()?)
 }

@@ -1,7 +1,7 @@
 //! Takes the reports of a signer after a restore. The approval rules decide what they change (R39).
 
 use crate::service::Shared;
-use crate::service::answer::{malformed, no_verdict};
+use crate::service::answer::no_verdict;
 use interlock_core::{SignerId, Verdict};
 use interlock_proto::{CHANGES_MAX, reports_from_wire, v1};
 use tonic::Status;
@@ -18,7 +18,7 @@ pub(super) async fn serve(
             "{count} keys: give at most {CHANGES_MAX}, and set `finished` in a later call without keys"
         )));
     }
-    let commands = reports_from_wire(signer, request).map_err(|error| malformed(&error))?;
+    let commands = reports_from_wire(signer, request)?;
     shared.linearizable().await?;
     let takes_reports = shared.state.read(|applied| applied.state.book().takes_reports());
     let mut refusals = Vec::new();

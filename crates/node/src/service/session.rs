@@ -9,9 +9,9 @@ use crate::service::Shared;
 use crate::service::key_updates::KeyUpdates;
 use crate::service::outlet::{EventSender, Events, Gone};
 use crate::sessions::{KEYS_AT_ONCE, KeyReport, LATE_MAX};
-use interlock_core::{Epoch, Holder, KeyId, KeyRecord, SignerId};
+use interlock_core::{Epoch, Holder, Incarnation, KeyId, KeyRecord, SignerId};
 use interlock_proto::{
-    ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, position_from_wire,
+    ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, millis, position_from_wire,
     signer_report_from_wire, v1,
 };
 use interlock_store::AppliedEntry;
@@ -50,7 +50,7 @@ pub(super) async fn serve(
         return Err(Status::invalid_argument("a session begins with Hello"));
     };
     let (incarnation, keys) = parse_hello(&shared, &hello)?;
-    let region = region(&hello)?.to_owned();
+    let region = hello.region;
     let named = shared.sessions.name_keys(&signer, keys.len()).map_err(|error| exhausted(&error))?;
     let holder = Holder { signer, incarnation };
     let stream = NEXT_STREAM.fetch_add(1, Ordering::Relaxed);
@@ -82,16 +82,10 @@ fn exhausted(error: &impl ToString) -> Status {
     Status::resource_exhausted(error.to_string())
 }
 
-fn parse_hello(
-    shared: &Shared,
-    hello: &v1::Hello,
-) -> Result<(interlock_core::Incarnation, Vec<KeyId>), Status> {
-    let parse = || -> Result<_, ConversionError> {
-        let keys: Result<Vec<KeyId>, _> = hello.key_ids.iter().map(|bytes| key_id(bytes)).collect();
-        Ok((cluster_id(&hello.cluster_id)?, incarnation(&hello.incarnation)?, keys?))
-    };
-    let (cluster, incarnation, keys) =
-        parse().map_err(|error| Status::invalid_argument(error.to_string()))?;
+fn parse_hello(shared: &Shared, hello: &v1::Hello) -> Result<(Incarnation, Vec<KeyId>), Status> {
+    let cluster = cluster_id(&hello.cluster_id)?;
+    let incarnation = incarnation(&hello.incarnation)?;
+    let keys: Vec<KeyId> = hello.key_ids.iter().map(|bytes| key_id(bytes)).collect::<Result<_, _>>()?;
     let ours = shared.local.cluster;
     if cluster != ours {
         return Err(Status::failed_precondition(format!(
@@ -103,19 +97,12 @@ fn parse_hello(
         let text = format!("{count} keys in one session: at most {SESSION_KEYS_MAX}");
         return Err(Status::invalid_argument(text));
     }
-    Ok((incarnation, keys))
-}
-
-/// Region of the signer. Empty: not configured.
-fn region(hello: &v1::Hello) -> Result<&str, Status> {
-    let region = hello.region.as_str();
-    if region.len() > REGION_BYTES_MAX {
-        let bytes = region.len();
-        return Err(Status::invalid_argument(format!(
-            "a region of {bytes} bytes: at most {REGION_BYTES_MAX} are allowed"
-        )));
+    if hello.region.len() > REGION_BYTES_MAX {
+        let text =
+            format!("a region of {} bytes: at most {REGION_BYTES_MAX} are allowed", hello.region.len());
+        return Err(Status::invalid_argument(text));
     }
-    Ok(region)
+    Ok((incarnation, keys))
 }
 
 struct Session {
@@ -152,15 +139,16 @@ impl Session {
         requests: &mut Requests,
         applied: &mut broadcast::Receiver<Arc<AppliedEntry>>,
     ) -> Result<(), String> {
-        let gone = |Gone| "the signer stopped reading".to_owned();
-        self.welcome().await.map_err(gone)?;
-        self.update(&self.key_updates.keys()).await.map_err(gone)?;
+        let local = self.shared.local;
+        let welcome = v1::Welcome { cluster_id: local.cluster.0.to_vec(), node_id: local.node_id };
+        self.send(v1::session_event::Kind::Welcome(welcome)).await?;
+        self.update(&self.key_updates.keys()).await?;
         let mut stopping = self.shared.stopping.clone();
         let mut signatures = self.shared.sessions.signatures();
         loop {
             tokio::select! {
                 drain = self.asked.recv() => match drain {
-                    Ok(drain) => self.pass_on(&drain).await.map_err(gone)?,
+                    Ok(drain) => self.pass_on(&drain).await?,
                     // The signer does not get this request for a drain, so it does not answer. The failover continues
                     // without it.
                     Err(broadcast::error::RecvError::Lagged(lost)) => debug!(holder = %self.holder, lost, "drain requests lost"),
@@ -173,15 +161,15 @@ impl Session {
                     Err(status) => return Err(status.message().to_owned()),
                 },
                 event = applied.recv() => match self.key_updates.concerned(event) {
-                    Some(keys) => self.update(&keys).await.map_err(gone)?,
+                    Some(keys) => self.update(&keys).await?,
                     None => return Err("the node stops".to_owned()),
                 },
                 () = tokio::task::yield_now(), if !self.backlog.is_empty() => {
                     let keys: Vec<_> = std::iter::from_fn(|| self.backlog.pop_first()).take(UPDATES_AT_ONCE).collect();
-                    self.update(&keys).await.map_err(gone)?;
+                    self.update(&keys).await?;
                 }
                 signed = signatures.recv() => match signed {
-                    Ok(key) => self.update(&[key]).await.map_err(gone)?,
+                    Ok(key) => self.update(&[key]).await?,
                     // Standbys then learn a little later that the holder has signed.
                     Err(broadcast::error::RecvError::Lagged(_)) => {}
                     Err(broadcast::error::RecvError::Closed) => return Err("the node stops".to_owned()),
@@ -190,25 +178,20 @@ impl Session {
         }
     }
 
-    async fn send(&mut self, kind: v1::session_event::Kind) -> Result<(), Gone> {
-        self.events.send(v1::SessionEvent { kind: Some(kind) }).await
-    }
-
-    async fn welcome(&mut self) -> Result<(), Gone> {
-        let local = self.shared.local;
-        let welcome = v1::Welcome { cluster_id: local.cluster.0.to_vec(), node_id: local.node_id };
-        self.send(v1::session_event::Kind::Welcome(welcome)).await
+    async fn send(&mut self, kind: v1::session_event::Kind) -> Result<(), String> {
+        let sent = self.events.send(v1::SessionEvent { kind: Some(kind) }).await;
+        sent.map_err(|Gone| "the signer stopped reading".to_owned())
     }
 
     /// Asks the signer to finish its height, if the request is for this signer.
-    async fn pass_on(&mut self, asked: &DrainRequest) -> Result<(), Gone> {
+    async fn pass_on(&mut self, asked: &DrainRequest) -> Result<(), String> {
         if asked.holder != self.holder || !self.key_updates.knows(asked.key) {
             return Ok(());
         }
         let drain = v1::Drain {
             key_id: asked.key.0.to_vec(),
             epoch: asked.epoch.0,
-            ends_after_ms: u64::try_from(asked.ends_after.as_millis()).unwrap_or(u64::MAX),
+            ends_after_ms: millis(asked.ends_after),
         };
         self.send(v1::session_event::Kind::Drain(drain)).await
     }
@@ -267,8 +250,7 @@ impl Session {
         }
         self.note_drained(&heartbeat.keys);
         let ack = v1::HeartbeatAck { sequence: heartbeat.sequence, leader: self.shared.leader_with_quorum() };
-        let sent = self.send(v1::session_event::Kind::HeartbeatAck(ack)).await;
-        sent.map_err(|Gone| "the signer stopped reading".to_owned())
+        self.send(v1::session_event::Kind::HeartbeatAck(ack)).await
     }
 
     /// Ends this stream if another one of the same process stays in use. If the signer gave this stream up and it
@@ -281,26 +263,21 @@ impl Session {
         }
         let overlap_since = *self.overlap_since.get_or_insert(now);
         if now.saturating_duration_since(overlap_since) < LATE_MAX {
-            Ok(())
-        } else {
-            Err(self.warn_of_other_stream())
+            return Ok(());
         }
-    }
-
-    /// Two streams that both stay in use belong to two processes. Either the machine was cloned, or a process was
-    /// started with the memory of another one.
-    fn warn_of_other_stream(&mut self) -> String {
+        // Two streams that both stay in use belong to two processes. Either the machine was cloned, or a process was
+        // started with the memory of another one.
         let holder = &self.holder;
         let reason = format!(
             "another session of {holder} replaced this one: two processes have the same incarnation, possibly a cloned machine; stop one of them"
         );
         error!(%holder, "{reason}");
         self.events.end(Status::already_exists(reason.clone()));
-        reason
+        Err(reason)
     }
 
     /// Sends the lease and the progress of each key, if they have changed since the last update.
-    async fn update(&mut self, keys: &[KeyId]) -> Result<(), Gone> {
+    async fn update(&mut self, keys: &[KeyId]) -> Result<(), String> {
         let (first, rest) = keys.split_at(keys.len().min(UPDATES_AT_ONCE));
         self.backlog.extend(rest);
         for update in self.key_updates.news(first) {

@@ -1,7 +1,7 @@
 //! What the leader does for split keys: it records the shares of signers, and limits the pace of the holder.
 
 use crate::service::Shared;
-use crate::service::answer::{malformed, no_verdict};
+use crate::service::answer::no_verdict;
 use crate::service::pace::Pace;
 use crate::sessions::of_signer;
 use interlock_core::book::RULES_WITH_SPLITS;
@@ -17,21 +17,17 @@ pub(super) async fn set_share(
     signer: SignerId,
     request: &v1::SetShareRequest,
 ) -> Result<v1::SetShareResponse, Status> {
-    let parse = || {
-        let share = request.share.as_ref().map(share_from_wire).transpose()?;
-        Ok((cluster_id(&request.cluster_id)?, key_id(&request.key_id)?, share))
-    };
-    let (cluster, key, share) = parse().map_err(|error| malformed(&error))?;
+    let share = request.share.as_ref().map(share_from_wire).transpose()?;
+    let cluster = cluster_id(&request.cluster_id)?;
+    let key = key_id(&request.key_id)?;
     shared.linearizable().await?;
     let read = || {
-        let found = shared
-            .state
-            .read(|applied| Some((applied.state.key(key)?.clone(), applied.state.rule_version())));
-        found
-            .filter(|(record, _)| {
-                record.is_registered(&signer) && record.chain.protocol() == Protocol::Cometbft
-            })
-            .ok_or_else(|| Status::permission_denied(format!("signer {signer} has no CometBFT key {key}")))
+        let found = shared.state.read(|applied| {
+            let record = applied.state.key(key)?;
+            let has_key = record.is_registered(&signer) && record.chain.protocol() == Protocol::Cometbft;
+            has_key.then(|| (record.clone(), applied.state.rule_version()))
+        });
+        found.ok_or_else(|| Status::permission_denied(format!("signer {signer} has no CometBFT key {key}")))
     };
     let (record, rules) = read()?;
     if rules >= RULES_WITH_SPLITS && record.share_of(&signer) != share {

@@ -61,10 +61,8 @@ fn certificate(expiry: &Expiry) -> v1::CertificateStatus {
 fn signers(shared: &Shared, is_brief: bool) -> (Vec<v1::SignerStatus>, Vec<v1::DisconnectedSigner>) {
     let is_open = |(_, session): &(&Holder, &Session)| session.closed_at.is_none();
     if is_brief {
-        return (
-            shared.sessions.read(|table| table.iter().filter(is_open).map(signer).collect()),
-            Vec::new(),
-        );
+        let connected = shared.sessions.read(|table| table.iter().filter(is_open).map(signer).collect());
+        return (connected, Vec::new());
     }
     let table = shared.sessions.snapshot();
     let silence = Duration::from_millis(shared.settings.heartbeat_timeout_ms);

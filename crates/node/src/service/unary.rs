@@ -5,35 +5,23 @@
 
 use crate::cluster::Cluster;
 use crate::service::Shared;
-use crate::service::answer::{malformed, no_verdict, unexpected_verdict};
+use crate::service::answer::{no_verdict, unexpected_verdict};
 use crate::service::session::report;
 use crate::sessions::{KeyReport, TooManySessions};
-use interlock_core::{Action, Command, Epoch, Holder, KeyState, SignerId, Verdict};
-use interlock_proto::{ConversionError, cluster_id, denied_to_wire, incarnation, key_id, lease_to_wire, v1};
+use interlock_core::{Command, Holder, KeyState, SignerId, Verdict};
+use interlock_proto::{ConversionError, cluster_id, denied_to_wire, incarnation, lease_to_wire, millis, v1};
 use std::time::Instant;
 use tonic::Status;
-
-pub(super) fn parse_acquire(signer: SignerId, request: &v1::AcquireRequest) -> Result<Command, Status> {
-    let parse = || {
-        let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
-        let action = Action::Acquire { holder, expected_epoch: Epoch(request.expected_epoch) };
-        Ok(Command { cluster: cluster_id(&request.cluster_id)?, key: key_id(&request.key_id)?, action })
-    };
-    parse().map_err(|error| malformed(&error))
-}
 
 /// Proposes to grant the lease. The caller counts as reachable from `received_at`. Otherwise the failure detector would
 /// take the new holder for a dead one.
 pub(super) async fn acquire(
     shared: &Shared,
+    holder: &Holder,
     command: Command,
     received_at: Instant,
 ) -> Result<v1::AcquireResponse, Status> {
-    let Action::Acquire { holder, .. } = &command.action else {
-        return Err(Status::internal("not an acquisition"));
-    };
-    let holder = holder.clone();
-    shared.sessions.renewed(&holder, None, received_at).map_err(too_many_sessions)?;
+    shared.sessions.renewed(holder, None, received_at).map_err(too_many_sessions)?;
     let verdict = shared.proposer.propose(command).await.map_err(no_verdict)?;
     let epoch = match &verdict {
         Verdict::Granted(grant) => grant.epoch,
@@ -44,7 +32,7 @@ pub(super) async fn acquire(
         }
         _ => return Err(unexpected_verdict(&verdict)),
     };
-    let lease = lease_to_wire(Some(&holder), epoch);
+    let lease = lease_to_wire(Some(holder), epoch);
     Ok(v1::AcquireResponse { outcome: Some(v1::acquire_response::Outcome::Lease(lease)) })
 }
 
@@ -69,13 +57,11 @@ pub(super) async fn renew(
         return Err(not_confirmed);
     }
     let runs_for = noted.and_then(|noted| identity.acknowledge(noted));
-    let runs_for_ms = runs_for.map(|ttl| u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
+    let runs_for_ms = runs_for.map(millis);
     let answer = v1::RenewResponse { runs_for_ms, ..renewal.read(shared)? };
-    shared
-        .sessions
-        .renewed(&renewal.holder, Some(&renewal.report), received_at)
-        .map_err(too_many_sessions)?;
-    shared.sessions.certificate(&renewal.holder, request.certificate_expires_at);
+    let Renewal { holder, report } = &renewal;
+    shared.sessions.renewed(holder, Some(report), received_at).map_err(too_many_sessions)?;
+    shared.sessions.certificate(holder, request.certificate_expires_at);
     Ok(answer)
 }
 
@@ -92,14 +78,11 @@ struct Renewal {
 
 impl Renewal {
     fn parse(cluster: &Cluster, signer: SignerId, request: &v1::RenewRequest) -> Result<Self, Status> {
-        let parse = || {
-            let health = request.health.as_ref().ok_or(ConversionError::Missing { field: "health" })?;
-            let named = v1::KeyHealth { key_id: request.key_id.clone(), ..health.clone() };
-            let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
-            Ok((cluster_id(&request.cluster_id)?, Self { holder, report: report(&named)? }, &health.key_id))
-        };
-        let (asked, renewal, health_of) = parse().map_err(|error| malformed(&error))?;
-        if !health_of.is_empty() && *health_of != request.key_id {
+        let health = request.health.as_ref().ok_or(ConversionError::Missing { field: "health" })?;
+        let holder = Holder { signer, incarnation: incarnation(&request.incarnation)? };
+        let asked = cluster_id(&request.cluster_id)?;
+        let report = report(&v1::KeyHealth { key_id: request.key_id.clone(), ..health.clone() })?;
+        if !health.key_id.is_empty() && health.key_id != request.key_id {
             return Err(Status::invalid_argument("health.key_id differs from key_id: leave it empty"));
         }
         let ours = cluster.local.cluster;
@@ -107,16 +90,14 @@ impl Renewal {
             let message = format!("this is cluster {ours}, but the signer expects {asked}");
             return Err(Status::failed_precondition(message));
         }
-        Ok(renewal)
+        Ok(Self { holder, report })
     }
 
     fn read(&self, shared: &Shared) -> Result<v1::RenewResponse, Status> {
         let key = self.report.key;
         shared.state.read(|applied| {
-            let record = applied
-                .state
-                .key(key)
-                .ok_or_else(|| Status::not_found(format!("R1 KeyKnown: unknown key {key}")))?;
+            let unknown = || Status::not_found(format!("R1 KeyKnown: unknown key {key}"));
+            let record = applied.state.key(key).ok_or_else(unknown)?;
             let signer = &self.holder.signer;
             if !record.is_registered(signer) {
                 let name = &record.name;

@@ -54,14 +54,10 @@ impl KeyReport {
             catching_up_since: since(self.catching_up, before.and_then(|health| health.catching_up_since)),
             chain_height: self.chain_height,
             asked: self.asked,
-            asked_at: before.and_then(
-                |health| {
-                    if health.asked == self.asked { health.asked_at } else { Some(now) }
-                },
-            ),
+            asked_at: before.and_then(|old| if old.asked == self.asked { old.asked_at } else { Some(now) }),
             signed: self.signed,
             signed_at: before
-                .and_then(|health| if health.signed == self.signed { health.signed_at } else { Some(now) }),
+                .and_then(|old| if old.signed == self.signed { old.signed_at } else { Some(now) }),
             waiting: self.waiting,
             drained_epoch: self.drained_epoch,
         }
