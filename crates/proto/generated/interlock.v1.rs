@@ -1383,7 +1383,7 @@ pub struct SeenBlock {
     #[prost(enumeration = "BlockOutcome", tag = "3")]
     pub outcome: i32,
 }
-/// Ethereum keys that a beacon node calls live in one epoch. This has no proof, so it never freezes a key.
+/// Ethereum keys that a beacon node calls live in one epoch.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LiveReport {
     #[prost(uint64, tag = "1")]
@@ -1393,6 +1393,9 @@ pub struct LiveReport {
     /// At most 1000. Keys that the caller is not registered for are ignored.
     #[prost(bytes = "vec", repeated, tag = "3")]
     pub key_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
+    /// Freezes the keys without an approval. Liveness is no proof: set this only if two nodes show their attestations.
+    #[prost(bool, tag = "4")]
+    pub freeze: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WitnessResponse {

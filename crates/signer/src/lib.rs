@@ -22,10 +22,10 @@ pub use interlock_privval::Address;
 
 pub use adapter::cometbft::rpc as comet_rpc;
 pub use config::{
-    AwsSecretsConfig, AzureSecretsConfig, ConfigError, CosignerConfig, EthereumConfig, GenericConfig,
-    GoogleSecretsConfig, HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol, Listen, LocalAddress, Metrics,
-    NODES_PER_KEY_MAX, NodeConfig, OnForeign, SignerConfig, TezosConfig, Timing, TimingError, Undecided,
-    WitnessConfig,
+    AwsSecretsConfig, AzureSecretsConfig, BeaconWitnessConfig, ConfigError, CosignerConfig, EthereumConfig,
+    GenericConfig, GoogleSecretsConfig, HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol, Listen, LocalAddress,
+    Metrics, NODES_PER_KEY_MAX, NodeConfig, OnForeign, SignerConfig, TezosConfig, Timing, TimingError,
+    Undecided, WitnessConfig,
 };
 pub use doctor::{Finding, Severity, Surroundings, check_examined, examine, fork_warning};
 pub use enroll::{

@@ -8,7 +8,7 @@ use interlock_checker::{Class, Report};
 use super::run::{Observed, RunOptions};
 use super::taps::Tapped;
 use super::trail::NodeTrail;
-use super::{duties, history};
+use super::{duties, history, witness};
 use crate::health;
 use crate::load::Reply;
 use crate::outcome::{Outcome, Promise, Verdict, Violation};
@@ -31,7 +31,10 @@ pub(super) struct Seen<'a> {
 pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     let mut violations = Vec::new();
     checked(report, seen.world, &mut violations);
-    hidden(seen, &mut violations);
+    match seen.scenario.program {
+        Some(_) => unjudged(seen.world, &mut violations),
+        None => hidden(seen, &mut violations),
+    }
     trails(seen, &mut violations);
     ends(outcome, &mut violations);
     life(outcome, seen, &mut violations);
@@ -45,6 +48,7 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     };
     outcome.health = health::judge(&facts, &mut violations);
     evidence(outcome, seen, &mut violations);
+    violations.extend(witness::judge(&seen.world.key_names(), &seen.observed.unseen_keys, seen.trails));
     outcome.verdict = Verdict::of(&violations);
     outcome.violations = violations;
 }
@@ -85,6 +89,19 @@ fn hidden(seen: &Seen<'_>, violations: &mut Vec<Violation>) {
         };
         let text = format!("a signature from {} at {:?} {what}", signer_name(answer.signer), answer.place);
         violations.push(violation(promise, Some(names[answer.key].0), text));
+    }
+}
+
+/// Finds reports of a user's program that the checker did not get.
+fn unjudged(world: &World, violations: &mut Vec<Violation>) {
+    for pipes in world.programs.pipes().iter() {
+        if let Some(problem) = &pipes.lines().problem {
+            violations.push(violation(
+                Promise::Evidence,
+                None,
+                format!("the program beside {}: {problem}", pipes.signer),
+            ));
+        }
     }
 }
 

@@ -5,14 +5,14 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::faults::strike_all;
-use super::{history, judge, life, result, taps, trail};
+use super::{history, judge, life, result, taps, trail, witness};
 use crate::error::ChaosError;
 use crate::fault::{copy, not_possible};
 use crate::health::{self, Look};
 use crate::outcome::{FaultRecord, NotPossible, Outcome, Verdict};
 use crate::scenario::Scenario;
 use crate::schedule::{Scheduled, schedule};
-use crate::world::{Supervisor, World};
+use crate::world::{Station, Supervisor, World};
 
 /// Number of round trips that are measured after healing.
 const RTT_SAMPLES: usize = 9;
@@ -45,6 +45,7 @@ pub(super) struct Observed {
     pub(super) not_possible: Vec<NotPossible>,
     pub(super) program: String,
     pub(super) supervisor: Supervisor,
+    pub(super) unseen_keys: Vec<String>,
 }
 
 /// Runs a scenario. `say` receives progress messages, one line at a time.
@@ -140,7 +141,8 @@ fn observe(
         looks.push(last);
         (faults, looks, healed, life, rtt.ok().map(|rtt| rtt.median()))
     });
-    Observed { planned, faults, looks, healed, life, rtt, not_possible, program, supervisor }
+    let unseen_keys = witness::unseen_keys(world);
+    Observed { planned, faults, looks, healed, life, rtt, not_possible, program, supervisor, unseen_keys }
 }
 
 /// Stops the supervisor at the end of its scope, which waits for it. This also works if code in the scope panics.
@@ -154,6 +156,9 @@ impl Drop for Stop<'_> {
 
 /// Signers end first, so that there are no approvals while the nodes end.
 fn end_processes(world: &World) -> Result<(), ChaosError> {
+    // How a user's program handles SIGTERM is not judged.
+    let programs = if world.programs.is_library() { &world.signers } else { &world.programs.stations };
+    programs.iter().try_for_each(Station::kill)?;
     for station in world.all_signers().chain(&world.nodes) {
         if !station.end(END_GRACE)? {
             station.kill()?;

@@ -22,14 +22,14 @@ use crate::random::mix;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Like a CometBFT node, it waits this long for an answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause before it tries a port again that is still in use.
 const LISTEN_PAUSE: Duration = Duration::from_millis(5);
 /// A block that no validator requests normally.
-const PROVOKING_FLAVOUR: u64 = 1 << 40;
+pub(super) const PROVOKING_FLAVOUR: u64 = 1 << 40;
 
 /// A node that was reset repeats this many heights.
-const OLD_HEIGHTS: i64 = 3;
+pub(super) const OLD_HEIGHTS: i64 = 3;
 
 /// A validator node of one key.
 #[derive(Debug, Clone)]
@@ -137,6 +137,11 @@ impl CometbftNode {
             Ok(Err(_)) => return Reply::Nothing("the connection ended before the answer"),
             Ok(Ok(answer)) => answer,
         };
+        if let Message::SignedVoteResponse(response) = &answer
+            && response.error.is_none()
+        {
+            self.chain.rpc.add_vote(response.vote.clone());
+        }
         let (error, signature) = match answer {
             Message::SignedVoteResponse(response) => (response.error, response.vote.signature),
             Message::SignedProposalResponse(response) => (response.error, response.proposal.signature),

@@ -7,6 +7,7 @@ use std::time::Duration;
 use interlock_testkit::files::{ClusterFiles, FilesError, Member, key_sections};
 
 use super::keys::GuardedKey;
+use crate::load::witness::witness_section;
 use crate::scenario::Scenario;
 
 /// Failover timing for one machine that runs everything. The default is for separate machines. Distant nodes need
@@ -21,6 +22,17 @@ const FAILOVER: &str = "\n[failover]\nsession_grace_ms = 300\nheartbeat_timeout_
 const PATIENT_TIMING: (u64, u64, u64) = (400, 2_000, 3_000);
 const PATIENT_FAILOVER: &str =
     "\n[failover]\nheartbeat_timeout_ms = 4000\nstalled_ms = 4000\nbackoff_max_ms = 10000\n";
+
+/// Where a signer serves a user's program, on the loopback of its host.
+pub(super) const LOCAL_API: &str = "127.0.0.1:7406";
+
+fn generic_sections(key: &GuardedKey) -> String {
+    let GuardedKey { name, chain_id, .. } = key;
+    format!(
+        "\n[generic]\nlisten = {LOCAL_API:?}\n\n[[key]]\nname = {name:?}\nprotocol = \"generic\"\nchain_id = {chain_id:?}\npublic_key = {:?}\n",
+        key.public_text()
+    )
+}
 
 /// The directory of one world.
 #[derive(Debug)]
@@ -110,6 +122,10 @@ impl Files {
     ) -> Result<PathBuf, FilesError> {
         let mut sections = String::new();
         for key in keys {
+            if key.is_generic {
+                sections += &generic_sections(key);
+                continue;
+            }
             let store = if key.is_split {
                 self.share_store(name)
             } else {
@@ -119,6 +135,7 @@ impl Files {
             let node = format!("validator-{process}-{}", key.index + 1);
             let address = format!("tcp://127.0.0.1:{}", key.port());
             sections += &key_sections((&key.name, &key.chain_id), &store, (&node, &address));
+            sections += &witness_section(key.index);
         }
         self.write_signer((name, process), state, &self.members, &(sections + more))
     }

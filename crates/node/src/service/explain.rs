@@ -4,7 +4,6 @@
 //! or changed. The answer applies to the state after one log entry, which it names.
 
 use crate::service::Shared;
-use crate::service::answer::malformed;
 use crate::service::condition;
 use crate::service::operator::{find_key, invalid};
 use interlock_core::cometbft::{CometbftIntent, Lock, Position as CometbftPosition, Step, Timestamp};
@@ -95,7 +94,7 @@ fn holder(record: &KeyRecord, signer: Option<&str>) -> Result<Holder, Status> {
 
 fn cases(record: &KeyRecord, request: &v1::ExplainKeyRequest) -> Result<Vec<Case>, Status> {
     let positions = match &request.position {
-        Some(position) => vec![any_position_from_wire(Some(position)).map_err(|error| malformed(&error))?],
+        Some(position) => vec![any_position_from_wire(Some(position))?],
         None => next(record),
     };
     let payload = request.payload.as_deref().map(digest).transpose()?;

@@ -9,7 +9,7 @@ use crate::service::answer::{no_verdict, unexpected_verdict};
 use crate::service::{Shared, automation, candidates, operator};
 use interlock_core::{Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, KeyState, Verdict};
 use interlock_proto::v1::failover_response::Outcome;
-use interlock_proto::{Identity, denied_to_wire, holder_to_wire, lease_to_wire, v1};
+use interlock_proto::{Identity, denied_to_wire, holder_to_wire, lease_to_wire, millis, v1};
 use std::time::{Duration, Instant};
 use tonic::Status;
 
@@ -60,7 +60,10 @@ pub(super) async fn failover(
     Ok(match &verdict {
         Verdict::Granted(grant) => {
             let lease = Outcome::Lease(lease_to_wire(Some(&grant.holder), grant.epoch));
-            v1::FailoverResponse { grant_ms: Some(ms(granting.elapsed())), ..answer(lease, previous, waited) }
+            v1::FailoverResponse {
+                grant_ms: Some(millis(granting.elapsed())),
+                ..answer(lease, previous, waited)
+            }
         }
         Verdict::AlreadyDone { epoch, .. } => {
             let lease = Outcome::Lease(lease_to_wire(Some(&to), *epoch));
@@ -127,7 +130,7 @@ async fn drain(
     } else {
         Drained::Gone
     };
-    tracing::info!(key = %record.name, %holder, ?drained, ms = ms(started.elapsed()), "holder asked to finish");
+    tracing::info!(key = %record.name, %holder, ?drained, ms = millis(started.elapsed()), "holder asked to finish");
     (drained, started.elapsed())
 }
 
@@ -137,7 +140,6 @@ fn only_renews(shared: &Shared, holder: &Holder) -> bool {
         && shared.sessions.read(|sessions| sessions.get(holder).is_some_and(|session| session.only_renews()))
 }
 
-/// Whether the holder is reachable.
 fn is_reachable(shared: &Shared, holder: &Holder) -> bool {
     let patience = Duration::from_millis(shared.settings.heartbeat_timeout_ms);
     shared.sessions.read(|sessions| {
@@ -177,14 +179,10 @@ fn answer(
         outcome: Some(outcome),
         previous: previous.map(holder_to_wire),
         drain: drain.into(),
-        drain_ms: waited.map(|(_, waited)| ms(waited)),
+        drain_ms: waited.map(|(_, waited)| millis(waited)),
         grant_ms: None,
         already: false,
     }
-}
-
-fn ms(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

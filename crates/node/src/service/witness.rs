@@ -3,7 +3,7 @@
 use crate::audit_wire::hex;
 use crate::health::witnessed::{ChainView, WitnessedKey};
 use crate::service::Shared;
-use crate::service::answer::{malformed, no_verdict};
+use crate::service::answer::no_verdict;
 use interlock_core::book::RULES_WITH_WITNESS;
 use interlock_core::witness::{
     Block, Judgement, Outcome, REASON_PREFIX, Run, Sighting, Witnessed, was_idle_in,
@@ -28,7 +28,7 @@ pub(super) async fn serve(
     signer: SignerId,
     request: &v1::WitnessRequest,
 ) -> Result<v1::WitnessResponse, Status> {
-    if cluster_id(&request.cluster_id).map_err(|error| malformed(&error))? != shared.local.cluster {
+    if cluster_id(&request.cluster_id)? != shared.local.cluster {
         return Err(Status::failed_precondition("this is another guard cluster: enroll the signer again"));
     }
     let call = Call { shared, signer };
@@ -45,9 +45,9 @@ pub(super) async fn serve(
 
 impl Call<'_> {
     async fn chain(&self, report: &v1::ChainReport) -> Result<v1::WitnessResponse, Status> {
-        let key = key_id(&report.key_id).map_err(|error| malformed(&error))?;
+        let key = key_id(&report.key_id)?;
         let votes: Result<Vec<Sighting>, _> = report.votes.iter().map(sighting_from_wire).collect();
-        let votes = votes.map_err(|error| malformed(&error))?;
+        let votes = votes?;
         let (record, judgements) = self.judge(key, report, &votes).await?;
         let judged = report.votes.iter().zip(&votes).zip(judgements);
         let foreign: Vec<_> =
@@ -130,7 +130,7 @@ impl Call<'_> {
 
     async fn live(&self, report: &v1::LiveReport) -> Result<v1::WitnessResponse, Status> {
         let keys: Result<Vec<KeyId>, _> = report.key_ids.iter().map(|key| key_id(key)).collect();
-        let (keys, epoch) = (keys.map_err(|error| malformed(&error))?, report.epoch);
+        let (keys, epoch) = (keys?, report.epoch);
         self.shared.linearizable().await?;
         let (mut answer, mut commands) = (v1::WitnessResponse::default(), Vec::new());
         for key in keys {
@@ -140,7 +140,14 @@ impl Call<'_> {
             let Some(record) = self.with_key(key, Protocol::Ethereum, idle).flatten() else { continue };
             let text =
                 format!("live in epoch {epoch} without an approval: find the copy of the key and stop it");
-            if self.add_finding(key, &record, text, record.version) {
+            let freezes = report.freeze && record.state == KeyState::Active;
+            if freezes {
+                let reason =
+                    Reason::parse(&format!("{REASON_PREFIX}live in epoch {epoch} without an approval"));
+                let reason = reason.map_err(|error| Status::internal(error.to_string()))?;
+                commands.push(self.command(key, Action::Freeze { expected_version: record.version, reason }));
+            }
+            if self.add_finding(key, &record, text, record.version.saturating_add(freezes.into())) {
                 commands.extend(self.entry(key, Witnessed::Live { epoch }));
             }
             answer.foreign_key_ids.push(key.0.to_vec());

@@ -309,8 +309,7 @@ fn is_startable(
 ) -> bool {
     let would_open = |(key, signer, stored): &(KeyConfig, Arc<LeasedSigner>, StoredKey)| {
         // A start needs only the share file of a split key, and no trial signature.
-        let is_split = signer.is_split;
-        let public = match stored.store_works().filter(|_| !is_split) {
+        let public = match stored.store_works().filter(|_| !signer.is_split) {
             // The key store is not opened a second time, because many devices allow only one connection.
             Some(works) if *works.borrow() => signer.key.id(),
             Some(_) => return false,
@@ -319,7 +318,7 @@ fn is_startable(
                 Err(_) => return false,
             },
         };
-        if is_split && signer.health.is_lost() && !signer.health.has_lost_shares() {
+        if signer.is_split && signer.health.is_lost() && !signer.health.has_lost_shares() {
             // This process still gives its share to other holders.
             Watermark::open(disk, &config.state_dir, &key.name, public).is_ok()
                 && read_record(disk, &share_path_of(&config.state_dir, &key.name)).is_ok()

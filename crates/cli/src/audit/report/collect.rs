@@ -5,6 +5,7 @@
 use super::chain::PeriodChain;
 use super::entry::{Change, Entry, Move};
 use super::period::{Period, rfc3339};
+use super::uptime::{Uptime, Uptimes};
 use crate::key::view::AtView;
 use interlock_core::{Action, AuditChain, KeyId, LogPosition, Position};
 use interlock_node::{ChainReport, StoredRecord};
@@ -54,23 +55,28 @@ pub(super) struct RefusalCount {
     pub(super) requests: u64,
 }
 
-/// What the records of the period show.
-#[derive(Debug, Default)]
+/// What the records of the period show. Programs depend on the JSON names, so they must not change.
+#[derive(Debug, Default, Serialize)]
 pub(super) struct Collected {
+    /// What the records cannot show about the period, as text.
+    pub(super) missing: Vec<String>,
     pub(super) records: u64,
     pub(super) changes: Vec<Placed<Change>>,
+    #[serde(rename = "failovers")]
     pub(super) moves: Vec<Placed<Move>>,
     pub(super) double_signs: Vec<Placed<DoubleSign>>,
     pub(super) double_sign_requests: u64,
     /// Requests at positions that are not listed, because there were too many.
+    #[serde(rename = "unlisted_requests")]
     pub(super) unlisted: u64,
     pub(super) refusals: Vec<RefusalCount>,
+    pub(super) uptime: Vec<Uptime>,
     /// `None`: the period has no record.
+    #[serde(skip)]
     pub(super) chain: Option<ChainReport>,
     /// Place and digest of the newest record of the period, for a comparison with other nodes.
+    #[serde(skip)]
     pub(super) newest: Option<(LogPosition, AuditChain)>,
-    /// What the records cannot show about the period, as text.
-    pub(super) missing: Vec<String>,
 }
 
 /// What is known about the source after the last record was read.
@@ -88,6 +94,7 @@ pub(super) struct Collector {
     found: Collected,
     double_signs: BTreeMap<(KeyId, Position), Placed<DoubleSign>>,
     refusals: BTreeMap<interlock_core::Rule, u64>,
+    uptimes: Uptimes,
     chain: PeriodChain,
     /// Place and time of the oldest record, and whether the cluster began with it.
     oldest: Option<(LogPosition, Option<u64>, bool)>,
@@ -113,6 +120,7 @@ impl Collector {
         // because it may belong to the period.
         let is_inside = self.newest_ms.is_none_or(|ms| self.period.contains(ms));
         self.has_later_record |= self.newest_ms.is_some_and(|ms| ms >= self.period.to_ms);
+        self.uptimes.add(self.period, record, is_inside);
         if is_inside {
             self.found.records += 1;
             self.found.newest = Some((record.at, record.chain));
@@ -123,15 +131,13 @@ impl Collector {
 
     fn list_or_count(&mut self, stored: &StoredRecord) {
         let record = &stored.record;
-        match Entry::read(&record.command, &record.verdict) {
-            Entry::Change(what) => {
-                let place = self.place(stored);
-                self.found.changes.push(Placed { place, what });
-            }
-            Entry::Move(what) => {
-                let place = self.place(stored);
-                self.found.moves.push(Placed { place, what });
-            }
+        let entry = Entry::read(&record.command, &record.verdict);
+        if entry != Entry::Routine {
+            self.uptimes.note(record);
+        }
+        match entry {
+            Entry::Change(what) => self.found.changes.push(Placed { place: self.place(stored), what }),
+            Entry::Move(what) => self.found.moves.push(Placed { place: self.place(stored), what }),
             Entry::DoubleSign { position, signer } => {
                 self.found.double_sign_requests += 1;
                 let at = (record.key(), position);
@@ -140,8 +146,7 @@ impl Collector {
                 } else if self.double_signs.len() < DOUBLE_SIGNS_MAX {
                     let signer = signer.to_string();
                     let what = DoubleSign { at: position.into(), position, signer, requests: 1 };
-                    let place = self.place(stored);
-                    self.double_signs.insert(at, Placed { place, what });
+                    self.double_signs.insert(at, Placed { place: self.place(stored), what });
                 } else {
                     self.found.unlisted += 1;
                 }
@@ -169,15 +174,14 @@ impl Collector {
         let missing = self.missing(end);
         let mut found = self.found;
         found.missing = missing;
+        let until_now = Period { to_ms: self.period.to_ms.min(end.now_ms), ..self.period };
+        found.uptime = self.uptimes.finish(until_now, &self.names);
         found.chain = self.chain.finish();
         if let Some(chain) = found.chain.as_ref().filter(|chain| chain.gap_count > 0) {
             let places: Vec<String> =
                 chain.gaps.iter().map(|gap| format!("{} and {}", gap.after, gap.before)).collect();
-            found.missing.push(format!(
-                "{} gap(s) in the records, between {}",
-                chain.gap_count,
-                places.join(", between ")
-            ));
+            let places = places.join(", between ");
+            found.missing.push(format!("{} gap(s) in the records, between {places}", chain.gap_count));
         }
         found.double_signs = self.double_signs.into_values().collect();
         found.double_signs.sort_by_key(|found| (found.place.log_index, found.place.item));

@@ -1,14 +1,13 @@
 //! The output of a report: one line of JSON, or tables.
 
-use super::collect::{Collected, DoubleSign, Place, Placed, RefusalCount};
+use super::collect::{Collected, DoubleSign, Place, Placed};
 use super::entry::{Change, Move};
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
+use super::uptime::{Gap, OUTCOMES, Uptime};
 use crate::audit::PlaceView;
 use crate::output::table;
-use interlock_node::ChainReport;
 use serde::Serialize;
-use std::fmt::Write as _;
 
 /// What the audit trail never records, and where to find it. A report never shows these as "none".
 const NOT_RECORDED: [NotRecorded; 7] = [
@@ -56,14 +55,8 @@ pub(super) struct ReportView {
     /// Null: the records come from files.
     node_id: Option<u64>,
     complete: bool,
-    missing: Vec<String>,
-    records: u64,
-    changes: Vec<Placed<Change>>,
-    failovers: Vec<Placed<Move>>,
-    double_signs: Vec<Placed<DoubleSign>>,
-    double_sign_requests: u64,
-    unlisted_requests: u64,
-    refusals: Vec<RefusalCount>,
+    #[serde(flatten)]
+    found: Collected,
     /// Null: there is nothing to check.
     chain: Option<ChainView>,
     not_recorded: [NotRecorded; 7],
@@ -87,54 +80,44 @@ impl ReportView {
         found: Collected,
         comparison: Comparison,
     ) -> Self {
-        let chain = found.chain.as_ref().map(|chain| ChainView::new(chain, &found, comparison));
-        Self {
-            from: rfc3339(period.from_ms),
-            to: rfc3339(period.to_ms),
-            node_id,
-            complete: found.missing.is_empty(),
-            missing: found.missing,
-            records: found.records,
-            changes: found.changes,
-            failovers: found.moves,
-            double_signs: found.double_signs,
-            double_sign_requests: found.double_sign_requests,
-            unlisted_requests: found.unlisted,
-            refusals: found.refusals,
-            chain,
-            not_recorded: NOT_RECORDED,
-        }
-    }
-}
-
-impl ChainView {
-    fn new(chain: &ChainReport, found: &Collected, comparison: Comparison) -> Self {
-        Self {
+        let chain = found.chain.as_ref().map(|chain| ChainView {
             holds: chain.holds(),
             break_count: chain.break_count,
             gap_count: chain.gap_count,
             last_record: found.newest.map(|(at, _)| at.into()),
             digest: found.newest.map(|(_, digest)| digest.to_string()),
             comparison,
+        });
+        Self {
+            from: rfc3339(period.from_ms),
+            to: rfc3339(period.to_ms),
+            node_id,
+            complete: found.missing.is_empty(),
+            found,
+            chain,
+            not_recorded: NOT_RECORDED,
         }
     }
 }
 
 pub(super) fn render(view: &ReportView) -> String {
+    let found = &view.found;
     let from =
         view.node_id.map_or_else(|| "files of one guard node".to_owned(), |id| format!("guard node {id}"));
     let mut text = format!("Audit report from {} to {}\n", view.from, view.to);
-    text += &format!("{} records of {from}\n", view.records);
-    for missing in &view.missing {
+    text += &format!("{} records of {from}\n", found.records);
+    for missing in &found.missing {
         text += &format!("INCOMPLETE: {missing}\n");
     }
-    section(&mut text, "Changes", changes(&view.changes));
-    section(&mut text, "Failovers and drills", moves(&view.failovers));
-    section(&mut text, "Refused double signs", double_signs(&view.double_signs));
-    if view.unlisted_requests > 0 {
-        text += &format!("and {} requests at other positions\n", view.unlisted_requests);
+    section(&mut text, "Uptime on the chain, in blocks", uptime(&found.uptime));
+    section(&mut text, "Gaps in the uptime", gaps(&found.uptime));
+    section(&mut text, "Changes", changes(&found.changes));
+    section(&mut text, "Failovers and drills", moves(&found.moves));
+    section(&mut text, "Refused double signs", double_signs(&found.double_signs));
+    if found.unlisted > 0 {
+        text += &format!("and {} requests at other positions\n", found.unlisted);
     }
-    let refusals = view
+    let refusals = found
         .refusals
         .iter()
         .map(|refusal| [format!("R{} {}", refusal.rule, refusal.rule_name), refusal.requests.to_string()]);
@@ -150,7 +133,7 @@ pub(super) fn render(view: &ReportView) -> String {
 
 fn section(text: &mut String, title: &str, body: Option<String>) {
     let body = body.unwrap_or_else(|| "no such record\n".to_owned());
-    write!(text, "\n{title}\n{body}").expect("a text takes all that is written");
+    *text += &format!("\n{title}\n{body}");
 }
 
 fn rows<const COLUMNS: usize>(
@@ -168,10 +151,42 @@ fn time_text(place: &Place) -> String {
     or_dash(place.applied_at.as_ref())
 }
 
-/// The name of the key, or the beginning of its ID.
 fn key(place: &Place) -> String {
-    let id = || place.key_id.as_ref().map(|id| id.chars().take(12).collect());
-    place.key_name.clone().or_else(id).unwrap_or_else(|| "all".to_owned())
+    name_or_id(place.key_name.as_ref(), place.key_id.as_ref())
+}
+
+/// The name of the key, or the beginning of its ID.
+fn name_or_id(name: Option<&String>, id: Option<&String>) -> String {
+    name.cloned().or_else(|| Some(id?.chars().take(12).collect())).unwrap_or_else(|| "all".to_owned())
+}
+
+fn uptime(keys: &[Uptime]) -> Option<String> {
+    let line = |key: &Uptime| {
+        let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
+        let percent = key.percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent:.3} %"));
+        let [signed, missed, not_included, foreign, not_in_set, unknown] =
+            OUTCOMES.map(|it| key.blocks[it].to_string());
+        // At an end of the period, even the number of blocks can be unknown.
+        let more = if key.gaps.iter().any(|gap| gap.heights.is_none()) { ", and more" } else { "" };
+        [name, percent, signed, missed, not_included, foreign, not_in_set, unknown + more]
+    };
+    let head = ["KEY", "UPTIME", "SIGNED", "MISSED", "NOT INCLUDED", "FOREIGN", "NOT IN SET", "UNKNOWN"];
+    rows(head, keys.iter().map(line))
+}
+
+/// Each gap, with its records below it.
+fn gaps(keys: &[Uptime]) -> Option<String> {
+    let mut text = String::new();
+    for key in keys {
+        let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
+        for Gap { outcome, heights, from, to, recorded } in &key.gaps {
+            let heights =
+                heights.map_or_else(String::new, |[first, last]| format!(", heights {first} to {last}"));
+            text += &format!("{name}: {outcome}{heights}, from {from} to {to}\n");
+            text.extend(recorded.iter().map(|record| format!("  {record}\n")));
+        }
+    }
+    (!text.is_empty()).then_some(text)
 }
 
 fn changes(changes: &[Placed<Change>]) -> Option<String> {
@@ -187,28 +202,16 @@ fn moves(moves: &[Placed<Move>]) -> Option<String> {
     let line = |Placed { place, what }: &Placed<Move>| {
         let fenced = what.fenced.as_ref().map(|fenced| format!("old holder fenced: {fenced}"));
         let why: Vec<String> = [what.reason.clone(), fenced].into_iter().flatten().collect();
-        [
-            time_text(place),
-            key(place),
-            what.cause.to_owned(),
-            or_dash(what.from.as_ref()),
-            what.to.clone(),
-            or_dash(what.by.as_ref()),
-            why.join("; "),
-        ]
+        let [from, by] = [what.from.as_ref(), what.by.as_ref()].map(or_dash);
+        [time_text(place), key(place), what.cause.to_owned(), from, what.to.clone(), by, why.join("; ")]
     };
     rows(["TIME", "KEY", "CAUSE", "FROM", "TO", "BY", "REASON"], moves.iter().map(line))
 }
 
 fn double_signs(found: &[Placed<DoubleSign>]) -> Option<String> {
     let line = |Placed { place, what }: &Placed<DoubleSign>| {
-        [
-            time_text(place),
-            key(place),
-            what.position.to_string(),
-            what.signer.clone(),
-            what.requests.to_string(),
-        ]
+        let position = what.position.to_string();
+        [time_text(place), key(place), position, what.signer.clone(), what.requests.to_string()]
     };
     rows(["TIME", "KEY", "POSITION", "SIGNER", "REQUESTS"], found.iter().map(line))
 }
