@@ -142,7 +142,7 @@ fn view<'a>(step: &Step<'a>, path: &Path) -> StepView<'a> {
         Step::Update { wanted, found } => (&found.name, "update", plan::changes(wanted, found)),
         Step::Waits(WantedKey { section, .. }) => {
             let command =
-                format!("interlock key add --from {} --name={}", word(&path.display()), word(&section.name));
+                format!("interlock key add --from {} --name={}", word(path.display()), word(&section.name));
             (&section.name, "waits", vec![format!("state its signing history once: `{command}`")])
         }
         Step::Unlisted(key) => {

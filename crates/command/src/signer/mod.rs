@@ -186,8 +186,8 @@ pub(crate) async fn run_signer(start: SignerStart<'_>) -> Result<(), CommandErro
             log_format,
             &format!("signer {} runs with {} key(s)", signer.holder(), config.keys.len()),
         );
-        let ended =
-            run(signer.channels().clone(), pin!(chain_dir::follow(&mut signer, &path, hangups))).await;
+        let channels = signer.channels().clone();
+        let ended = run(channels, Box::pin(chain_dir::follow(&mut signer, &path, hangups)).as_mut()).await;
         signer.shutdown().await;
         return ended;
     }
