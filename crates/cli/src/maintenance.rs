@@ -52,7 +52,7 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     let before = held_by(&client, signer).await?;
     let moves = stream::iter(&before).map(|key| move_lease(&client, key, &args.reason));
     moves.buffer_unordered(FAILOVERS_AT_ONCE).count().await;
-    // The state counts, not the answers: a lease may also have moved by itself, or after an unknown outcome.
+    // The state counts, not the answers: a lease may also have moved automatically, or after an unknown outcome.
     let held: Vec<String> = held_by(&client, signer).await?.into_iter().map(|key| key.name).collect();
     let moved = before.into_iter().map(|key| key.name).filter(|name| !held.contains(name)).collect();
     let view = MaintenanceView { moved, held };

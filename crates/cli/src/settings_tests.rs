@@ -37,7 +37,7 @@ fn known<T: DeserializeOwned>(section: &str) -> BTreeSet<String> {
     let header = match section {
         "" => String::new(),
         // A table in an array of tables needs the array first.
-        "[[key.node]]" => "[[key]]\n[[key.node]]\n".to_owned(),
+        "[[key.node]]" | "[key.witness]" => format!("[[key]]\n{section}\n"),
         _ => format!("{section}\n"),
     };
     let Err(error) = toml::from_str::<T>(&format!("{header}no_such_setting = 1\n")) else {
@@ -89,20 +89,22 @@ fn every_setting_has_a_line() {
         "[[cosigner]]",
         "[[key]]",
         "[[key.node]]",
+        "[key.witness]",
         "[timing]",
         "[tezos]",
         "[generic]",
         "[ethereum]",
         "[ethereum.https]",
+        "[ethereum.witness]",
         "[ethereum.aws_secrets]",
         "[ethereum.google_secrets]",
         "[ethereum.azure_secrets]",
     ] {
         let mut known = known::<SignerConfig>(section);
         let below: &[&str] = match section {
-            "[[key]]" => &["node", "store"],
+            "[[key]]" => &["node", "store", "witness"],
             "[tezos]" => &["https"],
-            "[ethereum]" => &["https", "aws_secrets", "google_secrets", "azure_secrets"],
+            "[ethereum]" => &["https", "aws_secrets", "google_secrets", "azure_secrets", "witness"],
             _ => &[],
         };
         // These have their own headings.

@@ -7,7 +7,7 @@ use crate::channels::status_text;
 use crate::guard_sessions::GuardSessions;
 use crate::key_health::{KeyHealth, first_token_end};
 use crate::leader::LeaderClient;
-use crate::view::{KeyView, Merged};
+use crate::view::{DrainOrder, KeyView, Merged};
 use interlock_core::{ClusterId, Epoch, Incarnation, KeyId};
 use interlock_health::SignerReport;
 use interlock_proto::ConversionError;
@@ -56,14 +56,6 @@ pub struct SessionIdentity {
     pub keys: Vec<KeyId>,
     /// The operator's name for this signer's region; empty if not set.
     pub region: String,
-}
-
-/// An order from the guard cluster to a holder: finish the current height, then sign nothing more under this lease.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct DrainOrder {
-    /// The order applies only to this lease.
-    pub epoch: Epoch,
-    pub until: Instant,
 }
 
 /// Running sessions. Dropping this ends them all.
@@ -141,7 +133,7 @@ impl Sessions {
         Self { _tasks: JoinSet::from_iter([keep_sessions(Arc::clone(&shared), health)]), shared }
     }
 
-    /// Adds a key, whose health must come last in the list. No guard node sees this process without a session meanwhile.
+    /// Adds a key, whose health must come last in the list. Each guard node has a session all the time.
     pub fn add_key(&self, key: KeyId) {
         self.shared.keys.send_modify(|keys| {
             keys.entry(key).or_default();

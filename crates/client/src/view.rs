@@ -8,6 +8,14 @@ use interlock_proto::{
     ConversionError, HolderSignatures, holder_from_wire, position_from_wire, timestamp_from_wire, v1,
 };
 
+/// An order from the guard cluster to a holder: finish the current height, then sign nothing more under this lease.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DrainOrder {
+    /// The order applies only to this lease.
+    pub epoch: Epoch,
+    pub until: tokio::time::Instant,
+}
+
 /// Lease and progress of one key at one log index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyView {

@@ -31,7 +31,7 @@ pub(crate) fn approve(
     }
     let approved = judge_and_advance(&mut record.watermark, record.policy, context, intent)?;
     record.unused = None;
-    record.is_starting = false;
+    record.is_starting &= approved.approval != Approval::Fresh;
     Ok(approved)
 }
 

@@ -12,6 +12,7 @@ mod sign;
 mod config;
 mod ethereum;
 mod health;
+mod open;
 mod run;
 // Commands that prepare and check a signer.
 mod doctor;
@@ -44,8 +45,7 @@ pub use interlock_keystores::{
     NewShare, SharesError, TrialError, Wanted, check_share_files, encrypt_key_file, join_share_files,
     open_encrypted_key_file, split_key_file,
 };
-pub use run::{
-    CheckedSet, Signer, SplitKeyError, StartError, StateDirError, check_shares, check_start, make_shares,
-};
+pub use open::{StartError, StateDirError, check_start};
+pub use run::{CheckedSet, Signer, SplitKeyError, check_shares, make_shares};
 pub use sign::SignatureLogError;
 pub use validator::{PublicKeyError, Validator, ValidatorError, comet_address, parse_public_key};

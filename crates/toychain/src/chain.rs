@@ -173,8 +173,8 @@ impl Chain {
         Ok(())
     }
 
-    /// Starts a node that signs the votes for the common blocks with a copy of the key. Its index is the number of nodes.
-    /// Returns its first height.
+    /// Starts a node that signs the votes for the common blocks with a copy of the key. Its index is the number of
+    /// nodes. Returns its first height.
     pub fn start_copy(&mut self, key: SigningKey) -> i64 {
         let shared = self.shared.clone();
         let node = self.addresses.len();

@@ -16,8 +16,8 @@ use crate::Outcome;
 pub(super) const DEADLINE: Duration = Duration::from_secs(180);
 /// Each check runs a program or asks a node, and must leave the processors to the chain.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-/// Dozens of processes share the processors. One cluster guards most validators of a chain here, so a few timeouts would
-/// halt the chain permanently: a node does not repeat a refused request.
+/// Dozens of processes share the processors. One cluster guards most validators of a chain here, so a few timeouts
+/// would halt the chain permanently: a node does not repeat a refused request.
 const PATIENT_NODE: &str = "\n[failover]\nheartbeat_timeout_ms = 5000\n\n[timing]\nheartbeat_interval_ms = 300\n\
     election_timeout_min_ms = 3000\nelection_timeout_max_ms = 4000\n";
 const PATIENT_SIGNER: &str = "\n[timing]\nattempt_timeout_ms = 2000\nprobe_timeout_ms = 5000\n";

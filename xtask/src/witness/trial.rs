@@ -23,7 +23,7 @@ use super::verdict::{Run, Uptime};
 use super::world::World;
 use crate::Outcome;
 
-/// What `interlock setup` writes.
+/// What `interlock setup` suggests.
 const WAIT_BLOCKS: u64 = 3;
 const OUTAGE_BLOCKS: u64 = 3;
 /// Two nodes with one key differ when they propose, but not each time does a node get both votes. A run waits for this

@@ -78,8 +78,10 @@ proptest! {
             let Step::Update { wanted, .. } = step else { continue };
             let signers = wanted.section.parse().unwrap().signers;
             let policy = wanted.policy;
-            run(&mut state, wanted.id, |expected_version, reason| Action::SetSigners { expected_version, signers, reason });
-            run(&mut state, wanted.id, |expected_version, reason| Action::SetPolicy { expected_version, policy, reason });
+            let change = |expected_version, reason| Action::SetSigners { expected_version, signers, reason };
+            run(&mut state, wanted.id, change);
+            let change = |expected_version, reason| Action::SetPolicy { expected_version, policy, reason };
+            run(&mut state, wanted.id, change);
         }
         let new = listed(&state);
         let kept = |keys: &[v1::Key]| -> Vec<_> {

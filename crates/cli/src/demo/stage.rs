@@ -1,4 +1,4 @@
-//! What every demo has: the screen, the files, and the processes of guard nodes and signers, which all run this program.
+//! What every demo has: the screen, the files, and the processes of guard nodes and signers. All run this program.
 //!
 //! It ends only processes that it has started. All of them end with the demo, even if the demo fails.
 

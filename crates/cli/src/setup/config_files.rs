@@ -111,7 +111,7 @@ pub(super) fn nodes<'a>(signer: &str, rows: impl Iterator<Item = &'a Row>, usual
     text
 }
 
-/// Ends the section of a CometBFT key. A wait needs an RPC address that is known to work, so it is left to the operator.
+/// Ends the section of a CometBFT key. A wait needs an RPC address that is known to work, so the operator sets it.
 pub(super) const WITNESS: &str = "\n# The signer watches the chain at each rpc_address above, and at these.\n\
     [key.witness]\nrpc_addresses = []\non_foreign = \"freeze\"    # if a copy of this key signs\n\
     # wait_blocks = 3        # before a new key begins: the old signer may still run\n";

@@ -17,6 +17,7 @@ fn node(node_id: u64) -> NodeReport {
             signed: (name == "alpha").then_some(position),
             ..v1::KeyHealth::default()
         }],
+        version: Some("0.2.0".into()),
         ..v1::SignerStatus::default()
     };
     let member = |node_id| v1::MemberStatus { node_id, voter: true, ..Default::default() };
@@ -27,6 +28,7 @@ fn node(node_id: u64) -> NodeReport {
         leader: Some(1),
         leader_heard: Some(true),
         term: 3,
+        version: Some("0.2.0".into()),
         members: (1..=3).map(member).collect(),
         signers: SIGNERS.map(signer).into(),
         ..v1::NodeStatusResponse::default()
@@ -77,6 +79,7 @@ fn a_healthy_cluster_is_well_and_fits_on_a_screen() {
     let view = StatusView::of(&cluster(vec![node(1), node(2), node(3)], &[]), Some("alpha".to_owned()));
     assert!(view.well, "{:?}", view.problems);
     let expected = "All is well.\n\nguard cluster: node 1 leads; 3 of 3 configured nodes answer\n\
+                    version 0.2.0: node 1, node 2, node 3, alpha, beta, gamma\n\
                     signer alpha on this machine: connected, signs for val\n\n\
                     KEY NAME  STATE   HOLDER  READY STANDBYS  LAST SIGNATURE\n\
                     val       active  alpha   beta, gamma     7/0/precommit\n";

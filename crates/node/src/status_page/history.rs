@@ -22,10 +22,17 @@ pub(super) struct Item<'a> {
     pub(super) at_ms: Option<u64>,
 }
 
+#[derive(Serialize)]
+#[serde(remote = "LogPosition")]
+struct Place {
+    log_index: u64,
+    item: u32,
+}
+
 /// A lease was granted or returned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Move {
-    #[serde(skip)]
+    #[serde(flatten, with = "Place")]
     pub(super) at: LogPosition,
     pub(super) at_ms: Option<u64>,
     pub(super) key: String,
@@ -48,6 +55,8 @@ pub(super) struct Move {
 /// A change by an operator or by the cluster itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(super) struct Change {
+    #[serde(flatten, with = "Place")]
+    pub(super) at: LogPosition,
     pub(super) at_ms: Option<u64>,
     pub(super) key: String,
     pub(super) text: String,
@@ -99,7 +108,11 @@ impl History {
             Verdict::Denied(denial) => self.refused(item, name(), denial.rule().number()),
             Verdict::Changed { .. } | Verdict::RulesRaised { .. } => {
                 let text = summary(item.command, item.verdict);
-                push(&mut self.changes, Change { at_ms: item.at_ms, key: name(), text }, CHANGES_MAX);
+                push(
+                    &mut self.changes,
+                    Change { at: item.at, at_ms: item.at_ms, key: name(), text },
+                    CHANGES_MAX,
+                );
             }
             Verdict::AlreadyDone { .. } => {}
         }

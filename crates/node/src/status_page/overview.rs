@@ -1,7 +1,5 @@
 //! Everything on the status page except the keys. If only the leader knows a value, the other nodes leave it out and
 //! name the leader.
-//!
-//! Only the page's script reads this answer. The names may change, so other programs should use the API.
 
 use super::StatusPage;
 use super::keys::{Filter, scan};
@@ -102,6 +100,7 @@ fn cluster(shared: &Shared, health: &Health) -> Value {
         "leader": health.leader,
         "term": term,
         "rules": shared.state.read(|applied| applied.state.rule_version()),
+        "automation_paused": shared.automation().paused,
         "failures_survivable": health.failures_survivable,
     })
 }
@@ -124,6 +123,7 @@ fn members(status_page: &StatusPage, shared: &Shared, health: &Health) -> Vec<Va
             "leads": health.leader == Some(*id),
             "region": region.filter(|region| !region.is_empty()),
             "peer_address": node.peer_address,
+            "client_address": node.client_address,
             "answered_ms_ago": answered.map(|(at, _)| millis(at.elapsed())),
             "round_trip_us": round_trip.map(|took| u64::try_from(took.as_micros()).unwrap_or(u64::MAX)),
             "behind_entries": behind.get(id).filter(|_| !this_node),
@@ -159,6 +159,9 @@ fn signers(shared: &Shared, health: &Health) -> (Vec<Value>, usize) {
                 "certificate_expires_in_seconds": expires_in,
                 "closed": session.closed_at.is_some(),
                 "keys": session.keys.len(),
+                "unfit": session.keys.values().filter(|key| !key.fit).count(),
+                "without_node": session.keys.values().filter(|key| key.node_gone_since.is_some()).count(),
+                "catching_up": session.keys.values().filter(|key| key.catching_up_since.is_some()).count(),
                 "problem": worst_concern(health, &Subject::Signer(holder.signer.clone())),
             })
         });

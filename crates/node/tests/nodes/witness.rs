@@ -105,6 +105,10 @@ async fn a_foreign_vote_raises_an_alarm_freezes_on_request_and_is_recorded_from_
     let (shown, has_alarm) = show(&cluster, &key).await;
     assert_eq!((&*shown.state, shown.starting, has_alarm), ("active", true, false));
 
+    blocks_and_proof_are_recorded_once(&cluster, key, leader).await;
+}
+
+async fn blocks_and_proof_are_recorded_once(cluster: &Cluster, key: Vec<u8>, leader: usize) {
     let block = |height, outcome: v1::BlockOutcome| v1::SeenBlock {
         height,
         unix_seconds: 0,
@@ -114,9 +118,9 @@ async fn a_foreign_vote_raises_an_alarm_freezes_on_request_and_is_recorded_from_
     let blocks: Vec<_> = (5..).zip(blocks).map(|(height, outcome)| block(height, outcome)).collect();
     let report = v1::ChainReport { blocks, record: true, ..Default::default() };
     for signer in ["alpha", "beta"] {
-        tell(&cluster, signer, &key, report.clone()).await;
+        tell(cluster, signer, &key, report.clone()).await;
     }
-    tell(&cluster, "beta", &key, v1::ChainReport { votes: vec![seen(6, LATER)], ..report }).await;
+    tell(cluster, "beta", &key, v1::ChainReport { votes: vec![seen(6, LATER)], ..report }).await;
     let records = eventually("three records", async || {
         let tail = v1::AuditTailRequest { count: 100, key_id: Some(key.clone()) };
         let records = cluster.operator(leader).audit_tail(tail).await.ok()?.into_inner().records;
@@ -131,6 +135,6 @@ async fn a_foreign_vote_raises_an_alarm_freezes_on_request_and_is_recorded_from_
         "witness beta saw 1 foreign from height 6",
     ];
     assert_eq!(records.await, expected.map(|text| format!("{text}: R29 Witnessed")));
-    let chain = show(&cluster, &key).await.0.condition.unwrap().activity.unwrap().chain.unwrap();
+    let chain = show(cluster, &key).await.0.condition.unwrap().activity.unwrap().chain.unwrap();
     assert_eq!((chain.signed, chain.missed, chain.foreign, chain.newest_height), (1, 1, 1, Some(7)));
 }

@@ -3,7 +3,7 @@
 use crate::config::{KeyConfig, KeyProtocol, SignerConfig};
 use crate::doctor::{Finding, OwnKey};
 use crate::enroll::{EnrollError, Enrolled, ask};
-use crate::run::{open_certificate, open_key};
+use crate::open::{open_certificate, open_key};
 use interlock_client::{Channels, Expiry, GetKeyError, LeaderClient, TlsMaterial, Urgency, unix_seconds};
 use interlock_core::SignerId;
 use std::time::SystemTime;

@@ -3,7 +3,7 @@
 
 use crate::config::SignerConfig;
 use crate::doctor::{Finding, OwnKey, state_files};
-use crate::run::noise_key;
+use crate::open::noise_key;
 use crate::validator::NodeHome;
 use interlock_disk::RealDisk;
 use interlock_history::cometbft::StateForm;

@@ -2,7 +2,7 @@
 
 use crate::config::{KeyConfig, SignerConfig};
 use crate::doctor::{Finding, OwnKey, OwnWatermark};
-use crate::run::{StartError, noise_key, open_key};
+use crate::open::{StartError, noise_key, open_key};
 use interlock_core::KeyId;
 use interlock_core::text::word;
 use interlock_disk::RealDisk;

@@ -1,7 +1,7 @@
 //! Each test prepares files with a problem that the doctor must find.
 
 use super::*;
-use crate::run::open_key;
+use crate::open::open_key;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::SigningKey;

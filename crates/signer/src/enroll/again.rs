@@ -6,7 +6,7 @@
 
 use super::{EnrollError, Enrolled, Enrolling, missing, new_watermark, one_cluster, open_all, read};
 use crate::config::SignerConfig;
-use crate::run::open_shares;
+use crate::open::open_shares;
 use interlock_disk::RealDisk;
 
 /// Resets the local watermark of every configured key that was removed and added again, if this signer never signed

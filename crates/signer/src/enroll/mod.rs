@@ -13,8 +13,7 @@ pub use report::ReportError;
 pub(crate) use report::report;
 
 use crate::config::{KeyConfig, KeyProtocol, SignerConfig};
-use crate::run::noise_key;
-use crate::run::{Sections, StartError, lock_state_dir, open, open_certificate, open_shares};
+use crate::open::{Sections, StartError, lock_state_dir, noise_key, open, open_certificate, open_shares};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_client::{CallLimits, Channels, GetKeyError, KeySelector, LeaderClient, Repeat, get_key};

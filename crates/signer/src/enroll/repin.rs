@@ -12,7 +12,7 @@ use super::{
     EnrollError, Enrolled, Enrolling, LocalKey, missing, new_watermark, one_cluster, open_all, read, report,
 };
 use crate::config::SignerConfig;
-use crate::run::open_shares;
+use crate::open::open_shares;
 use interlock_client::{GetKeyError, KeyState};
 use interlock_core::text::word;
 use interlock_core::{ClusterId, Position, Protocol};

@@ -5,7 +5,7 @@ use super::load::public_keys;
 use super::{EthereumError, check_owner, open_journal};
 use crate::config::SignerConfig;
 use crate::enroll::{ReportError, make_state_dir, report};
-use crate::run::{lock_state_dir, open_certificate};
+use crate::open::{lock_state_dir, open_certificate};
 use interlock_client::{Channels, KeyState, LeaderClient};
 use interlock_core::ethereum::EthereumRecord;
 use interlock_core::{ChainIdentity, ClusterId, Digest, KeyId, PublicKey, SignerId};

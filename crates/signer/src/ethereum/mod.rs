@@ -21,7 +21,8 @@ pub use inspect::read_validator_marks;
 
 use crate::config::{ConfigError, SignerConfig};
 use crate::http_server::{Hosts, HttpsError, Origins, Server};
-use crate::run::{LocalState, Process, StartError, StateDirError, check_process};
+use crate::open::{StartError, StateDirError, check_process};
+use crate::run::{LocalState, Process};
 use crate::sign::{Bulk, SharedSigner, SignMetrics, SignatureLogError, Times};
 use api::Api;
 use interlock_client::{Channels, ChannelsError};

@@ -1,10 +1,9 @@
 //! The server for the bakers of Tezos keys.
 
-use super::StartError;
-use super::open::open_baker_https;
 use crate::adapter::tezos::{BakerApi, Permissions};
 use crate::config::SignerConfig;
 use crate::http_server::{Hosts, Origins, Server};
+use crate::open::{StartError, open_baker_https};
 use crate::sign::LeasedSigner;
 use interlock_core::Protocol;
 use interlock_host::Listener;

@@ -1,10 +1,7 @@
 //! Starts a signer from its parts, and stops it in order.
 
 mod bakers;
-mod known_keys;
 mod leased_keys;
-pub(crate) mod noise_key;
-mod open;
 mod page;
 mod process;
 mod programs;
@@ -12,10 +9,6 @@ mod reload;
 mod share_commands;
 mod split_keys;
 
-pub use interlock_lease::start::StateDirError;
-pub(crate) use interlock_lease::start::lock_state_dir;
-pub(crate) use open::{Sections, check_process, open, open_certificate, open_key, open_shares};
-pub use open::{StartError, check_start};
 pub(crate) use page::KeysPage;
 pub(crate) use process::{LocalState, Process};
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
@@ -23,6 +16,7 @@ pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 use crate::adapter::cometbft;
 use crate::config::{KeyConfig, SignerConfig};
 use crate::health::WatermarkLost;
+use crate::open::{KeyParts, OpenKey, StartError, noise_key, one_cluster, open_keys, open_private_key};
 use crate::sign::LeasedSigner;
 use bakers::BakerPort;
 use ed25519_dalek::SigningKey;
@@ -33,7 +27,6 @@ use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_keystores::{StoredKey, keep_token};
 use interlock_lease::start::{self, Start, Started};
 use leased_keys::LeasedKeys;
-use open::{KeyParts, OpenKey, one_cluster, open_keys, open_private_key};
 use programs::ProgramPort;
 use split_keys::Cosigning;
 use std::net::SocketAddr;
@@ -289,12 +282,6 @@ async fn leave(signer: Arc<LeasedSigner>, Adapters { mut tasks, stop }: Adapters
 
 pub(crate) fn session_settings(config: &SignerConfig) -> SessionSettings {
     start::session_settings(&config.timing)
-}
-
-fn random<const N: usize>() -> Result<[u8; N], StartError> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(StartError::Random)?;
-    Ok(bytes)
 }
 
 /// Whether a new process could start now.

@@ -1,9 +1,8 @@
 //! The start of a signer for any chain. Between its two steps, the caller opens its keys and their watermarks.
 
-use super::lock_state_dir;
-use super::open::{StartError, open_certificate, open_token};
 use super::page::{KeysPage, Site, serve};
 use crate::config::SignerConfig;
+use crate::open::{StartError, lock_state_dir, open_certificate, open_token, random};
 use crate::sign::SignatureLog;
 use interlock_client::{Channels, GuardClient, LOOK_EVERY, LeaderClient, TlsMaterial};
 use interlock_core::{ClusterId, Holder, Incarnation, SignerId};
@@ -55,7 +54,7 @@ impl LocalState {
         signature_log: Option<&Path>,
     ) -> Result<Process, StartError> {
         let Self { signer, lock, tls, metrics_token } = self;
-        let incarnation = Incarnation(super::random()?);
+        let incarnation = Incarnation(random()?);
         let me = Holder { signer, incarnation };
         let signature_log = signature_log.map(|path| SignatureLog::open(path, me.clone())).transpose()?;
         let channels = Channels::new(&config.guards, &tls)?;

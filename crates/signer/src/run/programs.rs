@@ -1,9 +1,9 @@
 //! The server of the local API, for the programs of generic keys.
 
-use super::StartError;
 use crate::adapter::generic::LocalApi;
 use crate::config::{ConfigError, KeyProtocol, LocalAddress, SignerConfig};
 use crate::http_server::{Accept, Hosts, Origins, Server};
+use crate::open::StartError;
 use crate::sign::LeasedSigner;
 use interlock_core::Protocol;
 use interlock_host::Listener;

@@ -3,10 +3,10 @@
 //! A key that is removed only loses its validator nodes and its lease. Its signer stays until the process ends, and is
 //! used again if the key comes back: only it knows what the key signed in a reserved window.
 
-use super::open::{OpenKey, Sections, StartError, open_key, open_keys};
 use super::{Adapters, Signer};
 use crate::config::{KEYS_MAX, KeyConfig, KeyProtocol, SignerConfig};
 use crate::enroll::enroll_missing;
+use crate::open::{OpenKey, Sections, StartError, open_key, open_keys};
 use interlock_core::KeyName;
 use std::collections::BTreeMap;
 use std::error::Error;

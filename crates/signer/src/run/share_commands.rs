@@ -2,8 +2,8 @@
 //! enrollment.
 
 use super::split_keys::{cosigners_of, link_for_trials};
-use super::{StartError, StateDirError, lock_state_dir, open_certificate, open_key};
 use crate::config::{KeyConfig, SignerConfig};
+use crate::open::{StartError, StateDirError, lock_state_dir, open_certificate, open_key};
 use interlock_client::TlsMaterial;
 use interlock_core::{KeyName, SignerId};
 use interlock_disk::{LockError, RealDisk};

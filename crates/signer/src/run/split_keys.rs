@@ -1,8 +1,8 @@
 //! Connects split keys to the guard cluster and to the other signers.
 
 use super::Process;
-use super::open::StartError;
 use crate::config::{ConfigError, CosignerConfig, SignerConfig};
+use crate::open::StartError;
 use crate::sign::LeasedSigner;
 use interlock_client::{GuardSessions, TlsMaterial};
 use interlock_core::{KeyId, KeyName, SignerId};

@@ -3,9 +3,10 @@
 #[path = "../../tests/signers/vault.rs"]
 mod vault;
 
-use super::known_keys::{note, recall};
-use super::{Signer, noise_key};
+use super::Signer;
 use crate::config::SignerConfig;
+use crate::open::known_keys::{note, recall};
+use crate::open::noise_key;
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::FakeGuard;
 use interlock_core::{ClusterId, KeyId};

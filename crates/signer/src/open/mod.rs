@@ -1,6 +1,11 @@
 //! Opens what a start needs. Enrollment, the doctor and `interlock config check` use the same code.
 
-use super::known_keys::{note, recall};
+pub(crate) mod known_keys;
+pub(crate) mod noise_key;
+
+pub use interlock_lease::start::StateDirError;
+pub(crate) use interlock_lease::start::lock_state_dir;
+
 use crate::config::{ConfigError, KeyConfig, KeyProtocol, SignerConfig, TezosConfig};
 use crate::http_server::HttpsError;
 use crate::sign::SignatureLogError;
@@ -11,9 +16,9 @@ use interlock_disk::Disk;
 use interlock_gate::Key;
 use interlock_gate::watermark::{Watermark, WatermarkError, share_path_of};
 use interlock_keystores::{KeyError, KeyPlace, Known, ProgramKey, StoredKey};
-use interlock_lease::start::KeyToStart;
-use interlock_lease::start::{StateDirError, signer_name};
+use interlock_lease::start::{KeyToStart, signer_name};
 use interlock_telemetry::http::{Token, TokenError};
+use known_keys::{note, recall};
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Instant;
@@ -81,7 +86,7 @@ pub(crate) fn open_certificate(config: &SignerConfig) -> Result<(TlsMaterial, Si
 }
 
 /// Opens the private key of one of the configured keys, like [`StoredKey::open`].
-pub(super) fn open_private_key(
+pub(crate) fn open_private_key(
     config: &SignerConfig,
     key: &KeyConfig,
     known: Option<Known>,
@@ -98,12 +103,18 @@ pub(crate) fn open_key(config: &SignerConfig, key: &KeyConfig) -> Result<StoredK
     open_private_key(config, key, None).map_err(|source| StartError::Key { key: key.name.clone(), source })
 }
 
+pub(crate) fn random<const N: usize>() -> Result<[u8; N], StartError> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map_err(StartError::Random)?;
+    Ok(bytes)
+}
+
 pub(crate) fn open_token(config: &SignerConfig) -> Result<Option<Token>, StartError> {
     Ok(config.metrics.token_file.as_deref().map(Token::load).transpose()?)
 }
 
 /// Loads the certificate of the server for bakers. `None`: it serves plain HTTP.
-pub(super) fn open_baker_https(config: &SignerConfig) -> Result<Option<TlsAcceptor>, StartError> {
+pub(crate) fn open_baker_https(config: &SignerConfig) -> Result<Option<TlsAcceptor>, StartError> {
     let files = config.tezos.as_ref().map(TezosConfig::https_files).transpose()?.flatten();
     Ok(files.map(|files| files.load()).transpose()?)
 }
@@ -152,23 +163,23 @@ impl<'a> Sections<'a> {
     }
 }
 
-pub(super) struct OpenKey<'a> {
-    pub(super) config: &'a KeyConfig,
-    pub(super) key: StoredKey,
-    pub(super) watermark: Watermark,
+pub(crate) struct OpenKey<'a> {
+    pub(crate) config: &'a KeyConfig,
+    pub(crate) key: StoredKey,
+    pub(crate) watermark: Watermark,
     /// What this signer gave its share for, if the key is split.
-    pub(super) shares: Option<Watermark>,
+    pub(crate) shares: Option<Watermark>,
 }
 
 /// What a signer keeps of a key, beside the code that signs with it.
-pub(super) struct KeyParts {
-    pub(super) section: KeyConfig,
-    pub(super) stored: StoredKey,
-    pub(super) shares: Option<Watermark>,
+pub(crate) struct KeyParts {
+    pub(crate) section: KeyConfig,
+    pub(crate) stored: StoredKey,
+    pub(crate) shares: Option<Watermark>,
 }
 
 impl OpenKey<'_> {
-    pub(super) fn into_parts(self) -> (KeyToStart, KeyParts) {
+    pub(crate) fn into_parts(self) -> (KeyToStart, KeyParts) {
         let Self { config, key, watermark, shares } = self;
         let to_start = KeyToStart {
             name: config.name.clone(),
@@ -220,7 +231,7 @@ pub(crate) fn open(
     Ok((ours, opened))
 }
 
-pub(super) fn open_keys<'a>(
+pub(crate) fn open_keys<'a>(
     disk: &dyn Disk,
     config: &'a SignerConfig,
     signer: &SignerId,
@@ -244,7 +255,7 @@ pub(super) fn open_keys<'a>(
     config.keys.iter().map(open).collect()
 }
 
-pub(super) fn one_cluster(keys: &[OpenKey<'_>]) -> Result<ClusterId, StartError> {
+pub(crate) fn one_cluster(keys: &[OpenKey<'_>]) -> Result<ClusterId, StartError> {
     let pinned = keys[0].watermark.cluster();
     match keys.iter().find(|key| key.watermark.cluster() != pinned) {
         Some(other) => {

@@ -21,7 +21,7 @@ fn public_key_path(config: &SignerConfig, key: &KeyConfig) -> PathBuf {
 
 /// Reads the public key with which this signer was enrolled, if it was stored. `until` is the time limit of a start for
 /// the key stores of all keys.
-pub(super) fn recall(
+pub(crate) fn recall(
     disk: &dyn Disk,
     config: &SignerConfig,
     key: &KeyConfig,
@@ -34,7 +34,7 @@ pub(super) fn recall(
 }
 
 /// Stores the public key of a key in a key store.
-pub(super) fn note(disk: &dyn Disk, config: &SignerConfig, key: &KeyConfig, public_key: &SchemeKey) {
+pub(crate) fn note(disk: &dyn Disk, config: &SignerConfig, key: &KeyConfig, public_key: &SchemeKey) {
     let (path, bytes) = (public_key_path(config, key), public_key.as_bytes());
     if read_all(disk, &path, KEY_BYTES_MAX).is_ok_and(|noted| noted == bytes) {
         return;
