@@ -11,6 +11,7 @@ mod deny;
 mod ethereum;
 mod fuzz;
 mod go;
+mod guard;
 mod helm;
 mod misuse;
 mod mutation;

@@ -36,6 +36,7 @@ fn each_command_of_the_pages_is_run_or_listed() {
         let is_walked = super::PAGES
             .iter()
             .chain([&super::FIRST, &super::RESTORE, &super::three_machines::PAGE, &super::own_signer::PAGE])
+            .chain([&super::many_chains::PAGE])
             .any(|page| name == format!("docs/{page}"));
         assert_eq!(
             !super::page::blocks(&text).is_empty(),

@@ -269,10 +269,16 @@ impl Shared {
     }
 
     /// `systemctl enable --now interlock-node`, or `interlock-signer`: starts the program of the unit. Other commands
-    /// stop it.
+    /// reload or stop it.
     fn systemctl(&self, host: &str, words: &[String]) -> Ended {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let (starts, stops, unit) = match words.as_slice() {
+            ["reload", "interlock-signer"] => {
+                let mut services = self.services.lock().unwrap();
+                let running = services.get_mut(&(host.to_owned(), "signer".to_owned()));
+                running.expect("something runs there").hang_up().unwrap();
+                return Ended { success: true, code: Some(0), output: String::new() };
+            }
             ["enable", "--now", unit] => (true, false, unit),
             ["restart", unit] => (true, true, unit),
             ["disable", "--now", unit] => (false, true, unit),

@@ -8,6 +8,7 @@
 
 mod coverage;
 mod machines;
+mod many_chains;
 mod own_signer;
 mod page;
 mod real_chain;

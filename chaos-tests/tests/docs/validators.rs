@@ -72,11 +72,20 @@ pub(crate) fn start(machines: &Machines, key: &Key) -> Validators {
 
 /// Starts the nodes on these hosts.
 pub(crate) fn start_on(machines: &Machines, key: &Key, hosts: [&str; 3]) -> Validators {
-    let doors = hosts.map(|name| listen(machines, name, ADDRESS));
-    let anywhere = || "tcp://127.0.0.1:0".parse().unwrap();
-    let mut config =
-        ChainConfig::new(CHAIN_ID, key.0.verifying_key(), vec![anywhere(), anywhere(), anywhere()]);
-    (config.first_height, config.block_interval_ms) = (SIGNED_BEFORE + 1, 300);
+    start_chain(machines, (CHAIN_ID, &key.0, SIGNED_BEFORE), &hosts, ADDRESS)
+}
+
+/// Starts any chain above the height that its key has signed, with a node at `address` of each host.
+pub(crate) fn start_chain(
+    machines: &Machines,
+    (chain_id, key, signed): (&str, &SigningKey, i64),
+    hosts: &[&str],
+    address: &str,
+) -> Validators {
+    let doors: Vec<_> = hosts.iter().map(|name| listen(machines, name, address)).collect();
+    let anywhere = vec!["tcp://127.0.0.1:0".parse().unwrap(); hosts.len()];
+    let mut config = ChainConfig::new(chain_id, key.verifying_key(), anywhere);
+    (config.first_height, config.block_interval_ms) = (signed + 1, 300);
     in_background(async move {
         let chain = Chain::start(config).await.unwrap();
         for (door, address) in doors.into_iter().zip(chain.addresses()) {

@@ -2,6 +2,7 @@
 //!
 //! The measured programs and the measuring ones are built in release mode and run from here.
 
+mod chains;
 mod compare;
 mod failover;
 mod figures;
@@ -18,6 +19,8 @@ use crate::{Outcome, cargo, workspace_root};
 /// What to measure.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Bench {
+    /// Two signers with 80 chains: what it costs to add one, and to move all leases off a signer
+    Chains(chains::Options),
     /// Compares the minimal loop, etcd and the guard cluster in one run: latency, throughput, syncs. Needs Go, strace,
     /// and root for the rows with distances
     Compare {
@@ -71,6 +74,7 @@ pub(crate) enum Bench {
 /// `cargo xtask bench WHAT ...`.
 pub(crate) fn run(what: &Bench) -> Outcome<()> {
     match what {
+        Bench::Chains(options) => chains::run(options),
         Bench::Compare { options } => compare::run(&as_str(options)),
         Bench::Ethereum { options } => single::run("ethereum", &as_str(options)),
         Bench::Failover(options) => failover::run(options),

@@ -15,8 +15,8 @@ use serde::Serialize;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
-use super::guard::{DEADLINE, Guard, require, wait};
 use crate::Outcome;
+use crate::guard::{DEADLINE, Guard, Timing, peak_mb, require, wait};
 
 const BLOCK_TIME: Duration = Duration::from_secs(1);
 /// The votes of a block arrive in this many groups, spread over the block time.
@@ -84,7 +84,7 @@ pub(super) fn run(options: &Options, interlock: &Path, directory: &Path) -> Outc
 fn measure(options: &Options, interlock: &Path, directory: &Path, has_witness: bool) -> Outcome<Usage> {
     eprintln!("{} chains, {} a witness", options.chains, if has_witness { "with" } else { "without" });
     let runtime = Runtime::new()?;
-    let guard = Guard::start(interlock, directory)?;
+    let guard = Guard::start(interlock, directory, Timing::Patient)?;
     let chains = (0..options.chains).map(|index| runtime.block_on(ToyChain::start(options, &guard, index)));
     let chains = chains.collect::<Outcome<Vec<_>>>()?;
     let sections = chains.iter().map(|toy| match has_witness {
@@ -124,11 +124,9 @@ fn usage(options: &Options, signer: &Process, guard: &Guard, chains: &[ToyChain]
     std::thread::sleep(Duration::from_secs(options.seconds));
     let after = counters()?;
     let per_second = |counter: usize| (after[counter] - before[counter]) / began.elapsed().as_secs_f64();
-    let status = std::fs::read_to_string(format!("/proc/{}/status", signer.id()))?;
-    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
     Ok(Usage {
         signer_percent: 100.0 * per_second(0),
-        signer_peak_mb: peak.ok_or("no VmHWM in /proc")?.trim().parse::<f64>()? * 1024.0 / 1e6,
+        signer_peak_mb: peak_mb(signer)?,
         guard_nodes_percent: 100.0 * per_second(1),
         signed_blocks_per_second: per_second(2) / chains.len() as f64,
     })

@@ -1,7 +1,6 @@
 //! `cargo xtask witness`: measures the witness of the chain.
 
 mod cost;
-mod guard;
 mod runs;
 mod trial;
 mod verdict;

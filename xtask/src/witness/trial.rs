@@ -17,11 +17,11 @@ use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-use super::guard::{DEADLINE, require, wait};
 use super::runs::Scenario;
 use super::verdict::{Run, Uptime};
 use super::world::World;
 use crate::Outcome;
+use crate::guard::{DEADLINE, require, wait};
 
 /// What `interlock setup` suggests.
 const WAIT_BLOCKS: u64 = 3;

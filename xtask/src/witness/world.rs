@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use interlock_testkit::cometbft::Rpc;
 use interlock_testkit::stakechain::{Genesis, RELAYS, Settings, Signing, StakeChain};
 
-use super::guard::{Guard, require, wait};
 use super::runs::{Options, Scenario};
 use super::trial::Trial;
 use super::verdict::Run;
 use crate::Outcome;
+use crate::guard::{Guard, Timing, require, wait};
 
 /// A validator that is offline is jailed after half of these blocks.
 const SHORT_WINDOW: u64 = 16;
@@ -47,7 +47,7 @@ impl<'a> World<'a> {
         interlock: &Path,
         directory: &Path,
     ) -> Outcome<Self> {
-        let guard = Guard::start(interlock, &directory.join("guard"))?;
+        let guard = Guard::start(interlock, &directory.join("guard"), Timing::Patient)?;
         let settings = Settings {
             timeout_commit: Duration::from_millis(options.commit_ms),
             signed_blocks_window: if scenario == Scenario::Downtime { SHORT_WINDOW } else { LONG_WINDOW },

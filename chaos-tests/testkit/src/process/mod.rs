@@ -174,6 +174,11 @@ impl Process {
         self.signal(Signal::CONT, "resume")
     }
 
+    /// Sends SIGHUP, as `systemctl reload` does.
+    pub fn hang_up(&mut self) -> Result<(), ProcessError> {
+        self.signal(Signal::HUP, "reload")
+    }
+
     /// Sends SIGTERM and waits up to `grace` for its end.
     pub fn terminate(&mut self, grace: Duration) -> Result<ExitStatus, ProcessError> {
         self.signal(Signal::TERM, "terminate")?;

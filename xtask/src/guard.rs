@@ -13,23 +13,30 @@ use serde_json::Value;
 use crate::Outcome;
 
 /// Longest wait for a condition. It is long enough for a busy machine.
-pub(super) const DEADLINE: Duration = Duration::from_secs(180);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(180);
 /// Each check runs a program or asks a node, and must leave the processors to the chain.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
-/// Dozens of processes share the processors. One cluster guards most validators of a chain here, so a few timeouts
-/// would halt the chain permanently: a node does not repeat a refused request.
 const PATIENT_NODE: &str = "\n[failover]\nheartbeat_timeout_ms = 5000\n\n[timing]\nheartbeat_interval_ms = 300\n\
     election_timeout_min_ms = 3000\nelection_timeout_max_ms = 4000\n";
 const PATIENT_SIGNER: &str = "\n[timing]\nattempt_timeout_ms = 2000\nprobe_timeout_ms = 5000\n";
 
-pub(super) struct Guard {
-    pub(super) files: ClusterFiles,
-    pub(super) nodes: Vec<Process>,
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Timing {
+    Default,
+    /// For dozens of processes that share the processors. If one cluster guards most validators of a chain, a few
+    /// timeouts would halt the chain permanently: a node does not repeat a refused request.
+    Patient,
+}
+
+pub(crate) struct Guard {
+    timing: Timing,
+    pub(crate) files: ClusterFiles,
+    pub(crate) nodes: Vec<Process>,
     members: Vec<Member>,
 }
 
 /// Repeats `look` until it succeeds. Its error describes what is missing.
-pub(super) fn wait<T>(what: &str, mut look: impl FnMut() -> Outcome<T>) -> Outcome<T> {
+pub(crate) fn wait<T>(what: &str, mut look: impl FnMut() -> Outcome<T>) -> Outcome<T> {
     let found = wait_until(what, DEADLINE, || {
         look().map_or_else(
             |missing| {
@@ -43,52 +50,65 @@ pub(super) fn wait<T>(what: &str, mut look: impl FnMut() -> Outcome<T>) -> Outco
 }
 
 /// For [`wait`].
-pub(super) fn require(holds: bool, otherwise: impl ToString) -> Outcome<()> {
+pub(crate) fn require(holds: bool, otherwise: impl ToString) -> Outcome<()> {
     if holds { Ok(()) } else { Err(otherwise.to_string().into()) }
 }
 
+/// The most memory that a process has used.
+pub(crate) fn peak_mb(process: &Process) -> Outcome<f64> {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", process.id()))?;
+    let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
+    Ok(peak.ok_or("no VmHWM in /proc")?.trim().parse::<f64>()? * 1024.0 / 1e6)
+}
+
+impl Timing {
+    fn section(self, patient: &str) -> &str {
+        if self == Self::Patient { patient } else { "" }
+    }
+}
+
 impl Guard {
-    pub(super) fn start(interlock: &Path, directory: &Path) -> Outcome<Self> {
+    pub(crate) fn start(interlock: &Path, directory: &Path, timing: Timing) -> Outcome<Self> {
         let files = ClusterFiles::create(interlock, directory)?;
         let members = (1..=3).map(Member::on_free_ports).collect::<Result<Vec<_>, _>>()?;
-        let configs = files.found(&members, |_| PATIENT_NODE.to_owned())?.1;
+        let configs = files.found(&members, |_| timing.section(PATIENT_NODE).to_owned())?.1;
         files.write_operator("tester", &members)?;
         let nodes = (1..).zip(configs).map(|(id, config)| files.node_spec(id, &config).start());
-        let guard = Self { nodes: nodes.collect::<Result<_, _>>()?, files, members };
+        let guard = Self { nodes: nodes.collect::<Result<_, _>>()?, files, members, timing };
         guard.insist("cluster raise-rules --newest")?;
         Ok(guard)
     }
 
     /// Runs a command of an operator. No argument may contain a space.
-    pub(super) fn operate(&self, line: &str) -> Result<String, RunError> {
+    pub(crate) fn operate(&self, line: &str) -> Result<String, RunError> {
         let mut command = Command::new(&self.files.program);
         run_to_end(command.args(line.split(' ')).arg("--config").arg(self.files.operator_config()))
     }
 
     /// Repeats a command until it succeeds. A cluster that is starting or busy may have no leader.
-    pub(super) fn insist(&self, line: &str) -> Outcome<String> {
+    pub(crate) fn insist(&self, line: &str) -> Outcome<String> {
         wait(line, || Ok(self.operate(line)?))
     }
 
-    pub(super) fn show_key(&self, name: &str) -> Outcome<Value> {
+    pub(crate) fn show_key(&self, name: &str) -> Outcome<Value> {
         Ok(serde_json::from_str(&self.insist(&format!("key show {name} --output json"))?)?)
     }
 
     /// Adds a key with these further options. Returns the setting that names its file.
-    pub(super) fn add_key(&self, name: &str, key: &SigningKey, options: &str) -> Outcome<String> {
+    pub(crate) fn add_key(&self, name: &str, key: &SigningKey, options: &str) -> Outcome<String> {
         self.insist(&format!("key add --name {name} --public-key {} {options}", public_key_text(key)))?;
         let file = self.files.write_private(&format!("keys/{name}.json"), &validator_key_file(key))?;
         Ok(format!("key_file = {file:?}"))
     }
 
     /// Configures and enrolls a signer. Returns how to start it.
-    pub(super) fn signer(&self, name: &str, keys: &str) -> Outcome<ProcessSpec> {
+    pub(crate) fn signer(&self, name: &str, keys: &str) -> Outcome<ProcessSpec> {
         let files = &self.files;
         let config = files.write_signer(
             (name, name),
             &files.state_dir(name),
             &self.members,
-            &format!("{PATIENT_SIGNER}{keys}"),
+            &format!("{}{keys}", self.timing.section(PATIENT_SIGNER)),
         )?;
         let mut enroll = Command::new(&files.program);
         enroll.args(["signer", "enroll", "--config"]).arg(&config);
