@@ -157,7 +157,7 @@ impl Fleet {
             self.runtime.block_on(chain.wait_until_connected(DEADLINE))?;
             self.runtime.block_on(chain.begin());
             // Real chains do not have their blocks at the same time.
-            std::thread::sleep(Duration::from_millis(self.block_ms) / self.chains.len().try_into()?);
+            std::thread::sleep(Duration::from_millis(self.block_ms) / u32::try_from(self.chains.len())?);
         }
         self.wait_for_blocks(3)?;
         Ok(signers)

@@ -29,7 +29,7 @@ fn a_pause_is_set_seen_and_lifted() {
     let key = guard.json("key show val");
     assert!(key["automation_paused"].as_str().unwrap().contains("works"), "{key}");
     assert_eq!(key["automation_paused_for_all"], json!(null));
-    assert_eq!(guard.json("cluster status")["automation"], json!({"paused": null}));
+    assert_eq!(guard.json("cluster status")["automation"], json!({"paused": null, "in_maintenance": []}));
     let (list, _) = done(&guard, "key list --config viewer.toml");
     assert!(list.contains("automatic failover is paused"), "{list}");
 
@@ -46,7 +46,7 @@ fn a_pause_is_set_seen_and_lifted() {
     assert_eq!(guard.json("key show val")["automation_paused"], json!(null));
     assert!(guard.json("key show val")["automation_paused_for_all"].is_string());
     done(&guard, "automation resume --all --reason done --config operator.toml");
-    assert_eq!(guard.json("cluster status")["automation"], json!({"paused": null}));
+    assert_eq!(guard.json("cluster status")["automation"], json!({"paused": null, "in_maintenance": []}));
 
     guard.refused("automation pause --all --reason r --config viewer.toml", 1, "IL-0044");
     guard.refused("automation pause nobody --reason r --config operator.toml", 1, "IL-0043");
