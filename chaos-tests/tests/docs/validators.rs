@@ -2,16 +2,19 @@
 //! the address in the page. They belong to the toy chain.
 
 use std::fs;
+use std::sync::Arc;
 
 use interlock_testkit::files::validator_key_file;
 use interlock_testkit::validator_key::ValidatorKey;
-use interlock_toychain::{Address, Chain, ChainConfig, SigningKey};
+use interlock_toychain::{Address, Chain, ChainConfig, Rpc, SigningKey};
 use tokio::sync::oneshot;
 
 use super::machines::Machines;
 
 /// The address at which a node listens for its signer, from the page.
 pub(crate) const ADDRESS: &str = "127.0.0.1:26659";
+/// The usual RPC address of that node, which `interlock setup` gives to the witness.
+const RPC_ADDRESS: &str = "127.0.0.1:26657";
 /// The chain of the page.
 pub(crate) const CHAIN_ID: &str = "my-chain-1";
 /// The chain starts above the height in the state file.
@@ -86,7 +89,14 @@ pub(crate) fn start_chain(
     let anywhere = vec!["tcp://127.0.0.1:0".parse().unwrap(); hosts.len()];
     let mut config = ChainConfig::new(chain_id, key.verifying_key(), anywhere);
     (config.first_height, config.block_interval_ms) = (signed + 1, 300);
+    let rpc = Arc::clone(config.rpc.insert(Rpc::new(chain_id, &key.verifying_key(), 4)));
+    let rpc_doors: Vec<_> =
+        hosts.iter().filter(|_| address == ADDRESS).map(|name| listen(machines, name, RPC_ADDRESS)).collect();
     in_background(async move {
+        for door in rpc_doors {
+            door.set_nonblocking(true).unwrap();
+            tokio::spawn(Arc::clone(&rpc).serve(tokio::net::TcpListener::from_std(door).unwrap()));
+        }
         let chain = Chain::start(config).await.unwrap();
         for (door, address) in doors.into_iter().zip(chain.addresses()) {
             let Address::Tcp { port, .. } = address else { panic!("{address}") };
