@@ -16,7 +16,7 @@ pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 use crate::adapter::cometbft;
 use crate::config::{KeyConfig, SignerConfig};
 use crate::health::WatermarkLost;
-use crate::open::{KeyParts, OpenKey, StartError, noise_key, one_cluster, open_keys, open_private_key};
+use crate::open::{self, KeyParts, OpenKey, StartError, noise_key, one_cluster, open_keys, open_private_key};
 use crate::sign::LeasedSigner;
 use bakers::BakerPort;
 use ed25519_dalek::SigningKey;
@@ -311,7 +311,7 @@ fn is_startable(
                 && read_record(disk, &share_path_of(&config.state_dir, &key.name)).is_ok()
         } else if signer.health.is_lost() {
             Watermark::open(disk, &config.state_dir, &key.name, public).is_ok()
-                && open_shares(disk, config, key, stored).is_ok()
+                && open::open_shares(disk, config, key, stored).is_ok()
         } else {
             let found = read_record(disk, &path_of(&config.state_dir, &key.name));
             found.is_ok_and(|found| found.key == public)
