@@ -48,6 +48,7 @@ const HELPS: &[&str] = &[
     "key export-all --help",
     "key freeze-all --help",
     "key unfreeze-all --help",
+    "apply --help",
     "key-file --help",
     "key-file encrypt --help",
     "key-file split --help",
