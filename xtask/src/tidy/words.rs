@@ -98,7 +98,15 @@ fn prose(page: &str) -> String {
 /// The strings of a source file before its tests. Clippy ensures that tests come last.
 fn messages(source: &str) -> String {
     let code = source.split("\n#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-    masked::strings(code)
+    masked::strings(&code.lines().map(without_field_name).collect::<Vec<_>>().join("\n"))
+}
+
+/// The name of a JSON field is no message, and programs depend on it.
+fn without_field_name(line: &str) -> &str {
+    match line.trim_start().strip_prefix('"').and_then(|rest| rest.split_once("\": ")) {
+        Some((name, value)) if !name.contains(' ') => value,
+        _ => line,
+    }
 }
 
 pub(super) fn hard_words(line: &str) -> impl Iterator<Item = (&'static str, &'static str)> {
@@ -144,6 +152,8 @@ mod tests {
         let expected = expected.map(|problem| format!("crates/a/src/b.rs:5: {problem}"));
         assert_eq!(found("crates/a/src/b.rs", &source), expected);
         assert_eq!(found("crates/toychain/src/b.rs", &source), [""; 0]);
+        let expected = ["crates/a/src/b.rs:2: `nobody`: name who does not"];
+        assert_eq!(found("crates/a/src/b.rs", "json!({\n    \"unfit\": \"nobody\",\n})\n"), expected);
     }
 
     #[test]
