@@ -46,6 +46,8 @@ pub(super) struct Trial<'w> {
     /// The votes of the key that the watched nodes accepted since the copy started.
     seen: Vec<SeenVote>,
     copy_started: Option<u64>,
+    /// What `key show` said about the jail, while the witness still had a node to read.
+    jailed: Option<String>,
 }
 
 /// A signer with its validator node.
@@ -70,6 +72,7 @@ impl<'w> Trial<'w> {
             copy: world.chain.node(&format!("copy-{index}"), Signing::KeyFile(key))?,
             seen: Vec::new(),
             copy_started: None,
+            jailed: None,
         };
         if world.scenario != Scenario::CopyFirst {
             trial.add_key("--never-signed")?;
@@ -198,7 +201,7 @@ impl<'w> Trial<'w> {
             last_signed: signatures.iter().map(|entry| entry.signed.height.unsigned_abs()).max(),
             is_frozen: json::text(&shown, "/state")?.starts_with("frozen"),
             evidence: world.evidence_against(&self.address)?,
-            jailed: jail_text(&shown),
+            jailed: self.jailed.take(),
             uptime: (world.scenario == Scenario::Uptime).then(|| self.uptime(ended_at)).transpose()?,
         })
     }
@@ -289,9 +292,10 @@ impl<'w> Trial<'w> {
     }
 
     /// A missing report is a result of the run, not an error.
-    fn wait_for_report_of_jail(&self) -> Outcome<()> {
+    fn wait_for_report_of_jail(&mut self) -> Outcome<()> {
         for _ in 0..REPORT_BLOCKS {
-            if jail_text(&self.world.guard.show_key(&self.name)?).is_some() {
+            self.jailed = jail_text(&self.world.guard.show_key(&self.name)?);
+            if self.jailed.is_some() {
                 break;
             }
             self.world.wait_for_blocks(1)?;

@@ -127,7 +127,7 @@ codes! {
     130 DOCTOR_FOUND Refused "nothing was changed; fix each line marked WRONG, before a signer with such a line signs; then run the doctor again";
     131 NOT_WELL Refused "nothing was changed; follow the page below each problem; `interlock doctor` checks this machine more thoroughly";
     132 DIFFERS Differs "run `interlock apply` without --check, or do what the line below each key says";
-    135 CHAOS_UNSAFE Unsafe "keep the report directory and report the bug; `interlock chaos check` shows it again";
+    135 CHAOS_UNSAFE Unsafe "with --program, check your program; otherwise report the bug with the report directory";
     136 CHAOS_NOT_LIVE NotLive "see the gap in report.html, then repeat with the same --seed on an idle machine";
     137 CHAOS_UNPROVEN Unproven "fix the cause above, or use a longer --duration";
     138 CHAOS_FAILED Failed "fix the cause above, then run it again";
