@@ -11,6 +11,17 @@
     - role: interlock
       vars: { interlock_part: node }
 
+- name: Keys, from the keys file
+  hosts: signer
+  gather_facts: false
+  any_errors_fatal: true
+  tasks:
+    - name: Apply it
+      ansible.builtin.import_role:
+        name: interlock
+        tasks_from: keys
+      vars: { interlock_part: signer }
+
 - name: Signers, one after the other
   hosts: signer
   become: true

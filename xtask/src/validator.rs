@@ -17,13 +17,13 @@ use crate::watch::write_key_file;
 pub(crate) const PORT: u16 = 26_659;
 /// The value of `interlock setup --key`.
 pub(crate) const KEY: &str = "val=my-chain-1";
-const CHAIN: &str = "my-chain-1";
+pub(crate) const CHAIN: &str = "my-chain-1";
 /// The signers of the key if it is split. Any two sign together.
 pub(crate) const COSIGNERS: [&str; 3] = ["alpha", "beta", "gamma"];
 /// A signature that takes this long never comes.
 const DEADLINE: Duration = Duration::from_secs(120);
 
-fn key() -> SigningKey {
+pub(crate) fn key() -> SigningKey {
     SigningKey::from_bytes(&[42; 32])
 }
 

@@ -1,15 +1,17 @@
-//! The Ansible playbook, on temporary copies of this system. What it installs must sign with a split key and with a
-//! Tezos key. No systemd runs there: `deploy/ansible/try` starts the command of the unit.
+//! The Ansible playbook, on temporary copies of this system. What it installs must sign with a split key, a Tezos key,
+//! and a key of a keys file. No systemd runs there: `deploy/ansible/try` starts the command of the unit.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use interlock_testkit::files::{public_key_text, validator_key_file};
 use interlock_testkit::lab::{HostPlan, Lab};
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::tezos::CHAIN;
 use interlock_testkit::wait::{Seen, wait_until};
+use interlock_toychain::SigningKey;
 
 use super::run_command;
 use crate::validator::COSIGNERS;
@@ -19,7 +21,7 @@ const SCRIPT: &str = "deploy/ansible/try";
 /// The trial of the playbook cannot be made here.
 const EXIT_CANNOT: i32 = 77;
 const GUARDS: [&str; 3] = ["guard-1", "guard-2", "guard-3"];
-/// A condition that takes this long never becomes true. A signer needs four runs of the playbook.
+/// A condition that takes this long never becomes true. A signer needs up to eight runs of the playbook.
 const DEADLINE: Duration = Duration::from_secs(600);
 
 /// `Some`: why the playbook cannot run here.
@@ -41,7 +43,8 @@ pub(super) fn run(interlock: &Path, package: &Path, home: &Path) -> Outcome<Opti
         |name: &str| Trial { lab: &lab, interlock, package, home: home.join(name), running: Vec::new() };
     trial("split").split_key()?;
     trial("tezos").tezos_key()?;
-    eprintln!("signers of the playbook signed with a split key and with a Tezos key");
+    trial("keys-file").keys_file()?;
+    eprintln!("signers of the playbook signed with a split key, a Tezos key, and a key of a keys file");
     Ok(None)
 }
 
@@ -68,6 +71,32 @@ impl Trial<'_> {
         self.install(&[("alpha", baker::write_secret_keys(&self.home)?)])?;
         let host = self.lab.host("alpha")?;
         self.repeat("an attestation", || baker::vote(host, ([127, 0, 0, 1], baker::PORT).into()))
+    }
+
+    /// The script adds the second key while the signer runs.
+    fn keys_file(&mut self) -> Outcome<()> {
+        self.start_guards(&[], &validator::add())?;
+        let (cluster, second) = (self.home.join("cluster"), SigningKey::from_bytes(&[43; 32]));
+        let config = cluster.join("signer-alpha/signer.toml");
+        fs::write(&config, format!("chain_dir = \"chains\"\n{}", fs::read_to_string(&config)?))?;
+        let key_file = validator::write_key(&self.home)?;
+        let section = |name: &str, key: &SigningKey, file: &str, port: u16| {
+            format!(
+                "[[key]]\nname = {name:?}\nchain_id = {:?}\npublic_key = {:?}\nsigners = ['alpha']\n[key.on.alpha]\n\
+                 key_file = {file:?}\nnode = [{{ name = {name:?}, address = 'tcp://127.0.0.1:{port}' }}]\n",
+                validator::CHAIN,
+                public_key_text(key)
+            )
+        };
+        let first = section("val", &validator::key(), "priv_validator_key.json", validator::PORT);
+        fs::write(cluster.join("keys.toml"), first)?;
+        fs::write(
+            cluster.join("second.toml"),
+            section("second", &second, "second.json", validator::PORT + 1),
+        )?;
+        fs::write(cluster.join("second.json"), validator_key_file(&second))?;
+        self.install(&[("alpha", key_file)])?;
+        validator::sign(self.lab.host("alpha")?, 1, || Ok(()))
     }
 
     /// Runs `interlock setup` with these options, starts its guard nodes, and adds the key with the command `add`.

@@ -6,6 +6,9 @@ interlock_handler: Restart interlock
 # The directory that `interlock setup` made, and the Debian package, on the machine that runs Ansible.
 interlock_cluster: cluster
 interlock_package: target/interlock.deb
+# The keys file of `interlock apply`, and the operator who applies it, on the machine that runs Ansible. Empty: none.
+interlock_keys: ""
+interlock_operator_config: "{{ interlock_cluster }}/operator-ops/operator.toml"
 # Whether the unit is enabled and started. Off where no systemd runs.
 interlock_service: true
 interlock_config: "/etc/interlock/{{ interlock_part }}.toml"

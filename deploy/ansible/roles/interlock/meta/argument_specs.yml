@@ -21,6 +21,13 @@ argument_specs:
         description: The Debian package, on the machine that runs Ansible.
         type: path
         default: target/interlock.deb
+      interlock_keys:
+        description: The keys file of C(interlock apply), on the machine that runs Ansible.
+        type: str
+        default: ""
+      interlock_operator_config:
+        description: The configuration of the operator who applies the keys file, on the machine that runs Ansible.
+        type: path
       interlock_service:
         description: Whether the units are enabled and started. Set it to false where no systemd runs.
         type: bool
@@ -51,4 +58,7 @@ argument_specs:
         default: false
   backup:
     short_description: A machine that saves a backup every day
+    options: *options
+  keys:
+    short_description: The keys of the guard cluster
     options: *options

@@ -32,4 +32,5 @@
     owner: "{{ interlock_owner }}"
     group: "{{ interlock_owner }}"
     mode: preserve
+  register: configuration
   notify: "{{ interlock_handler }}"

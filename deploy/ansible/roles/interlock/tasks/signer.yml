@@ -16,6 +16,35 @@
   register: watermarks
   tags: [interlock_wait]
 
+- name: Prepare the signer for the keys file
+  when: interlock_keys | length > 0
+  block:
+    - name: See that the signer reads chain files
+      ansible.builtin.assert:
+        that: interlock_signer_toml is search('(?m)^chain_dir *= *.chains. *(#|$)')
+        fail_msg: Write chain_dir = "chains" into the first line of {{ interlock_cluster }}/{{ interlock_share }}/signer.toml.
+        quiet: true
+
+    - name: Create the directory for chain files
+      ansible.builtin.file:
+        path: /etc/interlock/chains
+        state: directory
+        mode: "0755"
+
+    - name: Copy the keys file
+      ansible.builtin.copy:
+        src: "{{ interlock_keys }}"
+        dest: /etc/interlock/keys.toml
+        mode: "0644"
+
+    # A restart needs enrolled keys. Other changes wait for the reload below.
+    - name: Give it the keys with which it starts
+      ansible.builtin.import_tasks: chain_files.yml
+      vars:
+        interlock_check: signer doctor --offline --config
+        interlock_tries_again: "{{ watermarks.matched > 0 }}"
+      when: watermarks.matched == 0 or configuration is changed and not interlock_signer_has_credentials | bool
+
 - name: Check the configuration and the keys of the signer
   ansible.builtin.command:
     argv: [runuser, -u, interlock, --, interlock, config, check, --signer, "{{ interlock_config }}"]
@@ -79,3 +108,27 @@
   delay: 1
   when: interlock_service | bool and watermarks.matched > 0 and interlock_signer_http | length > 0
   tags: [interlock_wait]
+
+- name: Change the keys of the running signer
+  when: interlock_keys | length > 0 and watermarks.matched > 0
+  block:
+    - name: Give it the keys of the keys file
+      ansible.builtin.import_tasks: chain_files.yml
+      vars:
+        interlock_check: config check --signer
+
+    - name: Reload the signer
+      ansible.builtin.systemd:
+        name: interlock-signer
+        state: reloaded
+      when: chain_files is changed and interlock_service | bool
+
+    - name: Wait until the reload has enrolled every key
+      ansible.builtin.command:
+        argv: [runuser, -u, interlock, --, interlock, signer, doctor, --offline, --config, "{{ interlock_config }}"]
+      changed_when: false
+      register: examined
+      until: examined.rc == 0
+      retries: "{{ interlock_ready_seconds }}"
+      delay: 1
+      when: chain_files is changed and not interlock_signer_has_credentials | bool
