@@ -1,6 +1,6 @@
 //! Go programs with their source in a subfolder, including the versions and checksums of all dependencies.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use interlock_testkit::process::run_to_end;
@@ -18,4 +18,14 @@ pub(crate) fn build(folder: &str, program: &Path) -> Outcome<()> {
     let built = run_to_end(command.current_dir(workspace_root().join("xtask").join(folder)));
     built.map_err(|error| format!("{folder} is built with Go, 1.26 or later: {error}"))?;
     Ok(())
+}
+
+/// The given build of `xtask/stakechain`, or a new one.
+pub(crate) fn stakechain(given: Option<&Path>) -> Outcome<PathBuf> {
+    if let Some(given) = given {
+        return Ok(std::path::absolute(given)?);
+    }
+    let program = workspace_root().join("target/chains/stakechain");
+    build("stakechain", &program)?;
+    Ok(program)
 }

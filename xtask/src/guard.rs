@@ -1,6 +1,6 @@
 //! Three guard nodes, which get keys and signers while they run.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -101,6 +101,15 @@ impl Guard {
         Ok(format!("key_file = {file:?}"))
     }
 
+    /// Writes the chain files of a signer from a keys file. Returns their directory.
+    pub(crate) fn write_chain_files(&self, keys: &Path, signer: &str) -> Outcome<PathBuf> {
+        let directory = keys.with_file_name(format!("chains-{signer}"));
+        std::fs::create_dir_all(&directory)?;
+        let mut apply = Command::new(&self.files.program);
+        run_to_end(apply.arg("apply").arg(keys).args(["--signer", signer, "--chain-dir"]).arg(&directory))?;
+        Ok(directory)
+    }
+
     /// Configures and enrolls a signer. Returns how to start it.
     pub(crate) fn signer(&self, name: &str, keys: &str) -> Outcome<ProcessSpec> {
         let files = &self.files;
@@ -108,7 +117,7 @@ impl Guard {
             (name, name),
             &files.state_dir(name),
             &self.members,
-            &format!("{}{keys}", self.timing.section(PATIENT_SIGNER)),
+            &format!("{keys}{}", self.timing.section(PATIENT_SIGNER)),
         )?;
         let mut enroll = Command::new(&files.program);
         enroll.args(["signer", "enroll", "--config"]).arg(&config);

@@ -7,6 +7,7 @@ mod attestation;
 mod baker;
 mod bench;
 mod binaries;
+mod chain_life;
 mod deny;
 mod ethereum;
 mod fuzz;
@@ -82,6 +83,8 @@ enum Task {
     RealChain(real_chain::Options),
     /// Forgotten copies of keys on a Cosmos SDK chain that slashes, and what the witness costs
     Witness(witness::Options),
+    /// An upgrade, rollbacks, a new consensus key and the way back to a key file, on a Cosmos SDK chain
+    ChainLife(chain_life::Options),
     /// Real Ethereum validator clients sign with Interlock while parts of it are killed, and two clients use the same
     /// keys; one line for each run
     Ethereum(ethereum::Options),
@@ -144,6 +147,7 @@ fn main() -> ExitCode {
         Task::Test(options) => suite::run(&options),
         Task::RealChain(options) => real_chain::run(&options),
         Task::Witness(options) => witness::run(&options),
+        Task::ChainLife(options) => chain_life::run(&options),
         Task::Ethereum(options) => ethereum::run(&options),
         Task::Solana(options) => solana::run(&options).and_then(whole),
         Task::Soak(options) => soak::run(&options),

@@ -1,5 +1,5 @@
-// A Cosmos SDK chain for `cargo xtask witness`, with only what judges a validator: staking, slashing for downtime, and
-// evidence of double signs. Its commands are those of the SDK.
+// A Cosmos SDK chain for `cargo xtask witness` and `chain-life`, with only what judges a validator: staking, slashing
+// for downtime, and evidence of double signs. Its commands are those of the SDK.
 package main
 
 import (

@@ -2,12 +2,11 @@
 //! `docs/operating/many-chains.md`, and then all leases leave the first signer.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use interlock_testkit::files::{public_key_text, validator_key_file};
 use interlock_testkit::json;
-use interlock_testkit::process::{Process, run_to_end};
+use interlock_testkit::process::Process;
 use interlock_testkit::program::{self, Profile};
 use interlock_toychain::{Chain, ChainConfig, Report, SigningKey};
 use serde_json::{Value, json};
@@ -131,21 +130,12 @@ impl Fleet {
         Ok(self.guard.files.write("keys.toml", &self.keys)?)
     }
 
-    /// Returns the directory.
-    fn write_chain_files(&self, signer: &str) -> Outcome<PathBuf> {
-        let keys = self.keys_file()?;
-        let directory = keys.with_file_name(format!("chains-{signer}"));
-        std::fs::create_dir_all(&directory)?;
-        let mut apply = Command::new(&self.guard.files.program);
-        run_to_end(apply.arg("apply").arg(keys).args(["--signer", signer, "--chain-dir"]).arg(&directory))?;
-        Ok(directory)
-    }
-
     /// Starts the signers and the chains. The first signer gets all leases.
     fn start(&self) -> Outcome<Vec<Process>> {
         let mut signers = Vec::new();
         for name in SIGNERS {
-            let settings = format!("chain_dir = {:?}\n", self.write_chain_files(name)?);
+            let settings =
+                format!("chain_dir = {:?}\n", self.guard.write_chain_files(&self.keys_file()?, name)?);
             signers.push(self.guard.signer(name, &settings)?.start()?);
             wait("a holder of each key", || {
                 let keys: Value = serde_json::from_str(&self.guard.operate("key list --output json")?)?;
@@ -164,7 +154,7 @@ impl Fleet {
     }
 
     fn reload(&self, name: &str, signer: &mut Process) -> Outcome<()> {
-        self.write_chain_files(name)?;
+        self.guard.write_chain_files(&self.keys_file()?, name)?;
         Ok(signer.hang_up()?)
     }
 

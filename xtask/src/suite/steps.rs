@@ -83,6 +83,7 @@ fn full() -> Vec<Step> {
         chain("chain-split-1.0", "1.0.1 --split"),
         chain("chain-horcrux", "0.38.25 --from-horcrux"),
         step("witness", Work::Alone("witness runs --runs 3 --jobs 1".to_owned())).needing(GO),
+        step("chain-life", Work::Alone("chain-life".to_owned())).needing(GO),
         step("ethereum", task("ethereum")).needing(GO),
         cuts("power-cuts", "--layers simulated,kills"),
         cuts("power-cuts-ext4", "--layers ext4 --file-system-cuts 40"),

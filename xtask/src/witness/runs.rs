@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::verdict::{Run, summarize};
 use super::world::World;
-use crate::{Outcome, go, workspace_root};
+use crate::{Outcome, go};
 
 /// Downtime is no race, so more runs would show nothing new.
 const DOWNTIME_RUNS_MAX: usize = 3;
@@ -57,14 +57,7 @@ pub(super) enum Scenario {
 }
 
 pub(super) fn run(options: &Options, interlock: &Path, directory: &Path) -> Outcome<()> {
-    let program = match &options.stakechain {
-        Some(given) => std::path::absolute(given)?,
-        None => {
-            let program = workspace_root().join("target/chains/stakechain");
-            go::build("stakechain", &program)?;
-            program
-        }
-    };
+    let program = go::stakechain(options.stakechain.as_deref())?;
     let started = Instant::now();
     let genesis = Genesis::create(&program, &directory.join("genesis"), options.validators)?;
     let chains = Mutex::new(plan(options).into_iter().enumerate());

@@ -1,0 +1,327 @@
+//! `cargo xtask chain-life`: a guarded validator on a Cosmos SDK chain goes through "A chain's life" of
+//! `docs/operating/cometbft.md`, and then back to its key file. The witness may freeze the key all the time.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+use interlock_testkit::cometbft::{Rpc, set_value};
+use interlock_testkit::files::{public_key_text, validator_address, validator_key_file};
+use interlock_testkit::json;
+use interlock_testkit::process::{Process, run_to_end};
+use interlock_testkit::program::{self, Profile};
+use interlock_testkit::stakechain::{CHAIN_ID, Genesis, Node, Settings, Signing, StakeChain};
+use interlock_toychain::SigningKey;
+use serde_json::{Value, json};
+
+use crate::guard::{DEADLINE, Guard, Timing, require, wait};
+use crate::{Outcome, go, workspace_root};
+
+const SIGNERS: [&str; 2] = ["alpha", "beta"];
+/// The last of four validators with the same stake. The chain does not need it.
+const GUARDED: usize = 3;
+const HALT_HEIGHT: u64 = 8;
+const ROLLED_BACK_BLOCKS: u64 = 4;
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Use this program instead of building one
+    #[arg(long, value_name = "PROGRAM")]
+    interlock: Option<PathBuf>,
+    /// A build of xtask/stakechain. Default: build it, which takes 8 minutes the first time
+    #[arg(long, value_name = "PROGRAM")]
+    stakechain: Option<PathBuf>,
+}
+
+struct Life {
+    program: PathBuf,
+    genesis: Genesis,
+    guard: Guard,
+    chain: StakeChain,
+    /// The validator that is neither a relay nor guarded.
+    plain: Node,
+    /// The consensus key of the guarded validator.
+    key: GuardedKey,
+    signers: Vec<Process>,
+}
+
+struct GuardedKey {
+    name: &'static str,
+    secret: SigningKey,
+    /// One for each signer.
+    nodes: Vec<Node>,
+}
+
+/// Prints one line of JSON for each event.
+pub(crate) fn run(options: &Options) -> Outcome<()> {
+    let interlock = match &options.interlock {
+        Some(given) => std::path::absolute(given)?,
+        None => program::build("interlock", Profile::Dev)?,
+    };
+    let program = go::stakechain(options.stakechain.as_deref())?;
+    let directory = workspace_root().join(format!("target/chain-life/{}", std::process::id()));
+    Life::start(&interlock, program, &directory)
+        .and_then(Life::play)
+        .map_err(|error| format!("{error}\nlogs and state are kept in {}", directory.display()))?;
+    Ok(std::fs::remove_dir_all(&directory)?)
+}
+
+impl Life {
+    /// Only the signers and the relays run.
+    fn start(interlock: &Path, program: PathBuf, directory: &Path) -> Outcome<Self> {
+        let genesis = Genesis::create(&program, &directory.join("genesis"), 4)?;
+        let guard = Guard::start(interlock, &directory.join("guard"), Timing::Patient)?;
+        let settings = Settings { timeout_commit: Duration::from_secs(1), signed_blocks_window: 10_000 };
+        let chain = StakeChain::start(&genesis, &directory.join("nodes"), settings)?;
+        let plain = chain.node("plain", Signing::KeyFile(&genesis.keys[2]))?;
+        let key = GuardedKey::prepare("val", genesis.keys[GUARDED].clone(), &chain)?;
+        let mut life = Self { program, genesis, guard, chain, plain, key, signers: Vec::new() };
+        let directories = life.apply(&[&life.key], "--never-signed")?;
+        for (name, directory) in SIGNERS.iter().zip(directories) {
+            life.signers.push(life.guard.signer(name, &format!("chain_dir = {directory:?}\n"))?.start()?);
+        }
+        Ok(life)
+    }
+
+    fn play(mut self) -> Outcome<()> {
+        type Event = fn(&mut Life) -> Outcome<u64>;
+        let events: [(&str, Event); 5] = [
+            ("upgrade", Self::upgrade),
+            ("rollback-of-a-node", Self::roll_back_node),
+            ("rollback-of-the-chain", Self::roll_back_chain),
+            ("rotation", Self::rotate),
+            ("key-file", Self::return_to_key_file),
+        ];
+        for (name, event) in events {
+            let missed = event(&mut self).map_err(|error| format!("{name}: {error}"))?;
+            println!("{}", json!({"event": name, "missed_blocks": missed}));
+        }
+        let last = self.wait_for_height(self.height()? + 5)?;
+        (1..=last).try_for_each(|height| {
+            require(self.relay().evidence(height)?.is_empty(), format!("block {height} has evidence"))
+        })
+    }
+
+    /// All nodes stop with a panic at one height, and start again. The signers are left alone.
+    fn upgrade(&mut self) -> Outcome<u64> {
+        self.nodes().for_each(|node| node.process = None);
+        for node in self.nodes() {
+            let halting = node.spec.clone().argument("--halt-height").argument(HALT_HEIGHT.to_string());
+            node.process = Some(halting.start()?);
+        }
+        for node in self.nodes() {
+            let log = || std::fs::read_to_string(&node.spec.log);
+            wait("the halt", || require(log()?.contains("halt per configuration"), "the node runs on"))?;
+        }
+        for node in self.nodes() {
+            node.process = None;
+            // The first start of a node has written the halt height there.
+            std::fs::remove_file(node.home.join("config/app.toml"))?;
+        }
+        self.nodes().try_for_each(Node::start)?;
+        self.blocks_until_vote(HALT_HEIGHT + 1)
+    }
+
+    /// The node of the holder executes its last blocks again.
+    fn roll_back_node(&mut self) -> Outcome<u64> {
+        let shown = self.show_key()?;
+        let holder = json::text(&shown, "/holder_signer")?;
+        let holder = SIGNERS.iter().position(|name| *name == holder).ok_or("the key has another holder")?;
+        let height = self.height()?;
+        let node = &mut self.key.nodes[holder];
+        roll_back(&self.program, node, height - ROLLED_BACK_BLOCKS)?;
+        node.start()?;
+        let rpc = node.rpc;
+        self.wait_until_current(rpc)?;
+        self.guard.insist(&format!("failover val --to {} --reason test", SIGNERS[holder]))?;
+        let last = self.wait_for_height(self.height()? + 2)?;
+        self.blocks_until_vote(last)?;
+        self.missed(height..last, &[&self.key.secret])
+    }
+
+    /// The other validators forget what they signed, and make new blocks at old heights.
+    fn roll_back_chain(&mut self) -> Outcome<u64> {
+        let kept = self.height()? - ROLLED_BACK_BLOCKS;
+        self.nodes().for_each(|node| node.process = None);
+        let signed = json::number(&self.show_key()?, "/reach_height")?;
+        let program = self.program.clone();
+        for node in self.nodes() {
+            roll_back(&program, node, kept)?;
+            std::fs::remove_dir_all(node.home.join("data/cs.wal"))?;
+            let state = r#"{"height": "0", "round": 0, "step": 0}"#;
+            std::fs::write(node.home.join("data/priv_validator_state.json"), state)?;
+        }
+        self.nodes().try_for_each(Node::start)?;
+        let missed = self.blocks_until_vote(kept + 1)?;
+        require(kept + 1 + missed >= signed, "the key signed an old height again")?;
+        Ok(missed)
+    }
+
+    /// The new key has its own validator nodes, which are ready before the transaction.
+    fn rotate(&mut self) -> Outcome<u64> {
+        let mut new = GuardedKey::prepare("val-2", SigningKey::from_bytes(&[0xee; 32]), &self.chain)?;
+        self.apply(&[&self.key, &new], &format!("--at-height {}", self.height()?))?;
+        self.signers.iter_mut().try_for_each(Process::hang_up)?;
+        new.nodes.iter_mut().try_for_each(Node::start)?;
+        new.nodes.iter().try_for_each(|node| self.wait_until_current(node.rpc))?;
+        let first = self.wait_for_height(self.height()? + 4)?;
+        let public_key =
+            json!({"@type": "/cosmos.crypto.ed25519.PubKey", "key": public_key_text(&new.secret)});
+        let line = format!(
+            "tx staking rotate-cons-pub-key {public_key} --from validator-{GUARDED} --keyring-backend test \
+             --chain-id {CHAIN_ID} --node tcp://{} --yes --home",
+            self.relay().address()
+        );
+        run_to_end(Command::new(&self.program).args(line.split(' ')).arg(&self.genesis.home))?;
+        let old = std::mem::replace(&mut self.key, new);
+        let last = self.wait_for_height(first + self.blocks_until_vote(first)? + 3)?;
+        let missed = self.missed(first..last, &[&old.secret, &self.key.secret])?;
+        require(missed == 0, format!("{missed} blocks have a vote of neither key"))?;
+        self.guard.insist("key freeze val --reason rotated")?;
+        self.guard.insist("key retire val --reason rotated --yes")?;
+        self.write_chain_files(&[&self.key])?;
+        self.signers.iter_mut().try_for_each(Process::hang_up)?;
+        drop(old);
+        wait("a cluster without problems", || Ok(self.guard.operate("status")?))?;
+        Ok(missed)
+    }
+
+    /// "Back to another signer" of `docs/operating/keys.md`.
+    fn return_to_key_file(&mut self) -> Outcome<u64> {
+        let first = self.height()?;
+        self.guard.insist("key freeze val-2 --reason leaving")?;
+        self.signers.iter_mut().try_for_each(|signer| signer.terminate(DEADLINE).map(drop))?;
+        self.key.nodes.iter_mut().for_each(|node| node.process = None);
+        let (state, node) = (self.guard.insist("key export val-2 --form cometbft")?, &mut self.key.nodes[0]);
+        std::fs::write(node.home.join("data/priv_validator_state.json"), state)?;
+        std::fs::write(
+            node.home.join("config/priv_validator_key.json"),
+            validator_key_file(&self.key.secret),
+        )?;
+        let path = node.home.join("config/config.toml");
+        std::fs::write(
+            &path,
+            set_value(&std::fs::read_to_string(&path)?, "", "priv_validator_laddr", "\"\"")?,
+        )?;
+        node.start()?;
+        let unguarded = self.height()? + 2;
+        let voted = unguarded + self.blocks_until_commit_with_vote(unguarded)?;
+        self.guard.insist("key retire val-2 --reason left --yes")?;
+        self.missed(first..voted, &[&self.key.secret])
+    }
+
+    /// States the signing history of the last key. Returns the chain directory of each signer.
+    fn apply(&self, keys: &[&GuardedKey], history: &str) -> Outcome<Vec<PathBuf>> {
+        let (file, directories) = self.write_chain_files(keys)?;
+        let name = keys.last().ok_or("no key")?.name;
+        self.guard.insist(&format!("key add --from {} --name {name} {history}", file.display()))?;
+        Ok(directories)
+    }
+
+    /// Returns the keys file, and the chain directory of each signer.
+    fn write_chain_files(&self, keys: &[&GuardedKey]) -> Outcome<(PathBuf, Vec<PathBuf>)> {
+        let sections = keys.iter().map(|key| key.section(&self.guard, self.relay()));
+        let file = self.guard.files.write("keys.toml", &sections.collect::<Outcome<String>>()?)?;
+        let directories = SIGNERS.iter().map(|signer| self.guard.write_chain_files(&file, signer));
+        let directories = directories.collect::<Outcome<_>>()?;
+        Ok((file, directories))
+    }
+
+    /// The guarded ones first.
+    fn nodes(&mut self) -> impl Iterator<Item = &mut Node> {
+        self.key.nodes.iter_mut().chain(&mut self.chain.relays).chain([&mut self.plain])
+    }
+
+    fn relay(&self) -> Rpc {
+        self.chain.relays[0].rpc
+    }
+
+    fn height(&self) -> Outcome<u64> {
+        Ok(self.relay().status()?.height)
+    }
+
+    fn wait_for_height(&self, wanted: u64) -> Outcome<u64> {
+        wait("a new block", || require(self.height()? >= wanted, format!("no block {wanted}")))?;
+        Ok(wanted)
+    }
+
+    fn wait_until_current(&self, node: Rpc) -> Outcome<()> {
+        wait("a node that has caught up", || {
+            let status = node.status()?;
+            require(!status.catching_up && status.height >= self.height()?, format!("{status:?}"))
+        })
+    }
+
+    fn show_key(&self) -> Outcome<Value> {
+        self.guard.show_key(self.key.name)
+    }
+
+    /// The key must also be active, and the witness must have found no copy of it.
+    fn blocks_until_vote(&self, first: u64) -> Outcome<u64> {
+        let missed = self.blocks_until_commit_with_vote(first)?;
+        self.wait_for_height(first + missed + 3)?;
+        let shown = self.show_key()?;
+        let has_copy = json::array(&shown, "/troubles")?.iter().any(|it| it["kind"] == "foreign_signature");
+        require(shown["state"] == "active" && !has_copy, shown)?;
+        Ok(missed)
+    }
+
+    fn blocks_until_commit_with_vote(&self, first: u64) -> Outcome<u64> {
+        for height in first..first + 30 {
+            self.wait_for_height(height + 1)?;
+            if self.missed(height..height + 1, &[&self.key.secret])? == 0 {
+                return Ok(height - first);
+            }
+        }
+        Err(format!("the 30 commits from {first} on have no vote of {}", self.key.name).into())
+    }
+
+    /// The number of commits without a vote of any of the keys.
+    fn missed(&self, heights: std::ops::Range<u64>, keys: &[&SigningKey]) -> Outcome<u64> {
+        let addresses: Vec<String> = keys.iter().map(|key| validator_address(key)).collect();
+        let lacks = |height| {
+            Ok(u64::from(!self.relay().commit(height)?.iter().any(|vote| addresses.contains(&vote.address))))
+        };
+        heights.map(lacks).sum()
+    }
+}
+
+impl GuardedKey {
+    fn prepare(name: &'static str, secret: SigningKey, chain: &StakeChain) -> Outcome<Self> {
+        let nodes = SIGNERS.iter().map(|signer| chain.node(&format!("{name}-{signer}"), Signing::Remote));
+        Ok(Self { name, secret, nodes: nodes.collect::<Result<_, _>>()? })
+    }
+
+    /// Its part of the keys file.
+    fn section(&self, guard: &Guard, relay: Rpc) -> Outcome<String> {
+        let (name, public_key) = (self.name, public_key_text(&self.secret));
+        let file =
+            guard.files.write_private(&format!("keys/{name}.json"), &validator_key_file(&self.secret))?;
+        let mut text = format!(
+            "[[key]]\nname = {name:?}\nchain_id = {CHAIN_ID:?}\npublic_key = {public_key:?}\nsigners = {SIGNERS:?}\n"
+        );
+        for (signer, node) in SIGNERS.iter().zip(&self.nodes) {
+            text += &format!(
+                "[key.on.{signer}]\nkey_file = {file:?}\n\
+                 node = [{{ name = '{name}-{signer}', address = '{}', rpc_address = 'http://{}' }}]\n\
+                 witness = {{ on_foreign = 'freeze', wait_blocks = 3, rpc_addresses = ['http://{}'] }}\n",
+                node.signer_address,
+                node.rpc.address(),
+                relay.address()
+            );
+        }
+        Ok(text)
+    }
+}
+
+/// Stops the node, and removes its blocks above `kept`.
+fn roll_back(program: &Path, node: &mut Node, kept: u64) -> Outcome<()> {
+    node.process = None;
+    loop {
+        let said = run_to_end(Command::new(program).args(["rollback", "--hard", "--home"]).arg(&node.home))?;
+        let height = said.split_once("to height ").and_then(|(_, rest)| rest.split(' ').next());
+        if height.ok_or(said.as_str())?.parse::<u64>()? <= kept {
+            return Ok(());
+        }
+    }
+}
