@@ -14,7 +14,7 @@ use interlock_testkit::stakechain::{CHAIN_ID, Genesis, Node, Settings, Signing, 
 use interlock_toychain::SigningKey;
 use serde_json::{Value, json};
 
-use crate::guard::{DEADLINE, Guard, Timing, require, wait};
+use crate::guard::{DEADLINE, Guard, Timing, require, wait, wait_until_current};
 use crate::{Outcome, go, workspace_root};
 
 const SIGNERS: [&str; 2] = ["alpha", "beta"];
@@ -76,7 +76,7 @@ impl Life {
         let plain = chain.node("plain", Signing::KeyFile(&genesis.keys[2]))?;
         let key = GuardedKey::prepare("val", genesis.keys[GUARDED].clone(), &chain)?;
         let mut life = Self { program, genesis, guard, chain, plain, key, signers: Vec::new() };
-        let directories = life.apply(&[&life.key], "--never-signed")?;
+        let directories = life.add_last_key(&[&life.key], "--never-signed")?;
         for (name, directory) in SIGNERS.iter().zip(directories) {
             life.signers.push(life.guard.signer(name, &format!("chain_dir = {directory:?}\n"))?.start()?);
         }
@@ -128,11 +128,15 @@ impl Life {
         let holder = json::text(&shown, "/holder_signer")?;
         let holder = SIGNERS.iter().position(|name| *name == holder).ok_or("the key has another holder")?;
         let height = self.height()?;
+        roll_back(&self.program, &mut self.key.nodes[holder], height - ROLLED_BACK_BLOCKS)?;
+        wait("the other signer as the holder", || {
+            let shown = self.show_key()?;
+            require(shown["holder_signer"] == SIGNERS[1 - holder], shown)
+        })?;
         let node = &mut self.key.nodes[holder];
-        roll_back(&self.program, node, height - ROLLED_BACK_BLOCKS)?;
         node.start()?;
         let rpc = node.rpc;
-        self.wait_until_current(rpc)?;
+        wait_until_current(rpc, self.relay())?;
         self.guard.insist(&format!("failover val --to {} --reason test", SIGNERS[holder]))?;
         let last = self.wait_for_height(self.height()? + 2)?;
         self.blocks_until_vote(last)?;
@@ -160,11 +164,18 @@ impl Life {
     /// The new key has its own validator nodes, which are ready before the transaction.
     fn rotate(&mut self) -> Outcome<u64> {
         let mut new = GuardedKey::prepare("val-2", SigningKey::from_bytes(&[0xee; 32]), &self.chain)?;
-        self.apply(&[&self.key, &new], &format!("--at-height {}", self.height()?))?;
+        self.add_last_key(&[&self.key, &new], &format!("--at-height {}", self.height()?))?;
         self.signers.iter_mut().try_for_each(Process::hang_up)?;
         new.nodes.iter_mut().try_for_each(Node::start)?;
-        new.nodes.iter().try_for_each(|node| self.wait_until_current(node.rpc))?;
-        let first = self.wait_for_height(self.height()? + 4)?;
+        new.nodes.iter().try_for_each(|node| wait_until_current(node.rpc, self.relay()))?;
+        wait("a new key with only one problem", || {
+            let shown = self.guard.show_key(new.name)?;
+            require(
+                matches!(&json::array(&shown, "/troubles")?[..], [it] if it["kind"] == "not_in_set"),
+                &shown,
+            )
+        })?;
+        let first = self.height()?;
         let public_key =
             json!({"@type": "/cosmos.crypto.ed25519.PubKey", "key": public_key_text(&new.secret)});
         let line = format!(
@@ -211,7 +222,7 @@ impl Life {
     }
 
     /// States the signing history of the last key. Returns the chain directory of each signer.
-    fn apply(&self, keys: &[&GuardedKey], history: &str) -> Outcome<Vec<PathBuf>> {
+    fn add_last_key(&self, keys: &[&GuardedKey], history: &str) -> Outcome<Vec<PathBuf>> {
         let (file, directories) = self.write_chain_files(keys)?;
         let name = keys.last().ok_or("no key")?.name;
         self.guard.insist(&format!("key add --from {} --name {name} {history}", file.display()))?;
@@ -243,13 +254,6 @@ impl Life {
     fn wait_for_height(&self, wanted: u64) -> Outcome<u64> {
         wait("a new block", || require(self.height()? >= wanted, format!("no block {wanted}")))?;
         Ok(wanted)
-    }
-
-    fn wait_until_current(&self, node: Rpc) -> Outcome<()> {
-        wait("a node that has caught up", || {
-            let status = node.status()?;
-            require(!status.catching_up && status.height >= self.height()?, format!("{status:?}"))
-        })
     }
 
     fn show_key(&self) -> Outcome<Value> {

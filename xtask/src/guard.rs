@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use interlock_testkit::cometbft::Rpc;
 use interlock_testkit::files::{ClusterFiles, Member, public_key_text, validator_key_file};
 use interlock_testkit::process::{Process, ProcessSpec, RunError, run_to_end};
 use interlock_testkit::wait::{Seen, wait_until};
@@ -52,6 +53,14 @@ pub(crate) fn wait<T>(what: &str, mut look: impl FnMut() -> Outcome<T>) -> Outco
 /// For [`wait`].
 pub(crate) fn require(holds: bool, otherwise: impl ToString) -> Outcome<()> {
     if holds { Ok(()) } else { Err(otherwise.to_string().into()) }
+}
+
+/// Waits until a chain node has the height of `ahead`, and takes part in the consensus.
+pub(crate) fn wait_until_current(node: Rpc, ahead: Rpc) -> Outcome<()> {
+    wait("a node that has caught up", || {
+        let status = node.status()?;
+        require(!status.catching_up && status.height >= ahead.status()?.height, format!("{status:?}"))
+    })
 }
 
 /// The most memory that a process has used.

@@ -21,7 +21,7 @@ const SCRIPT: &str = "deploy/ansible/try";
 /// The trial of the playbook cannot be made here.
 const EXIT_CANNOT: i32 = 77;
 const GUARDS: [&str; 3] = ["guard-1", "guard-2", "guard-3"];
-/// A condition that takes this long never becomes true. A signer needs up to eight runs of the playbook.
+/// A condition that takes this long never becomes true. A signer needs up to nine runs of the playbook.
 const DEADLINE: Duration = Duration::from_secs(600);
 
 /// `Some`: why the playbook cannot run here.

@@ -21,7 +21,7 @@ use super::runs::Scenario;
 use super::verdict::{Run, Uptime};
 use super::world::World;
 use crate::Outcome;
-use crate::guard::{DEADLINE, require, wait};
+use crate::guard::{DEADLINE, require, wait, wait_until_current};
 
 /// What `interlock setup` suggests.
 const WAIT_BLOCKS: u64 = 3;
@@ -108,7 +108,7 @@ impl<'w> Trial<'w> {
         self.wait_for_vote()?;
         self.add_key(&format!("--at-height {}", world.height()?))?;
         self.sites[0].node.start()?;
-        world.wait_until_current(self.sites[0].node.rpc)?;
+        wait_until_current(self.sites[0].node.rpc, world.relay())?;
         drop(turn);
         // The validator proposes once in this time.
         world.wait_for_blocks(WAIT_BLOCKS + u64::from(world.options.validators))?;
@@ -162,7 +162,7 @@ impl<'w> Trial<'w> {
         self.sites[1].node.start()?;
         self.wait_for_signature_of(1)?;
         self.sites[0].signer = self.sites[0].signer.spec().start()?;
-        world.wait_until_current(self.sites[0].node.rpc)?;
+        wait_until_current(self.sites[0].node.rpc, world.relay())?;
         world.guard.insist(&format!("failover {} --to alpha-{} --reason test", self.name, self.index))?;
         self.wait_for_signature_of(0)?;
         self.sites[1].node.process = None;

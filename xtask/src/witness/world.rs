@@ -101,14 +101,6 @@ impl<'a> World<'a> {
         self.height()
     }
 
-    /// Waits until a node takes part in the consensus.
-    pub(super) fn wait_until_current(&self, node: Rpc) -> Outcome<()> {
-        wait("a node that has caught up", || {
-            let status = node.status()?;
-            require(!status.catching_up && status.height >= self.height()?, format!("{status:?}"))
-        })
-    }
-
     pub(super) fn turn(&self, validator: usize) -> MutexGuard<'_, ()> {
         self.turns[validator % self.turns.len()].lock().expect("a run that fails says so")
     }
