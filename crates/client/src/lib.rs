@@ -12,6 +12,7 @@ mod config;
 pub mod fake_guard;
 mod guard;
 mod guard_sessions;
+mod heartbeats;
 mod key_health;
 mod key_state;
 mod leader;

@@ -154,7 +154,7 @@ mod tests {
                 keys,
                 certificate_expires_at: Some(-1),
                 key_store_token_expires_at: Some(-1),
-                report: None,
+                ..Default::default()
             };
             assert_eq!(refused(&v1::SessionRequest { kind: Some(Kind::Heartbeat(heartbeat)) }), expected);
 

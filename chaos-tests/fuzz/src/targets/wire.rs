@@ -72,7 +72,7 @@ fn sessions() -> Vec<Vec<u8>> {
         keys: vec![health],
         certificate_expires_at: Some(-1),
         key_store_token_expires_at: Some(1),
-        report: None,
+        ..Default::default()
     };
     let kinds = [v1::session_request::Kind::Hello(hello), v1::session_request::Kind::Heartbeat(beat)];
     kinds.into_iter().map(|kind| v1::SessionRequest { kind: Some(kind) }.encode_to_vec()).collect()

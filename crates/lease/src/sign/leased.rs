@@ -106,11 +106,19 @@ impl LeasedSigner {
         let (found, is_unreported) = match self.sign_at_once(&request).await {
             Some(found) => (found, true),
             None => {
-                self.health.asked(position);
+                // A heartbeat would delay the approval. So a holder reports the request with its signature.
+                let is_holder = self.may_sign();
+                if !is_holder {
+                    self.health.asked(position);
+                }
                 let deadline = self.deadline();
-                (finish_by(deadline, Arc::clone(self).decide(request, deadline - ANSWER_MARGIN)).await, false)
+                let deciding = Arc::clone(self).decide(request, deadline - ANSWER_MARGIN);
+                (finish_by(deadline, deciding).await, is_holder)
             }
         };
+        if found.is_err() && is_unreported {
+            self.health.asked(position);
+        }
         self.metrics.decided(position, &found, since.elapsed());
         self.report_refusal(asked, &found);
         let made = found.as_ref().ok().filter(|found| found.is_own).map(|found| found.signature.clone());

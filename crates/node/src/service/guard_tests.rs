@@ -69,14 +69,14 @@ impl Session {
             keys,
             certificate_expires_at,
             key_store_token_expires_at,
-            report: None,
+            ..Default::default()
         };
         self.requests.send(v1::SessionRequest { kind: Some(Said::Heartbeat(heartbeat)) }).await.unwrap();
         let mut updates = Vec::new();
         loop {
             match self.next().await {
                 Told::KeyUpdate(update) => updates.push(update),
-                Told::HeartbeatAck(v1::HeartbeatAck { sequence: 7, leader: Some(1) }) => return updates,
+                Told::HeartbeatAck(v1::HeartbeatAck { sequence: 7, leader: Some(1), .. }) => return updates,
                 Told::Welcome(_) => {}
                 other => panic!("{other:?}"),
             }
