@@ -26,6 +26,7 @@ mod page;
 mod rollback;
 mod round_trips;
 mod rules;
+mod sessions;
 mod shared;
 mod snapshots;
 mod support;
