@@ -5,7 +5,8 @@
 
 use crate::channels::status_text;
 use crate::guard_sessions::GuardSessions;
-use crate::key_health::{KeyHealth, first_token_end};
+use crate::heartbeats::Heartbeats;
+use crate::key_health::KeyHealth;
 use crate::leader::LeaderClient;
 use crate::view::{DrainOrder, KeyView, Merged};
 use interlock_core::{ClusterId, Epoch, Incarnation, KeyId};
@@ -14,11 +15,12 @@ use interlock_proto::ConversionError;
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
 use interlock_proto::v1::{self, session_event, session_request};
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior};
+use tokio::time::{Instant, MissedTickBehavior, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
@@ -28,14 +30,10 @@ const REDIAL_MIN: Duration = Duration::from_millis(50);
 const REDIAL_MAX: Duration = Duration::from_millis(1_000);
 /// Heartbeats that may wait to be sent. If they cannot be sent, the session is stalled.
 const OUTBOX_MESSAGES: usize = 16;
-/// Heartbeats contain the keys whose health has changed. At this interval, they contain all keys. The node remembers
-/// the rest, so nothing depends on the interval. Otherwise, a signer with 500 keys would send five thousand unchanged
-/// values per second.
-const MENTION_ALL_EVERY: Duration = Duration::from_secs(10);
-/// Shortest time between two heartbeats. Changes of health are sent immediately, within this limit.
+/// A heartbeat asks for an acknowledgement if the last one is this old, or a quarter of the stall timeout.
+const ACK_EVERY: Duration = Duration::from_millis(500);
+/// Shortest time between two looks at the health. Urgent changes are sent immediately, within this limit.
 const SEND_SPACING: Duration = Duration::from_millis(10);
-/// Shortest time between two reports. A report is sent whole, and changes with each refusal.
-const REPORT_SPACING: Duration = Duration::from_millis(500);
 /// Longest time that an order to drain is obeyed. So a wrong value cannot stop a signer.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
 
@@ -70,6 +68,8 @@ struct Shared {
     leader: LeaderClient,
     identity: SessionIdentity,
     settings: SessionSettings,
+    /// All sessions count their intervals from here, so that their heartbeats wake this process only once.
+    started_at: Instant,
     /// Those of `identity`, and those that were added later.
     keys: watch::Sender<BTreeMap<KeyId, KeyNews>>,
     open: GuardSessions,
@@ -129,7 +129,8 @@ impl Sessions {
     ) -> Self {
         let keys = watch::Sender::new(identity.keys.iter().map(|key| (*key, KeyNews::default())).collect());
         let open = GuardSessions::default();
-        let shared = Arc::new(Shared { leader, identity, settings, keys, open, report });
+        let shared =
+            Arc::new(Shared { leader, identity, settings, started_at: Instant::now(), keys, open, report });
         Self { _tasks: JoinSet::from_iter([keep_sessions(Arc::clone(&shared), health)]), shared }
     }
 
@@ -198,7 +199,7 @@ async fn keep_session(
         let mut session = Session::new(&shared, node_id, health.clone());
         session.older = older.take();
         let began = Instant::now();
-        let end = session.run().await;
+        let Err(end) = session.run().await;
         session.older = None;
         shared.open.set(node_id, false);
         let channels = shared.leader.channels();
@@ -246,62 +247,31 @@ struct Session<'a> {
     shared: &'a Shared,
     node_id: u64,
     health: watch::Receiver<Vec<KeyHealth>>,
+    heartbeats: Heartbeats,
     older: Option<JoinSet<()>>,
-    sequence: u64,
     /// Whether the node has accepted this session.
     welcomed: bool,
-    last_ack: Instant,
-    /// The health values that this node already has. Empty: none in this session.
-    reported: Vec<KeyHealth>,
-    all_reported_at: Instant,
-    /// Earliest end of a token among all keys.
-    token_expires_at: Option<i64>,
-    report: watch::Receiver<SignerReport>,
-    /// `None`: this session has sent no report yet.
-    report_sent_at: Option<Instant>,
+    /// `None`: no heartbeat was acknowledged yet.
+    last_ack: Option<Instant>,
 }
 
 impl<'a> Session<'a> {
     fn new(shared: &'a Shared, node_id: u64, health: watch::Receiver<Vec<KeyHealth>>) -> Self {
-        let now = Instant::now();
-        let reported = Vec::new();
-        Self {
-            shared,
-            node_id,
-            health,
-            older: None,
-            sequence: 0,
-            welcomed: false,
-            last_ack: now,
-            reported,
-            all_reported_at: now,
-            token_expires_at: None,
-            report: shared.report.subscribe(),
-            report_sent_at: None,
-        }
+        let heartbeats = Heartbeats::new(health.clone(), shared.report.subscribe());
+        Self { shared, node_id, health, heartbeats, older: None, welcomed: false, last_ack: None }
     }
 
-    async fn run(&mut self) -> SessionEnd {
-        let settings = self.shared.settings;
+    async fn run(&mut self) -> Result<Infallible, SessionEnd> {
+        let patience = self.shared.settings.stall_timeout;
+        let stalled = |_| SessionEnd::Stalled { silent_ms: patience.as_millis() };
         let (outbox, outgoing) = mpsc::channel(OUTBOX_MESSAGES);
-        if outbox.try_send(self.hello()).is_err() {
-            return SessionEnd::ShuttingDown;
-        }
-        let Some(channel) = self.shared.leader.channels().channel(self.node_id) else {
-            return SessionEnd::ShuttingDown;
-        };
+        outbox.try_send(self.hello()).map_err(|_| SessionEnd::ShuttingDown)?;
+        let channel = self.shared.leader.channels().channel(self.node_id).ok_or(SessionEnd::ShuttingDown)?;
         let mut rpc = Rpc::new(channel);
-        let opening = rpc.session(ReceiverStream::new(outgoing));
-        let mut events = match tokio::time::timeout(settings.stall_timeout, opening).await {
-            Ok(Ok(response)) => response.into_inner(),
-            Ok(Err(status)) => return ended_by(&status),
-            Err(_) => return SessionEnd::Stalled { silent_ms: settings.stall_timeout.as_millis() },
-        };
-        match tokio::time::timeout(settings.stall_timeout, self.welcome(&mut events)).await {
-            Ok(Ok(())) => self.exchange(&outbox, &mut events).await,
-            Ok(Err(end)) => end,
-            Err(_) => SessionEnd::Stalled { silent_ms: settings.stall_timeout.as_millis() },
-        }
+        let opened = timeout(patience, rpc.session(ReceiverStream::new(outgoing))).await.map_err(stalled)?;
+        let mut events = opened.map_err(|status| ended_by(&status))?.into_inner();
+        timeout(patience, self.welcome(&mut events)).await.map_err(stalled)??;
+        self.exchange(&outbox, &mut events).await
     }
 
     fn hello(&self) -> v1::SessionRequest {
@@ -322,44 +292,14 @@ impl<'a> Session<'a> {
             Err(mpsc::error::TrySendError::Full(())) => return Ok(()),
             Err(mpsc::error::TrySendError::Closed(())) => return Err(SessionEnd::Closed),
         };
-        self.sequence += 1;
-        let now = Instant::now();
-        let mention_all = self.reported.is_empty() || now - self.all_reported_at >= MENTION_ALL_EVERY;
-        let mut keys = Vec::new();
-        // Skip copies and comparisons if nothing changed: with 50,000 keys, they would take a tenth of the signer's
-        // time.
-        if mention_all || self.health.has_changed().unwrap_or(false) {
-            let health = self.health.borrow_and_update().clone();
-            let news = health
-                .iter()
-                .enumerate()
-                .filter(|(at, key)| mention_all || self.reported.get(*at) != Some(*key));
-            keys = news.map(|(at, key)| key.to_wire(self.reported.get(at))).collect();
-            self.token_expires_at = first_token_end(&health);
-            self.reported = health;
-            if mention_all {
-                self.all_reported_at = now;
-            }
-        }
-        let certificate_expires_at = self.shared.leader.channels().certificate_expires_at();
+        let ack_every = ACK_EVERY.min(self.shared.settings.stall_timeout / 4);
         let heartbeat = v1::Heartbeat {
-            sequence: self.sequence,
-            keys,
-            certificate_expires_at,
-            key_store_token_expires_at: self.token_expires_at,
-            report: self.new_report(now),
+            certificate_expires_at: self.shared.leader.channels().certificate_expires_at(),
+            needs_no_ack: self.last_ack.is_some_and(|at| at.elapsed() < ack_every),
+            ..self.heartbeats.next()
         };
         slot.send(v1::SessionRequest { kind: Some(session_request::Kind::Heartbeat(heartbeat)) });
         Ok(())
-    }
-
-    fn new_report(&mut self, now: Instant) -> Option<v1::SignerReport> {
-        let is_due = |sent_at| now - sent_at >= REPORT_SPACING && self.report.has_changed().unwrap_or(false);
-        self.report_sent_at.is_none_or(is_due).then(|| {
-            self.report_sent_at = Some(now);
-            let report = interlock_proto::signer_report_to_wire(&self.report.borrow_and_update());
-            v1::SignerReport { version: Some(env!("CARGO_PKG_VERSION").to_owned()), ..report }
-        })
     }
 
     async fn welcome(&mut self, events: &mut Streaming<v1::SessionEvent>) -> Result<(), SessionEnd> {
@@ -378,7 +318,6 @@ impl<'a> Session<'a> {
         self.shared.open.set(self.node_id, true);
         self.welcomed = true;
         self.older = None;
-        self.last_ack = Instant::now();
         tracing::info!(node = self.node_id, "session with guard node started");
         Ok(())
     }
@@ -387,40 +326,37 @@ impl<'a> Session<'a> {
         &mut self,
         outbox: &mpsc::Sender<v1::SessionRequest>,
         events: &mut Streaming<v1::SessionEvent>,
-    ) -> SessionEnd {
-        let settings = self.shared.settings;
-        let mut health = self.health.clone();
-        let mut ticks = tokio::time::interval(settings.heartbeat_interval);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut earliest = Instant::now();
+    ) -> Result<Infallible, SessionEnd> {
+        let SessionSettings { heartbeat_interval, stall_timeout } = self.shared.settings;
+        let mut ticks = tokio::time::interval_at(self.shared.started_at, heartbeat_interval);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        let began = Instant::now();
+        let mut earliest = began;
+        let mut must_look = false;
         loop {
-            // Sleep first. Otherwise, another branch could run after the change was marked as seen but before it was
-            // sent.
-            let changed = async {
-                tokio::time::sleep_until(earliest).await;
-                health.changed().await
-            };
-            tokio::select! {
+            let is_due = tokio::select! {
                 event = next(events) => {
-                    if let Err(end) = event.and_then(|event| self.receive(event)) {
-                        return end;
-                    }
-                    continue;
+                    event.and_then(|event| self.receive(event))?;
+                    false
                 }
-                _ = ticks.tick() => {}
-                changed = changed => {
-                    if changed.is_err() {
-                        return SessionEnd::ShuttingDown;
-                    }
+                _ = ticks.tick() => !self.heartbeats.can_wait(heartbeat_interval),
+                changed = self.health.changed(), if !must_look => {
+                    changed.map_err(|_| SessionEnd::ShuttingDown)?;
+                    must_look = true;
+                    false
                 }
-            }
-            let silent = self.last_ack.elapsed();
-            if silent > settings.stall_timeout {
-                return SessionEnd::Stalled { silent_ms: silent.as_millis() };
-            }
-            earliest = Instant::now() + SEND_SPACING;
-            if let Err(end) = self.send_heartbeat(outbox) {
-                return end;
+                () = tokio::time::sleep_until(earliest), if must_look => {
+                    must_look = false;
+                    earliest = Instant::now() + SEND_SPACING;
+                    self.heartbeats.has_urgent_news()
+                }
+            };
+            if is_due {
+                let silent = self.last_ack.unwrap_or(began).elapsed();
+                if silent > stall_timeout {
+                    return Err(SessionEnd::Stalled { silent_ms: silent.as_millis() });
+                }
+                self.send_heartbeat(outbox)?;
             }
         }
     }
@@ -428,11 +364,14 @@ impl<'a> Session<'a> {
     fn receive(&mut self, event: Option<session_event::Kind>) -> Result<(), SessionEnd> {
         match event {
             Some(session_event::Kind::HeartbeatAck(ack)) => {
-                self.last_ack = Instant::now();
+                self.last_ack = Some(Instant::now());
+                if self.heartbeats.set_rest(ack.rest_ms) {
+                    self.health.mark_changed();
+                }
                 // Only the leader's own message counts, because followers may repeat an old state.
                 if ack.leader == Some(self.node_id) {
                     self.shared.leader.remember(self.node_id);
-                    self.shared.open.record_leader(self.last_ack);
+                    self.shared.open.record_leader(Instant::now());
                 }
             }
             Some(session_event::Kind::KeyUpdate(update)) => self.update(&update)?,

@@ -768,6 +768,13 @@ pub struct Heartbeat {
     /// Replaces the last report of this process. Absent: it has not changed.
     #[prost(message, optional, tag = "5")]
     pub report: ::core::option::Option<SignerReport>,
+    /// The node need not answer this heartbeat. After the first such heartbeat, it sends a HeartbeatAck by itself whenever
+    /// its leader changes.
+    #[prost(bool, tag = "6")]
+    pub needs_no_ack: bool,
+    /// Until the next heartbeat, a KeyUpdate whose only news is an approval may wait for the next HeartbeatAck.
+    #[prost(bool, tag = "7")]
+    pub approvals_can_wait: bool,
 }
 /// Why a signer does not sign. It is only shown to operators: no failover depends on it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -908,6 +915,10 @@ pub struct HeartbeatAck {
     /// The leader as this node sees it; absent when it sees none. A leader names itself only while a majority answers it.
     #[prost(uint64, optional, tag = "2")]
     pub leader: ::core::option::Option<u64>,
+    /// Until the next HeartbeatAck, so many milliseconds may lie between two heartbeats, and new positions and signatures
+    /// may wait for the next one. Zero: this node may have to decide a failover, so it needs all changes immediately.
+    #[prost(uint64, tag = "3")]
+    pub rest_ms: u64,
 }
 /// The lease and progress of one key, as applied by this node.
 #[derive(Clone, PartialEq, ::prost::Message)]

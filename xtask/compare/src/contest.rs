@@ -25,6 +25,8 @@ struct Sides {
     guard: Rounds,
     /// The callers of one connection as callers in one signer process.
     together: Rounds,
+    /// Like `guard`, with another build.
+    other: Rounds,
 }
 
 /// Numbers of clients that are measured over distances.
@@ -59,6 +61,7 @@ struct Contest {
     etcd: Etcd,
     guard: Guard,
     keys: BenchKeys,
+    other: Option<(Guard, BenchKeys)>,
     /// Keys of etcd are not used twice.
     runs: usize,
     _directory: tempfile::TempDir,
@@ -86,7 +89,9 @@ pub(crate) async fn run(options: &Options) -> Outcome<Vec<Row>> {
             rows.push(row);
         }
     }
-    if options.fsync_extra_ms.contains(&0) {
+    if options.fsync_extra_ms.contains(&0)
+        && options.clients.iter().any(|clients| COUNTED_CLIENTS.contains(clients))
+    {
         count_syncs(options, &mut rows).await?;
     }
     Ok(rows)
@@ -148,7 +153,7 @@ fn show(options: &Options, row: &Row) -> Outcome<()> {
 async fn count_syncs(options: &Options, rows: &mut [Row]) -> Outcome<()> {
     let mut contest = Contest::start(Site::loopback(), options, Syncs::Counted).await?;
     let once = Options { rounds: 1, ..options.clone() };
-    for clients in COUNTED_CLIENTS {
+    for clients in COUNTED_CLIENTS.into_iter().filter(|clients| options.clients.contains(clients)) {
         let Sides { etcd, guard, .. } = contest.rounds(&once, clients).await?;
         let (etcd, guard) = (median(&etcd.syncs), median(&guard.syncs));
         say(&format!(
@@ -167,8 +172,15 @@ impl Contest {
         let directory = tempfile::tempdir_in(&options.directory)?;
         let etcd = Etcd::start(&site, &options.etcd, &directory.path().join("etcd"), syncs).await?;
         let guard = Guard::start(&site, &options.interlock, &directory.path().join("guard"), syncs).await?;
-        let keys = guard.lease(options.clients.iter().copied().max().unwrap_or(1).max(64)).await?;
-        Ok(Self { etcd, guard, keys, runs: 0, _directory: directory, _site: site })
+        let key_count = options.clients.iter().copied().max().unwrap_or(1).max(64);
+        let keys = guard.lease(key_count).await?;
+        let mut other = None;
+        if let Some(program) = &options.other_interlock {
+            let guard = Guard::start(&site, program, &directory.path().join("other"), syncs).await?;
+            let keys = guard.lease(key_count).await?;
+            other = Some((guard, keys));
+        }
+        Ok(Self { etcd, guard, keys, other, runs: 0, _directory: directory, _site: site })
     }
 
     async fn row(
@@ -178,7 +190,7 @@ impl Contest {
         (extra_ms, rtt_ms): (u64, u64),
         floor: Floor,
     ) -> Outcome<Row> {
-        let Sides { etcd, guard, together } = self.rounds(options, clients).await?;
+        let Sides { etcd, guard, together, other } = self.rounds(options, clients).await?;
         let alone = clients == 1;
         Ok(Row {
             clients,
@@ -196,6 +208,8 @@ impl Contest {
                 interlock_syncs: median(&guard.syncs),
                 together_p50_us: (!alone).then(|| whole(&together.p50_us)),
                 together_ops: (!alone).then(|| whole(&together.per_second)),
+                other_p99_us: self.other.is_some().then(|| whole(&other.p99_us)),
+                other_ops: self.other.is_some().then(|| whole(&other.per_second)),
             },
         })
     }
@@ -214,6 +228,12 @@ impl Contest {
             let (callers, measured, syncs) = measure(callers, phase, &self.guard.servers).await?;
             self.keys.advance(callers);
             sides.guard.add(&measured, syncs)?;
+            if let Some((guard, keys)) = &mut self.other {
+                let callers = guard.bench.approvers_apart(keys, clients, connections)?;
+                let (callers, measured, syncs) = measure(callers, phase, &guard.servers).await?;
+                keys.advance(callers);
+                sides.other.add(&measured, syncs)?;
+            }
             if clients > 1 {
                 let callers = self.guard.bench.approvers(&self.keys, clients, connections)?;
                 let (callers, measured, syncs) = measure(callers, phase, &self.guard.servers).await?;

@@ -4,7 +4,8 @@ use crate::Outcome;
 use std::path::PathBuf;
 use std::time::Duration;
 
-const USAGE: &str = "usage: interlock-compare compare|ethereum|figures|gate|permit --interlock PROGRAM [--etcd PROGRAM] [--quick] \
+const USAGE: &str = "usage: interlock-compare compare|ethereum|figures|gate|permit --interlock PROGRAM [--etcd PROGRAM] \
+                     [--other-interlock PROGRAM] [--quick] \
                      [--clients N,N] [--fsync-extra-ms N,N] [--rtt-ms N,N|none] [--rounds N] \
                      [--directory D] [--plot FILE] \
                      [--output json|table] [--keys N]";
@@ -33,6 +34,8 @@ pub(crate) enum Format {
 pub(crate) struct Options {
     pub(crate) task: Task,
     pub(crate) interlock: PathBuf,
+    /// Another build, such as the last release, which `compare` measures in the same rounds.
+    pub(crate) other_interlock: Option<PathBuf>,
     /// Needed by `compare` only.
     pub(crate) etcd: PathBuf,
     /// Numbers of clients that call at the same time.
@@ -74,6 +77,7 @@ impl Options {
         let mut options = Self {
             task,
             interlock: PathBuf::new(),
+            other_interlock: None,
             etcd: PathBuf::new(),
             clients: vec![1, 16, 64, 256, 1000],
             fsync_extra_ms: vec![0, 2, 10],
@@ -97,6 +101,7 @@ impl Options {
             let value = arguments.next().ok_or(USAGE)?;
             match *argument {
                 "--interlock" => options.interlock = value.into(),
+                "--other-interlock" => options.other_interlock = Some(value.into()),
                 "--etcd" => options.etcd = value.into(),
                 "--clients" => options.clients = numbers(value)?,
                 "--fsync-extra-ms" => options.fsync_extra_ms = numbers(value)?,

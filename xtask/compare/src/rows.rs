@@ -29,6 +29,9 @@ pub(crate) struct More {
     /// Of callers in one process, which travel together; `None`: there was one.
     pub(crate) together_p50_us: Option<u64>,
     pub(crate) together_ops: Option<u64>,
+    /// Of `--other-interlock`.
+    pub(crate) other_p99_us: Option<u64>,
+    pub(crate) other_ops: Option<u64>,
 }
 
 /// The middle of an odd number of values, the mean of the two middle ones of an even number.
@@ -43,7 +46,7 @@ pub(crate) fn median(values: &[f64]) -> Option<f64> {
     }
 }
 
-const HEAD: [&str; 15] = [
+const HEAD: [&str; 17] = [
     "clients",
     "fsync+ms",
     "rtt ms",
@@ -59,6 +62,8 @@ const HEAD: [&str; 15] = [
     "ours syncs/op",
     "together p50",
     "together/s",
+    "other p99",
+    "other/s",
 ];
 
 /// For people.
@@ -83,9 +88,11 @@ pub(crate) fn table(rows: &[Row]) -> String {
             syncs(row.more.interlock_syncs),
             count(row.more.together_p50_us),
             count(row.more.together_ops),
+            count(row.more.other_p99_us),
+            count(row.more.other_ops),
         ]
     });
-    let lines: Vec<[String; 15]> = std::iter::once(HEAD.map(str::to_owned)).chain(cells).collect();
+    let lines: Vec<[String; 17]> = std::iter::once(HEAD.map(str::to_owned)).chain(cells).collect();
     let width = |column: usize| lines.iter().map(|line| line[column].len()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..HEAD.len()).map(width).collect();
     let mut text = String::new();

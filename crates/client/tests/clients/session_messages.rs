@@ -253,7 +253,7 @@ async fn only_the_leader_itself_says_who_leads() {
     let mut world = World::new(RARELY).await;
     let session = world.welcomed().await;
     for (sequence, named, expected) in [(1, None, None), (2, Some(2), None), (3, Some(1), Some(1))] {
-        session.send(Kind::HeartbeatAck(v1::HeartbeatAck { sequence, leader: named }));
+        session.send(Kind::HeartbeatAck(v1::HeartbeatAck { sequence, leader: named, rest_ms: 0 }));
         world.update(&session, KEYS[0], free(sequence)).await;
         assert_eq!(world.leader.leader(), expected);
     }
@@ -329,4 +329,31 @@ async fn a_configuration_with_one_wrong_section_changes_no_address() {
     assert_eq!(addresses(), [second, first]);
     channels.set_endpoints(&many(GUARD_NODES_MAX)).unwrap();
     assert_eq!(addresses(), [second; GUARD_NODES_MAX]);
+}
+
+#[tokio::test]
+async fn a_resting_node_gets_no_heartbeat_for_a_signature_until_its_rest_ends() {
+    let mut world = World::new(RARELY).await;
+    let mut session = world.welcomed().await;
+    assert!(!session.heartbeat(|_| true).await.needs_no_ack, "the first answer names the leader");
+    let ack =
+        |leader, rest_ms| Kind::HeartbeatAck(v1::HeartbeatAck { sequence: 1, leader: Some(leader), rest_ms });
+    session.send(ack(2, 250));
+    for height in 1..=3 {
+        world.update(&session, KEYS[0], free(height)).await;
+        world.health.send_modify(|keys| assert!(keys[0].signatures.add(signature(height))));
+        tokio::time::sleep(Duration::from_millis(30)).await;
+    }
+    session.send(ack(1, 0));
+    let heartbeat = session.heartbeat(|_| true).await;
+    assert_eq!((heartbeat.sequence, heartbeat.keys[0].signatures.len()), (2, 3));
+}
+
+#[tokio::test]
+async fn heartbeats_ask_for_an_answer_only_from_time_to_time() {
+    let mut world = World::new(Duration::from_millis(10)).await;
+    let mut session = world.welcomed().await;
+    session.send(Kind::HeartbeatAck(v1::HeartbeatAck { sequence: 1, leader: Some(1), rest_ms: 0 }));
+    session.heartbeat(|heartbeat| heartbeat.needs_no_ack).await;
+    session.heartbeat(|heartbeat| !heartbeat.needs_no_ack).await;
 }

@@ -9,12 +9,13 @@ use crate::service::Shared;
 use crate::service::key_updates::KeyUpdates;
 use crate::service::outlet::{EventSender, Events, Gone};
 use crate::sessions::{KEYS_AT_ONCE, KeyReport, LATE_MAX};
-use interlock_core::{Epoch, Holder, Incarnation, KeyId, KeyRecord, SignerId};
+use interlock_core::{Action, Epoch, Holder, Incarnation, KeyId, KeyRecord, SignerId};
 use interlock_proto::{
     ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, millis, position_from_wire,
     signer_report_from_wire, v1,
 };
 use interlock_store::AppliedEntry;
+use openraft::async_runtime::WatchReceiver as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,6 +31,8 @@ const EVENTS_WAITING_MAX: usize = 256;
 /// Key updates in one step. A heartbeat waits for one step, not for all keys: otherwise, a signer with 100,000 keys
 /// would count as unreachable while its session starts, and would open it again and again.
 const UPDATES_AT_ONCE: usize = 256;
+/// Longest pause between two heartbeats that a follower allows.
+const REST_MAX_MS: u64 = 250;
 
 pub(super) type SessionStream = Events<v1::SessionEvent>;
 
@@ -72,6 +75,10 @@ pub(super) async fn serve(
         asked,
         key_updates,
         backlog: BTreeSet::new(),
+        approvals_can_wait: false,
+        approved: BTreeSet::new(),
+        told_leader: None,
+        unanswered: None,
         _named: named,
     };
     tokio::spawn(session.run(requests, applied));
@@ -117,6 +124,12 @@ struct Session {
     key_updates: KeyUpdates,
     /// Keys whose update is still to be sent.
     backlog: BTreeSet<KeyId>,
+    approvals_can_wait: bool,
+    /// Keys with an approval that waits for the next acknowledgement.
+    approved: BTreeSet<KeyId>,
+    told_leader: Option<u64>,
+    /// The number of the newest heartbeat, once the signer has sent one that needs no acknowledgement.
+    unanswered: Option<u64>,
     /// Reserves room for its keys among those of its signer.
     _named: OwnedSemaphorePermit,
 }
@@ -145,8 +158,12 @@ impl Session {
         self.update(&self.key_updates.keys()).await?;
         let mut stopping = self.shared.stopping.clone();
         let mut signatures = self.shared.sessions.signatures();
+        let mut consensus = self.shared.raft.server_metrics();
         loop {
             tokio::select! {
+                Ok(()) = consensus.changed() => if let Some(sequence) = self.unanswered {
+                    self.acknowledge(sequence, false).await?;
+                },
                 drain = self.asked.recv() => match drain {
                     Ok(drain) => self.pass_on(&drain).await?,
                     // The signer does not get this request for a drain, so it does not answer. The failover continues
@@ -160,10 +177,15 @@ impl Session {
                     Ok(None) => return Ok(()),
                     Err(status) => return Err(status.message().to_owned()),
                 },
-                event = applied.recv() => match self.key_updates.concerned(event) {
-                    Some(keys) => self.update(&keys).await?,
-                    None => return Err("the node stops".to_owned()),
-                },
+                event = applied.recv() => {
+                    let can_wait = self.approvals_can_wait && event.as_deref().is_ok_and(only_approves);
+                    let keys = self.key_updates.concerned(event).ok_or("the node stops")?;
+                    if can_wait {
+                        self.approved.extend(keys);
+                    } else {
+                        self.update(&keys).await?;
+                    }
+                }
                 () = tokio::task::yield_now(), if !self.backlog.is_empty() => {
                     let keys: Vec<_> = std::iter::from_fn(|| self.backlog.pop_first()).take(UPDATES_AT_ONCE).collect();
                     self.update(&keys).await?;
@@ -249,8 +271,28 @@ impl Session {
             self.shared.sessions.report(&self.holder, report);
         }
         self.note_drained(&heartbeat.keys);
-        let ack = v1::HeartbeatAck { sequence: heartbeat.sequence, leader: self.shared.leader_with_quorum() };
-        self.send(v1::session_event::Kind::HeartbeatAck(ack)).await
+        if heartbeat.needs_no_ack || self.unanswered.is_some() {
+            self.unanswered = Some(heartbeat.sequence);
+        }
+        self.approvals_can_wait = heartbeat.approvals_can_wait;
+        let has_late_approvals = !self.approvals_can_wait && !self.approved.is_empty();
+        self.acknowledge(heartbeat.sequence, !heartbeat.needs_no_ack || has_late_approvals).await
+    }
+
+    /// Sends an acknowledgement if it is needed, or if the leader has changed. Waiting approvals travel with it.
+    async fn acknowledge(&mut self, sequence: u64, is_needed: bool) -> Result<(), String> {
+        let leader = self.shared.leader_with_quorum();
+        if !is_needed && leader == self.told_leader {
+            return Ok(());
+        }
+        let approved = Vec::from_iter(std::mem::take(&mut self.approved));
+        self.update(&approved).await?;
+        // A follower decides no failover. But it may become the leader, so no signer may seem unreachable to it.
+        let follows = leader.is_some_and(|leader| leader != self.shared.local.node_id);
+        let rest_ms =
+            if follows { REST_MAX_MS.min(self.shared.settings.heartbeat_timeout_ms / 2) } else { 0 };
+        self.told_leader = leader;
+        self.send(v1::session_event::Kind::HeartbeatAck(v1::HeartbeatAck { sequence, leader, rest_ms })).await
     }
 
     /// Ends this stream if another one of the same process stays in use. If the signer gave this stream up and it
@@ -285,6 +327,10 @@ impl Session {
         }
         Ok(())
     }
+}
+
+fn only_approves(entry: &AppliedEntry) -> bool {
+    entry.batch.commands().iter().all(|command| matches!(command.action, Action::Approve { .. }))
 }
 
 async fn stopped(stopping: &mut watch::Receiver<bool>) {

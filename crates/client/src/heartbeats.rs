@@ -1,0 +1,178 @@
+//! Decides when a session sends a heartbeat, and what it contains.
+//!
+//! Each message wakes a process, which costs more than the work for it. So a guard node that follows a leader gets
+//! fewer heartbeats, and most heartbeats ask for no answer.
+
+use crate::key_health::{KeyHealth, first_token_end};
+use interlock_health::SignerReport;
+use interlock_proto::v1;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// Heartbeats contain the keys whose health has changed. At this interval, they contain all keys. The node remembers
+/// the rest, so nothing depends on the interval. Otherwise, a signer with 500 keys would send five thousand unchanged
+/// values per second.
+const MENTION_ALL_EVERY: Duration = Duration::from_secs(10);
+/// Shortest time between two reports. A report is sent whole, and changes with each refusal.
+const REPORT_SPACING: Duration = Duration::from_millis(500);
+/// Longest rest that is obeyed. So a wrong value cannot make this process unreachable.
+const REST_MAX: Duration = Duration::from_millis(500);
+
+/// What one session has sent, and what it has still to send.
+pub(crate) struct Heartbeats {
+    health: watch::Receiver<Vec<KeyHealth>>,
+    report: watch::Receiver<SignerReport>,
+    sequence: u64,
+    sent_at: Instant,
+    /// The longest pause that the node allows. Zero: it needs all changes immediately.
+    rest: Duration,
+    /// The health values that this node already has. Empty: none in this session.
+    reported: Vec<KeyHealth>,
+    all_reported_at: Instant,
+    /// Earliest end of a token among all keys.
+    token_expires_at: Option<i64>,
+    /// `None`: this session has sent no report yet.
+    report_sent_at: Option<Instant>,
+}
+
+impl Heartbeats {
+    pub(crate) fn new(
+        health: watch::Receiver<Vec<KeyHealth>>,
+        report: watch::Receiver<SignerReport>,
+    ) -> Self {
+        let now = Instant::now();
+        Self {
+            health,
+            report,
+            sequence: 0,
+            sent_at: now,
+            rest: Duration::ZERO,
+            reported: Vec::new(),
+            all_reported_at: now,
+            token_expires_at: None,
+            report_sent_at: None,
+        }
+    }
+
+    /// Returns whether the rest has changed. Then news that could wait may be urgent.
+    pub(crate) fn set_rest(&mut self, rest_ms: u64) -> bool {
+        let rest = Duration::from_millis(rest_ms).min(REST_MAX);
+        std::mem::replace(&mut self.rest, rest) != rest
+    }
+
+    /// Whether the next heartbeat can wait for this long.
+    pub(crate) fn can_wait(&self, time: Duration) -> bool {
+        self.sent_at.elapsed() + time < self.rest
+    }
+
+    /// Whether the node needs a change before the next regular heartbeat.
+    pub(crate) fn has_urgent_news(&self) -> bool {
+        let condition = |key: &KeyHealth| (key.fit, key.node_connected, key.catching_up, key.drained_epoch);
+        let differs = || self.health.borrow().iter().map(condition).ne(self.reported.iter().map(condition));
+        self.health.has_changed().unwrap_or(false) && (self.rest.is_zero() || differs())
+    }
+
+    /// The next heartbeat. It must be sent, because later ones omit its content.
+    pub(crate) fn next(&mut self) -> v1::Heartbeat {
+        self.sequence += 1;
+        self.sent_at = Instant::now();
+        let keys = self.new_keys(self.sent_at);
+        // A cosigner gives its share only after it has learned of the approval.
+        let approvals_can_wait = self.report.borrow().keys.values().all(|key| key.shares.is_none());
+        v1::Heartbeat {
+            sequence: self.sequence,
+            keys,
+            key_store_token_expires_at: self.token_expires_at,
+            report: self.new_report(self.sent_at),
+            approvals_can_wait,
+            ..Default::default()
+        }
+    }
+
+    fn new_keys(&mut self, now: Instant) -> Vec<v1::KeyHealth> {
+        let mention_all = self.reported.is_empty() || now - self.all_reported_at >= MENTION_ALL_EVERY;
+        if mention_all {
+            self.all_reported_at = now;
+        } else if !self.health.has_changed().unwrap_or(false) {
+            // With 50,000 keys, the copy and the comparisons would take a tenth of the signer's time.
+            return Vec::new();
+        }
+        let before = std::mem::replace(&mut self.reported, self.health.borrow_and_update().clone());
+        self.token_expires_at = first_token_end(&self.reported);
+        let news =
+            self.reported.iter().enumerate().filter(|(at, key)| mention_all || before.get(*at) != Some(*key));
+        news.map(|(at, key)| key.to_wire(before.get(at))).collect()
+    }
+
+    fn new_report(&mut self, now: Instant) -> Option<v1::SignerReport> {
+        let is_due = |sent_at| now - sent_at >= REPORT_SPACING && self.report.has_changed().unwrap_or(false);
+        self.report_sent_at.is_none_or(is_due).then(|| {
+            self.report_sent_at = Some(now);
+            let report = interlock_proto::signer_report_to_wire(&self.report.borrow_and_update());
+            v1::SignerReport { version: Some(env!("CARGO_PKG_VERSION").to_owned()), ..report }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_core::cometbft::{Position, Step};
+    use interlock_core::{Epoch, KeyId};
+
+    const KEY: KeyId = KeyId([1; 32]);
+    const AT: Option<Position> = Some(Position { height: 5, round: 0, step: Step::Prevote });
+
+    #[test]
+    fn a_resting_node_gets_progress_with_the_next_heartbeat_and_a_new_condition_immediately() {
+        let fresh = || KeyHealth::fresh(KEY);
+        for (changed, is_condition) in [
+            (KeyHealth { fit: false, ..fresh() }, true),
+            (KeyHealth { node_connected: true, ..fresh() }, true),
+            (KeyHealth { catching_up: true, ..fresh() }, true),
+            (KeyHealth { drained_epoch: Some(Epoch(1)), ..fresh() }, true),
+            (KeyHealth { asked: AT, signed: AT, waiting: AT, chain_height: Some(4), ..fresh() }, false),
+        ] {
+            let (health, receiver) = watch::channel(vec![fresh()]);
+            let mut heartbeats = Heartbeats::new(receiver, watch::Sender::default().subscribe());
+            heartbeats.next();
+            assert!(!heartbeats.has_urgent_news());
+            health.send_replace(vec![changed.clone()]);
+            for (rest_ms, expected) in [(250, is_condition), (0, true)] {
+                heartbeats.set_rest(rest_ms);
+                assert_eq!(heartbeats.has_urgent_news(), expected, "{rest_ms} ms, {changed:?}");
+            }
+            assert_eq!(heartbeats.next().keys, [changed.to_wire(None)]);
+            assert!(!heartbeats.has_urgent_news());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_pause_is_longer_than_the_node_allows_and_none_is_needlessly_short() {
+        let (_health, receiver) = watch::channel(vec![KeyHealth::fresh(KEY)]);
+        let mut heartbeats = Heartbeats::new(receiver, watch::Sender::default().subscribe());
+        let interval = Duration::from_millis(100);
+        for (rest_ms, expected) in [(0, 60), (75, 60), (199, 60), (250, 30), (u64::MAX, 15)] {
+            heartbeats.set_rest(rest_ms);
+            let first = heartbeats.next().sequence;
+            for _ in 0..60 {
+                tokio::time::advance(interval).await;
+                if !heartbeats.can_wait(interval) {
+                    heartbeats.next();
+                }
+            }
+            assert_eq!(heartbeats.sequence - first, expected, "{rest_ms} ms");
+        }
+    }
+
+    #[test]
+    fn approvals_cannot_wait_for_a_signer_with_a_share() {
+        let (report, receiver) = watch::channel(SignerReport::default());
+        let mut heartbeats = Heartbeats::new(watch::Sender::default().subscribe(), receiver);
+        assert!(heartbeats.next().approvals_can_wait);
+        let shares = interlock_health::Shares { threshold: 2, cosigners: Default::default() };
+        report.send_if_modified(|report| report.change(KEY, |key| key.shares = Some(shares)));
+        assert!(!heartbeats.next().approvals_can_wait);
+    }
+}

@@ -1,0 +1,114 @@
+//! The messages that a guard node saves in the session of a signer that allows it. They are counted.
+
+use crate::leader_follows::transfer;
+use crate::support::failovers;
+use crate::support::signer::{Signer, add_key, approved, prevote};
+use interlock_proto::v1::{session_event::Kind as Told, session_request::Kind as Said};
+use interlock_proto::{Role, v1};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::timeout;
+use tonic::Streaming;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The signer's end of a session, and what it has received.
+struct Session {
+    requests: mpsc::Sender<v1::SessionRequest>,
+    events: Streaming<v1::SessionEvent>,
+    sequence: u64,
+    approvals_can_wait: bool,
+    acks: Vec<v1::HeartbeatAck>,
+    /// The heights of the approvals in updates.
+    heights: Vec<u64>,
+}
+
+impl Session {
+    fn of((requests, events): (mpsc::Sender<v1::SessionRequest>, Streaming<v1::SessionEvent>)) -> Self {
+        Self {
+            requests,
+            events,
+            sequence: 1,
+            approvals_can_wait: true,
+            acks: Vec::new(),
+            heights: Vec::new(),
+        }
+    }
+
+    async fn beat(&mut self, needs_no_ack: bool) {
+        self.sequence += 1;
+        let Self { sequence, approvals_can_wait, .. } = *self;
+        let heartbeat = v1::Heartbeat { sequence, needs_no_ack, approvals_can_wait, ..Default::default() };
+        self.requests.send(v1::SessionRequest { kind: Some(Said::Heartbeat(heartbeat)) }).await.unwrap();
+    }
+
+    async fn read_until(&mut self, is_done: impl Fn(&Self) -> bool) {
+        while !is_done(self) {
+            match timeout(PATIENCE, self.events.message()).await.unwrap().unwrap().unwrap().kind.unwrap() {
+                Told::HeartbeatAck(ack) => self.acks.push(ack),
+                Told::KeyUpdate(update) => self.heights.extend(update.approved.map(|at| at.height)),
+                _ => {}
+            }
+        }
+    }
+
+    async fn ask_for_ack(&mut self) -> v1::HeartbeatAck {
+        self.beat(false).await;
+        self.read_until(|it| it.acks.last().is_some_and(|ack| ack.sequence == it.sequence)).await;
+        *self.acks.last().unwrap()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn heartbeats_get_no_needless_answer_but_a_new_leader_speaks_up() {
+    let cluster = failovers::patient().await;
+    let key = add_key(&cluster).await;
+    let alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    let mut sessions: Vec<Session> = alpha.sessions.into_iter().map(Session::of).collect();
+    for (node_id, session) in (1..).zip(&mut sessions) {
+        session.ask_for_ack().await;
+        for _ in 0..20 {
+            session.beat(true).await;
+        }
+        let ack = session.ask_for_ack().await;
+        // A busy machine may cause an election.
+        let changes = session.acks.windows(2).filter(|pair| pair[0].leader != pair[1].leader).count();
+        assert!(session.acks.len() <= 2 + changes, "{:?}", session.acks);
+        let follows = ack.leader.is_some_and(|leader| leader != node_id);
+        assert_eq!(ack.rest_ms, if follows { 250 } else { 0 }, "node {node_id}: {ack:?}");
+    }
+    let next = (cluster.leader().await + 1) % 3;
+    let next_id = next as u64 + 1;
+    transfer(&cluster, Role::Operator, Some(next_id)).await.unwrap();
+    let leads =
+        |it: &Session| it.acks.last().is_some_and(|ack| (ack.leader, ack.rest_ms) == (Some(next_id), 0));
+    sessions[next].read_until(leads).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn approvals_travel_with_the_next_answer_unless_the_signer_needs_them_immediately() {
+    let cluster = failovers::patient().await;
+    let key = add_key(&cluster).await;
+    let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    let epoch = alpha.wait_for_lease(1).await;
+    let mut sessions: Vec<Session> = alpha.sessions.drain(..).map(Session::of).collect();
+    for session in &mut sessions {
+        session.ask_for_ack().await;
+        session.acks.clear();
+    }
+    for height in 1..=10 {
+        approved(alpha.approve(&cluster, epoch, &prevote(height, 1, 0)).await);
+    }
+    for session in &mut sessions {
+        session.approvals_can_wait = false;
+        session.beat(true).await;
+        session.read_until(|it| it.heights.last() == Some(&10)).await;
+        // A follower may still have been applying the last ones.
+        assert!(session.heights.len() <= 4 + session.acks.len(), "{:?}", session.heights);
+        session.ask_for_ack().await;
+    }
+    approved(alpha.approve(&cluster, epoch, &prevote(11, 1, 0)).await);
+    for session in &mut sessions {
+        session.read_until(|it| it.heights.last() == Some(&11)).await;
+    }
+}
