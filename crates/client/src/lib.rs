@@ -10,6 +10,7 @@ mod clock;
 mod config;
 #[cfg(feature = "fake-guard")]
 pub mod fake_guard;
+mod follower;
 mod guard;
 mod guard_sessions;
 mod key_health;

@@ -17,7 +17,6 @@ use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{Command, Grounds, Verdict};
 use interlock_store::AppliedEntry;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::raft::ReadPolicy;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::{broadcast, mpsc};
@@ -246,9 +245,8 @@ impl Running {
 /// the key.
 async fn freeze_if_unapproved(driver: &Driver, reported: &ReportedSignature) {
     let Driver { cluster, proposer, findings, .. } = driver;
-    let Cluster { raft, state, .. } = &**cluster;
-    let read = raft.ensure_linearizable(ReadPolicy::ReadIndex);
-    let up_to_date = async { matches!(tokio::time::timeout(READ_TIMEOUT, read).await, Ok(Ok(_))) };
+    let (state, read) = (&cluster.state, cluster.linearizable());
+    let up_to_date = async { read.await.is_ok() };
     let cluster = state.read(|applied| applied.state.cluster());
     let record = || state.read(|applied| applied.state.key(reported.key).cloned());
     let Some(Freeze { name, text, command }) = confirm(reported, cluster, up_to_date, record).await else {
