@@ -41,6 +41,10 @@ pub(crate) fn judge(world: &World<'_>, healing: &Healing, outcome: &mut Outcome)
     outcome.refusals += refused_by_guard(&history);
     tell(&report, outcome);
     outcome.snapshots = trace::installed_snapshots();
+    (outcome.follower_commits, outcome.follower_approvals) = trace::by_followers();
+    if world.plan.has_sites && world.plan.guards == 3 && outcome.follower_commits == 0 {
+        outcome.violations.push("no follower concluded a commit, although its leader was distant".to_owned());
+    }
     if let Some(most) = trace::most_dials() {
         outcome.dials_max = most.count;
         if most.count > PER_SECOND_MAX {

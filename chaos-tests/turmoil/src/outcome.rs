@@ -22,6 +22,10 @@ pub struct Outcome {
     pub lost: u64,
     /// Snapshots that a node got from another one, because it had fallen behind the log.
     pub snapshots: u64,
+    /// Commits that a follower concluded before its leader announced them.
+    pub follower_commits: u64,
+    /// Calls of signers that got their permits from a follower.
+    pub follower_approvals: u64,
     /// From healing until the last key had signed again, ms; absent when one had not.
     pub healed_ms: Option<u64>,
     /// Most connections that one host began to one port of another in one second.
@@ -62,6 +66,8 @@ impl Summary {
             "faults": self.total(|outcome| outcome.faults),
             "lost": self.total(|outcome| outcome.lost),
             "snapshots": self.total(|outcome| outcome.snapshots),
+            "follower_commits": self.total(|outcome| outcome.follower_commits),
+            "follower_approvals": self.total(|outcome| outcome.follower_approvals),
             "dials_max": self.outcomes.iter().map(|outcome| outcome.dials_max).max(),
             "healed_ms_max": self.outcomes.iter().filter_map(|outcome| outcome.healed_ms).max(),
             "failed": self.failed().collect::<Vec<_>>(),
@@ -74,7 +80,7 @@ impl fmt::Display for Summary {
         write!(
             f,
             "{} seeds, {} s simulated, {} signatures, {} failovers, {} refusals, {} faults, {} lost messages, \
-             {} snapshots installed, {} failed",
+             {} snapshots installed, {} commits and {} approvals by followers, {} failed",
             self.outcomes.len(),
             self.total(|outcome| outcome.simulated_ms) / 1000,
             self.total(|outcome| outcome.signatures),
@@ -83,6 +89,8 @@ impl fmt::Display for Summary {
             self.total(|outcome| outcome.faults),
             self.total(|outcome| outcome.lost),
             self.total(|outcome| outcome.snapshots),
+            self.total(|outcome| outcome.follower_commits),
+            self.total(|outcome| outcome.follower_approvals),
             self.failed().count(),
         )
     }

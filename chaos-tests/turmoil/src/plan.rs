@@ -26,6 +26,8 @@ pub(crate) struct Plan {
     pub(crate) threshold: Option<u16>,
     /// Message latency of the network, ms.
     pub(crate) latency_ms: (u64, u64),
+    /// Each signer is beside one guard node, and all other hosts are distant, as in three of seven seeds.
+    pub(crate) has_sites: bool,
     /// How long a disk takes, us.
     pub(crate) disk_us: u64,
     /// For how long faults begin, ms.
@@ -50,6 +52,7 @@ impl Plan {
         let mut random = SplitMix::new(seed.wrapping_mul(0x9e37_79b9).wrapping_add(1));
         let keys = 1 + random.below(2) as usize;
         let slowest_ms = [2, 5, 10, 20][random.below(4) as usize];
+        let has_sites = matches!(seed % 7, 2 | 5 | 6);
         let mut plan = Plan {
             seed,
             guards: if random.one_in(5) { 5 } else { 3 },
@@ -63,7 +66,8 @@ impl Plan {
                 7 => Some(3),
                 _ => Some(2),
             },
-            latency_ms: (1, slowest_ms),
+            latency_ms: if has_sites { (8, 8 + slowest_ms / 2) } else { (1, slowest_ms) },
+            has_sites,
             disk_us: [200, 1_000, 3_000][random.below(3) as usize],
             broken_ms,
             loses: seed.is_multiple_of(3),

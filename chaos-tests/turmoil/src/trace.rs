@@ -18,6 +18,8 @@ use tracing::{Event, Level, Metadata, Subscriber};
 const INSTALLED: &str = "a snapshot of another node is installed";
 /// Signers log here each part of a signature that they make with a share, and its nonces.
 const PARTS: &str = "interlock::parts";
+/// Followers log here each commit that they conclude, and signers each answer of a follower.
+const FOLLOWER: &str = "interlock::follower";
 /// Longest value of a field in a line, characters.
 const VALUE_CHARS_MAX: usize = 160;
 
@@ -32,6 +34,8 @@ struct Trace {
     failed: bool,
     dials: Dials,
     installed: u64,
+    follower_commits: u64,
+    follower_approvals: u64,
     /// The parts that each pair of nonces made.
     parts: BTreeMap<String, BTreeSet<String>>,
 }
@@ -90,6 +94,11 @@ pub(crate) fn installed_snapshots() -> u64 {
     TRACE.with_borrow(|trace| trace.installed)
 }
 
+/// How many commits followers concluded so far, and how many of their answers gave permits before the leader did.
+pub(crate) fn by_followers() -> (u64, u64) {
+    TRACE.with_borrow(|trace| (trace.follower_commits, trace.follower_approvals))
+}
+
 /// The most parts that one pair of nonces made so far. More than one can reveal a share.
 pub(crate) fn most_parts_of_nonces() -> usize {
     TRACE.with_borrow(|trace| trace.parts.values().map(BTreeSet::len).max().unwrap_or(0))
@@ -133,7 +142,7 @@ impl Subscriber for Collector {
         if is_of_network(metadata) {
             return metadata.is_event() || metadata.name() == "node";
         }
-        let is_wanted = *metadata.level() <= Level::INFO || metadata.target() == PARTS;
+        let is_wanted = *metadata.level() <= Level::INFO || [PARTS, FOLLOWER].contains(&metadata.target());
         metadata.is_event() && metadata.target().starts_with("interlock") && is_wanted
     }
 
@@ -177,6 +186,10 @@ impl Subscriber for Collector {
                 trace.network_sends(&fields.rest);
             }
             trace.installed += u64::from(!fields.of_network && fields.message == INSTALLED);
+            if event.metadata().target() == FOLLOWER {
+                trace.follower_commits += u64::from(fields.message == "commit concluded");
+                trace.follower_approvals += u64::from(!["", " permits=0"].contains(&fields.rest.as_str()));
+            }
             trace.line_of_host(format_args!("{}{}", fields.message, fields.rest));
         });
     }

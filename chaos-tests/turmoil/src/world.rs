@@ -202,6 +202,10 @@ impl World<'_> {
             self.sim.host(client.name.as_str(), client.process());
         }
         self.sim.host("operator", self.operator.process());
+        let sites = self.signers.iter().zip(self.guards.iter().cycle());
+        for (signer, guard) in sites.filter(|_| self.plan.has_sites) {
+            self.sim.set_link_latency(signer.name.as_str(), guard.name.as_str(), TICK);
+        }
     }
 
     pub(crate) fn now_ms(&self) -> u64 {

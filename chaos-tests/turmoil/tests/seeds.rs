@@ -48,6 +48,8 @@ fn seeds_are_safe_and_live() {
     for outcome in &summary.outcomes {
         assert!(outcome.faults > 5 && outcome.failovers > 0 && outcome.signatures > 40, "{outcome:?}");
     }
+    let with_sites = &summary.outcomes[1];
+    assert!(with_sites.follower_commits > 20 && with_sites.follower_approvals > 20, "{with_sites:?}");
     let traces: BTreeSet<&str> = summary.outcomes.iter().map(|outcome| &*outcome.trace).collect();
     assert_eq!(traces.len(), 3, "each seed makes its own trace");
 }

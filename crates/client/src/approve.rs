@@ -121,6 +121,22 @@ impl GuardClient {
         &self,
         items: &[BatchItem],
         deadline: Instant,
+        report: impl FnMut(usize, ApproveOutcome) + Send,
+    ) {
+        let began = Instant::now();
+        match self.near_follower() {
+            Some(follower) => self.ask_both(follower, items, deadline, report).await,
+            None => self.ask_leader(items, deadline, || true, report).await,
+        }
+        self.measure_if_slow(began.elapsed());
+    }
+
+    /// Like [`Self::decide`], without a follower. It starts no further attempt once `is_awaited` is false.
+    pub(crate) async fn ask_leader(
+        &self,
+        items: &[BatchItem],
+        deadline: Instant,
+        is_awaited: impl Fn() -> bool + Sync,
         mut report: impl FnMut(usize, ApproveOutcome) + Send,
     ) {
         let open = |(index, item)| OpenItem { index, item, after_unknown: false };
@@ -131,8 +147,13 @@ impl GuardClient {
             return open.iter().for_each(|asked| report(asked.index, outcome()));
         }
         while !open.is_empty() {
-            let request = self.request(&open);
-            let call = |channel| ask(channel, request.clone());
+            let request = self.request(open.iter().map(|asked| asked.item));
+            let call = |channel| async {
+                match is_awaited() {
+                    true => ask(channel, request.clone()).await,
+                    false => Err(Status::failed_precondition("the caller no longer waits")),
+                }
+            };
             let (answered, after_unknown) = match self.leader.call(self.limits(deadline), call).await {
                 CallOutcome::Answered { answer, after_unknown } if answer.len() == open.len() => {
                     (answer, after_unknown)
@@ -163,10 +184,10 @@ impl GuardClient {
     }
 
     /// Creates the request. Consecutive shared keys with the same intent share one item.
-    fn request(&self, open: &[OpenItem<'_>]) -> v1::ApproveBatchRequest {
+    pub(crate) fn request<'a>(&self, open: impl Iterator<Item = &'a BatchItem>) -> v1::ApproveBatchRequest {
         let mut items: Vec<v1::ApproveItem> = Vec::new();
         let mut before: Option<&BatchItem> = None;
-        for OpenItem { item, .. } in open {
+        for item in open {
             let is_alike = |before: &&BatchItem| {
                 (before.epoch, item.epoch) == (Epoch::NONE, Epoch::NONE) && before.intent == item.intent
             };
@@ -187,7 +208,7 @@ impl GuardClient {
 
     /// The outcome of one item. `whole` is the newest complete approval before it, to which a shortened approval
     /// refers. An approval gives a permit only if it can be read and matches the request.
-    fn outcome(
+    pub(crate) fn outcome(
         &self,
         item: &BatchItem,
         answered: Option<Outcome>,
@@ -207,6 +228,7 @@ impl GuardClient {
             Ok(approved) => whole.insert(approved).clone(),
             Err(error) => return ApproveOutcome::Unknown(UnknownCause::Malformed(error)),
         };
+        self.together.follower.record_approval(approved.at.log_index);
         match ExpectedApproval::new(self.cluster, item.key, item.epoch, &item.intent).permit(approved) {
             Ok(permit) => ApproveOutcome::Permitted(permit),
             Err(mismatch) => {

@@ -9,6 +9,7 @@
 //! even if one of its callers is gone. A caller without an answer before its deadline gets an unknown outcome.
 
 use crate::approve::{ApproveOutcome, BatchItem, unknown};
+use crate::follower::NearFollower;
 use crate::guard::{GuardClient, UnknownCause};
 use interlock_proto::APPROVE_BATCH_MAX;
 use std::collections::VecDeque;
@@ -40,6 +41,7 @@ struct Queue {
 pub(crate) struct SharedCalls {
     running: AtomicUsize,
     queue: Mutex<Queue>,
+    pub(crate) follower: NearFollower,
 }
 
 impl std::fmt::Debug for SharedCalls {

@@ -142,12 +142,19 @@ pub struct AppendRequest {
     /// when one comes back on an older disk.
     #[prost(message, repeated, tag = "6")]
     pub peers: ::prost::alloc::vec::Vec<PeerMark>,
+    /// The newest entry on the leader's own disk. Present: the follower may conclude commits up to there, because reads
+    /// at the leader wait for this entry.
+    #[prost(message, optional, tag = "7")]
+    pub synced: ::core::option::Option<LogId>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendResponse {
     /// An answer from other or older data does not count.
     #[prost(message, optional, tag = "6")]
     pub presence: ::core::option::Option<Presence>,
+    /// This follower and its leader are a majority, so it can use `synced`.
+    #[prost(bool, tag = "7")]
+    pub concludes: bool,
     #[prost(oneof = "append_response::Outcome", tags = "1, 2, 3, 4")]
     pub outcome: ::core::option::Option<append_response::Outcome>,
 }

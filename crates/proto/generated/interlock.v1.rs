@@ -1727,6 +1727,34 @@ pub mod guard_client {
                 .insert(GrpcMethod::new("interlock.v1.Guard", "ApproveBatch"));
             self.inner.unary(req, path, codec).await
         }
+        /// Proposes nothing. Waits until this node applies exactly these items of the caller, in this order, and answers with
+        /// their outcomes. A caller sends it to a near follower, just before it asks a distant leader. An outcome can belong to
+        /// an earlier call with the same items: use only approvals whose log index is above all that you had before. An error
+        /// says nothing about the items. Without items, it answers immediately.
+        pub async fn await_approvals(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ApproveBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApproveBatchResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Guard/AwaitApprovals",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Guard", "AwaitApprovals"));
+            self.inner.unary(req, path, codec).await
+        }
         /// Takes a lease that nobody holds; for callers without a session. Afterwards they renew it. Asking again is harmless.
         /// An identity lease lets its holder run only after the first renewal.
         pub async fn acquire(
@@ -1963,6 +1991,17 @@ pub mod guard_server {
         /// none was committed it answers as Approve does; otherwise each item says what became of it. For shared keys, one item
         /// can ask for one payload and many keys.
         async fn approve_batch(
+            &self,
+            request: tonic::Request<super::ApproveBatchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ApproveBatchResponse>,
+            tonic::Status,
+        >;
+        /// Proposes nothing. Waits until this node applies exactly these items of the caller, in this order, and answers with
+        /// their outcomes. A caller sends it to a near follower, just before it asks a distant leader. An outcome can belong to
+        /// an earlier call with the same items: use only approvals whose log index is above all that you had before. An error
+        /// says nothing about the items. Without items, it answers immediately.
+        async fn await_approvals(
             &self,
             request: tonic::Request<super::ApproveBatchRequest>,
         ) -> std::result::Result<
@@ -2220,6 +2259,51 @@ pub mod guard_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ApproveBatchSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Guard/AwaitApprovals" => {
+                    #[allow(non_camel_case_types)]
+                    struct AwaitApprovalsSvc<T: Guard>(pub Arc<T>);
+                    impl<
+                        T: Guard,
+                    > tonic::server::UnaryService<super::ApproveBatchRequest>
+                    for AwaitApprovalsSvc<T> {
+                        type Response = super::ApproveBatchResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ApproveBatchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Guard>::await_approvals(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AwaitApprovalsSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -9,6 +9,7 @@
 use interlock_host::Mutex;
 use std::fmt;
 use std::sync::Arc;
+use tokio::sync::watch;
 
 use crate::types::{LogId, Vote};
 
@@ -58,6 +59,7 @@ impl fmt::Display for Mark {
 pub struct Flushed {
     opened: Mark,
     now: Arc<Mutex<DurableState>>,
+    synced: watch::Sender<Option<LogId>>,
 }
 
 #[derive(Debug)]
@@ -71,7 +73,8 @@ impl Flushed {
     /// A store that was opened with this vote and this newest entry, which are both durable.
     pub fn new(vote: Option<Vote>, last: Option<LogId>) -> Flushed {
         let opened = Mark::new(vote, last);
-        Flushed { opened, now: Arc::new(Mutex::new(DurableState { vote, last, mark: opened })) }
+        let now = Arc::new(Mutex::new(DurableState { vote, last, mark: opened }));
+        Flushed { opened, now, synced: watch::Sender::new(last) }
     }
 
     /// What the disk held when the store was opened.
@@ -84,6 +87,11 @@ impl Flushed {
         self.now.lock().mark
     }
 
+    /// The entry that was synced last, with its changes. A later leader may have cut it from the log.
+    pub fn synced(&self) -> watch::Receiver<Option<LogId>> {
+        self.synced.subscribe()
+    }
+
     /// Records that this vote is on disk. Call this only after the sync.
     pub(crate) fn vote(&self, vote: Vote) {
         self.raise(|now| now.vote = Some(vote));
@@ -92,6 +100,7 @@ impl Flushed {
     /// Records that the log is on disk up to this entry. Call this only after the sync.
     pub(crate) fn last(&self, last: LogId) {
         self.raise(|now| now.last = Some(last));
+        self.synced.send_replace(Some(last));
     }
 
     fn raise(&self, change: impl FnOnce(&mut DurableState)) {

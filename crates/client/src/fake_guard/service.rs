@@ -208,6 +208,14 @@ impl Guard for Service {
         }))
     }
 
+    /// Like a release that lacks this method.
+    async fn await_approvals(
+        &self,
+        _request: Request<v1::ApproveBatchRequest>,
+    ) -> Result<Response<v1::ApproveBatchResponse>, Status> {
+        Err(Status::unimplemented("unknown method"))
+    }
+
     async fn acquire(
         &self,
         request: Request<v1::AcquireRequest>,

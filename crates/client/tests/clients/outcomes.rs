@@ -353,3 +353,88 @@ async fn a_key_is_missing_only_if_the_cluster_says_so() {
         assert_eq!(found, expected);
     }
 }
+
+/// The approval of an item, from an entry with this index.
+fn approved_at(item: &BatchItem, log_index: u64) -> Outcome {
+    let Outcome::Approved(whole) = approved(item) else { unreachable!() };
+    Outcome::Approved(v1::Approved { log_index, ..whole })
+}
+
+/// Node 1 leads and is far away. Node 2 is near. `None`: that node never answers.
+fn script_sites(
+    nodes: &Nodes,
+    of_leader: Option<Vec<Outcome>>,
+    of_follower: Option<Vec<Outcome>>,
+) -> Arc<AtomicUsize> {
+    let follower_calls = Arc::new(AtomicUsize::new(0));
+    for (method, outcomes) in [("ApproveBatch", of_leader), ("AwaitApprovals", of_follower)] {
+        let calls = Arc::clone(&follower_calls);
+        nodes.on_stream(method, move |node, mut requests: Streaming<v1::ApproveBatchRequest>| {
+            let (mut outcomes, calls) = (outcomes.clone(), Arc::clone(&calls));
+            async move {
+                if requests.message().await?.unwrap().items.is_empty() {
+                    outcomes = Some(Vec::new());
+                } else if node == 2 {
+                    calls.fetch_add(1, Ordering::Relaxed);
+                }
+                if node == 1 {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+                let Some(outcomes) = outcomes else { return std::future::pending().await };
+                Ok(futures::StreamExt::boxed(futures::stream::iter([Ok(answer(outcomes))])))
+            }
+            .boxed()
+        });
+    }
+    follower_calls
+}
+
+#[tokio::test]
+async fn a_near_follower_gives_only_permits_for_this_call_and_the_leader_decides_all_else() {
+    let nodes = Nodes::start(2).await;
+    let guard = Guard::new(leader(&nodes).await, CLUSTER, ALPHA, PATIENCE / 2);
+    let items = [item(1, 1, 1), item(2, 1, 1)];
+    let both = |log_index| Some(items.iter().map(|item| approved_at(item, log_index)).collect::<Vec<_>>());
+    let refusals = || Some(vec![Outcome::Denied(denied(3)); 2]);
+    let ask = async || {
+        let outcomes = guard.approve_batch(&items, deadline()).await;
+        let index = |outcome: &ApproveOutcome| match outcome {
+            ApproveOutcome::Permitted(permit) => Some(permit.approved_at().log_index),
+            ApproveOutcome::Denied { after_unknown: false, .. } => None,
+            other => panic!("{other:?}"),
+        };
+        outcomes.iter().map(index).collect::<Vec<_>>()
+    };
+    // Each script follows a call in which the follower was the first, so the client has not given up on it.
+    let mut log_index = 10;
+    let mut with = async |of_leader: Option<Vec<Outcome>>,
+                          of_follower: &dyn Fn(u64) -> Option<Vec<Outcome>>| {
+        interlock_testkit::wait::eventually("permits from the follower", async || {
+            log_index += 1;
+            script_sites(&nodes, refusals(), both(log_index));
+            ask().await == [Some(log_index); 2]
+        })
+        .await;
+        let calls = script_sites(&nodes, of_leader, of_follower(log_index));
+        (ask().await.iter().map(|index| index.map(|index| index > log_index)).collect::<Vec<_>>(), calls)
+    };
+    assert_eq!(with(None, &|known| both(known + 1)).await.0, [Some(true); 2], "the leader is not waited for");
+    let one_refused = |known| Some(vec![Outcome::Denied(denied(3)), approved_at(&items[1], known + 1)]);
+    assert_eq!(with(both(1), &one_refused).await.0[0], Some(false), "only the leader refuses");
+    let useless: [&dyn Fn(u64) -> Option<Vec<Outcome>>; 5] = [
+        &both,
+        &|known| Some(vec![approved_at(&item(1, 1, 2), known + 1), approved_at(&item(2, 2, 1), known + 1)]),
+        &|known| Some(vec![approved_at(&items[0], known + 1)]),
+        &|_| Some(vec![Outcome::NotCommitted(String::new()), Outcome::Unknown(String::new())]),
+        &|_| None,
+    ];
+    for (number, of_follower) in useless.into_iter().enumerate() {
+        assert_eq!(with(refusals(), of_follower).await.0, [None; 2], "answer {number}");
+    }
+    let (_, calls) = with(refusals(), &|_| None).await;
+    for _ in 0..8 {
+        ask().await;
+    }
+    // Three calls, and three more if a measurement falls among them.
+    assert!(calls.load(Ordering::Relaxed) <= 6, "a follower that never helps is no longer asked");
+}

@@ -35,7 +35,7 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 54] = [
+pub(crate) const METHODS: [Method; 55] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
@@ -53,6 +53,7 @@ pub(crate) const METHODS: [Method; 54] = [
     method("/interlock.v1.Guard/Acquire", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Approve", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/ApproveBatch", SIGNER, Kind::Plain),
+    method("/interlock.v1.Guard/AwaitApprovals", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/GetKey", KEY, Kind::Plain),
     method("/interlock.v1.Guard/Release", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Renew", SIGNER, Kind::Plain),

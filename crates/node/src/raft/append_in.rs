@@ -4,6 +4,7 @@
 //! stream ends after the answers to the earlier requests. An answer says how far the log is on disk, and is sent only
 //! when that is true.
 
+use crate::raft::conclude::Concluder;
 use crate::raft::peers::Peers;
 use crate::raft::wire;
 use futures::{Stream, StreamExt as _, stream};
@@ -26,6 +27,7 @@ struct Requests {
     owner: u64,
     messages: Streaming<proto::AppendRequest>,
     failure: Failure,
+    concluder: Concluder,
 }
 
 /// Passes the requests of node `owner` to openraft, and returns its answers.
@@ -37,14 +39,27 @@ pub(crate) fn serve(
     messages: Streaming<proto::AppendRequest>,
 ) -> Answers {
     let failure = Failure::default();
-    let requests =
-        Requests { peers: Arc::clone(&peers), stopping, owner, messages, failure: failure.clone() };
+    let concluder = Concluder::start(raft.clone(), Arc::clone(&peers));
+    let requests = Requests {
+        peers: Arc::clone(&peers),
+        stopping,
+        owner,
+        messages,
+        failure: failure.clone(),
+        concluder: concluder.clone(),
+    };
     let requests = stream::unfold(requests, |mut requests| async {
         let request = requests.next().await?;
         Some((request, requests))
     });
     let answers = raft.stream_append(requests).map(move |result| match result {
-        Ok(result) => Ok(wire::append_response_to_wire(peers.presence(), &to_response(result))),
+        Ok(result) => {
+            if let Ok(Some(reached)) = result {
+                concluder.record_own_sync(reached);
+            }
+            let answer = wire::append_response_to_wire(peers.presence(), &to_response(result));
+            Ok(proto::AppendResponse { concludes: concluder.can_conclude(owner), ..answer })
+        }
         Err(fatal) => Err(Status::internal(format!("consensus stopped: {fatal}"))),
     });
     // This is read after all answers were sent. By then the requests have ended.
@@ -69,13 +84,21 @@ impl Requests {
             // The node stops, or the sender of `stopping` was dropped.
             _ = self.stopping.wait_for(|stopping| *stopping) => return None,
         };
-        let parsed = message
-            .and_then(|message| message.map(|message| accept(&self.peers, self.owner, message)).transpose());
+        let parsed = message.and_then(|message| message.map(|message| self.accept(message)).transpose());
         parsed.unwrap_or_else(|status| {
             // This is the first failure, because the stream ends here.
             let _ = self.failure.set(status);
             None
         })
+    }
+
+    fn accept(&self, message: proto::AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
+        let synced = message.synced.map(wire::log_id_from_wire);
+        let request = accept(&self.peers, self.owner, message)?;
+        if let Some(synced) = synced {
+            self.concluder.record_leader_sync(synced);
+        }
+        Ok(request)
     }
 }
 

@@ -9,6 +9,7 @@ use crate::metrics::Appends;
 use crate::raft::lanes::Lane;
 use crate::raft::network::{Peer, unreachable};
 use crate::raft::peers::Peers;
+use crate::raft::syncs::{self, Announced};
 use crate::raft::{CONNECT_TIMEOUT, announce, wire};
 use futures::{Stream, stream};
 use interlock_host::Mutex;
@@ -96,13 +97,15 @@ impl Peer {
         {
             return self.heartbeat(first).await;
         }
-        let answers = self.open(Lane::Log, announce::with_entries(first, input)).await?;
+        let (notices, synced) = (Arc::clone(&self.peers.sync_notices), self.peers.flushed.synced());
+        let input = syncs::announce(announce::with_entries(first, input), notices, self.target, synced);
+        let answers = self.open(Lane::Log, input).await?;
         Ok(Box::pin(stream::unfold(Some(answers), next_answer)))
     }
 
     async fn open<S>(&mut self, lane: Lane, input: S) -> Result<Answers, Status>
     where
-        S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+        S: Stream<Item = Announced> + Send + Unpin + 'static,
     {
         let outstanding = Outstanding::default();
         let (peers, appends) = (Arc::clone(&self.peers), Arc::clone(&self.appends));
@@ -146,7 +149,8 @@ impl Peer {
                 let (requests, input) = mpsc::channel(1);
                 // The channel is new, so it has room.
                 let _ = requests.try_send(request);
-                let mut answers = self.open(Lane::Talk, ReceiverStream::new(input)).await?;
+                let input = ReceiverStream::new(input).map(|request| (request, None));
+                let mut answers = self.open(Lane::Talk, input).await?;
                 let Some(answer) = answers.receive().await? else { return Ok(Box::pin(stream::empty())) };
                 (answer, Heartbeats { requests, answers })
             }
@@ -172,9 +176,9 @@ fn requests<S>(
     appends: Arc<Appends>,
 ) -> impl Stream<Item = proto::AppendRequest> + Send + 'static
 where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+    S: Stream<Item = Announced> + Send + Unpin + 'static,
 {
-    input.map_while(move |request| {
+    input.map_while(move |(request, synced)| {
         peers.admission.check().ok()?;
         outstanding.push(&request);
         // Like heartbeats, requests without entries carry what this leader knows about the data of the other nodes.
@@ -183,7 +187,8 @@ where
             false => (&appends.with_entries, Vec::new()),
         };
         carries.add_one();
-        Some(wire::append_to_wire(peers.sender(target), &request, marks))
+        let synced = synced.as_ref().map(wire::log_id_to_wire);
+        Some(proto::AppendRequest { synced, ..wire::append_to_wire(peers.sender(target), &request, marks) })
     })
 }
 
@@ -238,8 +243,9 @@ impl Answers {
         if let Some(presence) = &message.presence {
             self.peers.steady.record(self.target, presence.run);
         }
-        let response = wire::append_response_from_wire(message)?;
         let sent = self.outstanding.pop()?;
+        self.peers.sync_notices.record_answer(self.target, message.concludes, sent.at.elapsed());
+        let response = wire::append_response_from_wire(message)?;
         if sent.with_entries {
             self.appends.answered.observe(sent.at.elapsed());
         }
@@ -268,7 +274,7 @@ mod tests {
             entries,
             leader_commit: None,
         };
-        let input = stream::iter([request(vec![]), request(vec![entry])]);
+        let input = stream::iter([(request(vec![]), None), (request(vec![entry]), None)]);
         let sent = requests(input, Arc::clone(&peers), 2, Outstanding::default(), Arc::default());
         let told: Vec<usize> = sent.map(|message| message.peers.len()).collect().await;
         assert!(told[0] >= 2, "a heartbeat tells of two others");

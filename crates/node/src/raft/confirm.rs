@@ -30,13 +30,18 @@ impl LeadershipAsker {
         Self { raft, network }
     }
 
-    /// Whether a majority of the voters confirms now that it knows no later leader.
+    /// Whether a majority of the voters confirms now that it knows no later leader. Then this node has also applied
+    /// every entry that a follower may have concluded before the call. The read index of openraft can lack these.
     pub(crate) async fn leads(&self) -> bool {
+        let announced = self.network.peers.sync_notices.newest();
         let metrics = self.raft.metrics().borrow_watched().clone();
+        // An entry of an earlier term is either below the read index, or lost.
+        let announced = announced.filter(|id| id.leader_id == metrics.vote.leader_id).map(|id| id.index);
         // After a restart, a former leader still has the vote of its old leadership. If it asked with that vote, the
         // voters would treat it as their leader. They would elect no other node while clients try to read.
         metrics.state == ServerState::Leader
             && self.is_confirmed(metrics.vote, metrics.membership_config.membership()).await
+            && self.raft.wait(None).applied_index_at_least(announced, "announced syncs").await.is_ok()
     }
 
     /// Whether a majority of the voters accepts the leader of `vote`.

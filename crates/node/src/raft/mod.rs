@@ -7,6 +7,9 @@ mod announce;
 pub(crate) mod append_in;
 mod append_out;
 mod ask;
+mod conclude;
+#[cfg(test)]
+mod conclude_tests;
 mod confirm;
 mod door;
 mod lanes;
@@ -18,6 +21,7 @@ mod probe;
 mod quorum_loss;
 pub(crate) mod snapshot_in;
 mod snapshot_out;
+mod syncs;
 mod tasks;
 mod ticks;
 pub(crate) mod wire;

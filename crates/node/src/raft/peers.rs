@@ -7,12 +7,15 @@ use crate::config::PeerOverride;
 use crate::membership::{Steady, highest_id};
 use crate::raft::admission::Admission;
 use crate::raft::quorum_loss::QuorumLoss;
+use crate::raft::syncs::SyncNotices;
 use crate::raft::ticks::LeaderHeard;
 use crate::raft::{Addresses, LocalNode, wire};
 use interlock_host::Mutex;
 use interlock_proto::raft as proto;
 use interlock_store::{DiskError, Flushed, Membership, PeerBook, PeerMark, PeerRefused};
+use interlock_telemetry::metrics::Counter;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Response, Status};
 
@@ -27,7 +30,10 @@ pub(crate) struct Peers {
     pub(crate) steady: Steady,
     pub(crate) addresses: Addresses,
     pub(super) quorum_loss: QuorumLoss,
-    flushed: Flushed,
+    pub(super) sync_notices: Arc<SyncNotices>,
+    /// Commits that this node concluded before its leader announced them.
+    pub(crate) concluded: Counter,
+    pub(super) flushed: Flushed,
     pub(crate) book: PeerBook,
     refusals: Mutex<BTreeMap<u64, proto::Refusal>>,
     members: Mutex<Members>,
@@ -50,6 +56,8 @@ impl Peers {
             steady,
             addresses: Addresses::default(),
             quorum_loss: QuorumLoss::default(),
+            sync_notices: Arc::default(),
+            concluded: Counter::default(),
             flushed,
             book,
             refusals: Mutex::default(),

@@ -81,6 +81,7 @@ pub(super) fn append_to_wire(
         entries: request.entries.iter().map(codec::encode_entry).collect(),
         leader_commit: request.leader_commit.as_ref().map(log_id_to_wire),
         peers,
+        synced: None,
     }
 }
 
@@ -113,7 +114,7 @@ pub(crate) fn append_response_to_wire(
         AppendEntriesResponse::Conflict => Outcome::Conflict(wire::Empty {}),
         AppendEntriesResponse::HigherVote(vote) => Outcome::HigherVote(vote_to_wire(vote)),
     };
-    wire::AppendResponse { outcome: Some(outcome), presence: Some(presence) }
+    wire::AppendResponse { outcome: Some(outcome), presence: Some(presence), concludes: false }
 }
 
 pub(super) fn append_response_from_wire(

@@ -15,7 +15,12 @@ use interlock_proto::{
     APPROVE_BATCH_MAX, ConversionError, approved_to_wire, cluster_id, denied_to_wire, incarnation,
     intent_from_wire, key_id, v1,
 };
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
 use tonic::Status;
+
+/// Longest wait for items that the caller has sent to another node.
+const AWAIT_MAX: Duration = Duration::from_secs(5);
 
 /// Proposes the items. Before that, every item must be valid, and at least one must be for a key of the caller.
 pub(super) async fn serve(
@@ -23,6 +28,54 @@ pub(super) async fn serve(
     signer: SignerId,
     request: v1::ApproveBatchRequest,
 ) -> Result<v1::ApproveBatchResponse, Status> {
+    let (commands, is_further) = parse(signer, &request)?;
+    let registered = commands.iter().map(|command| check_registered(shared, command));
+    registered.reduce(Result::or).unwrap_or(Ok(()))?;
+    let too_fast: Vec<_> = commands.iter().map(|command| check_pace(shared, command).err()).collect();
+    let in_pace = commands.into_iter().zip(&too_fast).filter(|(_, denial)| denial.is_none());
+    let mut proposed =
+        shared.proposer.propose_each(in_pace.map(|(command, _)| command).collect()).await.into_iter();
+    let verdict = |denial: Option<_>| denial.map(|it| Ok(Verdict::Denied(it))).or_else(|| proposed.next());
+    let verdicts: Vec<_> = too_fast.into_iter().filter_map(verdict).collect();
+    if let Some(refused) = none_committed(&verdicts) {
+        return Err(no_verdict(refused));
+    }
+    Ok(v1::ApproveBatchResponse { outcomes: outcomes(verdicts, &is_further) })
+}
+
+/// Waits until this node has applied exactly these items, and returns their outcomes. It proposes nothing, so no error
+/// of it says that an item was not committed.
+pub(super) async fn await_outcomes(
+    shared: &Shared,
+    signer: SignerId,
+    request: &v1::ApproveBatchRequest,
+) -> Result<v1::ApproveBatchResponse, Status> {
+    if request.items.is_empty() {
+        return Ok(v1::ApproveBatchResponse::default());
+    }
+    let (commands, is_further) = parse(signer, request)?;
+    let mut applied = shared.state.subscribe();
+    let mut stopping = shared.stopping.clone();
+    let deadline = Instant::now() + AWAIT_MAX;
+    let mut verdicts = Vec::with_capacity(commands.len());
+    while verdicts.len() < commands.len() {
+        let entry = tokio::select! {
+            entry = timeout_at(deadline, applied.recv()) => entry.ok().and_then(Result::ok),
+            _ = stopping.wait_for(|stopping| *stopping) => None,
+        };
+        let entry = entry.ok_or_else(|| Status::unknown("this node saw no decision: ask the leader"))?;
+        for (command, verdict) in entry.batch.commands().iter().zip(&entry.verdicts.0) {
+            if commands.get(verdicts.len()) == Some(command) {
+                verdicts.push(Ok(verdict.clone()));
+            }
+        }
+    }
+    shared.peers.admission.check()?;
+    Ok(v1::ApproveBatchResponse { outcomes: outcomes(verdicts, &is_further) })
+}
+
+/// Returns a command for each key, and whether it is a further key of its item.
+fn parse(signer: SignerId, request: &v1::ApproveBatchRequest) -> Result<(Vec<Command>, Vec<bool>), Status> {
     let count = request.items.iter().map(|item| 1 + item.further_key_ids.len()).sum();
     if count == 0 || count > APPROVE_BATCH_MAX {
         return Err(Status::invalid_argument(format!("{count} keys: give 1 to {APPROVE_BATCH_MAX}")));
@@ -37,18 +90,7 @@ pub(super) async fn serve(
         is_further.push(false);
         is_further.resize(commands.len(), true);
     }
-    let registered = commands.iter().map(|command| check_registered(shared, command));
-    registered.reduce(Result::or).unwrap_or(Ok(()))?;
-    let too_fast: Vec<_> = commands.iter().map(|command| check_pace(shared, command).err()).collect();
-    let in_pace = commands.into_iter().zip(&too_fast).filter(|(_, denial)| denial.is_none());
-    let mut proposed =
-        shared.proposer.propose_each(in_pace.map(|(command, _)| command).collect()).await.into_iter();
-    let verdict = |denial: Option<_>| denial.map(|it| Ok(Verdict::Denied(it))).or_else(|| proposed.next());
-    let verdicts: Vec<_> = too_fast.into_iter().filter_map(verdict).collect();
-    if let Some(refused) = none_committed(&verdicts) {
-        return Err(no_verdict(refused));
-    }
-    Ok(v1::ApproveBatchResponse { outcomes: outcomes(verdicts, &is_further) })
+    Ok((commands, is_further))
 }
 
 /// Adds a separate command for each key. The log stores their common data only once.

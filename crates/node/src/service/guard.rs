@@ -71,6 +71,14 @@ impl Guard for GuardService {
         approve_batch::serve(&self.shared, signer, request.into_inner()).await.map(Response::new)
     }
 
+    async fn await_approvals(
+        &self,
+        request: Request<v1::ApproveBatchRequest>,
+    ) -> Reply<v1::ApproveBatchResponse> {
+        let signer = calling_signer(&request)?;
+        approve_batch::await_outcomes(&self.shared, signer, request.get_ref()).await.map(Response::new)
+    }
+
     async fn acquire(&self, request: Request<v1::AcquireRequest>) -> Reply<v1::AcquireResponse> {
         let received_at = Instant::now();
         let signer = calling_signer(&request)?;

@@ -352,3 +352,32 @@ async fn a_renewal_lets_no_validator_run_while_its_lease_is_being_moved() {
     let answer = guard(&node).renew(from("alpha", Role::Signer, request)).await.unwrap();
     assert_eq!(answer.get_ref().runs_for_ms, None);
 }
+
+#[tokio::test]
+async fn a_caller_that_awaits_approvals_gets_only_the_outcomes_of_its_own_request() {
+    let node = LoneNode::leader().await;
+    tokio::spawn(crate::raft::join(node.network(), node.raft.clone()));
+    eventually("the admission", async || node.peers.admission.check().ok()).await;
+    let keys = node.add_keys(2, Policy { shared: true, ..Policy::default() }).await;
+    let service = guard(&node);
+    let awaiting = |height| {
+        let (cluster_id, items) = (CLUSTER.0.to_vec(), vec![item(&keys, 0, height)]);
+        let request = v1::ApproveBatchRequest { cluster_id, incarnation: vec![1; 16], items };
+        let mut answer = service.await_approvals(from("alpha", Role::Signer, request));
+        assert!(futures::FutureExt::now_or_never(&mut answer).is_none());
+        answer
+    };
+    let (before, answer) = (node.applied_index(), awaiting(6));
+    approve(&node, "alpha", vec![item(&keys, 0, 5)]).await.unwrap();
+    approve(&node, "beta", vec![item(&keys, 0, 6)]).await.unwrap();
+    let proposed = approve(&node, "alpha", vec![item(&keys, 0, 6)]).await.unwrap();
+    let awaited = answer.await.unwrap().into_inner().outcomes;
+    assert_eq!(awaited.into_iter().filter_map(|item| item.outcome).collect::<Vec<_>>(), proposed);
+    assert_eq!(node.applied_index(), before + 3, "it proposes nothing");
+
+    let answer = awaiting(7);
+    approve(&node, "alpha", vec![item(&keys, 0, 7)]).await.unwrap();
+    node.peers.admission.refuse("an older disk");
+    let status = answer.await.expect_err("a node that is not admitted tells nothing");
+    assert!(not_committed_of(&status).is_none(), "{status}");
+}

@@ -73,7 +73,12 @@ impl Scraped {
         let help = "The newest committed entry known here.";
         page.single("interlock_log_committed_index", gauge, help, committed);
         let help = "Commits that this follower concluded before its leader announced them.";
-        page.single("interlock_follower_commits_total", Kind::Counter, help, self.shared.peers.concluded.get());
+        page.single(
+            "interlock_follower_commits_total",
+            Kind::Counter,
+            help,
+            self.shared.peers.concluded.get(),
+        );
         let applied = now.last_applied.map_or(0, |log_id| log_id.index);
         page.single("interlock_log_applied_index", gauge, "The newest entry applied here.", applied);
         let snapshot = now.snapshot.map_or(0, |log_id| log_id.index);

@@ -8,6 +8,7 @@ mod automation;
 mod certificates;
 mod chain_shown;
 mod cluster;
+mod distant;
 mod divergence;
 mod events;
 mod failover;

@@ -34,6 +34,7 @@ const MATRIX: &str = "
     interlock.v1.Guard/Acquire                                       s
     interlock.v1.Guard/Approve                                       s
     interlock.v1.Guard/ApproveBatch                                  s
+    interlock.v1.Guard/AwaitApprovals                                s
     interlock.v1.Guard/GetKey                                        sov
     interlock.v1.Guard/Release                                       s
     interlock.v1.Guard/Renew                                         s

@@ -11,14 +11,14 @@ use std::collections::BTreeMap;
 const APPROVALS: u64 = 40;
 
 /// The metrics of a node, by series.
-async fn page(cluster: &Cluster, index: usize) -> BTreeMap<String, f64> {
+pub(crate) async fn page(cluster: &Cluster, index: usize) -> BTreeMap<String, f64> {
     let (_, answer) = http::ask(cluster.configs[index].listen.http.unwrap(), "GET /metrics", "").await;
     let lines = answer.lines().filter(|line| line.starts_with("interlock_"));
     let samples = lines.filter_map(|line| line.rsplit_once(' '));
     samples.map(|(series, value)| (series.to_owned(), value.parse().unwrap())).collect()
 }
 
-fn messages(page: &BTreeMap<String, f64>, peer: usize, carries: &str) -> f64 {
+pub(crate) fn messages(page: &BTreeMap<String, f64>, peer: usize, carries: &str) -> f64 {
     page[&format!("interlock_append_requests_total{{peer=\"{peer}\",carries=\"{carries}\"}}")]
 }
 
