@@ -245,7 +245,7 @@ impl Running {
 /// the key.
 async fn freeze_if_unapproved(driver: &Driver, reported: &ReportedSignature) {
     let Driver { cluster, proposer, findings, .. } = driver;
-    let (state, read) = (&cluster.state, cluster.linearizable());
+    let (state, read) = (&cluster.state, Box::pin(cluster.linearizable()));
     let up_to_date = async { read.await.is_ok() };
     let cluster = state.read(|applied| applied.state.cluster());
     let record = || state.read(|applied| applied.state.key(reported.key).cloned());
