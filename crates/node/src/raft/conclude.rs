@@ -1,6 +1,6 @@
 //! A follower concludes a commit from two syncs: that of its leader, and its own (ADR 0041).
 //!
-//! Invariant: openraft hears of a commit from here only if [`concluded`] returns it. That function counts the same two
+//! Invariant: openraft gets a commit from here only if [`concluded`] returns it. That function counts the same two
 //! acknowledgements that the leader would count. Everything else in this file decides only how soon it is called.
 
 use crate::raft::peers::Peers;
