@@ -10,6 +10,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
+pub(super) const TOO_MANY: &str = "too many messages wait for the webhook";
+
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
 /// Longest pause that a receiver may request.
@@ -62,7 +64,7 @@ impl Delivery {
         for post in self.receiver.queued_posts(post, Instant::now()) {
             for dropped in self.queue.add(post) {
                 self.metrics.dropped.add_one();
-                self.count_lost_alarm(&dropped, "too many messages wait for the webhook");
+                self.count_lost_alarm(&dropped, TOO_MANY);
             }
         }
     }
@@ -81,17 +83,18 @@ impl Delivery {
             }
             Err(error) => error,
         };
-        let (reason, wanted, moved) = match &error {
+        let reason = self.receiver.reason_of(&error);
+        let (wanted, moved) = match &error {
             PostError::Refused { status, retry_after, body } => {
                 let wanted = retry_after.or_else(|| self.receiver.retry_after(status.as_u16(), body));
-                (self.receiver.reason(body), wanted, self.receiver.update_chat(body))
+                (wanted, self.receiver.update_chat(body))
             }
-            PostError::Http(_) => (None, None, false),
+            PostError::Http(_) => (None, false),
         };
         let why = self.receiver.why(&error);
         if moved {
             // The chat has another ID now, in all posts.
-            self.queue.failed((at, post), Instant::now());
+            self.keep((at, post), &error);
             self.queue.bodies().for_each(|body| self.receiver.readdress(body));
             let chat_id = self.receiver.chat();
             warn!(webhook = %self.poster, chat_id, "the chat has a new ID: change chat_id in node.toml");
@@ -108,13 +111,18 @@ impl Delivery {
         let pause = wanted.map_or(pause, |wanted| wanted.clamp(pause, RETRY_AFTER_MAX));
         let (tried, pause_ms) = (self.failed, pause.as_millis());
         warn!(webhook = %self.poster, %error, reason, tried, pause_ms, "webhook unreachable; retrying");
-        if let Some(lost) = self.queue.failed((at, post), Instant::now()) {
-            warn!(webhook = %self.poster, %error, reason, "webhook unreachable; message dropped");
-            self.metrics.given_up.add_one();
-            self.count_lost_alarm(&lost, &why);
-        }
+        self.keep((at, post), &error);
         self.metrics.alarms.wait(self.queue.late_alarms(), Some(&why));
         Some(pause)
+    }
+
+    /// Puts a post back for another attempt, unless it is too old.
+    fn keep(&mut self, failed: (usize, QueuedPost), error: &PostError) {
+        let Some(lost) = self.queue.failed(failed, Instant::now()) else { return };
+        let reason = self.receiver.reason_of(error);
+        warn!(webhook = %self.poster, %error, reason, "webhook unreachable; message dropped");
+        self.metrics.given_up.add_one();
+        self.count_lost_alarm(&lost, &self.receiver.why(error));
     }
 
     fn count_lost_alarm(&self, post: &QueuedPost, why: &str) {

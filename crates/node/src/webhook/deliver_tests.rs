@@ -224,6 +224,16 @@ async fn an_alarm_that_is_too_old_or_has_no_room_is_counted_as_lost() {
 
 const MOVED: &str = r#"{"ok":false,"error_code":400,"parameters":{"migrate_to_chat_id":-1007}}"#;
 
+/// Bug: the alarm vanished without a count or a log line.
+#[tokio::test]
+async fn an_alarm_that_is_too_old_for_the_new_chat_is_counted_as_lost() {
+    let mut delivery = delivery("telegram", vec![answer("400 Bad Request", MOVED)]).await;
+    let long_ago = Instant::now().checked_sub(Duration::from_secs(3_600)).unwrap();
+    delivery.queue.add(QueuedPost::new(b"{}".to_vec(), &post_of("alarm", "a").messages, long_ago));
+    assert_eq!(attempt(&mut delivery).await, (None, 1));
+    assert_eq!((delivery.metrics.given_up.get(), delivery.queue.bodies().count()), (1, 0));
+}
+
 #[tokio::test]
 async fn all_waiting_and_later_posts_go_to_the_new_chat() {
     let mut delivery = delivery("telegram", vec![answer("400 Bad Request", MOVED)]).await;

@@ -36,7 +36,7 @@ pub use test_post::{TestWebhookError, test_webhook};
 
 /// Pause between two looks at the alarms. Alarms that are raised close together are sent together.
 const LOOK: Duration = Duration::from_millis(500);
-/// Posts that may wait. Further posts are dropped and counted, because the receiver has been unreachable for long.
+/// Posts that may wait for the end of an attempt. Further messages stay in [`UnsentAlarms`].
 const POSTS_MAX: usize = 64;
 
 /// The connection to the receiver, and its kind.
@@ -144,7 +144,9 @@ impl AlarmPoster {
         for message in &mut messages {
             message.at_ms = unix_ms();
         }
-        self.unsent.add(messages, Instant::now());
+        if self.unsent.add(messages, Instant::now()) {
+            self.metrics.alarms.lose(deliver::TOO_MANY, Instant::now());
+        }
     }
 
     /// Looks at all keys. This is necessary after changes that this node did not see one by one, for example in a
@@ -175,6 +177,9 @@ impl AlarmPoster {
     }
 
     fn send_waiting(&mut self) {
+        let Ok(room) = self.posts.try_reserve() else {
+            return tracing::warn!("webhook too slow: {POSTS_MAX} posts wait");
+        };
         let (node, run) = (self.cluster.local.node_id, self.cluster.local.run);
         let mut post = Post::new(self.cluster.local.cluster.to_string(), node);
         if !self.unsent.take(&mut post, self.messages_max) {
@@ -184,10 +189,7 @@ impl AlarmPoster {
             self.last_number += 1;
             message.id = format!("{node}-{run:016x}-{}", self.last_number);
         }
-        if self.posts.try_send(post).is_err() {
-            self.metrics.dropped.add_one();
-            tracing::warn!("webhook too slow: {POSTS_MAX} messages wait, and one was dropped");
-        }
+        room.send(post);
     }
 }
 

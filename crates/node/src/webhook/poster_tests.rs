@@ -144,3 +144,29 @@ async fn an_alarm_that_began_again_is_told_by_a_node_that_leads_again() {
         poster.look().await;
     }
 }
+
+/// Bug: while an attempt took long, new alarms were dropped, and operators were not warned.
+#[tokio::test]
+async fn an_alarm_behind_a_slow_receiver_is_told_later_or_counted_as_lost() {
+    let node = LoneNode::leader().await;
+    let key = node.add_keys(1, Policy::default()).await[0];
+    let frozen = Message {
+        id: String::new(),
+        kind: "key_frozen",
+        alarm: None,
+        key: None,
+        text: String::new(),
+        at_ms: None,
+    };
+    for (later_changes, expected) in [(0, (true, 0)), (10_000, (false, 1))] {
+        let (mut poster, mut waiting) = poster(&node);
+        while poster.posts.try_send(Post::new(String::new(), 1)).is_ok() {}
+        raise(&node, key);
+        poster.look().await;
+        poster.add_messages(vec![frozen.clone(); later_changes]);
+        assert_eq!(told(&mut waiting), [""; 0]);
+        poster.look().await;
+        let is_told = told(&mut waiting).contains(&"alarm key-0".to_owned());
+        assert_eq!((is_told, poster.metrics.alarms.read(Instant::now()).0), expected);
+    }
+}

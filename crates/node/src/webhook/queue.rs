@@ -81,6 +81,7 @@ impl Queue {
     }
 
     /// Puts a post back in its place for another attempt. Returns it if it is too old.
+    #[must_use]
     pub(super) fn failed(&mut self, (at, mut post): (usize, QueuedPost), now: Instant) -> Option<QueuedPost> {
         post.tried = post.tried.saturating_add(1);
         if now.saturating_duration_since(post.since) >= KEPT {

@@ -17,9 +17,7 @@ pub enum TestWebhookError {
 }
 
 /// Sends one message with the settings of this node. Returns the address without its secret parts.
-///
-/// # Errors
-/// If the receiver did not take the message. There is only one attempt.
+/// There is only one attempt.
 pub async fn test_webhook(config: &NodeConfig) -> Result<String, TestWebhookError> {
     let settings = config.webhook.as_ref().ok_or(TestWebhookError::NotConfigured)?;
     let (poster, mut receiver) = settings.open()?;

@@ -1,7 +1,7 @@
 //! Messages that the leader may not have sent before it stopped, and messages that did not fit into its last post.
 //! Every node keeps them. This file is pure, with time as data.
 
-use super::message::{Message, Post};
+use super::message::{Message, Post, Urgency};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -21,11 +21,12 @@ pub(super) struct UnsentAlarms {
 }
 
 impl UnsentAlarms {
-    pub(super) fn add(&mut self, messages: Vec<Message>, now: Instant) {
+    /// Returns whether an alarm was left out.
+    pub(super) fn add(&mut self, messages: Vec<Message>, now: Instant) -> bool {
         self.waiting.extend(messages.into_iter().map(|message| (now, message)));
         let beyond = self.waiting.len().saturating_sub(UNSENT_MAX);
-        self.waiting.drain(..beyond);
         self.more += beyond;
+        self.waiting.drain(..beyond).any(|(_, message)| message.urgency() == Urgency::Alarm)
     }
 
     /// Call this if this node is the leader. It moves up to `room` messages to the post. Returns whether there is

@@ -75,13 +75,14 @@ impl Receiver {
         (!said.is_empty() && !has_secret).then_some(said)
     }
 
+    pub(super) fn reason_of(&self, error: &PostError) -> Option<String> {
+        let PostError::Refused { body, .. } = error else { return None };
+        self.reason(body)
+    }
+
     /// The failure with the reason of the receiver, as one line without secrets.
     pub(super) fn why(&self, error: &PostError) -> String {
-        let reason = match error {
-            PostError::Refused { body, .. } => self.reason(body),
-            PostError::Http(_) => None,
-        };
-        reason.map_or_else(|| error.to_string(), |reason| format!("{error}: {reason}"))
+        self.reason_of(error).map_or_else(|| error.to_string(), |reason| format!("{error}: {reason}"))
     }
 
     /// The pause that the receiver needs after this answer, if it has no HTTP header for it.
