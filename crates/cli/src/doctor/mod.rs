@@ -44,8 +44,11 @@ pub(crate) struct DoctorArgs {
 
 pub(crate) async fn run(args: &DoctorArgs) -> Result<(), CliError> {
     let mut findings = Vec::new();
+    let directory = std::env::current_dir();
     for part in &machine::parts(args)? {
         findings.extend(parts::check(part, args).await);
+        // The check of `interlock web3signer` enters the directory of that process. Relative paths start in ours.
+        let _may_be_deleted = directory.as_ref().map(std::env::set_current_dir);
     }
     let wrong = findings.iter().filter(|finding| finding.is_wrong()).count();
     output::show(args.output, &findings, |findings| render(findings))?;

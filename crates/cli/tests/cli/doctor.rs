@@ -1,8 +1,12 @@
-//! `signer doctor` with a healthy guard cluster.
+//! `signer doctor` with a healthy guard cluster, and `doctor`.
 
 use crate::guard::Guard;
+use crate::support::Scratch;
 use crate::validator::{CHAIN, Validator, write_key, write_signer};
+use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, Stdio};
 
 #[test]
 fn what_endangers_a_key_is_found_before_it_signs() {
@@ -44,4 +48,23 @@ fn what_endangers_a_key_is_found_before_it_signs() {
     let alone = guard.scratch.run("signer doctor --config alpha.toml --output json");
     assert_eq!(alone.code, 0, "{alone:?}");
     assert!(alone.stdout.contains(r#""result":"warning","check":"guard""#), "{alone:?}");
+}
+
+/// Bug: after the check of a running `interlock web3signer`, relative paths started in the directory of that process.
+#[test]
+fn the_doctor_returns_from_the_directory_of_a_process() {
+    let scratch = Scratch::new();
+    std::fs::create_dir(scratch.path("service")).unwrap();
+    scratch.write("service/signer.toml", "of_the_service = 1");
+    scratch.write("operator.toml", "of_the_operator = 1");
+    // The doctor sees only the command line and the directory of a process, so a shell can stand in.
+    scratch.write("service/web3signer", "echo; read -r line");
+    let mut service = Command::new("sh");
+    service.arg0("interlock").args(["web3signer", "--interlock-config=signer.toml"]);
+    service.current_dir(scratch.path("service")).stdin(Stdio::piped()).stdout(Stdio::piped());
+    let mut service = service.spawn().unwrap();
+    service.stdout.take().unwrap().read_exact(&mut [0]).unwrap();
+    let found = scratch.run("doctor --offline --signer service/signer.toml --operator operator.toml");
+    service.wait().unwrap();
+    assert!(found.stdout.contains("of_the_service") && found.stdout.contains("of_the_operator"), "{found:?}");
 }
