@@ -31,9 +31,6 @@ pub(crate) fn stored_record_to_wire(stored: &StoredRecord) -> v1::AuditRecord {
 }
 
 /// Parses a record of a page, to check the chain.
-///
-/// # Errors
-/// Names the field that cannot be decoded.
 pub fn stored_record_from_wire(wire: &v1::AuditRecord) -> Result<StoredRecord, String> {
     let record = AuditRecord::from_bytes(&wire.encoded).map_err(|error| format!("field encoded: {error}"))?;
     let before = wire.chain_before.as_deref().map(codec::decode_chain).transpose();

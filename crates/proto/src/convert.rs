@@ -33,26 +33,14 @@ pub(crate) fn required<T>(field: &'static str, value: Option<T>) -> Result<T, Co
     value.ok_or(ConversionError::Missing { field })
 }
 
-/// Parses a cluster id.
-///
-/// # Errors
-/// If it does not have 16 bytes.
 pub fn cluster_id(wire: &[u8]) -> Result<ClusterId, ConversionError> {
     bytes("cluster_id", wire).map(ClusterId)
 }
 
-/// Parses a key id.
-///
-/// # Errors
-/// If it does not have 32 bytes.
 pub fn key_id(wire: &[u8]) -> Result<KeyId, ConversionError> {
     bytes("key_id", wire).map(KeyId)
 }
 
-/// Parses an incarnation.
-///
-/// # Errors
-/// If it does not have 16 bytes.
 pub fn incarnation(wire: &[u8]) -> Result<Incarnation, ConversionError> {
     bytes("incarnation", wire).map(Incarnation)
 }
@@ -114,9 +102,6 @@ pub fn approved_from_wire(wire: &v1::Approved) -> Result<Approved, ConversionErr
 }
 
 /// Parses an approval that contains only its differences from the previous one.
-///
-/// # Errors
-/// If its key ID is malformed, or there is no previous approval.
 pub fn approved_alike_from_wire(
     wire: &v1::ApprovedAlike,
     before: Option<&Approved>,
@@ -199,8 +184,7 @@ pub fn share_to_wire(signer: &str, share: HeldShare) -> v1::HeldShare {
     v1::HeldShare { signer: signer.to_owned(), threshold, id, public_half }
 }
 
-/// # Errors
-/// If a field is out of range. No share signs alone, and ids start at 1.
+/// No share signs alone, and ids start at 1.
 pub fn share_from_wire(wire: &v1::HeldShare) -> Result<HeldShare, ConversionError> {
     let at_least = |field, value: u32, least| {
         let number = u16::try_from(value).ok().filter(|number| *number >= least);
@@ -214,9 +198,7 @@ pub fn share_from_wire(wire: &v1::HeldShare) -> Result<HeldShare, ConversionErro
 }
 
 /// Parses the newest block and attestation of an Ethereum key. Such a key has no floor and no window.
-///
-/// # Errors
-/// If a position is not from an Ethereum key.
+/// Positions of other protocols are an error.
 pub fn ethereum_record_from_wire(key: &v1::Key) -> Result<EthereumRecord, ConversionError> {
     let mut record = EthereumRecord::default();
     for mark in &key.marks {

@@ -54,9 +54,6 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
 }
 
 /// The texts in the result are safe to print.
-///
-/// # Errors
-/// If a key ID or a position is malformed.
 pub fn signer_report_from_wire(wire: &v1::SignerReport) -> Result<SignerReport, ConversionError> {
     let keys = wire.keys.iter().map(|key| Ok((key_id(&key.key_id)?, key_report(key)?)));
     Ok(SignerReport {

@@ -69,7 +69,6 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Creates an identity from its parts.
     pub fn new(name: &str, role: Role) -> Result<Self, IdentityError> {
         let fits = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if name.is_empty() || name.len() > 63 || !name.chars().all(fits) {

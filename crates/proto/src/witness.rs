@@ -47,8 +47,7 @@ pub fn content_to_wire(content: Content) -> v1::VoteContent {
     }
 }
 
-/// # Errors
-/// If a field is missing, or too long for the audit trail.
+/// A field that is too long for the audit trail is an error.
 pub fn sighting_from_wire(wire: &v1::SeenVote) -> Result<Sighting, ConversionError> {
     let content = |wire: &v1::VoteContent| {
         let timestamp = timestamp_from_wire(required("vote.timestamp", wire.timestamp.as_ref())?);

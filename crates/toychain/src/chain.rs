@@ -1,9 +1,9 @@
-//! The chain: it advances heights. Its user can kill nodes, cut their connections, and attempt double signs.
+//! The chain: it advances heights. Its user can kill nodes and attempt double signs.
 
 use crate::block;
 use crate::config::ChainConfig;
-use crate::error::{DoubleSignError, DoubleSignOutcome, NodeError, NotConnected, StartError};
-use crate::event::{Event, Step};
+use crate::error::ChainError;
+use crate::event::{DoubleSignOutcome, Event, Step};
 use crate::ledger::{Report, SignatureRecord};
 use crate::node::RunningNode;
 use crate::shared::Shared;
@@ -39,12 +39,12 @@ pub struct Chain {
 
 impl Chain {
     /// Starts the nodes, which listen for their signers. No height starts before [`Chain::begin`].
-    pub async fn start(config: ChainConfig) -> Result<Self, StartError> {
+    pub async fn start(config: ChainConfig) -> Result<Self, ChainError> {
         if config.listen.is_empty() {
-            return Err(StartError::NoNodes);
+            return Err(ChainError::NoNodes);
         }
         if config.block_interval_ms == 0 {
-            return Err(StartError::NoBlockInterval);
+            return Err(ChainError::NoBlockInterval);
         }
         let shared = Arc::new(Shared::new(config));
         let mut nodes = Vec::new();
@@ -71,14 +71,14 @@ impl Chain {
     }
 
     /// Waits until every node has a signer with the right key.
-    pub async fn wait_until_connected(&self, limit: Duration) -> Result<(), NotConnected> {
+    pub async fn wait_until_connected(&self, limit: Duration) -> Result<(), ChainError> {
         let mut connected = self.shared.connected.subscribe();
         if timeout(limit, connected.wait_for(|nodes| !nodes.contains(&false))).await.is_ok() {
             return Ok(());
         }
         let nodes = self.shared.connected.borrow();
         let missing = (0..nodes.len()).filter(|node| !nodes[*node]);
-        Err(NotConnected { nodes: missing.collect(), waited_ms: limit.as_millis() })
+        Err(ChainError::NotConnected { nodes: missing.collect(), waited_ms: limit.as_millis() })
     }
 
     /// Starts the heights, at the configured first one.
@@ -94,7 +94,6 @@ impl Chain {
         }
     }
 
-    /// Lets heights pass again.
     pub fn resume(&self) {
         *self.pause.lock().expect(NO_PANIC) = None;
     }
@@ -104,7 +103,6 @@ impl Chain {
         *self.shared.height.borrow()
     }
 
-    /// The account so far.
     pub fn report(&self) -> Report {
         self.shared.ledger.borrow().report.clone()
     }
@@ -133,10 +131,10 @@ impl Chain {
     }
 
     /// Requests a vote for another block from a node's signer, at the position of the newest vote of any node.
-    pub async fn attempt_double_sign(&self, node: usize) -> Result<DoubleSignOutcome, DoubleSignError> {
+    pub async fn attempt_double_sign(&self, node: usize) -> Result<DoubleSignOutcome, ChainError> {
         let attempts = running(&mut self.nodes.lock().await, node)?.attempts.clone();
         let (sender, outcome) = oneshot::channel();
-        let no_answer = |reason: &str| DoubleSignError::NoAnswer { reason: reason.to_owned() };
+        let no_answer = |reason: &str| ChainError::NoAnswer { reason: reason.to_owned() };
         let attempt = async {
             attempts.send(sender).await.map_err(|_| no_answer("the node was stopped"))?;
             outcome.await.map_err(|_| no_answer("the node was stopped"))?
@@ -146,7 +144,7 @@ impl Chain {
     }
 
     /// Kills a node, and returns when its sockets are closed.
-    pub async fn stop_node(&self, node: usize) -> Result<(), NodeError> {
+    pub async fn stop_node(&self, node: usize) -> Result<(), ChainError> {
         let mut nodes = self.nodes.lock().await;
         running(&mut nodes, node)?.task.shutdown().await;
         nodes[node] = None;
@@ -155,21 +153,15 @@ impl Chain {
     }
 
     /// Starts a stopped node again, on the same address.
-    pub async fn start_node(&self, node: usize) -> Result<(), NodeError> {
+    pub async fn start_node(&self, node: usize) -> Result<(), ChainError> {
         let mut nodes = self.nodes.lock().await;
         match running(&mut nodes, node) {
-            Err(NodeError::Stopped { .. }) => {}
+            Err(ChainError::Stopped { .. }) => {}
             Err(error) => return Err(error),
-            Ok(_) => return Err(NodeError::Running { node }),
+            Ok(_) => return Err(ChainError::Running { node }),
         }
         let listener = Listener::bind(&self.addresses[node]).await?;
         nodes[node] = Some(RunningNode::start(node, &self.shared, listener));
-        Ok(())
-    }
-
-    /// Closes a node's connection to its signer, even during a request. The signer may connect again.
-    pub async fn drop_connection(&self, node: usize) -> Result<(), NodeError> {
-        running(&mut self.nodes.lock().await, node)?.cut.send_replace(());
         Ok(())
     }
 
@@ -205,10 +197,10 @@ impl Chain {
     }
 }
 
-fn running(nodes: &mut [Option<RunningNode>], node: usize) -> Result<&mut RunningNode, NodeError> {
+fn running(nodes: &mut [Option<RunningNode>], node: usize) -> Result<&mut RunningNode, ChainError> {
     let count = nodes.len();
-    let slot = nodes.get_mut(node).ok_or(NodeError::NoSuchNode { node, count })?;
-    slot.as_mut().ok_or(NodeError::Stopped { node })
+    let slot = nodes.get_mut(node).ok_or(ChainError::NoSuchNode { node, count })?;
+    slot.as_mut().ok_or(ChainError::Stopped { node })
 }
 
 async fn pass_heights(shared: Arc<Shared>, turn: Arc<Mutex<()>>) {

@@ -23,7 +23,6 @@ pub struct SignatureRecord {
     pub is_repeat: bool,
 }
 
-/// Two conflicting signatures.
 #[derive(Clone, Debug)]
 pub struct Conflict {
     pub first: SignatureRecord,
@@ -65,7 +64,6 @@ enum Payload {
     Proposal(Vec<u8>),
 }
 
-/// All signatures.
 #[derive(Debug, Default)]
 pub(crate) struct Ledger {
     /// In order of time.

@@ -20,8 +20,8 @@ mod shared;
 
 pub use chain::Chain;
 pub use config::ChainConfig;
-pub use error::{DoubleSignError, DoubleSignOutcome, NodeError, NotConnected, StartError};
-pub use event::{Event, Step};
+pub use error::ChainError;
+pub use event::{DoubleSignOutcome, Event, Step};
 pub use ledger::{Conflict, Report, SignatureRecord};
 pub use rpc::{Rpc, VoteEvents};
 

@@ -4,8 +4,8 @@
 //! repeats the request, until the chain has advanced or there were too many retries.
 
 use crate::block;
-use crate::error::{DoubleSignError, DoubleSignOutcome};
-use crate::event::Event;
+use crate::error::ChainError;
+use crate::event::{DoubleSignOutcome, Event};
 use crate::request::{Answer, Request};
 use crate::shared::Shared;
 use ed25519_dalek::SigningKey;
@@ -22,13 +22,12 @@ const RETRIES_MAX: u32 = 50;
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Receives the outcome of an attempted double sign.
-type Attempt = oneshot::Sender<Result<DoubleSignOutcome, DoubleSignError>>;
+type Attempt = oneshot::Sender<Result<DoubleSignOutcome, ChainError>>;
 
 /// Controls a node. Dropping it ends the node.
 pub(crate) struct RunningNode {
     pub(crate) task: JoinSet<()>,
     pub(crate) attempts: mpsc::Sender<Attempt>,
-    pub(crate) cut: watch::Sender<()>,
 }
 
 /// Dropping it closes its sockets.
@@ -43,15 +42,12 @@ struct Node {
     is_key_checked: bool,
     heights: watch::Receiver<i64>,
     attempts: mpsc::Receiver<Attempt>,
-    /// Changes when the connection must be closed.
-    cut: watch::Receiver<()>,
     last_exchange: Instant,
 }
 
 impl RunningNode {
     pub(crate) fn start(index: usize, shared: &Arc<Shared>, listener: Listener) -> Self {
         let (attempts, incoming) = mpsc::channel(1);
-        let cut = watch::Sender::new(());
         let node = Node {
             index,
             shared: shared.clone(),
@@ -61,10 +57,9 @@ impl RunningNode {
             is_key_checked: false,
             heights: shared.height.subscribe(),
             attempts: incoming,
-            cut: cut.subscribe(),
             last_exchange: Instant::now(),
         };
-        Self { task: JoinSet::from_iter([node.run()]), attempts, cut }
+        Self { task: JoinSet::from_iter([node.run()]), attempts }
     }
 }
 
@@ -81,7 +76,6 @@ impl Node {
                     // The caller may have stopped waiting. The ledger has the outcome anyway.
                     let _sent = attempt.send(outcome);
                 }
-                Ok(()) = self.cut.changed() => self.drop_link("cut on request"),
                 () = tokio::time::sleep_until(next_ping.into()) => self.ping().await,
             }
         }
@@ -107,13 +101,13 @@ impl Node {
     }
 
     /// Requests a vote that conflicts with the newest vote of any node.
-    async fn attempt_double_sign(&mut self) -> Result<DoubleSignOutcome, DoubleSignError> {
+    async fn attempt_double_sign(&mut self) -> Result<DoubleSignOutcome, ChainError> {
         let last_vote = self.shared.ledger.borrow().last_vote;
-        let (msg_type, height) = last_vote.ok_or(DoubleSignError::NothingSigned)?;
+        let (msg_type, height) = last_vote.ok_or(ChainError::NothingSigned)?;
         let request = block::rival_vote(msg_type, height, self.index, &self.validator_address());
         let step = request.step();
         let asked_at = Instant::now();
-        match self.ask(&request).await.map_err(|reason| DoubleSignError::NoAnswer { reason })? {
+        match self.ask(&request).await.map_err(|reason| ChainError::NoAnswer { reason })? {
             Answer::Refused(error) => {
                 self.shared.count(|report| report.refused_double_signs += 1);
                 Ok(DoubleSignOutcome::Refused { height, step, description: error.description })
@@ -122,7 +116,7 @@ impl Node {
                 self.shared.settle(self.index, &request, answer, asked_at.elapsed());
                 Ok(DoubleSignOutcome::Signed { height, step })
             }
-            Answer::Invalid(fault) => Err(DoubleSignError::InvalidAnswer { reason: fault.to_string() }),
+            Answer::Invalid(fault) => Err(ChainError::InvalidAnswer { reason: fault.to_string() }),
         }
     }
 
@@ -149,8 +143,6 @@ impl Node {
                 continue;
             };
             self.link = Some(connection);
-            // An earlier request to close the connection does not apply to this new one.
-            self.cut.mark_unchanged();
             if self.is_key_checked || self.check_key().await {
                 self.is_key_checked = true;
                 self.shared.set_connected(self.index, true);
@@ -187,10 +179,7 @@ impl Node {
             link.send(request).await.map_err(|error| error.to_string())?;
             link.recv().await.map_err(|error| error.to_string())
         };
-        let answer = tokio::select! {
-            answer = tokio::time::timeout(timeout, ask) => answer,
-            Ok(()) = self.cut.changed() => return Err("cut on request".to_owned()),
-        };
+        let answer = tokio::time::timeout(timeout, ask).await;
         self.last_exchange = Instant::now();
         answer.unwrap_or_else(|_| Err(format!("no answer within {} ms", timeout.as_millis())))
     }

@@ -17,15 +17,10 @@ pub(crate) enum Request {
     Vote(Vote),
 }
 
-/// The result of checking the signer's answer.
+/// The result of checking the signer's answer. A signature in it is valid, and a refusal is final.
 #[derive(Debug)]
 pub(crate) enum Answer {
-    /// A valid signature, and its signed bytes.
-    Signed {
-        sign_bytes: Vec<u8>,
-        signature: Vec<u8>,
-    },
-    /// A refusal: final.
+    Signed { sign_bytes: Vec<u8>, signature: Vec<u8> },
     Refused(RemoteSignerError),
     Invalid(Fault),
 }
@@ -86,7 +81,6 @@ impl Request {
         }
     }
 
-    /// Judges an answer.
     pub(crate) fn check(&self, chain_id: &str, key: &VerifyingKey, answer: Message) -> Answer {
         match (self, answer) {
             (Self::Proposal(_), Message::SignedProposalResponse(response)) => match response.error {

@@ -9,9 +9,7 @@ mod support;
 
 use ed25519_dalek::SigningKey;
 use interlock_privval::{Address, decode_canonical_vote};
-use interlock_toychain::{
-    Chain, ChainConfig, DoubleSignError, DoubleSignOutcome, Event, NodeError, StartError, Step,
-};
+use interlock_toychain::{Chain, ChainConfig, ChainError, DoubleSignOutcome, Event, Step};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -106,7 +104,7 @@ async fn before_anything_is_signed_there_is_nothing_to_conflict_with() {
     let chain = Chain::start(patient_config(1)).await.unwrap();
     let _signer = TestSigner::spawn(&chain.addresses()[0], Behaviour::honest());
     chain.wait_until_connected(DEADLINE).await.unwrap();
-    assert!(matches!(chain.attempt_double_sign(0).await, Err(DoubleSignError::NothingSigned)));
+    assert!(matches!(chain.attempt_double_sign(0).await, Err(ChainError::NothingSigned)));
 }
 
 #[tokio::test]
@@ -174,7 +172,7 @@ async fn a_signer_with_another_key_is_sent_away() {
     let signer = TestSigner::spawn_with_key(&chain.addresses()[0], Behaviour::honest(), stranger);
     wait_for(&mut events, |event| matches!(event, Event::WrongKey { node: 0, .. }).then_some(())).await;
     let error = chain.wait_until_connected(Duration::from_millis(1)).await.unwrap_err();
-    assert_eq!(error.nodes, [0]);
+    assert!(matches!(&error, ChainError::NotConnected { nodes, .. } if *nodes == [0]), "{error}");
     drop(signer);
     let _right = TestSigner::spawn(&chain.addresses()[0], Behaviour::honest());
     chain.wait_until_connected(DEADLINE).await.unwrap();
@@ -218,10 +216,9 @@ async fn a_killed_node_asks_no_more_and_the_other_goes_on() {
     assert!(next.node == 1 && next.at > killed_at);
     wait_past(&mut events, chain.height() + 3).await;
     assert!(signers[0].seen.borrow().asked.iter().all(|(height, _)| *height <= killed_height));
-    assert!(matches!(chain.stop_node(0).await, Err(NodeError::Stopped { node: 0 })));
-    assert!(matches!(chain.drop_connection(0).await, Err(NodeError::Stopped { node: 0 })));
-    assert!(matches!(chain.start_node(1).await, Err(NodeError::Running { node: 1 })));
-    assert!(matches!(chain.start_node(5).await, Err(NodeError::NoSuchNode { node: 5, count: 2 })));
+    assert!(matches!(chain.stop_node(0).await, Err(ChainError::Stopped { node: 0 })));
+    assert!(matches!(chain.start_node(1).await, Err(ChainError::Running { node: 1 })));
+    assert!(matches!(chain.start_node(5).await, Err(ChainError::NoSuchNode { node: 5, count: 2 })));
 
     chain.start_node(0).await.unwrap();
     chain.wait_until_connected(DEADLINE).await.unwrap();
@@ -231,21 +228,6 @@ async fn a_killed_node_asks_no_more_and_the_other_goes_on() {
     let from_zero = chain.first_signature_elsewhere(1, back_at, DEADLINE).await.unwrap();
     assert_eq!(from_zero.node, 0);
     assert_eq!(chain.last_signature(0).unwrap().node, 0);
-    let report = chain.stop().await;
-    assert_eq!((report.missed, report.conflicts.len()), (0, 0));
-}
-
-#[tokio::test]
-async fn a_cut_connection_is_dialed_again_and_no_height_is_lost() {
-    let (chain, signers) = begin_with(patient_config(1), &[Behaviour::honest()]).await;
-    let mut events = chain.events();
-    for _ in 0..3 {
-        chain.drop_connection(0).await.unwrap();
-        wait_for(&mut events, |event| matches!(event, Event::Disconnected { .. }).then_some(())).await;
-        wait_for(&mut events, |event| matches!(event, Event::Connected { .. }).then_some(())).await;
-    }
-    wait_past(&mut events, chain.height() + 2).await;
-    assert!(signers[0].seen.borrow().connections >= 4);
     let report = chain.stop().await;
     assert_eq!((report.missed, report.conflicts.len()), (0, 0));
 }
@@ -264,13 +246,13 @@ async fn an_idle_node_pings() {
 #[tokio::test]
 async fn configurations_that_cannot_work() {
     let none = ChainConfig::new("toy-1", validator_key().verifying_key(), Vec::new());
-    assert!(matches!(Chain::start(none).await, Err(StartError::NoNodes)));
+    assert!(matches!(Chain::start(none).await, Err(ChainError::NoNodes)));
     let mut no_time = patient_config(1);
     no_time.block_interval_ms = 0;
-    assert!(matches!(Chain::start(no_time).await, Err(StartError::NoBlockInterval)));
+    assert!(matches!(Chain::start(no_time).await, Err(ChainError::NoBlockInterval)));
     let mut nowhere = patient_config(1);
     nowhere.listen = vec!["unix:///nonexistent/node.sock".parse().unwrap()];
-    assert!(matches!(Chain::start(nowhere).await, Err(StartError::Bind(_))));
+    assert!(matches!(Chain::start(nowhere).await, Err(ChainError::Bind(_))));
 }
 
 #[tokio::test]

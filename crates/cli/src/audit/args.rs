@@ -12,7 +12,7 @@ pub(crate) enum AuditCommand {
     /// Check that each record follows from the previous one
     Verify(AuditVerifyArgs),
     /// Write all records that are kept, oldest first, one line of JSON each
-    Export(AuditExportArgs),
+    Export(AuditSourceArgs),
     /// Write what happened in a period, for an audit
     Report(AuditReportArgs),
 }
@@ -57,12 +57,6 @@ pub(crate) struct AuditVerifyArgs {
     pub(crate) source: AuditSourceArgs,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct AuditExportArgs {
-    #[command(flatten)]
-    pub(crate) source: AuditSourceArgs,
 }
 
 #[derive(Debug, Args)]

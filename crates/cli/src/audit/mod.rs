@@ -2,12 +2,12 @@
 
 pub(crate) mod args;
 mod report;
-mod source;
+pub(crate) mod source;
 
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::operator::{connect, read_key};
 use crate::output::{self, OutputFormat, table};
-use args::{AuditCommand, AuditExportArgs, AuditTailArgs, AuditVerifyArgs};
+use args::{AuditCommand, AuditSourceArgs, AuditTailArgs, AuditVerifyArgs};
 use interlock_client::OperatorClient;
 use interlock_core::{KeyId, LogPosition};
 use interlock_node::{ChainCheck, ChainReport};
@@ -55,7 +55,6 @@ struct VerifyView {
     holds: bool,
 }
 
-/// The place of a record in the log.
 #[derive(Debug, Clone, Copy, Serialize)]
 struct PlaceView {
     log_index: u64,
@@ -109,9 +108,7 @@ pub(crate) async fn find_key(client: &OperatorClient, text: Option<&str>) -> Res
 }
 
 async fn print_source(client: &OperatorClient, node: u64) {
-    let reports = client.node_status().await;
-    let answer = reports.into_iter().find(|report| report.node_id == node);
-    let status = answer.and_then(|report| report.status.ok());
+    let status = report::nodes(client).await.remove(&node).flatten();
     if status.as_ref().is_some_and(|status| status.leader_heard == Some(false)) {
         output::note(&format!("UNCONFIRMED: node {node} knows no leader; newer records may be missing"));
     }
@@ -132,8 +129,8 @@ fn show(format: OutputFormat, records: Vec<v1::AuditRecord>, with_header: bool) 
     }
 }
 
-async fn export(args: &AuditExportArgs) -> Result<(), CliError> {
-    let mut source = Source::open(&args.source)?;
+async fn export(args: &AuditSourceArgs) -> Result<(), CliError> {
+    let mut source = Source::open(args)?;
     require_undamaged(&source.read_all(|page| show(OutputFormat::Json, page.records, false)).await?)
 }
 
@@ -151,14 +148,18 @@ async fn verify(args: &AuditVerifyArgs) -> Result<(), CliError> {
             "at {} the chain is {}, but the previous record gives {} ({} such places)",
             first.at, first.found, first.expected, report.break_count
         );
-        return Err(CliError::AuditBroken { problem });
+        return Err(broken(&problem));
     }
     require_undamaged(&damage)
 }
 
 fn require_undamaged(damage: &[String]) -> Result<(), CliError> {
     let Some(first) = damage.first() else { return Ok(()) };
-    Err(CliError::AuditBroken { problem: format!("{first} ({} such places)", damage.len()) })
+    Err(broken(&format!("{first} ({} such places)", damage.len())))
+}
+
+fn broken(problem: &str) -> CliError {
+    CliError::new(&codes::AUDIT_BROKEN, format!("the audit trail is broken: {problem}"))
 }
 
 impl RecordView {
@@ -208,7 +209,7 @@ fn render(views: &[RecordView], head: bool) -> String {
     let rows = views.iter().map(|view| {
         [
             format!("{}.{}", view.log_index, view.item),
-            view.applied_at_ms.map_or_else(|| "-".to_owned(), time_of),
+            output::cell(view.applied_at_ms.map(time_of)),
             view.key_id.chars().take(12).collect(),
             view.summary.clone(),
         ]

@@ -1,7 +1,7 @@
 //! The source of the records for `interlock audit`: a guard node, or a data directory on this machine.
 
 use crate::audit::args::AuditSourceArgs;
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::operator::connect;
 use interlock_client::OperatorClient;
 use interlock_core::{KeyId, LogPosition};
@@ -29,7 +29,7 @@ pub(crate) enum Source {
 }
 
 fn unreadable(error: impl std::fmt::Display) -> CliError {
-    CliError::AuditUnreadable { problem: error.to_string() }
+    CliError::new(&codes::AUDIT_UNREADABLE, format!("cannot read the audit trail: {error}"))
 }
 
 impl Source {
@@ -78,7 +78,7 @@ impl Source {
                 *id = Some(answered);
                 let stored = page.records.iter().map(stored_record_from_wire).collect::<Result<_, _>>();
                 Ok(Page {
-                    stored: stored.map_err(|problem| CliError::Answer { problem })?,
+                    stored: stored.map_err(CliError::answer)?,
                     records: page.records,
                     next: LogPosition { log_index: page.next_log_index, item: page.next_item },
                     end: page.end,

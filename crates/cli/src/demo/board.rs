@@ -17,7 +17,6 @@ const WINDOW: Duration = Duration::from_secs(2);
 const LEASE_INTERVAL: Duration = Duration::from_millis(100);
 const LEADER_INTERVAL: Duration = Duration::from_millis(300);
 
-/// The state that is shown.
 #[derive(Default)]
 pub(super) struct Board {
     leader: Option<u64>,

@@ -92,7 +92,9 @@ pub(super) fn free_addresses(count: usize) -> Result<Vec<String>, DemoError> {
     let all = (start..=LAST_PORT).chain(FIRST_PORT..start).map(|port| format!("127.0.0.1:{port}"));
     let free: Vec<String> = all.filter(|address| TcpListener::bind(address).is_ok()).take(count).collect();
     if free.len() < count {
-        return Err(DemoError::NoPorts { first: FIRST_PORT, last: LAST_PORT });
+        return Err(DemoError::Other(format!(
+            "no free ports between {FIRST_PORT} and {LAST_PORT} on 127.0.0.1"
+        )));
     }
     Ok(free)
 }

@@ -6,7 +6,6 @@
 mod board;
 mod ethereum;
 mod files;
-mod gaps;
 mod screen;
 mod stage;
 mod story;
@@ -18,7 +17,7 @@ use crate::pki::PkiError;
 use clap::Args;
 use interlock_client::OperatorError;
 use interlock_command::shutdown::wait_for_shutdown;
-use interlock_toychain::{DoubleSignError, NodeError, NotConnected, StartError};
+use interlock_toychain::ChainError;
 use serde::Serialize;
 use std::process::ExitStatus;
 use std::time::Duration;
@@ -70,15 +69,10 @@ pub(crate) struct Failover {
     gap_ms: u64,
 }
 
-/// Why the demo failed.
 #[derive(Debug, thiserror::Error)]
 pub enum DemoError {
     #[error("the scratch directory: {0}")]
     Scratch(std::io::Error),
-    #[error("no free ports between {first} and {last} on 127.0.0.1")]
-    NoPorts { first: u16, last: u16 },
-    #[error("the operating system gives no random bytes: {0}")]
-    Random(String),
     #[error(transparent)]
     Pki(#[from] PkiError),
     #[error("cannot start {name}: {source}")]
@@ -88,25 +82,13 @@ pub enum DemoError {
     #[error("{name} stopped unexpectedly ({status}):\n{log}")]
     Ended { name: String, status: ExitStatus, log: String },
     #[error(transparent)]
-    Chain(#[from] StartError),
-    #[error(transparent)]
-    NotConnected(#[from] NotConnected),
-    #[error(transparent)]
-    Node(#[from] NodeError),
+    Chain(#[from] ChainError),
     #[error(transparent)]
     Operator(#[from] OperatorError),
     #[error("the attempted double sign was not answered: {0}")]
-    DoubleSign(#[from] DoubleSignError),
-    #[error("{step}: not within {waited_ms} ms; last seen:\n{seen}")]
-    Late { step: &'static str, waited_ms: u128, seen: String },
+    DoubleSign(#[source] ChainError),
     #[error("{0}")]
-    MustNotHappen(String),
-    #[error("not finished within {} s", TIME_LIMIT.as_secs())]
-    TooLong,
-    #[error("interrupted by {0}")]
-    Interrupted(&'static str),
-    #[error("cannot wait for signals: {0}")]
-    Signals(std::io::Error),
+    Other(String),
 }
 
 pub(crate) async fn run(args: &DemoArgs) -> Result<(), CliError> {
@@ -119,12 +101,15 @@ pub(crate) async fn run(args: &DemoArgs) -> Result<(), CliError> {
 }
 
 async fn within_limits<T>(story: impl Future<Output = Result<T, DemoError>>) -> Result<T, DemoError> {
-    tokio::select! {
-        result = tokio::time::timeout(TIME_LIMIT, story) => result.unwrap_or(Err(DemoError::TooLong)),
-        signal = wait_for_shutdown(false) => {
-            Err(signal.map_or_else(DemoError::Signals, DemoError::Interrupted))
-        }
-    }
+    let why = tokio::select! {
+        result = story => return result,
+        () = tokio::time::sleep(TIME_LIMIT) => format!("not finished within {} s", TIME_LIMIT.as_secs()),
+        signal = wait_for_shutdown(false) => match signal {
+            Ok(signal) => format!("interrupted by {signal}"),
+            Err(error) => format!("cannot wait for signals: {error}"),
+        },
+    };
+    Err(DemoError::Other(why))
 }
 
 fn render(summary: &Summary) -> String {
@@ -148,7 +133,8 @@ fn render(summary: &Summary) -> String {
 
 fn random<const N: usize>() -> Result<[u8; N], DemoError> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(|error| DemoError::Random(error.to_string()))?;
+    getrandom::fill(&mut bytes)
+        .map_err(|error| DemoError::Other(format!("the operating system gives no random bytes: {error}")))?;
     Ok(bytes)
 }
 

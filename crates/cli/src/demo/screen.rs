@@ -1,5 +1,6 @@
 //! Shows the demo on stderr. A terminal is redrawn in place; other outputs get one line for each event.
 
+use crate::explain::text::wrap;
 use std::io::{IsTerminal as _, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -7,8 +8,7 @@ use std::time::{Duration, Instant};
 /// A hexadecimal word with at least this many digits is a digest, and is shortened.
 const DIGEST_DIGITS_MIN: usize = 32;
 const DIGEST_DIGITS_SHOWN: usize = 8;
-/// Every terminal has at least this size.
-const COLUMNS: usize = 80;
+/// Every terminal has at least this many rows.
 const ROWS: usize = 24;
 /// Width of the time before each event.
 const TIME_COLUMNS: usize = 9;
@@ -50,7 +50,6 @@ impl<S: Status> Screen<S> {
         self.board.lock().expect("no thread panics while it holds the board")
     }
 
-    /// Shows an event.
     pub(super) fn say(&self, text: &str) {
         let lines = timed(self.started_at.elapsed().as_secs_f64(), &shorten_digests(text));
         if !self.is_terminal {
@@ -113,20 +112,7 @@ fn frame(seconds: f64, status: Vec<String>, story: &[String]) -> Vec<String> {
 /// The time and the text, with line breaks between words if the text is too long for a terminal.
 fn timed(seconds: f64, text: &str) -> Vec<String> {
     let indent = text.len() - text.trim_start().len();
-    let mut lines = Vec::new();
-    let mut line = format!("{seconds:5.1} s  {:indent$}", "");
-    let mut at_line_start = true;
-    for word in text.split_whitespace() {
-        if !at_line_start && line.chars().count() + 1 + word.chars().count() > COLUMNS {
-            lines.push(std::mem::replace(&mut line, " ".repeat(TIME_COLUMNS + indent)));
-            at_line_start = true;
-        }
-        line += if at_line_start { "" } else { " " };
-        line += word;
-        at_line_start = false;
-    }
-    lines.push(line);
-    lines
+    wrap(format!("{seconds:5.1} s  {:indent$}", ""), TIME_COLUMNS + indent, text.split_whitespace())
 }
 
 /// Keeps the first digits of each digest.
@@ -145,6 +131,8 @@ fn shorten_digests(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const COLUMNS: usize = 80;
 
     #[test]
     fn a_long_text_is_broken_between_words() {

@@ -41,7 +41,7 @@ impl<S: Status> Stage<S> {
         let screen = Arc::new(Screen::new());
         let files = Files::create()?;
         let operator = operator::connect(&OperatorArgs { config: Some(files.path("operator.toml")) });
-        let operator = operator.map_err(|error| DemoError::MustNotHappen(error.to_string()))?;
+        let operator = operator.map_err(|error| DemoError::Other(error.to_string()))?;
         let watchers = JoinSet::from_iter([Arc::clone(&screen).redraw()]);
         Ok(Self { watchers, running: BTreeMap::new(), operator, screen, files })
     }
@@ -141,7 +141,7 @@ impl<S: Status> Stage<S> {
 
     pub(super) fn late(&self, step: &'static str) -> DemoError {
         let seen = self.screen.board().lines().join("\n");
-        DemoError::Late { step, waited_ms: STEP_TIMEOUT.as_millis(), seen }
+        DemoError::Other(format!("{step}: not within {} ms; last seen:\n{seen}", STEP_TIMEOUT.as_millis()))
     }
 
     /// Closes the pipes of all processes, so that they shut down. Then kills each process that still runs after the
@@ -165,11 +165,8 @@ impl<S: Status> Stage<S> {
         for (name, child) in &mut self.running {
             let status = child.try_wait().map_err(|source| DemoError::Kill { name: name.clone(), source })?;
             if let Some(status) = status {
-                return Err(DemoError::Ended {
-                    name: name.clone(),
-                    status,
-                    log: log_tail(&self.files, name),
-                });
+                let log = std::fs::read(self.files.path(&format!("{name}.log"))).unwrap_or_default();
+                return Err(DemoError::Ended { name: name.clone(), status, log: last_lines(&log) });
             }
         }
         Ok(())
@@ -193,9 +190,8 @@ pub(super) async fn leader_of(operator: &OperatorClient) -> Option<v1::NodeStatu
     answers.filter(|status| status.leader == Some(status.node_id)).max_by_key(|status| status.term)
 }
 
-fn log_tail(files: &Files, name: &str) -> String {
-    let log = std::fs::read(files.path(&format!("{name}.log"))).unwrap_or_default();
-    let log = String::from_utf8_lossy(&log);
+fn last_lines(log: &[u8]) -> String {
+    let log = String::from_utf8_lossy(log);
     let lines: Vec<&str> = log.lines().collect();
     lines[lines.len().saturating_sub(LOG_TAIL_LINES)..].join("\n")
 }

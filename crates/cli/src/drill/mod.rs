@@ -115,10 +115,9 @@ impl Drill<'_> {
         let request = v1::FailoverRequest {
             name: self.args.name.clone(),
             to,
-            force: false,
             reason: self.args.reason.clone(),
             expected_epoch: Some(epoch),
-            fencing_attestation: None,
+            ..Default::default()
         };
         let moved = self.client.failover(request).await?;
         output::note(&format!(

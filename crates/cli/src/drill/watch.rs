@@ -1,16 +1,15 @@
 //! Reads the audit trail of one guard node. Finds the last approval of a key before its lease moved, and the first one
 //! after it.
 
+use crate::audit::source::Source;
 use crate::error::CliError;
 use interlock_client::OperatorClient;
-use interlock_core::{Action, Epoch, Holder, Verdict};
-use interlock_node::{StoredRecord, stored_record_from_wire};
+use interlock_core::{Action, Epoch, Holder, LogPosition, Verdict};
+use interlock_node::StoredRecord;
 use interlock_proto::v1;
 use serde::Serialize;
 use std::time::{Duration, Instant};
 
-/// Records asked for at once.
-const PAGE_RECORDS: u32 = 1000;
 /// Pause between two reads at the end of the trail.
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -27,26 +26,26 @@ pub(crate) struct Timing {
 
 /// Reads the audit trail of one node, from an entry before the failover.
 pub(crate) struct Watcher<'a> {
-    client: &'a OperatorClient,
+    source: Source,
     key: &'a v1::Key,
-    node_id: u64,
-    from_log_index: u64,
+    from: LogPosition,
 }
 
 impl<'a> Watcher<'a> {
     /// Remembers the newest entry of the trail. The search starts there.
-    pub(crate) async fn begin(client: &'a OperatorClient, key: &'a v1::Key) -> Result<Self, CliError> {
+    pub(crate) async fn begin(client: &OperatorClient, key: &'a v1::Key) -> Result<Self, CliError> {
         let reports = client.node_status().await;
         let best = reports.into_iter().filter_map(|report| Some((report.node_id, report.status.ok()?)));
         let newest = best.max_by_key(|(_, status)| (status.role == "leader", status.applied_index));
         let silent = || CliError::answer("no guard node reports the approvals of the key");
         let (node_id, status) = newest.ok_or_else(silent)?;
-        Ok(Self { client, key, node_id, from_log_index: status.applied_index })
+        let source = Source::Node { client: client.clone(), id: Some(node_id) };
+        Ok(Self { source, key, from: LogPosition { log_index: status.applied_index, item: 0 } })
     }
 
     /// Waits until the new holder has an approval under its lease, but not longer than `patience`.
     pub(crate) async fn first_approval(
-        self,
+        mut self,
         holder: &Holder,
         epoch: Epoch,
         patience: Duration,
@@ -54,22 +53,14 @@ impl<'a> Watcher<'a> {
         let deadline = Instant::now() + patience;
         let mut trail = Trail { holder, epoch, granted_at_ms: None, granted: false, seen: Timing::default() };
         trail.seen.last_height = self.key.approved.map(|approved| approved.height);
-        let mut request = v1::AuditPageRequest {
-            from_log_index: self.from_log_index,
-            from_item: 0,
-            count: PAGE_RECORDS,
-            key_id: Some(self.key.key_id.clone()),
-        };
+        let key = interlock_proto::key_id(&self.key.key_id).map_err(|error| error.to_string())?;
         loop {
-            let page = self.client.audit_page(Some(self.node_id), &request).await;
-            let (_, page) = page.map_err(|error| error.to_string())?;
-            for record in &page.records {
-                trail.read(&stored_record_from_wire(record)?);
-            }
+            let page = self.source.page(self.from, Some(key)).await.map_err(|error| error.to_string())?;
+            page.stored.iter().for_each(|stored| trail.read(stored));
             if trail.seen.first_height.is_some() || (page.end && Instant::now() >= deadline) {
                 return Ok(trail.seen);
             }
-            (request.from_log_index, request.from_item) = (page.next_log_index, page.next_item);
+            self.from = page.next;
             if page.end {
                 tokio::time::sleep(PAUSE).await;
             }

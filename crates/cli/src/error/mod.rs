@@ -7,10 +7,6 @@ pub(crate) use interlock_command::error::codes;
 
 use crate::demo::DemoError;
 use crate::pki::PkiError;
-use classify::{
-    agent_code, backup_code, dealing_code, format_code, node_code, operator_code, restore_code, shares_code,
-    stop_code,
-};
 use interlock_agent::{AgentError, GuardChildError, WatchdogError};
 use interlock_client::OperatorError;
 use interlock_command::config::ConfigError;
@@ -117,14 +113,6 @@ pub enum CliError {
     ToolsMissing { path: PathBuf, source: std::io::Error },
     #[error("no preset has the name {name:?}")]
     NoSuchPreset { name: String },
-    #[error("the audit trail is broken: {problem}")]
-    AuditBroken { problem: String },
-    #[error("cannot read the audit trail: {problem}")]
-    AuditUnreadable { problem: String },
-    #[error("the report does not cover the whole period: {missing}")]
-    ReportIncomplete { missing: String },
-    #[error("{problems} problem(s), as listed above")]
-    NotWell { problems: usize },
 }
 
 impl From<RestoreError> for CliError {
@@ -193,9 +181,9 @@ impl Failure for CliError {
             Self::ClaimMissing { .. } => &codes::CLAIM_MISSING,
             Self::Validator { .. } => &codes::VALIDATOR_UNUSABLE,
             Self::KeyFile(error) => key_code(error),
-            Self::Shares(error) => shares_code(error),
+            Self::Shares(error) => classify::shares_code(error),
             Self::SplitKey(SplitKeyError::Start(error)) => signer_code(error),
-            Self::SplitKey(SplitKeyError::Dealing(error)) => dealing_code(error),
+            Self::SplitKey(SplitKeyError::Dealing(error)) => classify::dealing_code(error),
             Self::SplitKey(SplitKeyError::NoKey(_) | SplitKeyError::Whole(_)) => &codes::BAD_ARGUMENT,
             Self::PublicKey(_) => &codes::BAD_ARGUMENT,
             Self::NotConfirmed { .. } => &codes::NOT_CONFIRMED,
@@ -203,17 +191,17 @@ impl Failure for CliError {
             Self::ChainHead { .. } => &codes::CHAIN_HEAD_UNKNOWN,
             Self::StillSigns { .. } => &codes::KEY_STILL_SIGNS,
             Self::NoValidator { .. } => &codes::NO_VALIDATOR,
-            Self::Backup { error, .. } => backup_code(error),
-            Self::Restore(error) => restore_code(error),
+            Self::Backup { error, .. } => classify::backup_code(error),
+            Self::Restore(error) => classify::restore_code(error),
             Self::Revocations(error) => classify::revocation_code(error),
-            Self::Operator(error) => operator_code(error),
+            Self::Operator(error) => classify::operator_code(error),
             Self::WebhookTest(_) => &codes::WEBHOOK_TEST,
             Self::Answer { .. } => &codes::ANSWER_UNREADABLE,
-            Self::Format(error) => format_code(error),
-            Self::Node(error) => node_code(error),
+            Self::Format(error) => classify::format_code(error),
+            Self::Node(error) => classify::node_code(error),
             Self::NotReady(error) => error.code(),
-            Self::NodeStopped(error) => stop_code(error),
-            Self::Agent(error) => agent_code(error),
+            Self::NodeStopped(error) => classify::stop_code(error),
+            Self::Agent(error) => classify::agent_code(error),
             Self::Watchdog(_) | Self::GuardChild(_) => &codes::AGENT_WATCHDOG,
             Self::Bench(_) => &codes::BENCH_FAILED,
             Self::Demo(_) => &codes::DEMO_FAILED,
@@ -223,10 +211,6 @@ impl Failure for CliError {
             Self::Chaos(_) | Self::ChaosPanicked => &codes::CHAOS_FAILED,
             Self::Scenario(_) | Self::NoSuchPreset { .. } => &codes::SCENARIO_WRONG,
             Self::ToolsMissing { .. } => &codes::TOOLS_MISSING,
-            Self::AuditBroken { .. } => &codes::AUDIT_BROKEN,
-            Self::AuditUnreadable { .. } => &codes::AUDIT_UNREADABLE,
-            Self::ReportIncomplete { .. } => &codes::REPORT_INCOMPLETE,
-            Self::NotWell { .. } => &codes::NOT_WELL,
         }
     }
 

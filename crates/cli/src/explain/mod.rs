@@ -1,6 +1,6 @@
 //! `interlock explain`: shows the pages about errors, alerts and rules. The program contains these pages of `docs/`.
 
-mod text;
+pub(crate) mod text;
 
 use crate::error::CliError;
 use crate::operator::wrong_argument;

@@ -63,18 +63,11 @@ impl Text {
         if block.is_empty() {
             return;
         }
-        let mut line = first;
-        for (at, word) in block.split_whitespace().enumerate() {
-            // Remove the stars of emphasis, but not those inside code.
-            let word = if word.contains('`') { word } else { word.trim_matches('*') };
-            if at > 0 && line.chars().count() + 1 + word.chars().count() > WIDTH {
-                self.verbatim(&std::mem::replace(&mut line, " ".repeat(hanging)));
-            } else if at > 0 {
-                line.push(' ');
-            }
-            line.push_str(word);
-        }
-        self.verbatim(&line);
+        // Remove the stars of emphasis, but not those inside code.
+        let plain = block
+            .split_whitespace()
+            .map(|word| if word.contains('`') { word } else { word.trim_matches('*') });
+        wrap(first, hanging, plain).iter().for_each(|line| self.verbatim(line));
     }
 
     fn verbatim(&mut self, line: &str) {
@@ -87,6 +80,22 @@ impl Text {
             self.out.push('\n');
         }
     }
+}
+
+/// Fills lines that fit a terminal. The first one begins with `start`, the others with `hanging` spaces.
+pub(crate) fn wrap<'a>(start: String, hanging: usize, words: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut line = start;
+    for (at, word) in words.enumerate() {
+        if at > 0 && line.chars().count() + 1 + word.chars().count() > WIDTH {
+            lines.push(std::mem::replace(&mut line, " ".repeat(hanging)));
+        } else if at > 0 {
+            line.push(' ');
+        }
+        line.push_str(word);
+    }
+    lines.push(line);
+    lines
 }
 
 /// Removes stars, and replaces each link by text that works in a terminal.

@@ -5,7 +5,7 @@
 use crate::cluster::status::keys::KeyStatus;
 use crate::cluster::status::problems::{self, Problem, age};
 use crate::cluster::status::{self, ClusterView};
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::key::view::ActivityView;
 use crate::operator::{self, OperatorArgs};
 use crate::output::{self, OutputFormat, table};
@@ -113,7 +113,7 @@ pub(crate) async fn run(args: &StatusArgs) -> Result<(), CliError> {
     cluster.confirm()?;
     match view.problems.len() {
         0 => Ok(()),
-        problems => Err(CliError::NotWell { problems }),
+        problems => Err(CliError::new(&codes::NOT_WELL, format!("{problems} problem(s), as listed above"))),
     }
 }
 

@@ -9,10 +9,10 @@ mod visitor;
 
 use crate::admission::Port;
 use crate::status_page::{Scraped, StatusPage};
-use axum::extract::{ConnectInfo, RawQuery, State};
+use axum::extract::{RawQuery, State};
+use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse, Response};
+use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Router, middleware};
 use interlock_health::{node_probe, render};
@@ -23,7 +23,7 @@ use secure::Secure;
 use std::sync::Arc;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
-use visitor::{Visitor, readers_only};
+use visitor::{Reader, Visitor, readers_only};
 
 /// What all HTTP requests share.
 pub(crate) struct Site {
@@ -62,14 +62,10 @@ pub(crate) async fn serve_secure(port: Port, site: Arc<Site>) -> String {
 
 fn router(site: Arc<Site>) -> Router {
     let router = Router::new()
-        .route("/livez", get(livez))
+        .route("/livez", get(async || "ok\n"))
         .route("/readyz", get(readyz))
         .route("/metrics", get(show_metrics));
     page::routes(router).with_state(site)
-}
-
-async fn livez() -> &'static str {
-    "ok\n"
 }
 
 /// Succeeds if every check passes. `?verbose` lists all checks, otherwise the answer lists only the failed ones.
@@ -78,13 +74,6 @@ async fn readyz(State(site): State<Arc<Site>>, RawQuery(query): RawQuery) -> (St
     ready(render(&checks, is_verbose(query.as_deref())))
 }
 
-async fn show_metrics(
-    State(site): State<Arc<Site>>,
-    ConnectInfo(visitor): ConnectInfo<Visitor>,
-    headers: HeaderMap,
-) -> Response {
-    match page::allowed(&site, &visitor, &headers) {
-        Ok(()) => ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], site.scraped.page().await).into_response(),
-        Err(refused) => *refused,
-    }
+async fn show_metrics(Reader(site): Reader) -> impl IntoResponse {
+    ([(CONTENT_TYPE, metrics::CONTENT_TYPE)], site.scraped.page().await)
 }

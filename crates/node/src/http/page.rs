@@ -6,20 +6,19 @@
 //! run as code: the policy allows only scripts and styles of this port, and the script writes only text.
 
 use super::Site;
-use super::visitor::Visitor;
+use super::visitor::Reader;
 use crate::status_page::{Filter, key_page, overview};
 use axum::Router;
-use axum::extract::{ConnectInfo, RawQuery, State};
+use axum::extract::RawQuery;
+use axum::http::StatusCode;
 use axum::http::header::{
     CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderName, REFERRER_POLICY, RETRY_AFTER,
     X_CONTENT_TYPE_OPTIONS, X_FRAME_OPTIONS,
 };
-use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use serde::Serialize;
+use serde_json::Value;
 use std::sync::Arc;
-use tokio::sync::SemaphorePermit;
 
 /// Most answers that are prepared at the same time. Further requests are refused and must be repeated.
 pub(super) const ANSWERS_MAX: usize = 8;
@@ -41,41 +40,22 @@ const FILES: [(&str, &str, &str); 7] = [
 ];
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-pub(super) fn routes(router: Router<Arc<Site>>) -> Router<Arc<Site>> {
-    let file = |router: Router<Arc<Site>>, (path, kind, text): (&'static str, &'static str, &'static str)| {
-        router.route(path, get(move || async move { with_safe_headers("no-cache", kind, text) }))
-    };
-    FILES
-        .into_iter()
-        .fold(router, file)
-        .route("/page/overview", get(show_overview))
-        .route("/page/keys", get(show_keys))
+pub(super) fn routes(mut router: Router<Arc<Site>>) -> Router<Arc<Site>> {
+    for (path, kind, text) in FILES {
+        router = router.route(path, get(move || async move { with_safe_headers("no-cache", kind, text) }));
+    }
+    router.route("/page/overview", get(show_overview)).route("/page/keys", get(show_keys))
 }
 
-async fn show_overview(
-    State(site): State<Arc<Site>>,
-    ConnectInfo(visitor): ConnectInfo<Visitor>,
-    headers: HeaderMap,
-) -> Response {
-    let _slot = match check_and_take_slot(&site, &visitor, &headers) {
-        Ok(slot) => slot,
-        Err(refused) => return *refused,
-    };
-    json(&overview(&site.scraped, &site.status_page).await)
+async fn show_overview(Reader(site): Reader) -> Response {
+    let Ok(_slot) = site.answer_slots.try_acquire() else { return busy() };
+    json(overview(&site.scraped, &site.status_page).await)
 }
 
-async fn show_keys(
-    State(site): State<Arc<Site>>,
-    ConnectInfo(visitor): ConnectInfo<Visitor>,
-    RawQuery(query): RawQuery,
-    headers: HeaderMap,
-) -> Response {
-    let _slot = match check_and_take_slot(&site, &visitor, &headers) {
-        Ok(slot) => slot,
-        Err(refused) => return *refused,
-    };
+async fn show_keys(Reader(site): Reader, RawQuery(query): RawQuery) -> Response {
+    let Ok(_slot) = site.answer_slots.try_acquire() else { return busy() };
     match parse_key_query(query.as_deref().unwrap_or_default()) {
-        Some((filter, page)) => json(&key_page(&site.status_page, &site.scraped.shared, filter, page).await),
+        Some((filter, page)) => json(key_page(&site.status_page, &site.scraped.shared, filter, page).await),
         None => {
             let text = "page, opened: a number from 0; text: at most 128 bytes of UTF-8\n";
             (StatusCode::BAD_REQUEST, text).into_response()
@@ -83,23 +63,8 @@ async fn show_keys(
     }
 }
 
-/// Checks whether the caller may read data.
-pub(super) fn allowed(site: &Site, visitor: &Visitor, headers: &HeaderMap) -> Result<(), Box<Response>> {
-    let allowed = visitor.may_read(headers, site.token.as_ref());
-    allowed.map_err(|why| Box::new((StatusCode::FORBIDDEN, format!("{why}\n")).into_response()))
-}
-
-/// Checks whether the caller may read data, and takes a permit for one more answer.
-fn check_and_take_slot<'a>(
-    site: &'a Site,
-    visitor: &Visitor,
-    headers: &HeaderMap,
-) -> Result<SemaphorePermit<'a>, Box<Response>> {
-    allowed(site, visitor, headers)?;
-    site.answer_slots.try_acquire().map_err(|_| {
-        let busy = "too many requests: retry\n";
-        Box::new((StatusCode::SERVICE_UNAVAILABLE, [(RETRY_AFTER, "2")], busy).into_response())
-    })
+fn busy() -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, [(RETRY_AFTER, "2")], "too many requests: retry\n").into_response()
 }
 
 /// Parses the query for keys: `text`, `troubled`, `group`, `opened`, `page`. Other parameters are ignored.
@@ -135,11 +100,8 @@ fn decoded(value: &str) -> Option<String> {
     String::from_utf8(bytes).ok()
 }
 
-fn json(answer: &impl Serialize) -> Response {
-    match serde_json::to_string(answer) {
-        Ok(text) => with_safe_headers("no-store", "application/json", text),
-        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
-    }
+fn json(answer: Value) -> Response {
+    with_safe_headers("no-store", "application/json", answer.to_string())
 }
 
 fn with_safe_headers(caching: &'static str, kind: &'static str, body: impl IntoResponse) -> Response {

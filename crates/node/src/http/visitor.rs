@@ -3,18 +3,20 @@
 //! Invariant: data about keys, signers and heights is only for this machine, for callers with the token, and for
 //! operators and viewers with their certificates. Over TLS, callers with another certificate can read nothing.
 
+use super::Site;
 use super::secure::Secure;
 use crate::admission::CallerInfo;
 use crate::admission::caller::allowed;
 use axum::extract::connect_info::Connected;
-use axum::extract::{ConnectInfo, Request};
-use axum::http::{HeaderMap, StatusCode};
+use axum::extract::{ConnectInfo, FromRequestParts, Request};
+use axum::http::{Extensions, StatusCode, request::Parts};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use axum::serve::IncomingStream;
 use interlock_proto::Role;
-use interlock_telemetry::http::{Bounded, Token, may_read};
+use interlock_telemetry::http::{Bounded, may_read};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 const READ: &[Role] = &[Role::Operator, Role::Viewer];
 
@@ -37,33 +39,40 @@ impl Connected<IncomingStream<'_, Secure>> for Visitor {
     }
 }
 
-impl Visitor {
-    /// Whether this caller may read data about keys, signers and heights.
-    pub(super) fn may_read(&self, headers: &HeaderMap, token: Option<&Token>) -> Result<(), String> {
-        match self {
-            Self::Plain(from) => may_read(from.ip(), headers, token).map_err(str::to_owned),
-            Self::Tls(_) => self.check_reader(),
-        }
-    }
+/// The site, for a caller that may read data about keys, signers and heights. Other callers do not reach the handler.
+pub(super) struct Reader(pub(super) Arc<Site>);
 
-    /// Checks that the certificate is that of an operator or a viewer.
-    fn check_reader(&self) -> Result<(), String> {
-        let info = match self {
-            Self::Plain(_) => None,
-            Self::Tls(info) => Some(&**info),
+impl FromRequestParts<Arc<Site>> for Reader {
+    type Rejection = Response;
+
+    async fn from_request_parts(request: &mut Parts, site: &Arc<Site>) -> Result<Self, Response> {
+        let checked = match request.extensions.get() {
+            Some(ConnectInfo(Visitor::Plain(from))) => {
+                may_read(from.ip(), &request.headers, site.token.as_ref()).map_err(str::to_owned)
+            }
+            _ => check_certificate(&request.extensions),
         };
-        allowed(info, READ).map(drop).map_err(|status| status.message().to_owned())
+        checked.map(|()| Self(Arc::clone(site))).map_err(forbidden)
     }
 }
 
+/// Checks that the caller has the certificate of an operator or a viewer.
+fn check_certificate(request: &Extensions) -> Result<(), String> {
+    let info = match request.get() {
+        Some(ConnectInfo(Visitor::Tls(info))) => Some(&**info),
+        _ => None,
+    };
+    allowed(info, READ).map(drop).map_err(|status| status.message().to_owned())
+}
+
 /// The layer over all paths of the TLS port. Callers with another role can read nothing, not even the health.
-pub(super) async fn readers_only(
-    ConnectInfo(visitor): ConnectInfo<Visitor>,
-    request: Request,
-    next: Next,
-) -> Response {
-    match visitor.check_reader() {
+pub(super) async fn readers_only(request: Request, next: Next) -> Response {
+    match check_certificate(request.extensions()) {
         Ok(()) => next.run(request).await,
-        Err(why) => (StatusCode::FORBIDDEN, format!("{why}\n")).into_response(),
+        Err(why) => forbidden(why),
     }
+}
+
+fn forbidden(why: String) -> Response {
+    (StatusCode::FORBIDDEN, why + "\n").into_response()
 }

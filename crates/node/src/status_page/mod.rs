@@ -44,18 +44,10 @@ const REGIONS_LOOK: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct StatusPage {
     history: Mutex<History>,
-    /// The regions of the other nodes, and when they reported them.
+    /// The regions of the other nodes, and when they reported them. A node that has not reported lately is absent.
     regions: Mutex<BTreeMap<u64, (String, Instant)>>,
     /// Only one request at a time looks at all keys.
     scans: tokio::sync::Mutex<keys::Scans>,
-}
-
-impl StatusPage {
-    /// The region of a node. `None`: it has not reported one recently.
-    fn region(&self, node_id: u64) -> Option<String> {
-        let regions = self.regions.lock();
-        regions.get(&node_id).map(|(region, _)| region.clone())
-    }
 }
 
 /// Collects the applied commands while the node runs.
@@ -66,9 +58,8 @@ pub(crate) async fn follow(
 ) -> String {
     // The order matters: entries that are applied after the audit trail is read arrive through the channel.
     let mut applied = cluster.state.subscribe();
-    let old = interlock_host::blocking(move || reader.tail(OLD_RECORDS)).await;
-    match old {
-        Ok(Ok(records)) => {
+    match interlock_host::try_blocking(move || reader.tail(OLD_RECORDS)).await {
+        Ok(records) => {
             let mut history = status_page.history.lock();
             for record in &records {
                 let (command, verdict, at_ms) = (&record.command, &record.verdict, record.applied_at_ms);
@@ -77,7 +68,6 @@ pub(crate) async fn follow(
             }
         }
         // The history then starts with the next entry, and the page shows that.
-        Ok(Err(error)) => tracing::warn!(%error, "status page: cannot read the audit trail"),
         Err(error) => tracing::warn!(%error, "status page: cannot read the audit trail"),
     }
     loop {

@@ -113,7 +113,8 @@ fn members(status_page: &StatusPage, shared: &Shared, health: &Health) -> Vec<Va
     let member = |(id, node): (&u64, &GuardNode)| {
         let answered = shared.health.metrics.answered(*id);
         let this_node = *id == shared.local.node_id;
-        let region = if this_node { Some(shared.region.clone()) } else { status_page.region(*id) };
+        let reported = status_page.regions.lock().get(id).map(|(region, _)| region.clone());
+        let region = if this_node { Some(shared.region.clone()) } else { reported };
         let answers = health.members.iter().any(|member| member.id == *id && member.answers());
         let round_trip = answered.filter(|_| answers).map(|(_, took)| took);
         json!({

@@ -7,7 +7,7 @@ use super::entry::{Change, Entry, Move};
 use super::period::{Period, rfc3339};
 use super::uptime::{Uptime, Uptimes};
 use crate::key::view::AtView;
-use interlock_core::{Action, AuditChain, KeyId, LogPosition, Position};
+use interlock_core::{Action, AuditChain, KeyId, LogPosition, Position, Rule};
 use interlock_node::{ChainReport, StoredRecord};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -93,7 +93,7 @@ pub(super) struct Collector {
     names: BTreeMap<KeyId, String>,
     found: Collected,
     double_signs: BTreeMap<(KeyId, Position), Placed<DoubleSign>>,
-    refusals: BTreeMap<interlock_core::Rule, u64>,
+    refusals: BTreeMap<Rule, u64>,
     uptimes: Uptimes,
     chain: PeriodChain,
     /// Place and time of the oldest record, and whether the cluster began with it.
@@ -171,9 +171,7 @@ impl Collector {
 
     /// Returns what was found, and what the records do not show about the period.
     pub(super) fn finish(self, end: End) -> Collected {
-        let missing = self.missing(end);
-        let mut found = self.found;
-        found.missing = missing;
+        let mut found = Collected { missing: self.missing(end), ..self.found };
         let until_now = Period { to_ms: self.period.to_ms.min(end.now_ms), ..self.period };
         found.uptime = self.uptimes.finish(until_now, &self.names);
         found.chain = self.chain.finish();
@@ -185,7 +183,7 @@ impl Collector {
         }
         found.double_signs = self.double_signs.into_values().collect();
         found.double_signs.sort_by_key(|found| (found.place.log_index, found.place.item));
-        let counted = |(rule, requests): (interlock_core::Rule, u64)| RefusalCount {
+        let counted = |(rule, requests): (Rule, u64)| RefusalCount {
             rule: rule.number(),
             rule_name: rule.name(),
             requests,

@@ -315,7 +315,7 @@ fn double_signs_of_two_keys_are_listed_apart_in_the_order_of_the_log() {
 #[test]
 fn a_broken_chain_and_refused_double_signs_reach_the_reader() {
     use crate::audit::report::other_nodes::Comparison;
-    use crate::audit::report::problem;
+    use crate::audit::report::require_intact;
     use crate::audit::report::view::{ReportView, render};
     let mut node = Node::new();
     node.grant(1_000, "alpha", "operator ops: start", None);
@@ -327,6 +327,8 @@ fn a_broken_chain_and_refused_double_signs_reach_the_reader() {
         differs_on: differs_on.into(),
         unknown_on: vec![4],
     };
+    let problem =
+        |found: &Collected, others: &Comparison| Some(require_intact(found, others).err()?.to_string());
     assert_eq!(problem(&node.report(CURRENT), &others(&[])), None);
     assert!(problem(&node.report(CURRENT), &others(&[3])).unwrap().contains("guard node 3"));
 

@@ -9,9 +9,9 @@ mod uptime;
 mod view;
 
 use super::args::AuditReportArgs;
-use super::require_undamaged;
 use super::source::Source;
-use crate::error::CliError;
+use super::{broken, require_undamaged};
+use crate::error::{CliError, codes};
 use crate::output;
 use collect::{Collected, Collector, End};
 use interlock_client::OperatorClient;
@@ -49,18 +49,14 @@ pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
             (found, comparison)
         }
     };
-    let problem = problem(&found, &comparison);
-    let missing = found.missing.clone();
+    let result =
+        require_intact(&found, &comparison).and(require_undamaged(&damage)).and(require_complete(&found));
     output::show(args.output, &ReportView::new(period, node_id, found, comparison), render)?;
-    if let Some(problem) = problem {
-        return Err(CliError::AuditBroken { problem });
-    }
-    require_undamaged(&damage)?;
-    if missing.is_empty() { Ok(()) } else { Err(CliError::ReportIncomplete { missing: missing.join("; ") }) }
+    result
 }
 
 /// Each configured guard node, with its status if it answers.
-async fn nodes(client: &OperatorClient) -> BTreeMap<u64, Option<v1::NodeStatusResponse>> {
+pub(super) async fn nodes(client: &OperatorClient) -> BTreeMap<u64, Option<v1::NodeStatusResponse>> {
     let reports = client.node_status().await;
     reports.into_iter().map(|report| (report.node_id, report.status.ok())).collect()
 }
@@ -88,12 +84,16 @@ async fn name_keys(client: &OperatorClient, found: &mut Collected) {
     }
 }
 
-/// Returns the first evidence that records were changed.
-fn problem(found: &Collected, comparison: &Comparison) -> Option<String> {
-    let broken = found.chain.as_ref().and_then(|chain| chain.breaks.first());
-    if let Some(first) = broken {
-        return Some(format!("the record at {} does not follow from the previous one", first.at));
+/// The error is the first evidence that records were changed.
+fn require_intact(found: &Collected, comparison: &Comparison) -> Result<(), CliError> {
+    if let Some(first) = found.chain.as_ref().and_then(|chain| chain.breaks.first()) {
+        return Err(broken(&format!("the record at {} does not follow from the previous one", first.at)));
     }
-    let differs = comparison.differs_on.first()?;
-    Some(format!("guard node {differs} has another digest at the end of the period"))
+    let Some(differs) = comparison.differs_on.first() else { return Ok(()) };
+    Err(broken(&format!("guard node {differs} has another digest at the end of the period")))
+}
+
+fn require_complete(found: &Collected) -> Result<(), CliError> {
+    let problem = format!("the report does not cover the whole period: {}", found.missing.join("; "));
+    if found.missing.is_empty() { Ok(()) } else { Err(CliError::new(&codes::REPORT_INCOMPLETE, problem)) }
 }

@@ -44,11 +44,8 @@ fn is_date(text: &str) -> bool {
 fn parse_time_ms(argument: &'static str, text: &str) -> Result<u64, CliError> {
     let whole = if is_date(text) { format!("{text}T00:00:00Z") } else { text.to_owned() };
     let wrong = |problem: &str| {
-        wrong_argument(
-            argument,
-            text,
-            format!("{problem}; give a date such as 2026-12-31, or a time such as 2026-12-31T18:00:00Z"),
-        )
+        let remedy = "give a date such as 2026-12-31, or a time such as 2026-12-31T18:00:00Z";
+        wrong_argument(argument, text, format!("{problem}; {remedy}"))
     };
     let at =
         OffsetDateTime::parse(&whole, &Rfc3339).map_err(|_| wrong("this is no time with a time zone"))?;

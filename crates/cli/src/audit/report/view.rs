@@ -6,7 +6,7 @@ use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
 use super::uptime::{Gap, OUTCOMES, Uptime};
 use crate::audit::PlaceView;
-use crate::output::table;
+use crate::output::{cell, table};
 use serde::Serialize;
 
 /// What the audit trail never records, and where to find it. A report never shows these as "none".
@@ -143,14 +143,6 @@ fn rows<const COLUMNS: usize>(
     (rows.len() > 0).then(|| table(head, rows))
 }
 
-fn or_dash(text: Option<&String>) -> String {
-    text.map_or_else(|| "-".to_owned(), Clone::clone)
-}
-
-fn time_text(place: &Place) -> String {
-    or_dash(place.applied_at.as_ref())
-}
-
 fn key(place: &Place) -> String {
     name_or_id(place.key_name.as_ref(), place.key_id.as_ref())
 }
@@ -163,7 +155,7 @@ fn name_or_id(name: Option<&String>, id: Option<&String>) -> String {
 fn uptime(keys: &[Uptime]) -> Option<String> {
     let line = |key: &Uptime| {
         let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
-        let percent = key.percent.map_or_else(|| "-".to_owned(), |percent| format!("{percent:.3} %"));
+        let percent = cell(key.percent.map(|percent| format!("{percent:.3} %")));
         let [signed, missed, not_included, foreign, not_in_set, unknown] =
             OUTCOMES.map(|it| key.blocks[it].to_string());
         // At an end of the period, even the number of blocks can be unknown.
@@ -193,7 +185,7 @@ fn changes(changes: &[Placed<Change>]) -> Option<String> {
     let line = |Placed { place, what }: &Placed<Change>| {
         let why = [&what.reason, &what.detail].into_iter().flatten().map(String::as_str);
         let why = why.collect::<Vec<_>>().join("; ");
-        [time_text(place), key(place), what.kind.to_owned(), or_dash(what.by.as_ref()), why]
+        [cell(place.applied_at.as_ref()), key(place), what.kind.to_owned(), cell(what.by.as_ref()), why]
     };
     rows(["TIME", "KEY", "CHANGE", "BY", "REASON"], changes.iter().map(line))
 }
@@ -202,8 +194,9 @@ fn moves(moves: &[Placed<Move>]) -> Option<String> {
     let line = |Placed { place, what }: &Placed<Move>| {
         let fenced = what.fenced.as_ref().map(|fenced| format!("old holder fenced: {fenced}"));
         let why: Vec<String> = [what.reason.clone(), fenced].into_iter().flatten().collect();
-        let [from, by] = [what.from.as_ref(), what.by.as_ref()].map(or_dash);
-        [time_text(place), key(place), what.cause.to_owned(), from, what.to.clone(), by, why.join("; ")]
+        let [from, by] = [what.from.as_ref(), what.by.as_ref()].map(cell);
+        let time = cell(place.applied_at.as_ref());
+        [time, key(place), what.cause.to_owned(), from, what.to.clone(), by, why.join("; ")]
     };
     rows(["TIME", "KEY", "CAUSE", "FROM", "TO", "BY", "REASON"], moves.iter().map(line))
 }
@@ -211,7 +204,8 @@ fn moves(moves: &[Placed<Move>]) -> Option<String> {
 fn double_signs(found: &[Placed<DoubleSign>]) -> Option<String> {
     let line = |Placed { place, what }: &Placed<DoubleSign>| {
         let position = what.position.to_string();
-        [time_text(place), key(place), position, what.signer.clone(), what.requests.to_string()]
+        let time = cell(place.applied_at.as_ref());
+        [time, key(place), position, what.signer.clone(), what.requests.to_string()]
     };
     rows(["TIME", "KEY", "POSITION", "SIGNER", "REQUESTS"], found.iter().map(line))
 }

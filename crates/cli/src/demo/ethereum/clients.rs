@@ -52,27 +52,20 @@ impl Epoch {
     }
 }
 
-/// The answer of a signer.
-enum SignerAnswer {
-    Signed(Vec<u8>),
-    Refused(String),
-    /// No answer, or no decision.
-    Nothing,
-}
-
 impl Clients {
     pub(super) fn new(network: &str, validators: usize, addresses: &[String]) -> Result<Self, DemoError> {
-        let cannot = |why: String| DemoError::MustNotHappen(why);
-        let network = Network::named(network).ok_or_else(|| cannot(format!("{network} is not known")))?;
+        let network =
+            Network::named(network).ok_or_else(|| DemoError::Other(format!("{network} is not known")))?;
         let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
         let slot = network.slot_at(now.as_secs());
-        let slot = slot.ok_or_else(|| cannot("the clock of this machine is years behind".to_owned()))?;
+        let slot =
+            slot.ok_or_else(|| DemoError::Other("the clock of this machine is years behind".to_owned()))?;
         let key = |_| {
             let secret = SecretKey::key_gen(&random::<32>()?, &[]).expect("the seed is long enough");
             let public = secret.sk_to_pk();
             Ok((secret, public))
         };
-        let settings = || Settings {
+        let settings = Settings {
             authorities: None,
             certificate: None,
             timeout: TIMEOUT,
@@ -81,8 +74,8 @@ impl Clients {
         };
         let signer = |address: &String| {
             let target = format!("http://{address}").parse();
-            let client = target.and_then(|target| Client::new(target, &settings()));
-            client.map(Arc::new).map_err(|error| cannot(error.to_string()))
+            let client = target.and_then(|target| Client::new(target, &settings));
+            client.map(Arc::new).map_err(|error| DemoError::Other(error.to_string()))
         };
         Ok(Self {
             epoch: network.epoch_of(slot).saturating_sub(EPOCHS_AGO),
@@ -125,23 +118,22 @@ impl Clients {
         let mut roots = Vec::new();
         for body in &bodies {
             let request = SignRequest::parse(body.as_bytes(), &self.network);
-            let request = request.map_err(|error| DemoError::MustNotHappen(error.to_string()))?;
+            let request = request.map_err(|error| DemoError::Other(error.to_string()))?;
             roots.push(*request.signing_root().as_bytes());
         }
         let mut epoch = Epoch { duties: self.keys.len(), ..Epoch::default() };
         let mut votes = vec![Vec::new(); self.keys.len()];
         for (validator, signer, answer) in asking.join_all().await {
-            match answer {
-                SignerAnswer::Signed(signature) => {
-                    verify(&self.keys[validator].1, &roots[signer], &signature)?;
-                    epoch.signed[signer] += 1;
-                    votes[validator].push(roots[signer]);
-                }
-                SignerAnswer::Refused(why) => {
-                    epoch.refused += 1;
-                    epoch.refusal.get_or_insert(why);
-                }
-                SignerAnswer::Nothing => {}
+            // Without an answer or a decision, nothing was signed.
+            let Some((status, body)) = answer else { continue };
+            let text = |name: &str| body[name].as_str().unwrap_or_default();
+            if status == StatusCode::OK {
+                verify(&self.keys[validator].1, &roots[signer], text("signature"))?;
+                epoch.signed[signer] += 1;
+                votes[validator].push(roots[signer]);
+            } else if status == StatusCode::PRECONDITION_FAILED {
+                epoch.refused += 1;
+                epoch.refusal.get_or_insert(text("error").to_owned());
             }
         }
         epoch.missed = votes.iter().filter(|votes| votes.is_empty()).count();
@@ -163,28 +155,21 @@ impl Clients {
     }
 }
 
-async fn ask(client: &Client, path: String, body: String) -> SignerAnswer {
+async fn ask(client: &Client, path: String, body: String) -> Option<(StatusCode, Value)> {
     let json = header::HeaderValue::from_static("application/json");
     let request =
         Request::post(path, body).header(header::ACCEPT, json.clone()).header(header::CONTENT_TYPE, json);
-    let Ok(answer) = client.send(request).await else { return SignerAnswer::Nothing };
-    let body: Value =
-        answer.body.ok().and_then(|body| serde_json::from_slice(&body).ok()).unwrap_or_default();
-    let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
-    match answer.status {
-        StatusCode::OK => {
-            SignerAnswer::Signed(hex::decode(text("signature").trim_start_matches("0x")).unwrap_or_default())
-        }
-        StatusCode::PRECONDITION_FAILED => SignerAnswer::Refused(text("error")),
-        _ => SignerAnswer::Nothing,
-    }
+    let answer = client.send(request).await.ok()?;
+    let body = answer.body.ok().and_then(|body| serde_json::from_slice(&body).ok());
+    Some((answer.status, body.unwrap_or_default()))
 }
 
-fn verify(key: &PublicKey, root: &[u8], signature: &[u8]) -> Result<(), DemoError> {
-    let verified = Signature::from_bytes(signature)
+fn verify(key: &PublicKey, root: &[u8], signature: &str) -> Result<(), DemoError> {
+    let signature = hex::decode(signature.trim_start_matches("0x")).unwrap_or_default();
+    let verified = Signature::from_bytes(&signature)
         .map(|signature| signature.verify(true, root, SUITE, &[], key, false) == BLST_ERROR::BLST_SUCCESS);
     if verified.unwrap_or(false) {
         return Ok(());
     }
-    Err(DemoError::MustNotHappen("an answer was not a valid signature".to_owned()))
+    Err(DemoError::Other("an answer was not a valid signature".to_owned()))
 }

@@ -68,7 +68,6 @@ struct Story {
     clients: Clients,
 }
 
-/// Runs all steps. Returns what happened.
 pub(super) async fn run_all() -> Result<Summary, DemoError> {
     let mut story = Story::set_up().await?;
     let result = story.run_steps().await;
@@ -78,7 +77,7 @@ pub(super) async fn run_all() -> Result<Summary, DemoError> {
     let signatures = signed.iter().sum();
     let summary = Summary { duties, missed, signatures, conflicts, refused_double_votes: refused };
     if summary.conflicts > 0 || summary.missed > 0 || summary.refused_double_votes == 0 {
-        return Err(DemoError::MustNotHappen(render(&summary)));
+        return Err(DemoError::Other(render(&summary)));
     }
     Ok(summary)
 }

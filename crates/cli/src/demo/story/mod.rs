@@ -5,7 +5,6 @@ mod split;
 
 use super::board::{self, Board};
 use super::files::{SIGNERS, free_addresses};
-use super::gaps::longest_silence;
 use super::stage::{Stage, leader_of};
 use super::world::{CHAIN_ID, KEY_NAME, Validator, key_of};
 use super::{DemoArgs, DemoError, Failover, ForgottenCopy, STEP_TIMEOUT, Summary};
@@ -16,7 +15,7 @@ use interlock_toychain::{
     Address, Chain, ChainConfig, Conflict, DoubleSignOutcome, Report, Rpc, SignatureRecord,
 };
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 
 /// Time between two blocks.
@@ -34,7 +33,6 @@ struct Story {
     failovers: Vec<Failover>,
 }
 
-/// Runs all steps. Returns what happened.
 pub(super) async fn run_all(args: &DemoArgs) -> Result<Summary, DemoError> {
     let stage = Stage::create()?;
     let mut validator = Validator::create(&stage)?;
@@ -104,7 +102,6 @@ impl Story {
         Ok(self.chain.wait_until_connected(STEP_TIMEOUT).await?)
     }
 
-    /// The steps with faults.
     async fn faults(&mut self) -> Result<(), DemoError> {
         self.stage.keep_running(2_000).await?;
         self.try_double_sign_on_holder().await?;
@@ -130,7 +127,7 @@ impl Story {
     /// Asks a signer to sign against the newest vote of any signer. Returns its refusal.
     async fn request_double_sign(&mut self, node: usize) -> Result<String, DemoError> {
         let signer = SIGNERS[node];
-        match self.chain.attempt_double_sign(node).await? {
+        match self.chain.attempt_double_sign(node).await.map_err(DemoError::DoubleSign)? {
             DoubleSignOutcome::Refused { height, step, description } => {
                 self.stage.screen.board().double_signs += 1;
                 self.stage.say(&format!(
@@ -139,9 +136,9 @@ impl Story {
                 self.stage.say(&format!("  {description}"));
                 Ok(description)
             }
-            DoubleSignOutcome::Signed { height, step } => Err(DemoError::MustNotHappen(format!(
-                "{signer} signed two different {step}s at height {height}"
-            ))),
+            DoubleSignOutcome::Signed { height, step } => {
+                Err(DemoError::Other(format!("{signer} signed two different {step}s at height {height}")))
+            }
         }
     }
 
@@ -289,9 +286,8 @@ fn judge(
     failovers: Vec<Failover>,
     forgotten_copy: Option<ForgottenCopy>,
 ) -> Result<Summary, DemoError> {
-    if let Some(conflict) = report.conflicts.first() {
-        let Conflict { first, second } = conflict;
-        return Err(DemoError::MustNotHappen(format!(
+    if let Some(Conflict { first, second }) = report.conflicts.first() {
+        return Err(DemoError::Other(format!(
             "{} pairs of conflicting signatures; the first by {} and {} at height {}, {}",
             report.conflicts.len(),
             SIGNERS[first.node],
@@ -301,13 +297,10 @@ fn judge(
         )));
     }
     if report.invalid > 0 {
-        return Err(DemoError::MustNotHappen(format!(
-            "{} answers were not valid signatures",
-            report.invalid
-        )));
+        return Err(DemoError::Other(format!("{} answers were not valid signatures", report.invalid)));
     }
     if report.refused_double_signs == 0 && forgotten_copy.is_none() {
-        return Err(DemoError::MustNotHappen("no attempted double sign was refused".to_owned()));
+        return Err(DemoError::Other("no attempted double sign was refused".to_owned()));
     }
     Ok(Summary {
         signatures: report.signatures,
@@ -316,4 +309,33 @@ fn judge(
         failovers,
         forgotten_copy,
     })
+}
+
+/// The longest time without a signature between `from` and `to`. `signatures` must be in order of time.
+fn longest_silence(signatures: impl Iterator<Item = Instant>, from: Instant, to: Instant) -> Duration {
+    let mut longest = Duration::ZERO;
+    let mut last = from;
+    for at in signatures.filter(|at| (from..=to).contains(at)).chain([to]) {
+        longest = longest.max(at.duration_since(last));
+        last = at;
+    }
+    longest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn silence_counts_at_both_ends_and_between() {
+        let start = Instant::now();
+        let at = |ms: u64| start + Duration::from_millis(ms);
+        let longest =
+            |signed: &[u64]| longest_silence(signed.iter().map(|ms| at(*ms)), at(100), at(1000)).as_millis();
+        assert_eq!(longest(&[50, 150, 600, 900]), 450);
+        assert_eq!(longest(&[50, 700, 900]), 600);
+        assert_eq!(longest(&[50, 150]), 850);
+        assert_eq!(longest(&[]), 900);
+        assert_eq!(longest(&[150, 2000]), 850, "what comes after the end does not shorten the silence");
+    }
 }

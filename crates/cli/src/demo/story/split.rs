@@ -46,7 +46,7 @@ impl Story {
                     .say("  one share does not give the key; `interlock key-file reshare` makes it useless");
                 Ok(())
             }
-            Ok(_) => Err(DemoError::MustNotHappen("one share gave the whole key".to_owned())),
+            Ok(_) => Err(DemoError::Other("one share gave the whole key".to_owned())),
             Err(error) => Err(error),
         }
     }
