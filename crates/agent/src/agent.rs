@@ -11,6 +11,7 @@ use crate::timeline::Timeline;
 use crate::verify::verify_hooks;
 use crate::watchdog::{UnitError, state_of_unit};
 use interlock_client::{
+    MemberFile,
     CallLimits, Channels, ChannelsError, GetKeyError, GuardClient, KeySelector, LOOK_EVERY, LeaderClient,
     Repeat, TlsError, TlsMaterial, get_key,
 };
@@ -100,7 +101,8 @@ impl Agent {
         }
         let lock = take_lock(&config.state_dir)?;
         check_unit(config)?;
-        let channels = Channels::new(&config.guards, &tls)?;
+        let members = MemberFile::of_service(&config.state_dir);
+        let channels = Channels::new(&config.guards, &tls)?.following(Some(config.cluster_id), Some(members));
         let leader = LeaderClient::new(channels.clone());
         let key = find_key(config, &leader, &signer).await?;
         let mut me = Holder { signer, incarnation: Incarnation([0; 16]) };
@@ -153,8 +155,10 @@ pub async fn check_start(config: &AgentConfig, ask_guard: bool) -> Result<(), Ag
     let (tls, signer) = open_certificate(config)?;
     verify_hooks(config)?;
     check_unit(config)?;
-    let leader = LeaderClient::new(Channels::new(&config.guards, &tls)?);
+    let channels = Channels::new(&config.guards, &tls)?;
     if ask_guard {
+        let members = MemberFile::read_only(&config.state_dir);
+        let leader = LeaderClient::new(channels.following(Some(config.cluster_id), Some(members)));
         find_key(config, &leader, &signer).await?;
     }
     Ok(())

@@ -31,7 +31,7 @@ pub struct AgentConfig {
     /// The ID of the trusted cluster, 32 hex digits.
     #[serde(deserialize_with = "cluster_id")]
     pub cluster_id: ClusterId,
-    /// An existing directory for this agent only. It contains just a lock file.
+    /// An existing directory for this agent only. It has a lock file, and remembers the guard nodes.
     pub state_dir: PathBuf,
     pub mode: Mode,
     pub tls: TlsFiles,

@@ -94,6 +94,7 @@ fn config(plan: &Plan, id: u64, authority: &Authority, member: Vec<Member>) -> N
         },
         member,
         peer_override: Vec::new(),
+        raise_rules_to: None,
         timing: Timing::default(),
         failover: Failover::default(),
         storage: Storage {

@@ -19,6 +19,7 @@ pub use webhook::{ChatId, Format, SecretUrl, Webhook, WebhookError};
 use interlock_core::ClusterId;
 use interlock_store::FoundingMember;
 use interlock_tls::host_and_port;
+use interlock_core::book::RULES_NEWEST;
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -46,6 +47,8 @@ pub struct NodeConfig {
     /// Replacements for wrong peer addresses, while there is no quorum to correct them.
     #[serde(default)]
     pub peer_override: Vec<PeerOverride>,
+    /// As the leader, this node raises the rule version up to this one, when every voter knows it.
+    pub raise_rules_to: Option<u32>,
     #[serde(default)]
     pub timing: Timing,
     #[serde(default)]
@@ -175,6 +178,8 @@ impl Default for Metrics {
 pub enum ConfigError {
     #[error("node_id is 0: IDs start at 1")]
     ZeroId,
+    #[error("raise_rules_to is {0}, but this release knows the rule versions 1 to {RULES_NEWEST}")]
+    UnknownRules(u32),
     #[error("cluster_id {0:?} is not 32 hex digits: copy the output of `node format`")]
     ClusterId(String),
     #[error("member ID {id} is repeated: each member needs its own ID")]
@@ -252,6 +257,9 @@ impl NodeConfig {
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.node_id == 0 || self.member.iter().any(|member| member.id == 0) {
             return Err(ConfigError::ZeroId);
+        }
+        if let Some(rules) = self.raise_rules_to.filter(|rules| !(1..=RULES_NEWEST).contains(rules)) {
+            return Err(ConfigError::UnknownRules(rules));
         }
         self.expected_cluster()?;
         self.listen.check()?;
@@ -335,6 +343,7 @@ mod tests {
             listen: Listen { peers: loopback, clients: loopback, http: None, plain_http: false, https: None },
             member: ids.iter().map(member).collect(),
             peer_override: Vec::new(),
+            raise_rules_to: None,
             timing: Timing::default(),
             failover: Failover::default(),
             storage: Storage::default(),

@@ -45,6 +45,7 @@ const MATRIX: &str = "
     interlock.v1.Membership/ChangeMembers                            o
     interlock.v1.Membership/Members                                  nov
     interlock.v1.Membership/TransferLeader                           o
+    interlock.v1.Membership/WatchMembers                             sov
     interlock.v1.Operator/AddKey                                     o
     interlock.v1.Operator/AddKeys                                    o
     interlock.v1.Operator/AuditPage                                  ov

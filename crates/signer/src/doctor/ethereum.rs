@@ -8,7 +8,7 @@ use crate::doctor::guard::GUARD;
 use crate::doctor::own_files::{DAMAGED_FIX, WATERMARK};
 use crate::doctor::{Finding, Severity, fork};
 use crate::ethereum::guarded::{Guarded, NotGuarded, read};
-use interlock_client::{Channels, GetKeyError, KeyState, LeaderClient, TlsMaterial};
+use interlock_client::{GetKeyError, KeyState, TlsMaterial};
 use interlock_core::{Digest, KeyId, SignerId};
 use interlock_disk::RealDisk;
 use interlock_gate::watermark::JournalError;
@@ -58,10 +58,10 @@ pub(super) async fn check_keys(
             let fix = "the signer cannot start: correct state_dir or the certificate";
             findings.push(Finding::wrong(WATERMARK, &signer, message, fix));
         } else if ask_guard {
-            match Channels::new(&config.guards, &tls) {
-                Ok(channels) => {
+            match config.find_guards(&tls) {
+                Ok(leader) => {
                     let keys = marks.keys().copied().collect();
-                    let found = read(&LeaderClient::new(channels), &signer, keys).await;
+                    let found = read(&leader, &signer, keys).await;
                     compare(owner, marks, found, findings);
                 }
                 Err(error) => {

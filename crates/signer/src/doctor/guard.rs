@@ -4,7 +4,7 @@ use crate::config::{KeyConfig, KeyProtocol, SignerConfig};
 use crate::doctor::{Finding, OwnKey};
 use crate::enroll::{EnrollError, Enrolled, ask};
 use crate::open::{open_certificate, open_key};
-use interlock_client::{Channels, Expiry, GetKeyError, LeaderClient, TlsMaterial, Urgency, unix_seconds};
+use interlock_client::{Expiry, GetKeyError, TlsMaterial, Urgency, unix_seconds};
 use interlock_core::SignerId;
 use std::time::SystemTime;
 
@@ -46,8 +46,8 @@ pub(super) async fn check(
     keys: &[OwnKey],
     findings: &mut Vec<Finding>,
 ) {
-    let leader = match Channels::new(&config.guards, &tls) {
-        Ok(channels) => LeaderClient::new(channels),
+    let leader = match config.find_guards(&tls) {
+        Ok(leader) => leader,
         Err(error) => {
             return findings.push(Finding::wrong(GUARD, "guard", error, "correct the [[guard]] sections"));
         }

@@ -16,7 +16,7 @@ use crate::config::{KeyConfig, KeyProtocol, SignerConfig};
 use crate::open::{Sections, StartError, lock_state_dir, noise_key, open, open_certificate, open_shares};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
-use interlock_client::{CallLimits, Channels, GetKeyError, KeySelector, LeaderClient, Repeat, get_key};
+use interlock_client::{CallLimits, GetKeyError, KeySelector, LeaderClient, Repeat, get_key};
 use interlock_core::{ChainId, ClusterId, Digest, KeyName, Position, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, RealDisk};
 use interlock_gate::SchemeKey;
@@ -185,7 +185,7 @@ impl Enrolling {
         let (tls, signer) = open_certificate(config)?;
         make_state_dir(disk, &config.state_dir).map_err(EnrollError::CreateStateDir)?;
         let _lock = lock_state_dir(disk, &config.state_dir).map_err(StartError::from)?;
-        let leader = LeaderClient::new(Channels::new(&config.guards, &tls).map_err(StartError::from)?);
+        let leader = config.find_guards(&tls).map_err(StartError::from)?;
         Ok(Self { signer, leader, _lock })
     }
 }

@@ -6,7 +6,7 @@ use super::{EthereumError, check_owner, open_journal};
 use crate::config::SignerConfig;
 use crate::enroll::{ReportError, make_state_dir, report};
 use crate::open::{lock_state_dir, open_certificate};
-use interlock_client::{Channels, KeyState, LeaderClient};
+use interlock_client::{KeyState, LeaderClient};
 use interlock_core::ethereum::EthereumRecord;
 use interlock_core::{ChainIdentity, ClusterId, Digest, KeyId, PublicKey, SignerId};
 use interlock_disk::{DirectoryLock, Disk, RealDisk};
@@ -251,7 +251,7 @@ impl Enrolling {
         }
         make_state_dir(&*disk, &config.state_dir).map_err(EthereumError::CreateStateDir)?;
         let lock = Arc::new(lock_state_dir(&*disk, &config.state_dir)?);
-        let leader = LeaderClient::new(Channels::new(&config.guards, &tls)?);
+        let leader = config.find_guards(&tls)?;
         Ok(Self { signer, genesis_validators_root, keys, failures, leader, disk, lock })
     }
 }

@@ -175,7 +175,7 @@ impl EthereumSigner {
         absent::give_up_at_first_start(&*disk, &config.state_dir, &mut opened, &loaded.0).await?;
         let cluster = opened.owner.cluster;
         let given_up = std::mem::take(&mut opened.noted.given_up);
-        let mut process = local.connect(config, cluster, signature_log)?;
+        let mut process = local.connect(&disk, config, cluster, signature_log)?;
         let shared_signer = Arc::new(SharedSigner {
             guard: process.guard.clone(),
             watermarks: opened.into(),
