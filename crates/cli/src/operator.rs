@@ -1,8 +1,11 @@
 //! Connects the commands of operators to the guard cluster: configuration, client and checks of arguments.
 
 use crate::error::{CliError, codes};
+use crate::output;
 use clap::Args;
-use interlock_client::{Channels, GuardEndpoint, KeySelector, OperatorClient, OperatorError, TlsFiles};
+use interlock_client::{
+    Channels, GuardEndpoint, KeySelector, MemberFile, OperatorClient, OperatorError, TlsFiles,
+};
 use interlock_command::config::location::ConfigKind;
 use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_command::error::CommandError;
@@ -42,20 +45,24 @@ pub(crate) fn operator_config(args: &OperatorArgs) -> Result<(ConfigFile, Operat
     Ok((file, config))
 }
 
-/// Connects to the guard nodes of the configuration. Must be called inside the runtime.
+/// Connects to the guard nodes of the configuration, and to the members of their cluster. Must be called inside the
+/// runtime.
 pub fn connect(args: &OperatorArgs) -> Result<OperatorClient, CliError> {
     let (file, config) = operator_config(args)?;
+    let members = MemberFile::beside(file.path(), output::note);
+    Ok(OperatorClient::new(channels(&file, &config)?.following(None, Some(members)), PATIENCE))
+}
+
+fn channels(file: &ConfigFile, config: &OperatorConfig) -> Result<Channels, CliError> {
     let tls = config.tls.load().map_err(|error| file.wrong(error.to_string()))?;
-    let channels = Channels::new(&config.guard, &tls).map_err(|error| file.wrong(error.to_string()))?;
-    Ok(OperatorClient::new(channels, PATIENCE))
+    Ok(Channels::new(&config.guard, &tls).map_err(|error| file.wrong(error.to_string()))?)
 }
 
 /// Makes all checks that a command makes before it connects. Returns a summary for people.
 pub(crate) fn check(path: &Path) -> Result<String, CliError> {
     let (file, config) = operator_config(&OperatorArgs { config: Some(path.to_owned()) })?;
     let identity = check_identity(path, &config.tls, &[Role::Operator, Role::Viewer])?;
-    let tls = config.tls.load().map_err(|error| file.wrong(error.to_string()))?;
-    Channels::new(&config.guard, &tls).map_err(|error| file.wrong(error.to_string()))?;
+    channels(&file, &config)?;
     Ok(format!("{identity}, {} guard node(s)", config.guard.len()))
 }
 

@@ -5,6 +5,7 @@
 //! refuses another node at the same address.
 
 use crate::config::{GuardEndpoint, TlsMaterial, host_and_port};
+use crate::members::Members;
 use interlock_proto::Identity;
 use interlock_tls::{DialAddress, Of};
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tonic::transport::{Channel, Endpoint};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(1_000);
@@ -41,58 +43,81 @@ pub enum ChannelsError {
 }
 
 #[derive(Debug)]
-struct Node {
+pub(crate) struct Node {
     address: DialAddress,
-    channel: Channel,
+    pub(crate) channel: Channel,
     barred: AtomicBool,
 }
 
-type Nodes = BTreeMap<u64, Arc<Node>>;
+type Nodes = BTreeMap<u64, Node>;
 
 /// The channels to all guard nodes. Cheap to clone. Clones share the connections.
 #[derive(Debug, Clone)]
 pub struct Channels {
-    nodes: Arc<watch::Sender<Nodes>>,
+    nodes: watch::Sender<Nodes>,
+    /// Decides which nodes there are. Only [`Self::update`] changes it.
+    pub(crate) members: watch::Sender<Members>,
     /// `None`: in clear.
-    tls: Option<TlsMaterial>,
+    pub(crate) tls: Option<TlsMaterial>,
+    /// The task of [`Self::following`]. It ends with the last clone.
+    pub(crate) follower: Option<Arc<JoinSet<()>>>,
 }
 
 impl Channels {
     /// Creates channels with mTLS. Does not connect yet. Call it inside a tokio runtime.
     pub fn new(endpoints: &[GuardEndpoint], tls: &TlsMaterial) -> Result<Self, ChannelsError> {
-        let nodes = build(endpoints, |guard| secure(guard, tls))?;
-        Ok(Self { nodes: Arc::new(watch::Sender::new(nodes)), tls: Some(tls.clone()) })
+        Self::build(endpoints, Some(tls.clone()))
     }
 
-    /// Applies a changed configuration: adds channels for new nodes, and drops removed ones. If the address of a node
-    /// changed, the next connection uses the new address. Open connections to remaining nodes stay open. Unencrypted
-    /// channels do not change.
+    fn build(endpoints: &[GuardEndpoint], tls: Option<TlsMaterial>) -> Result<Self, ChannelsError> {
+        let members = watch::Sender::new(Members::new(parse(endpoints)?));
+        let channels = Self { nodes: watch::Sender::default(), members, tls, follower: None };
+        let nodes = endpoints.iter().map(|guard| Ok((guard.id, channels.dial(guard.id, &guard.address)?)));
+        channels.nodes.send_replace(nodes.collect::<Result<_, _>>()?);
+        Ok(channels)
+    }
+
+    /// Applies a changed configuration. If the address of a node changed, the next connection uses the new address.
+    /// Open connections to remaining nodes stay open. Unencrypted channels do not change.
     ///
     /// # Errors
     /// See [`ChannelsError`]. Then nothing changed.
     pub fn set_endpoints(&self, endpoints: &[GuardEndpoint]) -> Result<(), ChannelsError> {
-        let Some(tls) = &self.tls else { return Ok(()) };
-        let known = self.nodes.borrow().clone();
-        let wanted = build(endpoints, |guard| match known.get(&guard.id) {
-            Some(node) => endpoint(guard).map(|_| Arc::clone(node)),
-            None => secure(guard, tls),
-        })?;
-        for GuardEndpoint { id, address } in endpoints {
-            let before = known.get(id).map(|node| node.address.get());
-            if before.as_ref() != Some(address) {
-                tracing::info!(node = id, %address, "guard node has a new address");
-                wanted[id].address.set(address);
-            }
+        if self.tls.is_some() {
+            let configured = parse(endpoints)?;
+            self.update(|members| members.configured = configured);
         }
-        for id in known.keys().filter(|id| !wanted.contains_key(id)) {
-            tracing::info!(node = id, "guard node removed from the configuration");
-        }
-        self.nodes.send_if_modified(|nodes| {
-            let same = nodes.keys().eq(wanted.keys());
-            *nodes = wanted;
-            !same
-        });
         Ok(())
+    }
+
+    /// Changes what is known of the members. Adds channels for new nodes, and drops those of removed ones.
+    pub(crate) fn update(&self, change: impl FnOnce(&mut Members)) {
+        self.members.send_if_modified(|members| {
+            let before = members.clone();
+            change(members);
+            members.learn();
+            let (old, new) = (before.addresses(), members.addresses());
+            // An answer at one address says nothing about another.
+            members.answers.retain(|id, _| new.get(id).is_some_and(|all| old.get(id) == Some(all)));
+            self.nodes.send_if_modified(|nodes| {
+                for (id, _) in nodes.extract_if(.., |id, _| !new.contains_key(id)) {
+                    tracing::info!(node = id, "guard node is no longer used");
+                }
+                for (&id, addresses) in &new {
+                    let address = &addresses[0];
+                    match nodes.get(&id) {
+                        Some(node) if old[&id][0] == *address && addresses.contains(&node.address.get()) => {
+                            continue;
+                        }
+                        Some(node) => node.address.set(address),
+                        None => nodes.extend(self.dial(id, address).map(|node| (id, node))),
+                    }
+                    tracing::info!(node = id, %address, "guard node has a new address");
+                }
+                !old.keys().eq(new.keys())
+            });
+            *members != before
+        });
     }
 
     /// The earlier name of [`Self::set_endpoints`].
@@ -103,18 +128,30 @@ impl Channels {
         self.set_endpoints(endpoints)
     }
 
-    /// Connects to a node at another address, with a new connection. TLS checks its name there too. Returns false if
-    /// the address is already in use or invalid.
-    pub(crate) fn move_to(&self, node_id: u64, address: &str) -> bool {
-        let Some(tls) = self.tls.as_ref().filter(|_| self.address(node_id).as_deref() != Some(address))
-        else {
-            return false;
+    /// A new channel, which is not in use yet. TLS checks the name of the node at any address.
+    pub(crate) fn dial(&self, id: u64, address: &str) -> Result<Node, ChannelsError> {
+        let endpoint = endpoint(id, address)?;
+        let address = DialAddress::new(address);
+        let channel = match &self.tls {
+            Some(tls) => {
+                endpoint.connect_with_connector_lazy(tls.connector(&Identity::node(id)).at(address.clone()))
+            }
+            None => endpoint.connect_lazy(),
         };
-        let Ok(node) = secure(&GuardEndpoint { id: node_id, address: address.to_owned() }, tls) else {
-            return false;
-        };
-        self.nodes.send_if_modified(|nodes| nodes.insert(node_id, node).is_none());
-        true
+        Ok(Node { address, channel, barred: AtomicBool::new(false) })
+    }
+
+    /// Uses this channel for a node from now on.
+    pub(crate) fn replace(&self, id: u64, node: Node) {
+        tracing::warn!(
+            node = id,
+            address = node.address.get(),
+            "guard node answers only at its other address"
+        );
+        self.nodes.send_if_modified(|nodes| {
+            nodes.entry(id).and_modify(|known| *known = node);
+            false
+        });
     }
 
     /// Notifies when a node is added or removed.
@@ -131,19 +168,16 @@ impl Channels {
                 return Err(ChannelsError::InClear { id: *id, address: address.clone() });
             }
         }
-        let nodes = build(endpoints, |guard| {
-            Ok(node(DialAddress::new(&guard.address), endpoint(guard)?.connect_lazy()))
-        })?;
-        Ok(Self { nodes: Arc::new(watch::Sender::new(nodes)), tls: None })
+        Self::build(endpoints, None)
     }
 
-    /// IDs of the configured nodes, in ascending order.
+    /// IDs of the known nodes, in ascending order.
     pub fn node_ids(&self) -> impl Iterator<Item = u64> + use<> {
         let ids: Vec<u64> = self.nodes.borrow().keys().copied().collect();
         ids.into_iter()
     }
 
-    /// The channel to a node; `None` if the node is not configured.
+    /// The channel to a node; `None` if the node is not known.
     pub fn channel(&self, node_id: u64) -> Option<Channel> {
         self.nodes.borrow().get(&node_id).map(|node| node.channel.clone())
     }
@@ -172,39 +206,25 @@ impl Channels {
     }
 }
 
-fn build(
-    endpoints: &[GuardEndpoint],
-    node: impl Fn(&GuardEndpoint) -> Result<Arc<Node>, ChannelsError>,
-) -> Result<Nodes, ChannelsError> {
+fn parse(endpoints: &[GuardEndpoint]) -> Result<BTreeMap<u64, String>, ChannelsError> {
     if endpoints.is_empty() || endpoints.len() > GUARD_NODES_MAX {
         return Err(ChannelsError::Count { count: endpoints.len() });
     }
-    let mut nodes = BTreeMap::new();
-    for guard in endpoints {
-        if nodes.insert(guard.id, node(guard)?).is_some() {
-            return Err(ChannelsError::Duplicate { id: guard.id });
+    let mut addresses = BTreeMap::new();
+    for GuardEndpoint { id, address } in endpoints {
+        endpoint(*id, address)?;
+        if addresses.insert(*id, address.clone()).is_some() {
+            return Err(ChannelsError::Duplicate { id: *id });
         }
     }
-    Ok(nodes)
-}
-
-fn node(address: DialAddress, channel: Channel) -> Arc<Node> {
-    Arc::new(Node { address, channel, barred: AtomicBool::new(false) })
-}
-
-fn secure(guard: &GuardEndpoint, tls: &TlsMaterial) -> Result<Arc<Node>, ChannelsError> {
-    let address = DialAddress::new(&guard.address);
-    let connector = tls.connector(&Identity::node(guard.id)).at(address.clone());
-    Ok(node(address, endpoint(guard)?.connect_with_connector_lazy(connector)))
+    Ok(addresses)
 }
 
 /// The connector handles TLS, so the channel itself does not use it.
-fn endpoint(guard: &GuardEndpoint) -> Result<Endpoint, ChannelsError> {
-    let failed = || ChannelsError::Address { id: guard.id, address: guard.address.clone() };
-    if host_and_port(&guard.address).is_none() {
-        return Err(failed());
-    }
-    let endpoint = Endpoint::from_shared(format!("http://{}", guard.address)).map_err(|_| failed())?;
+pub(crate) fn endpoint(id: u64, address: &str) -> Result<Endpoint, ChannelsError> {
+    let failed = || ChannelsError::Address { id, address: address.to_owned() };
+    host_and_port(address).ok_or_else(failed)?;
+    let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(|_| failed())?;
     Ok(endpoint
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)

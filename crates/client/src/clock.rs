@@ -15,6 +15,7 @@ impl OperatorClient {
     /// difference; zero if a guard node is ahead. `None`: no guard node answered with its time.
     pub async fn clock_ahead(&self) -> Option<Duration> {
         let channels = self.leader.channels();
+        channels.ready().await;
         let ask = |node_id| async move {
             let mut rpc = MembershipClient::new(channels.channel(node_id)?);
             let asked = SystemTime::now();

@@ -4,8 +4,7 @@
 //! process. After a timeout, a broken connection or any other status, the outcome is unknown.
 
 use crate::channels::{Channels, OTHER_PORT, is_other_port, status_text};
-use interlock_proto::v1::membership_client::MembershipClient;
-use interlock_proto::{not_committed_of, v1};
+use interlock_proto::not_committed_of;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -20,8 +19,6 @@ const BACKOFF_MAX: Duration = Duration::from_millis(50);
 /// election, so a lost leader is not asked again while the other nodes elect the next one. A node that refused the
 /// connection cost no time, so it is asked again soon: it may have started meanwhile.
 const SUSPICION_ATTEMPTS: u32 = 3;
-/// Longest wait for the address of an unreachable leader.
-const ADDRESS_TIMEOUT: Duration = Duration::from_millis(1_000);
 /// Hints that are followed without a pause. The limit prevents a fast loop if nodes disagree about the leader.
 const HINTS_AT_ONCE_MAX: u32 = 2;
 
@@ -80,20 +77,12 @@ enum Failure {
 pub struct LeaderClient {
     channels: Channels,
     leader: Arc<Mutex<Option<u64>>>,
-    /// Whether to ask the cluster for the leader's address, if the leader is not at its configured address.
-    looks_up_address: bool,
 }
 
 impl LeaderClient {
     /// A client that does not know the leader yet.
     pub fn new(channels: Channels) -> Self {
-        Self { channels, leader: Arc::default(), looks_up_address: false }
-    }
-
-    /// Lets the client ask the cluster for the leader's address. So one wrong address in the configuration does not
-    /// make a working cluster unreachable. Only certificates of operators and viewers allow this query.
-    pub(crate) fn with_address_lookup(self) -> Self {
-        Self { looks_up_address: true, ..self }
+        Self { channels, leader: Arc::default() }
     }
 
     pub fn channels(&self) -> &Channels {
@@ -123,6 +112,8 @@ impl LeaderClient {
         F: Fn(Channel) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
+        // After the deadline, the search asks no node.
+        let _late = tokio::time::timeout_at(limits.deadline, self.channels.ready()).await;
         let mut search = Search::new(self);
         let mut unknown: Option<String> = None;
         // The newest error of each node. So one wrongly configured node cannot hide why the others did not answer.
@@ -147,9 +138,6 @@ impl LeaderClient {
             };
             tracing::debug!(node = node_id, outcome = failure.word(), "attempt failed");
             search.learn(node_id, &failure, asked_at.elapsed());
-            if self.looks_up_address {
-                search.find_leader(node_id, &failure).await;
-            }
             match failure {
                 Failure::NotCommitted { message, .. } | Failure::NeverSent { message } => {
                     not_committed.insert(node_id, message);
@@ -219,14 +207,6 @@ fn never_sent(status: &Status) -> bool {
     causes.any(|error| error.is::<tonic::ConnectError>())
 }
 
-/// The address of a member for clients, according to `node_id`.
-async fn address_of(channels: &Channels, member: u64, node_id: u64) -> Option<String> {
-    let mut rpc = MembershipClient::new(channels.channel(node_id)?);
-    let asked = tokio::time::timeout(ADDRESS_TIMEOUT, rpc.members(v1::MembersRequest { local: true })).await;
-    let members = asked.ok()?.ok()?.into_inner().members;
-    members.into_iter().find(|known| known.node_id == member).map(|member| member.client_address)
-}
-
 /// Selects the next node to ask, within one call.
 struct Search<'a> {
     client: &'a LeaderClient,
@@ -234,8 +214,6 @@ struct Search<'a> {
     last: Option<u64>,
     /// Nodes that did not answer, and until when they get no requests.
     suspects: BTreeMap<u64, Instant>,
-    /// Leaders whose address was looked up in the cluster, with their configured addresses.
-    looked_up: BTreeMap<u64, Option<String>>,
     hints_at_once: u32,
     backoff: Duration,
     pause: bool,
@@ -243,13 +221,12 @@ struct Search<'a> {
 
 impl<'a> Search<'a> {
     fn new(client: &'a LeaderClient) -> Self {
-        let hint = client.leader();
+        let hint = client.leader().or_else(|| client.channels.members.borrow().answering_node());
         Self {
             client,
             hint,
             last: None,
             suspects: BTreeMap::new(),
-            looked_up: BTreeMap::new(),
             hints_at_once: 0,
             backoff: BACKOFF_MIN,
             pause: false,
@@ -284,28 +261,6 @@ impl<'a> Search<'a> {
         })?;
         self.last = Some(node_id);
         channels.channel(node_id).map(|channel| (node_id, channel))
-    }
-
-    /// If `node_id` names a leader that is unreachable or not configured, asks it for the leader's address.
-    async fn find_leader(&mut self, node_id: u64, failure: &Failure) {
-        let channels = &self.client.channels;
-        if let (Failure::NeverSent { .. }, Some(Some(configured))) = (failure, self.looked_up.get(&node_id)) {
-            // The leader is not at that address either. The cluster's address for it may not work from this machine.
-            channels.move_to(node_id, configured);
-        }
-        let Failure::NotCommitted { leader: Some(leader), .. } = failure else { return };
-        let configured = channels.address(*leader);
-        let is_lost = configured.is_none() || self.suspects.contains_key(leader);
-        if *leader == node_id || !is_lost || self.looked_up.contains_key(leader) {
-            return;
-        }
-        self.looked_up.insert(*leader, configured);
-        let Some(address) = address_of(channels, *leader, node_id).await else { return };
-        if channels.move_to(*leader, &address) {
-            tracing::warn!(node = leader, %address, "the leader has another address than in [[guard]]; using that address");
-            self.suspects.remove(leader);
-            (self.hint, self.pause) = (Some(*leader), false);
-        }
     }
 
     /// After a failed attempt, decides which node to ask next, which to avoid, and whether to pause first.

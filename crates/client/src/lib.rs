@@ -1,8 +1,8 @@
 //! Client of the guard cluster: it finds the leader, has the sessions, and converts approvals into permits.
 //!
 //! Signers and operators send all their requests through this crate. It separates the three outcomes without an
-//! approval (refused, certainly not committed, unknown), and no later code mixes them. Keys, rules and durable state do
-//! not belong here.
+//! approval (refused, certainly not committed, unknown), and no later code mixes them. Keys and rules do not belong
+//! here. Its only file says where the guard nodes are.
 
 mod approve;
 mod channels;
@@ -10,12 +10,15 @@ mod clock;
 mod config;
 #[cfg(feature = "fake-guard")]
 pub mod fake_guard;
+mod follow;
 mod guard;
 mod guard_sessions;
 mod key_health;
 mod key_state;
 mod leader;
 mod lease;
+mod member_file;
+mod members;
 mod operator;
 mod operator_audit;
 mod operator_failover;
@@ -43,6 +46,7 @@ pub use key_health::KeyHealth;
 pub use key_state::{KeyState, frozen_reason};
 pub use leader::{CallLimits, CallOutcome, LeaderClient, Repeat};
 pub use lease::{AcquireOutcome, RenewOutcome, Renewed};
+pub use member_file::MemberFile;
 pub use operator::{Change, KeySelector, NodeReport, OperatorClient, OperatorError};
 pub use operator_failover::{Events, Moved};
 pub use operator_keys::Rules;

@@ -105,9 +105,9 @@ pub struct OperatorClient {
 }
 
 impl OperatorClient {
-    /// Creates a client that retries each call for up to `patience`.
+    /// Creates a client that retries each call for up to `patience`. It learns the members from the cluster.
     pub fn new(channels: Channels, patience: Duration) -> Self {
-        Self { leader: LeaderClient::new(channels).with_address_lookup(), patience }
+        Self { leader: LeaderClient::new(channels.following(None, None)), patience }
     }
 
     /// Adds a key. Repeating it is harmless.
@@ -192,7 +192,7 @@ impl OperatorClient {
         latest_answer(self.leader.call(limits, call).await)
     }
 
-    /// The status of each configured node. All nodes are asked at the same time. The next call goes to the leader.
+    /// The status of each known node. All nodes are asked at the same time. The next call goes to the leader.
     pub async fn node_status(&self) -> Vec<NodeReport> {
         self.node_status_with(v1::NodeStatusRequest::default()).await
     }
@@ -200,6 +200,7 @@ impl OperatorClient {
     /// Like [`Self::node_status`], with the options of the request.
     pub async fn node_status_with(&self, request: v1::NodeStatusRequest) -> Vec<NodeReport> {
         let channels = self.leader.channels();
+        channels.all_tried().await;
         let reports = channels.node_ids().map(|node_id| async move {
             let address = channels.address(node_id).unwrap_or_default();
             NodeReport { node_id, address, status: status_of(channels, node_id, request).await }
@@ -215,6 +216,7 @@ impl OperatorClient {
     /// Connects to all nodes at the same time, and uses the first answer about the leader as a hint. Without this, a
     /// call to the wrong node costs one round trip, and the new connection to the leader two more.
     pub async fn seek_leader(&self) {
+        self.leader.channels().ready().await;
         let (sender, mut hints) = mpsc::channel(1);
         for node_id in self.leader.channels().node_ids() {
             let (channels, sender) = (self.leader.channels().clone(), sender.clone());
@@ -265,7 +267,7 @@ async fn status_of(
 ) -> Result<v1::NodeStatusResponse, OperatorError> {
     let channel = channels
         .channel(node_id)
-        .ok_or_else(|| OperatorError::Invalid { message: format!("node {node_id} is not configured") })?;
+        .ok_or_else(|| OperatorError::Invalid { message: format!("node {node_id} is no longer a member") })?;
     let mut rpc = Rpc::new(channel).max_decoding_message_size(STATUS_BYTES_MAX);
     within(STATUS_TIMEOUT, rpc.node_status(request)).await.map_err(|status| read_failure(node_id, &status))
 }

@@ -55,10 +55,9 @@ impl OperatorClient {
         ask: impl Fn(Channel) -> Call,
     ) -> Result<(u64, T), OperatorError> {
         let channels = self.leader.channels();
-        let message = match node_id {
-            Some(id) => format!("node {id} has no [[guard]] section"),
-            None => "[[guard]] sections missing".to_owned(),
-        };
+        channels.all_tried().await;
+        let message =
+            format!("node {} is not known: see `interlock cluster members`", node_id.unwrap_or_default());
         let mut failure = OperatorError::Invalid { message };
         for id in channels.node_ids().filter(|id| node_id.is_none_or(|wanted| wanted == *id)) {
             let Some(channel) = channels.channel(id) else { continue };

@@ -3,7 +3,9 @@
 use crate::sign::LeasedSigner;
 use crate::start::{KeyToStart, Start, Started, lock_state_dir, signer_name};
 use crate::timing::{Timing, Undecided};
-use interlock_client::{Channels, GuardClient, GuardEndpoint, LOOK_EVERY, LeaderClient, Sessions, TlsFiles};
+use interlock_client::{
+    Channels, GuardClient, GuardEndpoint, LOOK_EVERY, LeaderClient, MemberFile, Sessions, TlsFiles,
+};
 use interlock_core::{ChainId, Holder, Incarnation, KeyName};
 use interlock_disk::{DirectoryLock, RealDisk};
 use interlock_gate::watermark::Watermark;
@@ -104,7 +106,10 @@ fn start(path: &Path) -> Result<(Arc<LeasedSigner>, Process), Box<dyn Error>> {
     getrandom::fill(&mut incarnation.0)
         .map_err(|error| format!("the operating system gives no random bytes: {error}"))?;
     let me = &Holder { signer, incarnation };
-    let leader = &LeaderClient::new(Channels::new(&config.guard, &tls)?);
+    let members = MemberFile::of_service(state_dir);
+    let leader = &LeaderClient::new(
+        Channels::new(&config.guard, &tls)?.following(Some(watermark.cluster()), Some(members)),
+    );
     let guard = &GuardClient::new(leader.clone(), watermark.cluster(), incarnation, timing.attempt_timeout());
     let mut background = JoinSet::from_iter([tls.keep_fresh(LOOK_EVERY)]);
     let undecided = Undecided::default();

@@ -38,6 +38,7 @@ pub(crate) async fn nodes(count: u64) -> (Vec<RunningNode>, NodeFiles) {
             },
             member: members.clone(),
             peer_override: Vec::new(),
+            raise_rules_to: None,
             timing: TIMING,
             failover: Failover::default(),
             storage: Storage::default(),

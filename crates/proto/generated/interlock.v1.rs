@@ -5595,6 +5595,26 @@ pub struct TransferLeaderResponse {
     pub already: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchMembersRequest {}
+/// Where clients reach the guard nodes. A removed node keeps telling its last list, so compare the versions.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MemberList {
+    #[prost(bytes = "vec", tag = "1")]
+    pub cluster_id: ::prost::alloc::vec::Vec<u8>,
+    /// Grows with each change of this cluster's members. Zero: this node knows no committed members yet.
+    #[prost(uint64, tag = "2")]
+    pub version: u64,
+    /// By node ID, with the learners.
+    #[prost(map = "uint64, string", tag = "3")]
+    pub client_addresses: ::std::collections::HashMap<
+        u64,
+        ::prost::alloc::string::String,
+    >,
+    /// A node up to this ID that is not in the list is no member, and never will be.
+    #[prost(uint64, tag = "4")]
+    pub highest_id: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {
     #[prost(bool, tag = "1")]
     pub local: bool,
@@ -5900,6 +5920,31 @@ pub mod membership_client {
                 .insert(GrpcMethod::new("interlock.v1.Membership", "Members"));
             self.inner.unary(req, path, codec).await
         }
+        /// Answered by any node, also to signers: the committed members now, and again after each change.
+        pub async fn watch_members(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WatchMembersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::MemberList>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Membership/WatchMembers",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Membership", "WatchMembers"));
+            self.inner.server_streaming(req, path, codec).await
+        }
         /// Brings the members one step nearer to the goal, and says how far they are. The goal is absolute and each step looks
         /// at what is there, so asking again is harmless, after any error and of any leader: ask until it is done.
         pub async fn change_members(
@@ -5972,6 +6017,20 @@ pub mod membership_server {
             &self,
             request: tonic::Request<super::MembersRequest>,
         ) -> std::result::Result<tonic::Response<super::MembersResponse>, tonic::Status>;
+        /// Server streaming response type for the WatchMembers method.
+        type WatchMembersStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::MemberList, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Answered by any node, also to signers: the committed members now, and again after each change.
+        async fn watch_members(
+            &self,
+            request: tonic::Request<super::WatchMembersRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::WatchMembersStream>,
+            tonic::Status,
+        >;
         /// Brings the members one step nearer to the goal, and says how far they are. The goal is absolute and each step looks
         /// at what is there, so asking again is harmless, after any error and of any leader: ask until it is done.
         async fn change_members(
@@ -6107,6 +6166,52 @@ pub mod membership_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Membership/WatchMembers" => {
+                    #[allow(non_camel_case_types)]
+                    struct WatchMembersSvc<T: Membership>(pub Arc<T>);
+                    impl<
+                        T: Membership,
+                    > tonic::server::ServerStreamingService<super::WatchMembersRequest>
+                    for WatchMembersSvc<T> {
+                        type Response = super::MemberList;
+                        type ResponseStream = T::WatchMembersStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchMembersRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Membership>::watch_members(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchMembersSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -1,9 +1,10 @@
 //! Changes of the guard nodes, and what commands say while some of them are lost.
 
 use crate::audit_report::now;
-use crate::guard::{Guard, Running, write_node};
+use crate::guard::{Guard, Running, member, tls, write_member, write_node};
 use crate::recovery::three_nodes;
 use crate::support::Ended;
+use crate::validator::{CHAIN, Validator, write_key, write_signer};
 use interlock_testkit::link::Link;
 use interlock_testkit::ports::free_port;
 use serde_json::{Value, json};
@@ -77,10 +78,6 @@ fn a_dead_voter_is_replaced_and_the_rules_wait_for_it() {
     let format = format!("node format --join --cluster-id {} --config node-4.toml", guard.cluster_id);
     assert_eq!(scratch.run(&format).code, 0);
     nodes.insert(4, Running::start(scratch, "node start --config node-4.toml", "node-4.log"));
-    scratch.write(
-        "operator.toml",
-        &format!("{}[[guard]]\nid = 4\naddress = \"{clients}\"\n", read("operator.toml")),
-    );
 
     until(&guard, "cluster raise-rules", |ended, _| ended.code == 1 && ended.stderr.contains("node 3"));
     std::thread::scope(|scope| {
@@ -164,8 +161,6 @@ fn add_learner(guard: &Guard) -> String {
     let peers = config["listen"]["peers"].as_str().unwrap();
     let format = format!("node format --join --cluster-id {} --config node-2.toml", guard.cluster_id);
     assert_eq!(scratch.run(&format).code, 0);
-    let section = format!("[[guard]]\nid = 2\naddress = \"{clients}\"\n");
-    scratch.write("operator.toml", &(read("operator.toml") + &section));
     let add = format!("cluster add 2 --peer-address {peers} --client-address {clients} --one-step");
     until(guard, &add, |ended, _| ended.code == 0);
     add
@@ -204,4 +199,83 @@ fn a_learner_that_was_away_between_two_commands_begins_again() {
     let _node = start_learner(&guard);
     until(&guard, "audit verify --node 2", |_, view| view["records"].as_u64() > Some(0));
     assert_votes_after_three_seconds(&guard, &add, started);
+}
+
+/// Registers `val` for the signer alpha and `identity` for the agent gamma, and writes their configurations.
+fn add_signer_and_agent(guard: &Guard, guards: &str, validator: &Validator) {
+    let scratch = &guard.scratch;
+    until(guard, "cluster raise-rules --newest", |ended, _| ended.code == 0);
+    let public_key = write_key(scratch, "key.json", 1);
+    for key in [
+        format!("--name val --chain-id {CHAIN} --public-key {public_key} --signer alpha"),
+        "--name identity --protocol generic --chain-id c --public-key 0303 --signer gamma --lease-ttl 6000"
+            .to_owned(),
+    ] {
+        until(guard, &format!("key add {key} --never-signed"), |ended, _| ended.code == 0);
+    }
+    write_signer(scratch, "alpha", guards, validator);
+    assert_eq!(scratch.run("signer enroll --config alpha.toml").code, 0);
+    std::fs::create_dir(scratch.path("state-gamma")).unwrap();
+    let agent = format!(
+        "key = 'identity'\ncluster_id = '{}'\nstate_dir = 'state-gamma'\nmode = 'run'\n[lease]\nttl_ms = 6000\n\
+         [process]\ncommand = ['sleep', '600']\n{}{guards}",
+        guard.cluster_id,
+        tls("signer-gamma")
+    );
+    scratch.write("gamma.toml", &agent);
+}
+
+#[test]
+fn signer_agent_and_operator_outlive_all_configured_nodes_without_an_edit() {
+    let (guard, mut nodes, guards) = three_nodes();
+    let (scratch, mut validator) = (&guard.scratch, Validator::bind());
+    add_signer_and_agent(&guard, &guards, &validator);
+    let start = || {
+        [("signer", "alpha"), ("agent", "gamma")].map(|(kind, name)| {
+            Running::start(scratch, &format!("{kind} start --config {name}.toml"), &format!("{name}.log"))
+        })
+    };
+    let signs = |validator: &mut Validator, height| {
+        interlock_testkit::wait::until("a signature", || validator.prevote(height, 1));
+    };
+    let lease = |is_expected: &dyn Fn(&Value) -> bool| {
+        until(&guard, "key show identity", |ended, key| ended.code == 0 && is_expected(key));
+    };
+    let clients = start();
+    validator.accept();
+    for (old, new) in [(1, 4), (2, 5), (3, 6)] {
+        assert_eq!(scratch.run(&format!("pki issue --dir pki --role node --name {new}")).code, 0);
+        let node = member(new);
+        write_member(scratch, "new", &node, &format!("data-{new}"), &[]);
+        let format = format!("node format --join --cluster-id {} --config new.toml", guard.cluster_id);
+        assert_eq!(scratch.run(&format).code, 0);
+        nodes.insert(new, Running::start(scratch, "node start --config new.toml", "new.log"));
+        let addresses = format!("--peer-address {} --client-address {}", node.peers, node.clients);
+        until(&guard, &format!("cluster replace {old} {new} {addresses}"), |ended, _| ended.code == 0);
+        // Node 1 keeps running, with its old list.
+        nodes.retain(|id, _| *id != old || *id == 1);
+        signs(&mut validator, new.cast_signed());
+    }
+    lease(&|key| key["holder"] == "gamma");
+    for client in clients {
+        assert_eq!(client.end(), 0);
+    }
+    // Only an agent that reaches the new leader can give its lease back.
+    lease(&|key| key["holder"].is_null());
+
+    nodes.remove(&1);
+    let clients = start();
+    validator.accept();
+    signs(&mut validator, 7);
+    lease(&|key| key["holder"] == "gamma");
+    for check in ["signer doctor --config alpha.toml", "doctor --agent gamma.toml"] {
+        let ended = scratch.run(check);
+        assert!(ended.code != 2 && !format!("{ended:?}").contains("no guard node answered"), "{ended:?}");
+    }
+    let (status, view) = until(&guard, "cluster status", |ended, _| ended.code == 0);
+    let ids: Value = view["nodes"].as_array().unwrap().iter().map(|node| node["id"].clone()).collect();
+    assert_eq!(ids, json!([4, 5, 6]), "{status:?}");
+    for client in clients {
+        assert_eq!(client.end(), 0);
+    }
 }

@@ -4,6 +4,7 @@
 mod approvals;
 mod leases;
 mod many_keys;
+mod members;
 mod operators;
 mod outcomes;
 mod scripted;

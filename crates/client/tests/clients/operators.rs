@@ -351,6 +351,7 @@ async fn this_machine_is_only_as_far_ahead_as_it_is_of_every_node_that_answers()
 }
 
 /// Node 3 leads. At a wrong address, another node answers, and TLS refuses it.
+/// These nodes run a release that answers only `Members`.
 #[tokio::test]
 async fn the_cluster_knows_the_address_of_a_leader_that_is_configured_wrongly() {
     let nodes = Nodes::start(3).await;
@@ -363,8 +364,11 @@ async fn the_cluster_knows_the_address_of_a_leader_that_is_configured_wrongly() 
         client_address: guard.address.clone(),
         ..Default::default()
     };
-    let members =
-        v1::MembersResponse { members: nodes.endpoints.iter().map(member).collect(), ..Default::default() };
+    let members = v1::MembersResponse {
+        cluster_id: vec![7; 16],
+        members: nodes.endpoints.iter().map(member).collect(),
+        ..Default::default()
+    };
     // A follower answers only from its own state.
     nodes.on(
         "Members",
@@ -393,7 +397,7 @@ async fn the_configured_address_is_used_again_if_that_of_the_cluster_fails_too()
     let members = vec![v1::Member { node_id: 2, client_address: inside, ..Default::default() }];
     nodes.in_turn::<v1::MembersRequest, _>(
         "Members",
-        vec![Ok(v1::MembersResponse { members, ..Default::default() })],
+        vec![Ok(v1::MembersResponse { cluster_id: vec![7; 16], members, ..Default::default() })],
     );
     assert_eq!(nodes.operator().freeze(KEY, 7, "why").await, Ok(CHANGE));
 }

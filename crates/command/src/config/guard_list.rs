@@ -1,7 +1,7 @@
 //! Watches the `[[guard]]` sections of a running service, so that changes take effect without a restart.
 //!
-//! The file decides, not the guard cluster: only the operator of a machine knows at which addresses it reaches the
-//! guard nodes. A wrong address is no risk, because each guard node proves its identity with its certificate.
+//! The cluster tells its members, but only the operator of a machine knows whether it reaches them at other addresses.
+//! A wrong address is no risk, because each guard node proves its identity with its certificate.
 
 use crate::config::ConfigFile;
 use interlock_client::{Channels, GuardEndpoint, LOOK_EVERY};

@@ -76,6 +76,10 @@ impl ConfigFile {
         Ok((file, value))
     }
 
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// The directory of the file. Relative paths in a configuration start here.
     pub fn directory(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))

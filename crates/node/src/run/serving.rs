@@ -79,7 +79,11 @@ pub(crate) fn client_router(shared: &Arc<Shared>, port: &Port) -> Layered {
         .max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX);
     let operator = OperatorServer::new(OperatorService::new(Arc::clone(shared)))
         .max_decoding_message_size(CLIENT_MESSAGE_BYTES_MAX);
-    let members = MembershipService { cluster: Arc::clone(&shared.cluster), asker: shared.asker.clone() };
+    let members = MembershipService {
+        cluster: Arc::clone(&shared.cluster),
+        asker: shared.asker.clone(),
+        stopping: shared.stopping.clone(),
+    };
     server(Admit::Limited)
         .timeout(Duration::from_millis(port.accounts.limits.request_timeout_ms))
         .add_service(guard)

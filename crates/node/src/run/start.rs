@@ -20,7 +20,7 @@ use crate::raft::{
 use crate::revocations;
 use crate::run::RunningNode;
 use crate::run::serving::{Listeners, client_router, listen_everywhere, peer_router, serve};
-use crate::service::{PeerService, Shared, describe};
+use crate::service::{PeerService, Shared, describe, raise_to};
 use crate::status_page::{self, Scraped, StatusPage};
 use crate::stopping::until;
 use crate::tls;
@@ -184,7 +184,7 @@ pub async fn start_on(
 }
 
 /// Starts the tasks that observe this node: certificates, leader, comparison of states, failure detector, health,
-/// log of approvals, alarms, and the region of the lease holders.
+/// rule version, log of approvals, alarms, and the region of the lease holders.
 fn start_observers(
     tasks: &mut JoinSet<String>,
     shared: &Arc<Shared>,
@@ -210,6 +210,9 @@ fn start_observers(
     };
     tasks.spawn(until(stopping.clone(), failover::run(driver, config.failover.clone())));
     tasks.spawn(until(stopping.clone(), Arc::clone(health).run()));
+    if let Some(target) = config.raise_rules_to {
+        tasks.spawn(until(stopping.clone(), raise_to(Arc::clone(shared), target)));
+    }
     if applied_log::is_wanted() {
         tasks.spawn(until(stopping.clone(), applied_log::run(shared.state.clone(), config.node_id)));
     }

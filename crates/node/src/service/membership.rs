@@ -1,4 +1,4 @@
-//! Membership calls of operators. `crate::membership` decides the next step.
+//! Tells clients the members, and changes them for operators. `crate::membership` decides the next step.
 
 use crate::admission::caller::caller;
 use crate::cluster::Cluster;
@@ -6,6 +6,8 @@ use crate::leadership::TransferError;
 use crate::membership::{Goal, Stage, highest_id, view};
 use crate::raft::PeerAsker;
 use crate::service::change_members::{retry, step};
+use crate::service::outlet::{EventSender, Events};
+use crate::stopping::stopped;
 use interlock_proto::v1::change_members_request::Goal as WireGoal;
 use interlock_proto::v1::membership_server::Membership;
 use interlock_proto::{NotCommitted, Role, millis, not_committed, v1};
@@ -13,12 +15,15 @@ use interlock_store::{GuardNode, Mark};
 use interlock_tls::host_and_port;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::sync::Arc;
+use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
 pub(crate) struct MembershipService {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) asker: PeerAsker,
+    pub(crate) stopping: watch::Receiver<bool>,
 }
 
 impl MembershipService {
@@ -43,6 +48,30 @@ impl MembershipService {
             members: members.collect(),
             highest_id: highest_id(membership),
         }
+    }
+}
+
+/// Sends the members now, and after each change. They are committed, so no later leader can take them back.
+async fn send_members(cluster: Arc<Cluster>, mut events: EventSender<v1::MemberList>) -> Option<Infallible> {
+    let mut metrics = cluster.raft.server_metrics();
+    let mut sent = None;
+    loop {
+        let committed = Arc::clone(&metrics.borrow_watched().committed_membership_config);
+        let version = committed.log_id().as_ref().map_or(0, |id| id.index + 1);
+        if sent.replace(version) != Some(version) {
+            let members = committed.membership();
+            let list = v1::MemberList {
+                cluster_id: cluster.local.cluster.0.to_vec(),
+                version,
+                client_addresses: members
+                    .nodes()
+                    .map(|(id, node)| (*id, node.client_address.clone()))
+                    .collect(),
+                highest_id: highest_id(members),
+            };
+            events.send(list).await.ok()?;
+        }
+        metrics.changed().await.ok()?;
     }
 }
 
@@ -127,6 +156,22 @@ fn stage_to_wire(stage: Stage, unchecked_node_ids: Vec<u64>) -> v1::ChangeMember
 
 #[tonic::async_trait]
 impl Membership for MembershipService {
+    type WatchMembersStream = Events<v1::MemberList>;
+
+    async fn watch_members(
+        &self,
+        request: Request<v1::WatchMembersRequest>,
+    ) -> Result<Response<Self::WatchMembersStream>, Status> {
+        caller(&request, &[Role::Signer, Role::Operator, Role::Viewer])?;
+        let (events, out) = EventSender::new(1);
+        let (gone, stopped) = (events.gone(), stopped(self.stopping.clone()));
+        let sending = send_members(Arc::clone(&self.cluster), events);
+        tokio::spawn(async {
+            tokio::select! { _ = sending => {}, () = gone => {}, () = stopped => {} }
+        });
+        Ok(Response::new(out))
+    }
+
     async fn members(
         &self,
         request: Request<v1::MembersRequest>,

@@ -39,7 +39,11 @@ async fn a_read_needs_both_the_newest_state_and_the_confirmation_of_the_voters()
 async fn a_leader_that_is_not_confirmed_neither_lists_nor_changes_members() {
     let leader = LoneNode::leader().await;
     let unconfirmed = Arc::new(cluster(&leader, &leader.follower().await));
-    let service = MembershipService { cluster: unconfirmed, asker: leader.asker.clone() };
+    let service = MembershipService {
+        cluster: unconfirmed,
+        asker: leader.asker.clone(),
+        stopping: leader.stopping.clone(),
+    };
     let remove = v1::ChangeMembersRequest { goal: Some(v1::change_members_request::Goal::Remove(2)) };
     let refusals = [
         service.members(from("ops", Role::Operator, v1::MembersRequest::default())).await.err(),

@@ -48,6 +48,7 @@ pub(crate) use guard::GuardService;
 pub(crate) use membership::MembershipService;
 pub(crate) use operator::OperatorService;
 pub(crate) use peer::PeerService;
+pub(crate) use rules::raise_to;
 
 use crate::cluster::Cluster;
 use crate::config::Failover;

@@ -7,12 +7,33 @@ use interlock_core::{Action, Command, KeyId, Verdict};
 use interlock_proto::{denied_to_wire, v1};
 use interlock_store::GuardNode;
 use openraft::async_runtime::WatchReceiver;
+use std::sync::Arc;
+use std::time::Duration;
 use tonic::Status;
+
+/// Pause between two attempts of [`raise_to`].
+const RETRY_EVERY: Duration = Duration::from_millis(200);
+
+/// Raises the rule version up to `target` whenever this node leads. Then it does nothing more.
+pub(crate) async fn raise_to(shared: Arc<Shared>, target: u32) -> String {
+    loop {
+        let in_force = shared.state.read(|applied| applied.state.rule_version());
+        if in_force >= target {
+            return std::future::pending().await;
+        }
+        if !shared.raft.is_leader() || raise_from(&shared, in_force).await.is_err() {
+            tokio::time::sleep(RETRY_EVERY).await;
+        }
+    }
+}
 
 /// Raises the rule version by one, if every voter knows the new version.
 pub(super) async fn raise(shared: &Shared) -> Result<v1::RaiseRulesResponse, Status> {
     shared.linearizable().await?;
-    let in_force = shared.state.read(|applied| applied.state.rule_version());
+    raise_from(shared, shared.state.read(|applied| applied.state.rule_version())).await
+}
+
+async fn raise_from(shared: &Shared, in_force: u32) -> Result<v1::RaiseRulesResponse, Status> {
     let known = shared.asker.rules(&voters(shared)).await.map_err(|silent| {
         let (node_id, why) = (silent.node_id, silent.why);
         Status::failed_precondition(format!(

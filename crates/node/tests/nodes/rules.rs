@@ -99,3 +99,29 @@ async fn a_late_copy_adds_no_removed_key(cluster: &Cluster) {
     let on_purpose = again(add).await;
     assert!(matches!(&on_purpose, Some(Outcome::Done(done)) if done.version == 3), "{on_purpose:?}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_cluster_raises_its_rules_to_the_configured_version_when_all_voters_run() {
+    let mut cluster = Cluster::formatted();
+    cluster.configs[0].raise_rules_to = Some(99);
+    assert!(cluster.configs[0].check().unwrap_err().to_string().contains("raise_rules_to is 99"));
+    cluster.configs.iter_mut().for_each(|config| config.raise_rules_to = Some(4));
+    cluster.start(0).await;
+    cluster.start(1).await;
+    let leader = cluster.leader_of(&[0, 1]).await;
+    let in_force = async |cluster: &Cluster| {
+        let status = cluster.operator(leader).node_status(v1::NodeStatusRequest::default()).await;
+        status.unwrap().into_inner().rule_version
+    };
+    let is_refused = async || {
+        let refused = cluster.operator(leader).raise_rules(v1::RaiseRulesRequest {}).await.unwrap_err();
+        (refused.code() == Code::FailedPrecondition).then_some(())
+    };
+    eventually("a leader that misses node 3", is_refused).await;
+    assert_eq!(in_force(&cluster).await, Some(1));
+
+    cluster.start(2).await;
+    eventually("rule version 4", async || (in_force(&cluster).await == Some(4)).then_some(())).await;
+    let raised = eventually("an answer", async || raise(&cluster).await.ok()).await;
+    assert_eq!(raised, v1::RulesInForce { rules: 5, already: false }, "only an operator goes further");
+}

@@ -22,7 +22,9 @@ pub use listen::{Listen, Metrics};
 pub use tezos::TezosConfig;
 pub use witness::{OnForeign, WitnessConfig};
 
-use interlock_client::{GuardEndpoint, TlsFiles};
+use interlock_client::{
+    Channels, ChannelsError, GuardEndpoint, LeaderClient, MemberFile, TlsFiles, TlsMaterial,
+};
 use interlock_core::{ChainId, ChainIdentity, KeyName, NodeName};
 use interlock_keystores::{KeyFile, KeyPlace, OctezKey, ProgramKey};
 use interlock_lease::open::GenericKey;
@@ -246,6 +248,12 @@ pub enum ConfigError {
 }
 
 impl SignerConfig {
+    /// Finds the guard cluster for a command that pins it, or checks the pin.
+    pub(crate) fn find_guards(&self, tls: &TlsMaterial) -> Result<LeaderClient, ChannelsError> {
+        let members = MemberFile::read_only(&self.state_dir);
+        Ok(LeaderClient::new(Channels::new(&self.guards, tls)?.following(None, Some(members))))
+    }
+
     /// Resolves relative paths from `directory`, the directory of the configuration file.
     pub fn resolve_paths(&mut self, directory: &Path) {
         self.state_dir = directory.join(&self.state_dir);

@@ -104,7 +104,7 @@ impl Signer {
         let local = LocalState::open(&*disk, config)?;
         let keys = open_keys(&*disk, config, &local.signer)?;
         let cluster = one_cluster(&keys)?;
-        let mut process = local.connect(config, cluster, signature_log)?;
+        let mut process = local.connect(&disk, config, cluster, signature_log)?;
         tracing::info!(holder = %process.me, %cluster, keys = keys.len(), "signer starts");
         let bakers = BakerPort::open(config).await?;
         let programs = ProgramPort::open(config).await?;

@@ -4,7 +4,7 @@ use super::page::{KeysPage, Site, serve};
 use crate::config::SignerConfig;
 use crate::open::{StartError, lock_state_dir, open_certificate, open_token, random};
 use crate::sign::SignatureLog;
-use interlock_client::{Channels, GuardClient, LOOK_EVERY, LeaderClient, TlsMaterial};
+use interlock_client::{Channels, GuardClient, LOOK_EVERY, LeaderClient, MemberFile, TlsMaterial};
 use interlock_core::{ClusterId, Holder, Incarnation, SignerId};
 use interlock_disk::{DirectoryLock, Disk};
 use interlock_telemetry::http::Token;
@@ -49,6 +49,7 @@ impl LocalState {
     /// Gives this process a new identity, which no guard node knows yet. `cluster` is that of the local watermarks.
     pub(crate) fn connect(
         self,
+        disk: &Arc<dyn Disk>,
         config: &SignerConfig,
         cluster: ClusterId,
         signature_log: Option<&Path>,
@@ -57,7 +58,8 @@ impl LocalState {
         let incarnation = Incarnation(random()?);
         let me = Holder { signer, incarnation };
         let signature_log = signature_log.map(|path| SignatureLog::open(path, me.clone())).transpose()?;
-        let channels = Channels::new(&config.guards, &tls)?;
+        let members = MemberFile::of_service(&config.state_dir).on(Arc::clone(disk));
+        let channels = Channels::new(&config.guards, &tls)?.following(Some(cluster), Some(members));
         let leader = LeaderClient::new(channels.clone());
         Ok(Process {
             guard: GuardClient::new(leader.clone(), cluster, incarnation, config.timing.attempt_timeout()),

@@ -59,6 +59,7 @@ fn config(dir: &Path, authority: &Authority, member: &Member, founders: Vec<Memb
         },
         member: founders,
         peer_override: Vec::new(),
+        raise_rules_to: None,
         timing: TIMING,
         failover: Failover::default(),
         storage: Storage::default(),
