@@ -185,6 +185,7 @@ pub fn key_to_wire(key: KeyId, record: &KeyRecord) -> v1::Key {
         condition: None,
         shared: record.policy.shared,
         starting: record.is_starting,
+        testnet_run: record.chain.testnet_run().map_or(0, u32::from),
         also_frozen: match &record.state {
             KeyState::Quarantined { frozen, .. } => frozen.as_ref().map(ToString::to_string),
             KeyState::Active | KeyState::Frozen { .. } | KeyState::Retired { .. } => None,

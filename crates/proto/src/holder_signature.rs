@@ -13,8 +13,8 @@ use std::sync::Arc;
 /// Signatures per key that are stored and sent. A height has two or three, and a standby's validator node may be one
 /// height behind the holder's.
 pub const HOLDER_SIGNATURES_MAX: usize = 4;
-/// Longest signature, in bytes. Ed25519 signatures have 64.
-const SIGNATURE_BYTES_MAX: usize = 128;
+/// Longest signature, in bytes: that of an ML-DSA-65 key.
+pub(crate) const SIGNATURE_BYTES_MAX: usize = 3309;
 
 /// One signature, without the message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +119,8 @@ mod tests {
         assert!(!signatures.add(made(3, 1)), "older than all that are kept");
         assert!(!signatures.add(made(6, 2)));
         assert_eq!(signatures.at(made(6, 1).position), Some(&made(6, 1)));
-        assert!(!signatures.add(HolderSignature { signature: vec![1; 129], ..made(8, 1) }), "too long");
+        assert!(!signatures.add(HolderSignature { signature: vec![1; 3310], ..made(8, 1) }), "too long");
+        assert!(signatures.add(HolderSignature { signature: vec![1; 3309], ..made(8, 1) }), "ML-DSA-65");
     }
 
     #[test]

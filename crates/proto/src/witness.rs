@@ -2,6 +2,7 @@
 
 use crate::convert::{bytes, required};
 use crate::health::from_wire;
+use crate::holder_signature::SIGNATURE_BYTES_MAX;
 use crate::{ConversionError, position_from_wire, timestamp_from_wire, timestamp_to_wire, v1};
 use interlock_core::Digest;
 use interlock_core::cometbft::Content;
@@ -11,7 +12,6 @@ use interlock_health::Standing;
 /// Most votes, blocks or keys of one `Witness` call.
 pub const WITNESSED_MAX: usize = 1000;
 const SIGN_BYTES_MAX: usize = 512;
-const SIGNATURE_BYTES_MAX: usize = 65;
 
 /// Only the leader says that a signature is foreign.
 const OUTCOMES: [(Outcome, v1::BlockOutcome); 4] = [

@@ -8,7 +8,7 @@ const CRATES: [&str; 2] = ["crates/gate/", "crates/permit/"];
 /// With comments and empty lines, without tests.
 const LINES_MAX: usize = 3_500;
 /// The external crates that they may use: cryptography, encodings and locks.
-const MAY_USE: [&str; 16] = [
+const MAY_USE: [&str; 17] = [
     "base64",
     "blst",
     "blstrs",
@@ -17,6 +17,7 @@ const MAY_USE: [&str; 16] = [
     "hex",
     "k256",
     "minicbor",
+    "ml-dsa",
     "p256",
     "ripemd",
     "sha2",

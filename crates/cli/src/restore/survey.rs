@@ -258,7 +258,7 @@ fn missing(record: &KeyRecord, silent_signers: &[SignerId]) -> Vec<String> {
     let height =
         if chain.starts_with('-') { word(format!("={chain}")) } else { format!(" {}", word(&chain)) };
     let mut options = match &*record.chain {
-        ChainIdentity::Cometbft(_) => {
+        ChainIdentity::Cometbft(_) | ChainIdentity::Testnet { .. } => {
             vec!["--comet-rpc http://HOST:PORT".to_owned(), format!("--chain-height{height}=HEIGHT")]
         }
         ChainIdentity::Ethereum { genesis_validators_root } => {

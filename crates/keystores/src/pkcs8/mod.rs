@@ -118,6 +118,7 @@ fn encrypt(key: &SecretKey, passphrase: &str) -> Result<Zeroizing<String>, Strin
         SecretKey::Secp256k1(key) => k256::SecretKey::from(key).to_pkcs8_der().map_err(failed)?,
         SecretKey::Secp256k1Ethereum(_)
         | SecretKey::Bls12381(_)
+        | SecretKey::MlDsa65(_)
         | SecretKey::Tezos(_)
         | SecretKey::Ed25519Joined(_) => {
             return Err("only Ed25519 keys with their seed and secp256k1 keys have this form".to_owned());

@@ -306,12 +306,7 @@ fn check_not_disproved(
 }
 
 fn is_of_chain(record: &KeyRecord, chain_id: &str) -> bool {
-    match &*record.chain {
-        ChainIdentity::Cometbft(id) | ChainIdentity::Tezos(id) | ChainIdentity::Generic(id) => {
-            id.as_str() == chain_id
-        }
-        ChainIdentity::Ethereum { .. } => false,
-    }
+    record.chain.protocol() != Protocol::Ethereum && record.chain.name() == chain_id
 }
 
 fn is_of_network(record: &KeyRecord, root: Digest) -> bool {

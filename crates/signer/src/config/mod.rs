@@ -83,6 +83,8 @@ pub struct KeyConfig {
     /// Its name in the guard cluster.
     pub name: KeyName,
     pub chain_id: ChainId,
+    /// Only for a test network that restarts under its old chain ID.
+    pub testnet_run: Option<std::num::NonZeroU32>,
     pub protocol: KeyProtocol,
     /// Where its private key is.
     pub place: KeyPlace,
@@ -101,6 +103,7 @@ struct KeyFields {
     name: KeyName,
     #[serde(deserialize_with = "parsed")]
     chain_id: ChainId,
+    testnet_run: Option<std::num::NonZeroU32>,
     #[serde(default)]
     protocol: KeyProtocol,
     key_file: Option<PathBuf>,
@@ -130,8 +133,8 @@ impl TryFrom<KeyFields> for KeyConfig {
     type Error = String;
 
     fn try_from(fields: KeyFields) -> Result<Self, String> {
-        let KeyFields { name, chain_id, protocol, key_file, store, public_key, undecided, nodes, witness } =
-            fields;
+        let KeyFields { name, chain_id, testnet_run, protocol, undecided, nodes, witness, .. } = fields;
+        let KeyFields { key_file, store, public_key, .. } = fields;
         let is_generic = protocol == KeyProtocol::Generic;
         if is_generic != public_key.is_some() {
             return Err(format!("key {name}: give `public_key` together with protocol = \"generic\""));
@@ -154,16 +157,22 @@ impl TryFrom<KeyFields> for KeyConfig {
                 return Err(format!("key {name} has both `key_file` and [key.store]: remove one of them"));
             }
         };
-        Ok(Self { name, chain_id, protocol, place, undecided, nodes, witness })
+        let key = Self { name, chain_id, testnet_run, protocol, place, undecided, nodes, witness };
+        if testnet_run.is_some() && (protocol != KeyProtocol::Cometbft || cosigners::is_split(&key)) {
+            return Err(format!("key {}: `testnet_run` is only for CometBFT keys that are not split", key.name));
+        }
+        Ok(key)
     }
 }
 
 impl KeyConfig {
     pub(crate) fn chain(&self) -> ChainIdentity {
-        match self.protocol {
-            KeyProtocol::Cometbft => ChainIdentity::Cometbft(self.chain_id.clone()),
-            KeyProtocol::Tezos => ChainIdentity::Tezos(self.chain_id.clone()),
-            KeyProtocol::Generic => ChainIdentity::Generic(self.chain_id.clone()),
+        let chain_id = self.chain_id.clone();
+        match (self.protocol, self.testnet_run) {
+            (KeyProtocol::Cometbft, None) => ChainIdentity::Cometbft(chain_id),
+            (KeyProtocol::Cometbft, Some(run)) => ChainIdentity::Testnet { chain_id, run },
+            (KeyProtocol::Tezos, _) => ChainIdentity::Tezos(chain_id),
+            (KeyProtocol::Generic, _) => ChainIdentity::Generic(chain_id),
         }
     }
 
