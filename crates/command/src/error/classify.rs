@@ -59,6 +59,7 @@ pub(crate) fn enroll_code(error: &EnrollError) -> &'static Code {
         }
         EnrollError::NotRegistered { .. }
         | EnrollError::NotInCluster { .. }
+        | EnrollError::EnrolledWithoutRun { .. }
         | EnrollError::KnowsLess { .. } => &codes::REFUSED,
         EnrollError::WrongKey { .. } => &codes::WRONG_KEY_FILE,
         EnrollError::AlreadyPinned { .. } | EnrollError::NothingAgain => &codes::SIGNER_ALREADY_ENROLLED,
@@ -87,6 +88,7 @@ pub fn signer_code(error: &interlock_signer::StartError) -> &'static Code {
         StartError::Config(_)
         | StartError::Channels(_)
         | StartError::SameKey { .. }
+        | StartError::TooManyMlDsaKeys { .. }
         | StartError::OwnCosigner { .. } => &codes::CONFIG_WRONG,
         StartError::StateDir(error) => state_dir_code(error),
         StartError::Watermark(error) => watermark_code(error),

@@ -85,6 +85,7 @@ fn signer(error: &interlock_signer::StartError) -> bool {
         | StartError::StateDir(_)
         | StartError::Key { .. }
         | StartError::SameKey { .. }
+        | StartError::TooManyMlDsaKeys { .. }
         | StartError::WrongKey { .. }
         | StartError::OtherChain { .. }
         | StartError::Watermark(_)
