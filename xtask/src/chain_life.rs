@@ -6,9 +6,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use interlock_testkit::cometbft::{Rpc, set_value};
-use interlock_testkit::files::{public_key_text, validator_address, validator_key_file};
+use interlock_testkit::files::validator_key_file;
 use interlock_testkit::json;
-use interlock_testkit::process::{Process, run_to_end};
+use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::program::{self, Profile};
 use interlock_testkit::stakechain::{CHAIN_ID, Genesis, Node, Settings, Signing, StakeChain};
 use interlock_toychain::SigningKey;
@@ -20,8 +20,10 @@ use crate::{Outcome, go, workspace_root};
 const SIGNERS: [&str; 2] = ["alpha", "beta"];
 /// The last of four validators with the same stake. The chain does not need it.
 const GUARDED: usize = 3;
-const HALT_HEIGHT: u64 = 8;
+/// Blocks from the start of the nodes to the halt, and in the first run of the test network.
+const FEW_BLOCKS: u64 = 5;
 const ROLLED_BACK_BLOCKS: u64 = 4;
+const NOTHING_SIGNED: &str = r#"{"height": "0", "round": 0, "step": 0}"#;
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Options {
@@ -43,11 +45,14 @@ struct Life {
     /// The consensus key of the guarded validator.
     key: GuardedKey,
     signers: Vec<Process>,
+    signer_specs: Vec<ProcessSpec>,
 }
 
 struct GuardedKey {
     name: &'static str,
-    secret: SigningKey,
+    /// Its `priv_validator_key.json`.
+    file: Value,
+    testnet_run: Option<u32>,
     /// One for each signer.
     nodes: Vec<Node>,
 }
@@ -70,26 +75,45 @@ impl Life {
     /// Only the signers and the relays run.
     fn start(interlock: &Path, program: PathBuf, directory: &Path) -> Outcome<Self> {
         let genesis = Genesis::create(&program, &directory.join("genesis"), 4)?;
+        allow_rotations(&genesis)?;
         let guard = Guard::start(interlock, &directory.join("guard"), Timing::Patient)?;
         let settings = Settings { timeout_commit: Duration::from_secs(1), signed_blocks_window: 10_000 };
         let chain = StakeChain::start(&genesis, &directory.join("nodes"), settings)?;
         let plain = chain.node("plain", Signing::KeyFile(&genesis.keys[2]))?;
-        let key = GuardedKey::prepare("val", genesis.keys[GUARDED].clone(), &chain)?;
-        let mut life = Self { program, genesis, guard, chain, plain, key, signers: Vec::new() };
+        let key = GuardedKey::prepare("val-run-1", &validator_key_file(&genesis.keys[GUARDED]), &chain)?;
+        let key = GuardedKey { testnet_run: Some(1), ..key };
+        let mut life = Self {
+            program,
+            genesis,
+            guard,
+            chain,
+            plain,
+            key,
+            signers: Vec::new(),
+            signer_specs: Vec::new(),
+        };
         let directories = life.add_last_key(&[&life.key], "--never-signed")?;
         for (name, directory) in SIGNERS.iter().zip(directories) {
-            life.signers.push(life.guard.signer(name, &format!("chain_dir = {directory:?}\n"))?.start()?);
+            life.signer_specs.push(life.guard.signer(name, &format!("chain_dir = {directory:?}\n"))?);
         }
+        life.start_signers()?;
         Ok(life)
+    }
+
+    fn start_signers(&mut self) -> Outcome<()> {
+        self.signers = self.signer_specs.iter().map(ProcessSpec::start).collect::<Result<_, _>>()?;
+        Ok(())
     }
 
     fn play(mut self) -> Outcome<()> {
         type Event = fn(&mut Life) -> Outcome<u64>;
-        let events: [(&str, Event); 5] = [
+        let events: [(&str, Event); 7] = [
+            ("testnet-restart", Self::restart_testnet),
             ("upgrade", Self::upgrade),
             ("rollback-of-a-node", Self::roll_back_node),
             ("rollback-of-the-chain", Self::roll_back_chain),
-            ("rotation", Self::rotate),
+            ("rotation", Self::rotate_to_ed25519),
+            ("rotation-to-ml-dsa", Self::rotate_to_ml_dsa),
             ("key-file", Self::return_to_key_file),
         ];
         for (name, event) in events {
@@ -102,24 +126,55 @@ impl Life {
         })
     }
 
+    /// All nodes lose their blocks, and begin again with the same genesis. The signers only reload.
+    fn restart_testnet(&mut self) -> Outcome<u64> {
+        self.nodes().filter(|node| node.process.is_none()).try_for_each(Node::start)?;
+        self.blocks_until_vote(FEW_BLOCKS)?;
+        for node in self.nodes() {
+            node.process = None;
+            std::fs::remove_dir_all(node.home.join("data"))?;
+            std::fs::create_dir(node.home.join("data"))?;
+            std::fs::write(node.home.join("data/priv_validator_state.json"), NOTHING_SIGNED)?;
+        }
+        self.require_no_run(&self.key, 2, "missing or not retired")?;
+        self.guard.insist("key retire val-run-1 --reason restart --yes")?;
+        (self.key.name, self.key.testnet_run) = ("val", Some(2));
+        self.add_last_key(&[&self.key], "--never-signed")?;
+        self.signers.iter_mut().try_for_each(Process::hang_up)?;
+        wait("a holder of the new run", || require(!self.show_key()?["holder"].is_null(), "no holder"))?;
+        self.nodes().try_for_each(Node::start)?;
+        let missed = self.blocks_until_vote(1)?;
+        require(missed < FEW_BLOCKS, "the key signed no height of the first run again")?;
+        Ok(missed)
+    }
+
+    /// The guard cluster must refuse this run of the key under another name.
+    fn require_no_run(&self, key: &GuardedKey, run: u32, cause: &str) -> Outcome<()> {
+        let line = format!(
+            "key add --name again --chain-id {CHAIN_ID} --testnet-run {run} --public-key {} --signer alpha --never-signed --yes",
+            key.public_key()?
+        );
+        wait("a refused run", || match self.guard.operate(&line) {
+            Ok(_) => Err(format!("run {run} of {} was added", key.name).into()),
+            Err(error) => require(error.to_string().contains(cause), error),
+        })
+    }
+
     /// All nodes stop with a panic at one height, and start again. The signers are left alone.
     fn upgrade(&mut self) -> Outcome<u64> {
+        let halt_height = self.height()? + FEW_BLOCKS;
         self.nodes().for_each(|node| node.process = None);
         for node in self.nodes() {
-            let halting = node.spec.clone().argument("--halt-height").argument(HALT_HEIGHT.to_string());
+            let halting = node.spec.clone().argument("--halt-height").argument(halt_height.to_string());
             node.process = Some(halting.start()?);
         }
         for node in self.nodes() {
             let log = || std::fs::read_to_string(&node.spec.log);
             wait("the halt", || require(log()?.contains("halt per configuration"), "the node runs on"))?;
         }
-        for node in self.nodes() {
-            node.process = None;
-            // The first start of a node has written the halt height there.
-            std::fs::remove_file(node.home.join("config/app.toml"))?;
-        }
+        self.nodes().for_each(|node| node.process = None);
         self.nodes().try_for_each(Node::start)?;
-        self.blocks_until_vote(HALT_HEIGHT + 1)
+        self.blocks_until_vote(halt_height + 1)
     }
 
     /// The node of the holder executes its last blocks again.
@@ -140,7 +195,7 @@ impl Life {
         self.guard.insist(&format!("failover val --to {} --reason test", SIGNERS[holder]))?;
         let last = self.wait_for_height(self.height()? + 2)?;
         self.blocks_until_vote(last)?;
-        self.missed(height..last, &[&self.key.secret])
+        self.missed(height..last, &[&self.key])
     }
 
     /// The other validators forget what they signed, and make new blocks at old heights.
@@ -152,8 +207,7 @@ impl Life {
         for node in self.nodes() {
             roll_back(&program, node, kept)?;
             std::fs::remove_dir_all(node.home.join("data/cs.wal"))?;
-            let state = r#"{"height": "0", "round": 0, "step": 0}"#;
-            std::fs::write(node.home.join("data/priv_validator_state.json"), state)?;
+            std::fs::write(node.home.join("data/priv_validator_state.json"), NOTHING_SIGNED)?;
         }
         self.nodes().try_for_each(Node::start)?;
         let missed = self.blocks_until_vote(kept + 1)?;
@@ -161,9 +215,32 @@ impl Life {
         Ok(missed)
     }
 
+    fn rotate_to_ed25519(&mut self) -> Outcome<u64> {
+        self.rotate("val-2", &validator_key_file(&SigningKey::from_bytes(&[0xee; 32])), "ed25519")
+    }
+
+    /// The program of the chain creates the key, and its nodes verify each vote. Then the other signer takes over.
+    fn rotate_to_ml_dsa(&mut self) -> Outcome<u64> {
+        let home = self.genesis.home.with_file_name("ml-dsa");
+        let init = ["init", "new-key", "--consensus-key-algo", "ml_dsa_65", "--home"];
+        run_to_end(Command::new(&self.program).args(init).arg(&home))?;
+        let file = std::fs::read_to_string(home.join("config/priv_validator_key.json"))?;
+        self.rotate("val-3", &file, "mldsa65")?;
+        let first = self.height()?;
+        self.guard.insist("failover val-3 --reason test")?;
+        let last = self.wait_for_height(self.height()? + 3)?;
+        wait("votes that a witness has verified", || {
+            let shown = self.show_key()?;
+            require(json::number(&shown, "/activity/chain/signed")? >= last - first, shown)
+        })?;
+        let missed = self.missed(first..last, &[&self.key])?;
+        require(missed == 0, format!("the failover cost {missed} blocks"))?;
+        Ok(missed)
+    }
+
     /// The new key has its own validator nodes, which are ready before the transaction.
-    fn rotate(&mut self) -> Outcome<u64> {
-        let mut new = GuardedKey::prepare("val-2", SigningKey::from_bytes(&[0xee; 32]), &self.chain)?;
+    fn rotate(&mut self, name: &'static str, file: &str, scheme: &str) -> Outcome<u64> {
+        let mut new = GuardedKey::prepare(name, file, &self.chain)?;
         self.add_last_key(&[&self.key, &new], &format!("--at-height {}", self.height()?))?;
         self.signers.iter_mut().try_for_each(Process::hang_up)?;
         new.nodes.iter_mut().try_for_each(Node::start)?;
@@ -177,7 +254,7 @@ impl Life {
         })?;
         let first = self.height()?;
         let public_key =
-            json!({"@type": "/cosmos.crypto.ed25519.PubKey", "key": public_key_text(&new.secret)});
+            json!({"@type": format!("/cosmos.crypto.{scheme}.PubKey"), "key": new.public_key()?});
         let line = format!(
             "tx staking rotate-cons-pub-key {public_key} --from validator-{GUARDED} --keyring-backend test \
              --chain-id {CHAIN_ID} --node tcp://{} --yes --home",
@@ -186,10 +263,13 @@ impl Life {
         run_to_end(Command::new(&self.program).args(line.split(' ')).arg(&self.genesis.home))?;
         let old = std::mem::replace(&mut self.key, new);
         let last = self.wait_for_height(first + self.blocks_until_vote(first)? + 3)?;
-        let missed = self.missed(first..last, &[&old.secret, &self.key.secret])?;
+        let missed = self.missed(first..last, &[&old, &self.key])?;
         require(missed == 0, format!("{missed} blocks have a vote of neither key"))?;
-        self.guard.insist("key freeze val --reason rotated")?;
-        self.guard.insist("key retire val --reason rotated --yes")?;
+        self.guard.insist(&format!("key freeze {} --reason rotated", old.name))?;
+        self.guard.insist(&format!("key retire {} --reason rotated --yes", old.name))?;
+        if old.testnet_run.is_none() {
+            self.require_no_run(&old, 1, "without a testnet run")?;
+        }
         self.write_chain_files(&[&self.key])?;
         self.signers.iter_mut().try_for_each(Process::hang_up)?;
         drop(old);
@@ -197,18 +277,15 @@ impl Life {
         Ok(missed)
     }
 
-    /// "Back to another signer" of `docs/operating/keys.md`.
+    /// "Back to another signer" of `docs/operating/keys.md`. For a witness, the node with the key file is a copy.
     fn return_to_key_file(&mut self) -> Outcome<u64> {
         let first = self.height()?;
-        self.guard.insist("key freeze val-2 --reason leaving")?;
+        self.guard.insist("key freeze val-3 --reason leaving")?;
         self.signers.iter_mut().try_for_each(|signer| signer.terminate(DEADLINE).map(drop))?;
         self.key.nodes.iter_mut().for_each(|node| node.process = None);
-        let (state, node) = (self.guard.insist("key export val-2 --form cometbft")?, &mut self.key.nodes[0]);
+        let (state, node) = (self.guard.insist("key export val-3 --form cometbft")?, &mut self.key.nodes[0]);
         std::fs::write(node.home.join("data/priv_validator_state.json"), state)?;
-        std::fs::write(
-            node.home.join("config/priv_validator_key.json"),
-            validator_key_file(&self.key.secret),
-        )?;
+        std::fs::write(node.home.join("config/priv_validator_key.json"), self.key.file.to_string())?;
         let path = node.home.join("config/config.toml");
         std::fs::write(
             &path,
@@ -217,8 +294,13 @@ impl Life {
         node.start()?;
         let unguarded = self.height()? + 2;
         let voted = unguarded + self.blocks_until_commit_with_vote(unguarded)?;
-        self.guard.insist("key retire val-2 --reason left --yes")?;
-        self.missed(first..voted, &[&self.key.secret])
+        self.start_signers()?;
+        wait("a witness that finds the copy", || {
+            let shown = self.show_key()?;
+            require(has_copy(&shown)?, shown)
+        })?;
+        self.guard.insist("key retire val-3 --reason left --yes")?;
+        self.missed(first..voted, &[&self.key])
     }
 
     /// States the signing history of the last key. Returns the chain directory of each signer.
@@ -265,15 +347,14 @@ impl Life {
         let missed = self.blocks_until_commit_with_vote(first)?;
         self.wait_for_height(first + missed + 3)?;
         let shown = self.show_key()?;
-        let has_copy = json::array(&shown, "/troubles")?.iter().any(|it| it["kind"] == "foreign_signature");
-        require(shown["state"] == "active" && !has_copy, shown)?;
+        require(shown["state"] == "active" && !has_copy(&shown)?, shown)?;
         Ok(missed)
     }
 
     fn blocks_until_commit_with_vote(&self, first: u64) -> Outcome<u64> {
         for height in first..first + 30 {
             self.wait_for_height(height + 1)?;
-            if self.missed(height..height + 1, &[&self.key.secret])? == 0 {
+            if self.missed(height..height + 1, &[&self.key])? == 0 {
                 return Ok(height - first);
             }
         }
@@ -281,29 +362,37 @@ impl Life {
     }
 
     /// The number of commits without a vote of any of the keys.
-    fn missed(&self, heights: std::ops::Range<u64>, keys: &[&SigningKey]) -> Outcome<u64> {
-        let addresses: Vec<String> = keys.iter().map(|key| validator_address(key)).collect();
-        let lacks = |height| {
-            Ok(u64::from(!self.relay().commit(height)?.iter().any(|vote| addresses.contains(&vote.address))))
-        };
+    fn missed(&self, heights: std::ops::Range<u64>, keys: &[&GuardedKey]) -> Outcome<u64> {
+        let is_ours = |address: &str| keys.iter().any(|key| key.file["address"] == address);
+        let lacks =
+            |height| Ok(u64::from(!self.relay().commit(height)?.iter().any(|vote| is_ours(&vote.address))));
         heights.map(lacks).sum()
     }
 }
 
 impl GuardedKey {
-    fn prepare(name: &'static str, secret: SigningKey, chain: &StakeChain) -> Outcome<Self> {
+    fn prepare(name: &'static str, file: &str, chain: &StakeChain) -> Outcome<Self> {
         let nodes = SIGNERS.iter().map(|signer| chain.node(&format!("{name}-{signer}"), Signing::Remote));
-        Ok(Self { name, secret, nodes: nodes.collect::<Result<_, _>>()? })
+        Ok(Self {
+            name,
+            file: serde_json::from_str(file)?,
+            testnet_run: None,
+            nodes: nodes.collect::<Result<_, _>>()?,
+        })
+    }
+
+    fn public_key(&self) -> Outcome<&str> {
+        Ok(json::text(&self.file, "/pub_key/value")?)
     }
 
     /// Its part of the keys file.
     fn section(&self, guard: &Guard, relay: Rpc) -> Outcome<String> {
-        let (name, public_key) = (self.name, public_key_text(&self.secret));
-        let file =
-            guard.files.write_private(&format!("keys/{name}.json"), &validator_key_file(&self.secret))?;
+        let (name, public_key) = (self.name, self.public_key()?);
+        let file = guard.files.write_private(&format!("keys/{name}.json"), &self.file.to_string())?;
         let mut text = format!(
             "[[key]]\nname = {name:?}\nchain_id = {CHAIN_ID:?}\npublic_key = {public_key:?}\nsigners = {SIGNERS:?}\n"
         );
+        text.extend(self.testnet_run.map(|run| format!("testnet_run = {run}\n")));
         for (signer, node) in SIGNERS.iter().zip(&self.nodes) {
             text += &format!(
                 "[key.on.{signer}]\nkey_file = {file:?}\n\
@@ -316,6 +405,19 @@ impl GuardedKey {
         }
         Ok(text)
     }
+}
+
+/// A validator can change its key once in each unbonding time, and only to a type that the chain lists.
+fn allow_rotations(genesis: &Genesis) -> Outcome<()> {
+    let path = genesis.home.join("config/genesis.json");
+    let mut document: Value = serde_json::from_str(&std::fs::read_to_string(&path)?)?;
+    document["app_state"]["staking"]["params"]["unbonding_time"] = json!("5s");
+    document["consensus"]["params"]["validator"]["pub_key_types"] = json!(["ed25519", "ml_dsa_65"]);
+    Ok(std::fs::write(path, document.to_string())?)
+}
+
+fn has_copy(shown: &Value) -> Outcome<bool> {
+    Ok(json::array(shown, "/troubles")?.iter().any(|it| it["kind"] == "foreign_signature"))
 }
 
 /// Stops the node, and removes its blocks above `kept`.

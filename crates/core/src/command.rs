@@ -3,7 +3,8 @@
 
 use crate::book::{
     RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_MAINTENANCE, RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL,
-    RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_WITNESS,
+    RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_TESTNET_RUNS,
+    RULES_WITH_WITNESS,
 };
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Claim, Intent, Watermark};
@@ -358,7 +359,8 @@ impl AddKey {
             Some(OldCluster::Never | OldCluster::Covered) => RULES_WITH_OLD_CLUSTER,
             Some(OldCluster::NeverNamed) => RULES_WITH_REPORTS,
         };
-        self.policy.rules_needed().max(of_removal).max(of_old_cluster)
+        let of_run = self.chain.testnet_run().map_or(RULES_OLDEST, |_| RULES_WITH_TESTNET_RUNS);
+        self.policy.rules_needed().max(of_removal).max(of_old_cluster).max(of_run)
     }
 
     pub fn into_command(self, cluster: ClusterId) -> Command {

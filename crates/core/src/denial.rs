@@ -416,6 +416,25 @@ pub enum Denial {
         #[n(1)]
         given_height: u64,
     },
+    /// The public key was added for this chain ID without a run, so it gets none.
+    #[n(54)]
+    AddedWithoutRun {
+        #[n(0)]
+        name: KeyName,
+    },
+    /// The key with this name is a run of the same public key and chain ID.
+    #[n(55)]
+    HasRuns {
+        #[n(0)]
+        name: KeyName,
+    },
+    #[n(56)]
+    RunNotRetired {
+        #[n(0)]
+        name: KeyName,
+        #[n(1)]
+        previous: core::num::NonZeroU32,
+    },
 }
 
 impl Denial {
@@ -438,6 +457,7 @@ impl Denial {
             Self::LeaseHeld { .. } => Rule::LeaseFree,
             Self::NotReleasable { .. } => Rule::ReleasedByHolder,
             Self::KeyExists { .. } | Self::KeyIdMismatch { .. } => Rule::KeyNew,
+            Self::AddedWithoutRun { .. } | Self::HasRuns { .. } | Self::RunNotRetired { .. } => Rule::KeyNew,
             Self::NameTaken { .. } => Rule::NameFree,
             Self::UnsoundSigners { .. } => Rule::SignersSound,
             Self::VersionMoved { .. } | Self::KeyRemoved { .. } => Rule::VersionExpected,

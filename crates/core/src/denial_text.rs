@@ -167,6 +167,13 @@ texts! {
         ImportAbove(name, protocol, above);
     Self::WasInOldCluster { name } =>
         "{name} was in the old cluster: the restored state or a signer has it. Give --attestation instead of --never-in-old-cluster";
+    Self::AddedWithoutRun { name } =>
+        "{name} has a public key that was added for this chain ID without a testnet run. That cannot change: use a new public key";
+    Self::HasRuns { name } =>
+        "{name} has this public key and chain ID in a testnet run: add the next run, or use a new public key";
+    Self::RunNotRetired { name, previous } =>
+        "{name} must follow testnet run {previous} of its public key, which is missing or not retired: begin with run 1, and retire each run \
+            before you add the next";
     Self::SeenInOldCluster { name } =>
         "{name} was in the old cluster: a signer has a local watermark from there. Leave out --never-in-old-cluster, and state what it signed \
             until the loss";

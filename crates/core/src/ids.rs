@@ -4,6 +4,7 @@ use crate::key::{ChainIdentity, PublicKey};
 use crate::text::SignerId;
 use core::cmp::Ordering;
 use core::fmt;
+use core::num::NonZeroU32;
 use core::ops::RangeInclusive;
 use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
@@ -81,6 +82,18 @@ impl KeyId {
 
     /// The ID of a key on a chain. One public key on two chains has two IDs.
     pub fn of(chain: &ChainIdentity, public_key: &PublicKey) -> Self {
+        Self::without_run(chain, public_key).in_run(chain.testnet_run())
+    }
+
+    /// The ID of this key in a run of a test network.
+    #[must_use]
+    pub fn in_run(self, run: Option<NonZeroU32>) -> Self {
+        let Some(run) = run else { return self };
+        let hash = Sha256::new_with_prefix(b"interlock testnet run v1").chain_update(self.0);
+        Self(hash.chain_update(run.get().to_be_bytes()).finalize().into())
+    }
+
+    pub(crate) fn without_run(chain: &ChainIdentity, public_key: &PublicKey) -> Self {
         let mut hash = Sha256::new();
         hash.update(b"interlock key v1");
         let name = chain.name();

@@ -200,7 +200,9 @@ impl Watermark {
     /// The watermark of a key that has signed nothing.
     pub(crate) fn empty(chain: &ChainIdentity) -> Self {
         match chain {
-            ChainIdentity::Cometbft(_) => Self::Cometbft(CometbftRecord::new(0)),
+            ChainIdentity::Cometbft(_) | ChainIdentity::Testnet { .. } => {
+                Self::Cometbft(CometbftRecord::new(0))
+            }
             ChainIdentity::Ethereum { .. } => Self::Ethereum(EthereumRecord::default()),
             ChainIdentity::Tezos(_) => Self::Tezos(TezosRecord::default()),
             ChainIdentity::Generic(_) => Self::Generic(GenericRecord::default()),

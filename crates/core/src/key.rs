@@ -9,6 +9,7 @@ use alloc::boxed::Box;
 use alloc::string::ToString;
 use alloc::sync::Arc;
 use core::fmt;
+use core::num::NonZeroU32;
 use minicbor::{Decode, Encode};
 
 /// Longest accepted public key, in bytes. An uncompressed BLS12-381 point has 96, an ML-DSA-65 key 1952.
@@ -77,12 +78,24 @@ pub enum ChainIdentity {
     /// Any other chain, identified by a name that the operator chooses.
     #[n(3)]
     Generic(#[n(0)] ChainId),
+    /// One run of a CometBFT test network that restarts under its old chain ID.
+    #[n(4)]
+    Testnet {
+        #[n(0)]
+        chain_id: ChainId,
+        #[n(1)]
+        run: NonZeroU32,
+    },
 }
 
 impl ChainIdentity {
+    pub fn testnet_run(&self) -> Option<NonZeroU32> {
+        if let Self::Testnet { run, .. } = self { Some(*run) } else { None }
+    }
+
     pub fn protocol(&self) -> Protocol {
         match self {
-            Self::Cometbft(_) => Protocol::Cometbft,
+            Self::Cometbft(_) | Self::Testnet { .. } => Protocol::Cometbft,
             Self::Ethereum { .. } => Protocol::Ethereum,
             Self::Tezos(_) => Protocol::Tezos,
             Self::Generic(_) => Protocol::Generic,
@@ -93,6 +106,7 @@ impl ChainIdentity {
     pub fn name(&self) -> Cow<'_, str> {
         match self {
             Self::Cometbft(name) | Self::Tezos(name) | Self::Generic(name) => Cow::Borrowed(name.as_str()),
+            Self::Testnet { chain_id, .. } => Cow::Borrowed(chain_id.as_str()),
             Self::Ethereum { genesis_validators_root } => Cow::Owned(genesis_validators_root.to_string()),
         }
     }

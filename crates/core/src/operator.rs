@@ -11,7 +11,7 @@ use crate::book::{
 use crate::denial::Denial;
 use crate::ethereum;
 use crate::intent::Claim;
-use crate::key::{ChainIdentity, KeyRecord, KeyState, OldHistory, Policy};
+use crate::key::{ChainIdentity, KeyRecord, KeyState, OldHistory, Policy, Protocol};
 use crate::key::{LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN, SIGNERS_PER_KEY_MAX, WINDOW_HEIGHTS_MAX};
 use crate::rule::Rule;
 use crate::split;
@@ -309,7 +309,7 @@ pub(crate) fn check_signers(signers: &[SignerId]) -> Result<(), Denial> {
 pub(crate) fn check_policy(chain: &ChainIdentity, policy: Policy, rules: u32) -> Result<(), Denial> {
     let Policy { max_jump_heights, lock_rule: _, window_heights, lease_ttl_ms, shared } = policy;
     let can_be_shared = match chain {
-        ChainIdentity::Cometbft(_) => false,
+        ChainIdentity::Cometbft(_) | ChainIdentity::Testnet { .. } => false,
         ChainIdentity::Tezos(_) => rules >= RULES_WITH_BAKERS,
         ChainIdentity::Ethereum { .. } | ChainIdentity::Generic(_) => true,
     };
@@ -324,9 +324,9 @@ pub(crate) fn check_policy(chain: &ChainIdentity, policy: Policy, rules: u32) ->
         }
     }
     let windows_fit = window_heights <= WINDOW_HEIGHTS_MAX && (window_heights == 0 || chain.has_windows());
-    let jump_min = match chain {
-        ChainIdentity::Ethereum { .. } => ethereum::MAX_JUMP_SLOTS_MIN,
-        ChainIdentity::Cometbft(_) | ChainIdentity::Tezos(_) | ChainIdentity::Generic(_) => 1,
+    let jump_min = match chain.protocol() {
+        Protocol::Ethereum => ethereum::MAX_JUMP_SLOTS_MIN,
+        Protocol::Cometbft | Protocol::Tezos | Protocol::Generic => 1,
     };
     if windows_fit && max_jump_heights >= window_heights.max(jump_min) {
         return Ok(());

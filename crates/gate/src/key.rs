@@ -13,6 +13,7 @@ use interlock_messages::{Slashable, Unslashable};
 use interlock_permit::Permit;
 use sha2::{Digest as _, Sha256};
 use std::fmt;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 /// A payload is the digest of the bytes with this timestamp, so the real time does not change the payload.
@@ -57,6 +58,7 @@ pub struct Signed {
 pub struct Key {
     id: KeyId,
     protocol: Protocol,
+    testnet_run: Option<NonZeroU32>,
     public_key: SchemeKey,
     private: Private,
 }
@@ -80,7 +82,8 @@ impl fmt::Debug for Private {
 
 impl Key {
     fn new(private: Private, public_key: SchemeKey, chain: &ChainIdentity) -> Self {
-        Self { id: KeyId::of(chain, &public_key.to_core()), protocol: chain.protocol(), public_key, private }
+        let id = KeyId::of(chain, &public_key.to_core());
+        Self { id, protocol: chain.protocol(), testnet_run: chain.testnet_run(), public_key, private }
     }
 
     /// It signs on the thread of its caller, because this takes less time than waking another thread.
@@ -112,7 +115,7 @@ impl Key {
         self.id
     }
 
-    /// The ID that the key would have on this CometBFT chain.
+    /// The ID that the key would have on this CometBFT chain, without a testnet run.
     pub fn id_on(&self, chain_id: &ChainId) -> KeyId {
         KeyId::of(&ChainIdentity::Cometbft(chain_id.clone()), &self.public_key.to_core())
     }
@@ -138,7 +141,7 @@ impl Key {
         if marked != self.id {
             return Err(SignError::Watermark { marked, ours: self.id });
         }
-        if KeyId::of(&message.chain(), &self.public_key.to_core()) != self.id {
+        if KeyId::of(&message.chain(), &self.public_key.to_core()).in_run(self.testnet_run) != self.id {
             return Err(SignError::Chain);
         }
         let intent = message.intent();

@@ -33,4 +33,4 @@ pub mod watermark;
 pub use key::{Key, SignError, Signed};
 pub use outside::{Authorized, OutsideKey, Signatures, StoreError, TRIAL};
 pub use pending::Pending;
-pub use scheme::{BakingKey, GENERIC_KEY_BYTES_MAX, SchemeKey, SecretKey};
+pub use scheme::{BakingKey, GENERIC_KEY_BYTES_MAX, MlDsaKey, SchemeKey, SecretKey};

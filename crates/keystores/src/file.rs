@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::SigningKey;
 use interlock_core::text::word;
 use interlock_document as document;
-use interlock_gate::{SchemeKey, SecretKey};
+use interlock_gate::{MlDsaKey, SchemeKey, SecretKey};
 use interlock_host::credentials;
 use interlock_shares::{Share, WholeKey};
 use k256::ecdsa;
@@ -28,9 +28,10 @@ use zeroize::Zeroizing;
 const ED25519: &str = "tendermint/PrivKeyEd25519";
 const SECP256K1: &str = "tendermint/PrivKeySecp256k1";
 const SECP256K1_POLYGON: &str = "comet/PrivKeySecp256k1Uncompressed";
+const ML_DSA_65: &str = "cometbft/PrivKeyMlDsa65";
 /// Interlock's own type, for a joined key whose scalar other programs would change.
 pub(super) const ED25519_SCALAR: &str = "interlock/PrivKeyEd25519Scalar";
-/// Far above any key file of this kind.
+/// The largest key file, that of an ML-DSA-65 key, has 8 KiB.
 const KEY_FILE_MAX_BYTES: u64 = 16 * 1024;
 /// The 32 bytes that a key pair is made from, and the public key.
 const KEY_PAIR_BYTES: usize = 64;
@@ -50,7 +51,7 @@ pub enum KeyFileError {
     #[error("unusable key file {}: {reason}", path.display())]
     Malformed { path: PathBuf, reason: String },
     #[error(
-        "the key file {} holds a key of type {found:?}; only Ed25519 and secp256k1 keys are supported", path.display()
+        "the key file {} holds a key of type {found:?}; only Ed25519, secp256k1 and ML-DSA-65 keys are supported", path.display()
     )]
     Kind { path: PathBuf, found: String },
     #[error("damaged key file {}: its {part} is {found}, but its private key gives {computed}", path.display())]
@@ -167,7 +168,7 @@ fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {
     let json: KeyJson = document::json(text).map_err(|error| malformed(error.to_string()))?;
     let kind = json.priv_key.kind.as_str();
     let public_kind = kind.replace("PrivKey", "PubKey");
-    let is_known = [ED25519, ED25519_SCALAR, SECP256K1, SECP256K1_POLYGON].contains(&kind);
+    let is_known = [ED25519, ED25519_SCALAR, SECP256K1, SECP256K1_POLYGON, ML_DSA_65].contains(&kind);
     if !is_known || json.pub_key.as_ref().is_some_and(|key| key.kind != public_kind) {
         return Err(KeyFileError::Kind { path: path.to_owned(), found: kind.to_owned() });
     }
@@ -192,6 +193,11 @@ fn parse(path: &Path, text: &str) -> Result<SecretKey, KeyFileError> {
         let key = private.as_slice().try_into().ok().and_then(WholeKey::from_any_scalar);
         let key = key.ok_or_else(|| malformed("priv_key is no joined key".to_owned()))?;
         SecretKey::Ed25519Joined(Box::new(key))
+    } else if kind == ML_DSA_65 {
+        let key = MlDsaKey::parse(&private);
+        SecretKey::MlDsa65(
+            key.ok_or_else(|| malformed("priv_key is no ML-DSA-65 key of 4032 bytes".to_owned()))?,
+        )
     } else {
         let key = ecdsa::SigningKey::from_slice(&private);
         let key = key.map_err(|_| malformed("priv_key is no secp256k1 key of 32 bytes".to_owned()))?;

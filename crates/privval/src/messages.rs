@@ -89,6 +89,7 @@ impl PubKeyResponse {
         let (pub_key_type, pub_key_bytes) = match &pub_key.kind {
             Some(PublicKeyKind::Ed25519(bytes)) => ("ed25519", bytes.clone()),
             Some(PublicKeyKind::Secp256k1(bytes)) => ("secp256k1", bytes.clone()),
+            Some(PublicKeyKind::MlDsa65(bytes)) => ("ml_dsa_65", bytes.clone()),
             None => ("", Vec::new()),
         };
         Self { pub_key, error: None, pub_key_bytes, pub_key_type: pub_key_type.to_owned() }
@@ -227,7 +228,7 @@ pub struct RemoteSignerError {
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct PublicKey {
     /// `None` for an unknown type.
-    #[prost(oneof = "PublicKeyKind", tags = "1, 2")]
+    #[prost(oneof = "PublicKeyKind", tags = "1, 2, 4")]
     pub kind: Option<PublicKeyKind>,
 }
 
@@ -237,7 +238,7 @@ impl PublicKey {
     }
 }
 
-/// The key types of v0.38.
+/// The key types of v0.38, and one of v0.40.
 #[derive(Clone, PartialEq, Eq, prost::Oneof)]
 pub enum PublicKeyKind {
     /// 32 bytes.
@@ -246,6 +247,9 @@ pub enum PublicKeyKind {
     /// 33 bytes, compressed.
     #[prost(bytes, tag = "2")]
     Secp256k1(Vec<u8>),
+    /// 1,952 bytes.
+    #[prost(bytes, tag = "4")]
+    MlDsa65(Vec<u8>),
 }
 
 /// Which step of a round a message belongs to.

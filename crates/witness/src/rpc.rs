@@ -19,8 +19,8 @@ use time::format_description::well_known::Rfc3339;
 
 /// Longest wait for one answer, connecting included.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// A status has about 2 KiB, a commit of 200 validators about 50 KiB.
-const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+/// A status has about 2 KiB, a commit of 200 validators about 50 KiB, or 1 MiB with ML-DSA-65 keys.
+const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// On known chains, blocks are seconds apart. If the newest block is older than this, the node stands still.
 const BLOCK_AGE_MAX: time::Duration = time::Duration::minutes(1);
 

@@ -25,12 +25,17 @@ pub(super) fn render(keys: &[WantedKey], signer: &str) -> Result<BTreeMap<String
         }
         let wrong = |problem: &str| format!("key {name}: [key.on.{signer}]: {problem}");
         let mut table = section.on.get(signer).ok_or_else(|| wrong("it is missing"))?.clone();
-        let given =
-            [("name", &**name), ("chain_id", &section.chain_id), ("protocol", section.protocol.name())];
+        let given = [
+            ("name", Some(name.as_str().into())),
+            ("chain_id", Some(section.chain_id.as_str().into())),
+            ("protocol", Some(section.protocol.name().into())),
+            ("testnet_run", section.testnet_run.map(|run| run.get().into())),
+        ];
         for (setting, value) in given {
-            if table.insert(setting.to_owned(), value.into()).is_some() {
-                return Err(wrong(&format!("remove `{setting}`: the [[key]] section has it")));
+            if table.contains_key(setting) {
+                return Err(wrong(&format!("remove `{setting}`: it belongs to the [[key]] section")));
             }
+            table.extend(value.map(|value| (setting.to_owned(), value)));
         }
         table.clone().try_into::<KeyConfig>().map_err(|error| wrong(error.message()))?;
         let file = toml::Table::from_iter([("key".to_owned(), vec![table].into())]);

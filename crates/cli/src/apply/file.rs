@@ -21,6 +21,7 @@ use interlock_proto::{Identity, Role, v1};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::error::Error;
+use std::num::NonZeroU32;
 use std::path::Path;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -38,6 +39,7 @@ pub(crate) struct KeySection {
     #[serde(default)]
     pub(crate) protocol: ProtocolName,
     pub(crate) chain_id: String,
+    pub(crate) testnet_run: Option<NonZeroU32>,
     pub(crate) public_key: String,
     pub(crate) signers: Vec<String>,
     max_jump: Option<u64>,
@@ -71,11 +73,16 @@ impl KeysFile {
         let mut state = empty_state();
         let check = |(index, section): (u64, KeySection)| {
             let wrong = |problem: &dyn std::fmt::Display| format!("key {:?}: {problem}", section.name);
-            let add = section.parse().map_err(|error| wrong(&error))?;
+            let mut add = section.parse().map_err(|error| wrong(&error))?;
             let policy = add.policy;
+            let id = KeyId::of(&add.chain, &add.public_key);
+            // The earlier runs are not in this state.
+            if let ChainIdentity::Testnet { run, .. } = &mut add.chain {
+                *run = NonZeroU32::MIN;
+            }
             let command = add.into_command(state.cluster());
             match state.apply_batch(index, std::slice::from_ref(&command)).pop() {
-                Some(Verdict::Changed { .. }) => Ok(WantedKey { section, policy, id: command.key }),
+                Some(Verdict::Changed { .. }) => Ok(WantedKey { section, policy, id }),
                 Some(Verdict::Denied(denial)) => Err(wrong(&denial)),
                 _ => Err(wrong(&"it is in the file twice: remove one section")),
             }
@@ -102,6 +109,11 @@ impl KeySection {
             ProtocolName::Tezos => ChainIdentity::Tezos(self.chain_id.parse()?),
             ProtocolName::Generic => ChainIdentity::Generic(self.chain_id.parse()?),
             ProtocolName::Ethereum => return Err("add Ethereum keys with `interlock key add-all`".into()),
+        };
+        let chain = match (chain, self.testnet_run) {
+            (chain, None) => chain,
+            (ChainIdentity::Cometbft(chain_id), Some(run)) => ChainIdentity::Testnet { chain_id, run },
+            _ => return Err("`testnet_run` is only for CometBFT keys".into()),
         };
         let mut signers = Vec::new();
         for signer in &self.signers {
@@ -143,6 +155,7 @@ impl KeySection {
             name: key.name.clone(),
             protocol,
             chain_id: key.chain_id.clone(),
+            testnet_run: NonZeroU32::new(key.testnet_run),
             public_key,
             signers: key.signers.clone(),
             max_jump: Some(key.max_jump_heights).filter(|value| *value != defaults.max_jump_heights),

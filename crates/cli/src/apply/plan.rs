@@ -37,7 +37,7 @@ pub(super) fn plan<'a>(file: &'a [WantedKey], cluster: &'a [v1::Key]) -> Result<
         match by_id.remove(&wanted.id.0[..]) {
             None if names.contains(name.as_str()) => {
                 return Err(format!(
-                    "key {name} has another chain or public key in the guard cluster: correct the file, or use a new name"
+                    "key {name} has another chain, testnet run or public key in the guard cluster: correct the file, or use a new name"
                 ));
             }
             None => steps.push(Step::Waits(wanted)),

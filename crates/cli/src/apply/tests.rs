@@ -114,6 +114,12 @@ fn a_wrong_file_is_refused_with_its_key_and_cause() {
         (section(0, &["alpha"], "shared = true"), "key \"k0\""),
         (section(0, &["alpha", "alpha"], ""), "key \"k0\""),
         (section(0, &["Not A Label"], ""), "key \"k0\""),
+        (section(0, &["alpha"], "testnet_run = 0"), "nonzero"),
+        (section(1, &["alpha"], "testnet_run = 1"), "only for CometBFT"),
+        (
+            good.clone() + &section(0, &["alpha"], "testnet_run = 2").replace("k0", "run"),
+            "without a testnet run",
+        ),
         (good.repeat(2), "twice"),
         (good.clone() + &good.replace("k0", "other"), "key \"other\""),
         (good.clone() + &good.replace("c0", "other"), "key \"k0\""),
@@ -130,11 +136,30 @@ fn a_name_cannot_move_to_another_key() {
     let mut state = empty_state();
     let key = parse(&text).unwrap().remove(0);
     run(&mut state, key.id, |_, _| Action::AddKey(key.section.parse().unwrap()));
-    for (text, cause) in
-        [(text.replace("c0", "c1"), "another chain"), (text.replace("k0", "k1"), "is called k0")]
-    {
+    for (text, cause) in [
+        (text.replace("c0", "c1"), "another chain"),
+        (text.replace("k0", "k1"), "is called k0"),
+        (text.clone() + "testnet_run = 1", "testnet run"),
+    ] {
         assert!(plan(&parse(&text).unwrap(), &listed(&state)).unwrap_err().contains(cause), "{text}");
     }
+}
+
+#[test]
+fn a_later_testnet_run_is_printed_and_reaches_its_signers() {
+    let on = "[key.on.alpha]\nkey_file = 'k.json'\nnode = [{ name = 'n', address = 'tcp://127.0.0.1:1' }]";
+    let file = |run| {
+        let text = section(0, &["alpha"], &format!("testnet_run = {run}\n{on}"));
+        parse(&text.replace("k0", &format!("run-{run}"))).unwrap()
+    };
+    let mut state = empty_state();
+    let (first, second) = (file(1), file(2));
+    run(&mut state, first[0].id, |_, _| Action::AddKey(first[0].section.parse().unwrap()));
+    run(&mut state, first[0].id, |expected_version, reason| Action::Retire { expected_version, reason });
+    assert!(matches!(plan(&second, &listed(&state)).unwrap()[..], [Step::Waits(_)]));
+    run(&mut state, second[0].id, |_, _| Action::AddKey(second[0].section.parse().unwrap()));
+    assert_eq!(parse(&render_file(listed(&state)).unwrap()).unwrap()[0].id, second[0].id);
+    assert!(chain_files::render(&second, "alpha").unwrap()["run-2"].contains("testnet_run = 2"));
 }
 
 #[test]
@@ -161,6 +186,7 @@ fn chain_files_follow_the_keys_file_and_spare_other_files() {
         (section(0, &["beta"], on), "not for one of its signers"),
         (section(0, &["alpha"], &on.replace("key_file", "keyfile")), "unknown field `keyfile`"),
         (section(0, &["alpha"], &format!("{on}\nchain_id = 'x'")), "remove `chain_id`"),
+        (section(0, &["alpha"], &format!("{on}\ntestnet_run = 1")), "remove `testnet_run`"),
         (section(0, &["alpha"], ""), "no key has a section"),
     ] {
         let error = chain_files::render(&parse(&text).unwrap(), "alpha").unwrap_err();

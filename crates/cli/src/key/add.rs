@@ -99,6 +99,7 @@ fn with_keys_file(args: KeyAddArgs) -> Result<KeyAddArgs, CliError> {
     Ok(KeyAddArgs {
         protocol: section.protocol,
         chain_id: Some(section.chain_id),
+        testnet_run: section.testnet_run,
         public_key: Some(section.public_key),
         signers: section.signers,
         policy: PolicyFlags {
@@ -362,9 +363,14 @@ fn request(args: &KeyAddArgs, subject: &Subject) -> Result<v1::AddKeyRequest, Cl
     for signer in &args.signers {
         argument("--signer", signer, Identity::new(signer, Role::Signer))?;
     }
+    let protocol = match args.testnet_run {
+        Some(_) => cometbft_only(args, "--testnet-run").map(|()| "cometbft-testnet")?,
+        None => args.protocol.name(),
+    };
     Ok(v1::AddKeyRequest {
         name: args.name.clone(),
-        protocol: args.protocol.name().to_owned(),
+        protocol: protocol.to_owned(),
+        testnet_run: args.testnet_run.map_or(0, u32::from),
         chain_id: subject.chain_id.clone(),
         public_key: subject.public_key.clone(),
         signers: args.signers.clone(),

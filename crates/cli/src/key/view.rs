@@ -22,6 +22,8 @@ pub(crate) struct KeyView {
     key_name: String,
     pub(crate) key_id: String,
     chain_id: String,
+    /// Null: the key is not for a test network that restarts under its old chain ID.
+    testnet_run: Option<std::num::NonZeroU32>,
     public_key: String,
     pub(crate) state: String,
     signers: Vec<String>,
@@ -241,6 +243,7 @@ impl KeyView {
             key_name: key.name.clone(),
             key_id: interlock_proto::key_id(&key.key_id)?.to_string(),
             chain_id: key.chain_id.clone(),
+            testnet_run: key.testnet_run.try_into().ok(),
             public_key: BASE64.encode(&key.public_key),
             state: key.state.clone(),
             signers: key.signers.clone(),
@@ -414,7 +417,14 @@ pub(crate) fn render_key(key: &KeyView) -> String {
     let split = key.split.as_ref().map(|split| ("split", split.text()));
     let chain =
         key.activity.as_ref().and_then(|activity| Some(("on chain", activity.chain.as_ref()?.text())));
-    lines.iter().chain(&split).chain(&chain).map(|(name, value)| format!("{name:<12}  {value}\n")).collect()
+    let run = key.testnet_run.map(|run| ("testnet run", run.to_string()));
+    lines
+        .iter()
+        .chain(&run)
+        .chain(&split)
+        .chain(&chain)
+        .map(|(name, value)| format!("{name:<12}  {value}\n"))
+        .collect()
 }
 
 /// Tezos has a text form of its own.

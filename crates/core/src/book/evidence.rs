@@ -132,10 +132,15 @@ impl Evidence {
         self.reports.get(&key).is_some_and(|reports| reports.is_called_new)
     }
 
-    /// Refuses the statement that a key never was in an old cluster, if a watermark shows that it was.
-    fn check_new(&self, key: KeyId, record: &KeyRecord) -> Result<(), Denial> {
+    /// Whether a local watermark shows that the key was in an old cluster.
+    pub(super) fn has_watermark(&self, key: KeyId) -> bool {
         let has_watermark = |(_, report)| matches!(report, Report::Deferred | Report::Watermark);
-        if self.unknown_keys.contains_key(&key) || self.reports_of(key).any(has_watermark) {
+        self.unknown_keys.contains_key(&key) || self.reports_of(key).any(has_watermark)
+    }
+
+    /// Refuses the statement that a key never was in an old cluster, if it was.
+    fn check_new(&self, key: KeyId, record: &KeyRecord) -> Result<(), Denial> {
+        if self.has_watermark(key) {
             return Err(Denial::SeenInOldCluster { name: record.name.clone() });
         }
         Ok(())

@@ -9,6 +9,7 @@ mod encoding;
 mod evidence;
 mod removal;
 mod restored;
+mod testnet;
 
 use crate::command::{Action, AddKey, Command, OldCluster};
 use crate::denial::Denial;
@@ -43,7 +44,8 @@ pub const RULES_OLDEST: u32 = 1;
 /// - 6: a key added after a restore needs a statement about the old cluster; Ethereum epochs are compared with epochs.
 /// - 7: a restored cluster stores its evidence, and waits for the reports of signers; the cluster knows split keys; a
 ///   returned watermark must be above the floor; Tezos keys can be shared, and begin at any level if they never signed;
-///   witnesses are recorded, and a record says whether its key is starting; signers can be in maintenance.
+///   witnesses are recorded, and a record says whether its key is starting; signers can be in maintenance;
+///   test networks have runs.
 pub const RULES_NEWEST: u32 = 7;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
@@ -74,6 +76,7 @@ pub const RULES_WITH_BAKERS: u32 = 7;
 /// The reports of witnesses are recorded, and a record says whether its key is starting.
 pub const RULES_WITH_WITNESS: u32 = 7;
 pub(crate) const RULES_WITH_MAINTENANCE: u32 = 7;
+pub(crate) const RULES_WITH_TESTNET_RUNS: u32 = 7;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -182,6 +185,9 @@ impl Book {
     }
 
     fn decide(&mut self, at: LogPosition, command: &Command) -> Result<Verdict, Denial> {
+        if let Action::Approve { .. } | Action::Reserve { .. } = command.action {
+            self.check_run_may_sign(command.key)?;
+        }
         match &command.action {
             Action::AddKey(add) => {
                 self.check_cluster(command)?;
@@ -261,6 +267,7 @@ impl Book {
         watermark.raise(&add.claim, self.rules())?;
         self.check_removal_seen(key, add)?;
         self.settings.check_rules(add.rules_needed())?;
+        self.check_runs(key, add)?;
         if let Some(evidence) = &self.evidence {
             evidence.raise(key, add, &mut watermark, self.rules())?;
         }

@@ -17,6 +17,7 @@ mod regressions;
 mod reports;
 mod split;
 mod steps;
+mod testnet;
 mod tezos;
 mod witness;
 mod world;

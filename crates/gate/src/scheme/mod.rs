@@ -4,8 +4,10 @@
 //! because chains refuse a high S.
 
 mod bls;
+mod ml_dsa;
 mod tezos;
 
+pub use ml_dsa::MlDsaKey;
 pub use tezos::BakingKey;
 
 use base64::Engine as _;
@@ -37,6 +39,8 @@ pub enum SchemeKey {
     Secp256k1Ethereum([u8; 65]),
     /// As Ethereum validators sign: keys in G1, signatures in G2, 96 bytes.
     Bls12381([u8; 48]),
+    /// Post-quantum: signatures have 3,309 bytes.
+    MlDsa65(ml_dsa::PublicKey),
     /// A key of any type, as Tezos bakers sign.
     Tezos(interlock_messages::tezos::PublicKey),
     /// The bytes and the length of a key whose scheme is unknown. No signature verifies with it.
@@ -63,7 +67,11 @@ impl SchemeKey {
         let secp256k1 = || bytes.try_into().ok().map(Self::Secp256k1);
         let ethereum = || bytes.try_into().ok().map(Self::Secp256k1Ethereum);
         let bls = || bytes.try_into().ok().map(Self::Bls12381);
-        ed25519().or_else(secp256k1).or_else(ethereum).or_else(bls)
+        ed25519()
+            .or_else(secp256k1)
+            .or_else(ethereum)
+            .or_else(bls)
+            .or_else(|| ml_dsa::public_key(bytes).map(Self::MlDsa65))
     }
 
     /// Parses the result of [`Self::as_bytes`] for a key of this chain.
@@ -81,6 +89,7 @@ impl SchemeKey {
             Self::Secp256k1(bytes) => bytes,
             Self::Secp256k1Ethereum(bytes) => bytes,
             Self::Bls12381(bytes) => bytes,
+            Self::MlDsa65(bytes) => *bytes,
             Self::Tezos(key) => key.as_bytes(),
             Self::Generic(bytes, length) => &bytes[..usize::from(*length)],
         }
@@ -102,7 +111,7 @@ impl SchemeKey {
     /// The address of the validator in blocks of CometBFT chains. `None`: no such chain has these keys.
     pub fn address(&self) -> Option<[u8; 20]> {
         match self {
-            Self::Ed25519(key) => Sha256::digest(key).first_chunk().copied(),
+            Self::Ed25519(_) | Self::MlDsa65(_) => Sha256::digest(self.as_bytes()).first_chunk().copied(),
             Self::Secp256k1(key) => Some(Ripemd160::digest(Sha256::digest(key)).into()),
             Self::Secp256k1Ethereum(key) => Keccak256::digest(&key[1..]).last_chunk().copied(),
             Self::Bls12381(_) | Self::Tezos(_) | Self::Generic(..) => None,
@@ -114,7 +123,7 @@ impl SchemeKey {
         match self {
             Self::Secp256k1(_) => Some(Sha256::digest(message).into()),
             Self::Secp256k1Ethereum(_) => Some(Keccak256::digest(message).into()),
-            Self::Ed25519(_) | Self::Bls12381(_) | Self::Tezos(_) | Self::Generic(..) => None,
+            _ => None,
         }
     }
 
@@ -170,6 +179,7 @@ impl SchemeKey {
                 let found = signature.verify(true, message, SUITE, &[], &key, true);
                 (found == BLST_ERROR::BLST_SUCCESS).then_some(())
             }
+            Self::MlDsa65(key) => ml_dsa::verify(key, message, signature).then_some(()),
             Self::Tezos(key) => tezos::verify(key, message, signature).then_some(()),
             Self::Generic(..) => None,
         }
@@ -185,6 +195,7 @@ pub enum SecretKey {
     Secp256k1(ecdsa::SigningKey),
     Secp256k1Ethereum(ecdsa::SigningKey),
     Bls12381(min_pk::SecretKey),
+    MlDsa65(MlDsaKey),
     Tezos(BakingKey),
 }
 
@@ -196,6 +207,7 @@ impl SecretKey {
             Self::Secp256k1(key) => SchemeKey::Secp256k1(point(key, true)),
             Self::Secp256k1Ethereum(key) => SchemeKey::Secp256k1Ethereum(point(key, false)),
             Self::Bls12381(key) => SchemeKey::Bls12381(key.sk_to_pk().to_bytes()),
+            Self::MlDsa65(key) => SchemeKey::MlDsa65(key.public),
             Self::Tezos(key) => SchemeKey::Tezos(key.public_key()),
         }
     }
@@ -212,6 +224,7 @@ impl SecretKey {
                 public.ecdsa_bytes(&signature, recovery_id)
             }
             Self::Bls12381(key) => bls::sign(key, message).to_vec(),
+            Self::MlDsa65(key) => key.sign(message),
             Self::Tezos(key) => key.sign(message),
         }
     }
@@ -226,19 +239,27 @@ fn point<const N: usize>(key: &ecdsa::SigningKey, is_compressed: bool) -> [u8; N
 mod tests {
     use super::*;
 
-    fn keys(seed: u8) -> [SecretKey; 4] {
+    #[expect(deprecated, reason = "the form of key files")]
+    fn ml_dsa_bytes(seed: u8) -> Vec<u8> {
+        ::ml_dsa::ExpandedSigningKey::<::ml_dsa::MlDsa65>::from_seed(&[seed; 32].into())
+            .to_expanded()
+            .to_vec()
+    }
+
+    fn keys(seed: u8) -> [SecretKey; 5] {
         let ecdsa = || ecdsa::SigningKey::from_slice(&[seed; 32]).unwrap();
         [
             SecretKey::Ed25519(SigningKey::from_bytes(&[seed; 32])),
             SecretKey::Secp256k1(ecdsa()),
             SecretKey::Secp256k1Ethereum(ecdsa()),
             SecretKey::Bls12381(min_pk::SecretKey::key_gen(&[seed; 32], &[]).unwrap()),
+            SecretKey::MlDsa65(MlDsaKey::parse(&ml_dsa_bytes(seed)).unwrap()),
         ]
     }
 
     #[test]
     fn a_signature_is_that_of_its_key_and_message_and_of_no_other() {
-        let lengths = [(32, 64), (33, 64), (65, 65), (48, 96)];
+        let lengths = [(32, 64), (33, 64), (65, 65), (48, 96), (1952, 3309)];
         for ((key, other), (public_bytes, signature_bytes)) in keys(1).iter().zip(&keys(2)).zip(lengths) {
             let (public, signature) = (key.public_key(), key.sign(b"message"));
             assert_eq!((public.as_bytes().len(), signature.len()), (public_bytes, signature_bytes));
@@ -249,6 +270,22 @@ mod tests {
             let mut damaged = signature.clone();
             *damaged.last_mut().unwrap() ^= 1;
             assert!(!public.verify(b"message", &damaged), "{public:?}");
+        }
+    }
+
+    #[test]
+    fn a_damaged_ml_dsa_key_is_refused_without_a_panic() {
+        let whole = ml_dsa_bytes(1);
+        for length in [0, 32, 1952, 4031] {
+            assert!(MlDsaKey::parse(&whole[..length]).is_none(), "{length} bytes");
+        }
+        // The seed of the matrix, the digest of the public key, both ends of the small vectors, and the low bits.
+        for (place, byte) in
+            [(0..1, 0), (64..65, 0), (128..129, 0x09), (1535..1536, 0x90), (1536..4032, 0xff)]
+        {
+            let mut damaged = whole.clone();
+            damaged[place.clone()].fill(byte);
+            assert!(MlDsaKey::parse(&damaged).is_none(), "{place:?}");
         }
     }
 

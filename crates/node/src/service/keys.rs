@@ -27,7 +27,7 @@ fn addressed(named: Option<&[u8]>, ours: ClusterId) -> Result<ClusterId, Status>
 
 impl KeyChange for v1::AddKeyRequest {
     fn parse(&self, _: &Identity, cluster: ClusterId) -> Result<Command, Status> {
-        let chain = chain(&self.protocol, &self.chain_id)?;
+        let chain = chain(&self.protocol, &self.chain_id, self.testnet_run)?;
         let defaults = Policy::of(chain.protocol());
         let add = AddKey {
             name: KeyName::parse(&self.name).map_err(|error| invalid(&error))?,
@@ -106,8 +106,14 @@ pub(super) fn state_change(
     command(cluster, &request.key_id, action(request.expected_version, reason))
 }
 
-fn chain(protocol: &str, name: &str) -> Result<ChainIdentity, Status> {
+fn chain(protocol: &str, name: &str, testnet_run: u32) -> Result<ChainIdentity, Status> {
     let chain_id = || name.parse().map_err(|error: interlock_core::text::TextError| invalid(&error));
+    if let Some(run) = std::num::NonZeroU32::new(testnet_run) {
+        return match protocol {
+            "cometbft-testnet" => Ok(ChainIdentity::Testnet { chain_id: chain_id()?, run }),
+            _ => Err(Status::invalid_argument("testnet_run needs the protocol \"cometbft-testnet\"")),
+        };
+    }
     Ok(match protocol {
         "cometbft" => ChainIdentity::Cometbft(chain_id()?),
         "ethereum" => ChainIdentity::Ethereum { genesis_validators_root: root(name)? },

@@ -21,7 +21,7 @@ use interlock_core::{ChainId, ClusterId, Digest, KeyName, Position, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, RealDisk};
 use interlock_gate::SchemeKey;
 use interlock_gate::watermark::{
-    Mark, NewWatermark, Watermark, WatermarkError, path_of, share_path_of, take_over,
+    Mark, NewWatermark, Watermark, WatermarkError, find_renamed, path_of, share_path_of, take_over,
 };
 use interlock_keystores::StoredKey;
 use interlock_proto::{ConversionError, any_position_from_wire, position_from_wire, v1};
@@ -73,6 +73,8 @@ pub enum EnrollError {
         "key {key}: {place} has public key {ours}, but the guard cluster has public key {guard}: the file belongs to another validator"
     )]
     WrongKey { key: KeyName, place: String, ours: String, guard: String },
+    #[error("key {key}: {} shows that this public key was enrolled without `testnet_run`: use a new public key", path.display())]
+    EnrolledWithoutRun { key: KeyName, path: PathBuf },
     #[error("key {key}: signer {signer} is not registered for this key, only {registered}")]
     NotRegistered { key: KeyName, signer: SignerId, registered: String },
     #[error(
@@ -225,12 +227,19 @@ fn open_all<'a>(disk: &dyn Disk, config: &'a SignerConfig) -> Result<Vec<LocalKe
     let (mut sections, mut all) = (Sections::default(), Vec::new());
     for section in &config.keys {
         let (ours, opened) = open(disk, config, section, None)?;
-        sections.add(&section.name, ours.id())?;
+        sections.add(&section.name, &ours)?;
         all.push((section, ours, opened));
     }
     let local = |(section, ours, opened): (&'a KeyConfig, StoredKey, _)| {
         let (watermark, taken_over) = match opened {
             Err(StartError::Watermark(WatermarkError::Missing { .. })) => {
+                // A new or restored guard cluster may not know the key. A run must not evade this watermark (S7).
+                if section.testnet_run.is_some()
+                    && let Some(path) =
+                        find_renamed(disk, &config.state_dir, &section.name, ours.id_on(&section.chain_id))?
+                {
+                    return Err(EnrollError::EnrolledWithoutRun { key: section.name.clone(), path });
+                }
                 let taken_over = take_over(disk, &config.state_dir, &section.name, ours.id())?;
                 let open = |_: &PathBuf| Watermark::open(disk, &config.state_dir, &section.name, ours.id());
                 (taken_over.as_ref().map(open).transpose()?, taken_over)
@@ -350,6 +359,8 @@ fn check_same(key: &KeyConfig, ours: &StoredKey, wire: &v1::Key) -> Result<(), E
             guard: theirs.map_or_else(|| BASE64.encode(&wire.public_key), |key| key.text()),
         });
     }
+    let run_text = |run: u32| if run == 0 { "absent".to_owned() } else { run.to_string() };
+    same("testnet_run", run_text(wire.testnet_run), run_text(key.testnet_run.map_or(0, u32::from)))?;
     same("key id", hex::encode(&wire.key_id), hex::encode(ours.id().0))
 }
 

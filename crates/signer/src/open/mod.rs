@@ -13,8 +13,8 @@ use interlock_client::{Channels, ChannelsError, TlsError, TlsMaterial};
 use interlock_core::text::word;
 use interlock_core::{ChainId, ClusterId, KeyId, KeyName, SignerId};
 use interlock_disk::Disk;
-use interlock_gate::Key;
 use interlock_gate::watermark::{Watermark, WatermarkError, share_path_of};
+use interlock_gate::{Key, SchemeKey};
 use interlock_keystores::{KeyError, KeyPlace, Known, ProgramKey, StoredKey};
 use interlock_lease::start::{KeyToStart, signer_name};
 use interlock_telemetry::http::{Token, TokenError};
@@ -24,8 +24,13 @@ use std::io;
 use std::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
+/// The newest signatures of all keys travel in one message of at most 4 MiB. Such a key has up to 26 KiB there.
+const ML_DSA_KEYS_MAX: usize = 128;
+
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
+    #[error("key {key}: a signer can have at most {ML_DSA_KEYS_MAX} ML-DSA-65 keys: use another signer")]
+    TooManyMlDsaKeys { key: KeyName },
     #[error(transparent)]
     Config(#[from] ConfigError),
     #[error(transparent)]
@@ -142,7 +147,7 @@ pub fn check_start(config: &SignerConfig) -> Result<usize, StartError> {
             place => StoredKey::open_here(place, &key.chain()),
         };
         match opened.map_err(|source| StartError::Key { key: key.name.clone(), source })? {
-            Some(opened) => sections.add(&key.name, opened.id())?,
+            Some(opened) => sections.add(&key.name, &opened)?,
             None => in_stores += 1,
         }
     }
@@ -152,12 +157,20 @@ pub fn check_start(config: &SignerConfig) -> Result<usize, StartError> {
 /// The `[[key]]` sections of a configuration, by key. Each section has its own local watermark and its own window. So
 /// two sections for one key would sign different blocks at one height.
 #[derive(Debug, Default)]
-pub(crate) struct Sections<'a>(BTreeMap<KeyId, &'a KeyName>);
+pub(crate) struct Sections<'a> {
+    names: BTreeMap<KeyId, &'a KeyName>,
+    ml_dsa_keys: usize,
+}
 
 impl<'a> Sections<'a> {
-    pub(crate) fn add(&mut self, name: &'a KeyName, id: KeyId) -> Result<(), StartError> {
-        match self.0.insert(id, name) {
+    pub(crate) fn add(&mut self, name: &'a KeyName, key: &Key) -> Result<(), StartError> {
+        let id = key.id();
+        self.ml_dsa_keys += usize::from(matches!(key.public_key(), SchemeKey::MlDsa65(_)));
+        match self.names.insert(id, name) {
             Some(first) => Err(StartError::SameKey { first: first.clone(), second: name.clone(), id }),
+            None if self.ml_dsa_keys > ML_DSA_KEYS_MAX => {
+                Err(StartError::TooManyMlDsaKeys { key: name.clone() })
+            }
             None => Ok(()),
         }
     }
@@ -243,7 +256,7 @@ pub(crate) fn open_keys<'a>(
         let known =
             key_config.key_file().is_none().then(|| recall(disk, config, key_config, until)).flatten();
         let (key, watermark) = open(disk, config, key_config, known)?;
-        sections.add(&key_config.name, key.id())?;
+        sections.add(&key_config.name, &key)?;
         let mut watermark = watermark?;
         watermark.belong_to(&key_config.name, signer, &key_config.chain_id)?;
         if key.store_works().is_some() {
@@ -263,5 +276,25 @@ pub(crate) fn one_cluster(keys: &[OpenKey<'_>]) -> Result<ClusterId, StartError>
             Err(StartError::TwoClusters { key, pinned, found })
         }
         None => Ok(pinned),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_ml_dsa_key_too_many_is_refused_but_other_keys_are_not() {
+        let name: KeyName = "val".parse().unwrap();
+        let key = |number: usize, bytes: &[u8]| {
+            Key::in_program(SchemeKey::from_bytes(bytes).unwrap(), format!("c-{number}").parse().unwrap())
+        };
+        let mut sections = Sections::default();
+        for number in 0..ML_DSA_KEYS_MAX {
+            sections.add(&name, &key(number, &[1; 1952])).unwrap();
+            sections.add(&name, &key(number, &[1; 32])).unwrap();
+        }
+        let error = sections.add(&name, &key(0, &[2; 1952])).unwrap_err();
+        assert!(matches!(error, StartError::TooManyMlDsaKeys { .. }), "{error}");
     }
 }

@@ -83,17 +83,17 @@ impl Signer {
     async fn open_new<'a>(&self, new: &'a SignerConfig) -> Result<Vec<OpenKey<'a>>, Box<dyn Error>> {
         // Before the enrollment, which would give the watermark of a running key to a second section.
         let mut sections = Sections::default();
-        self.keys.iter().try_for_each(|key| sections.add(&key.section.name, key.signer.key.id()))?;
-        new.keys.iter().try_for_each(|key| sections.add(&key.name, open_key(new, key)?.id()))?;
+        self.keys.iter().try_for_each(|key| sections.add(&key.section.name, &key.signer.key))?;
+        new.keys.iter().try_for_each(|key| sections.add(&key.name, &*open_key(new, key)?))?;
         let signer = &self.process.me.signer;
         let pinned = self.process.guard.cluster();
         enroll_missing(&*self.disk, new, signer, &self.process.leader, Some(pinned)).await?;
         let opened = open_keys(&*self.disk, new, signer)?;
         // Again, because a key file can change between two reads.
         let mut sections = Sections::default();
-        self.keys.iter().try_for_each(|key| sections.add(&key.section.name, key.signer.key.id()))?;
+        self.keys.iter().try_for_each(|key| sections.add(&key.section.name, &key.signer.key))?;
         for OpenKey { config, key, watermark, .. } in &opened {
-            sections.add(&config.name, key.id())?;
+            sections.add(&config.name, key)?;
             let found = watermark.cluster();
             if found != pinned {
                 return Err(StartError::TwoClusters { key: config.name.clone(), pinned, found }.into());

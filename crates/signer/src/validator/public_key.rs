@@ -13,12 +13,14 @@ use serde::Deserialize;
 /// The first bytes of a public key in protobuf, as Horcrux writes it.
 const PROTOBUF_HEAD: [u8; 2] = [0x0a, 0x20];
 /// Names of the kinds of keys, as `show-validator` and key files write them.
-const TYPES: [&str; 5] = [
+const TYPES: [&str; 7] = [
     "/cosmos.crypto.ed25519.PubKey",
     "tendermint/PubKeyEd25519",
     "/cosmos.crypto.secp256k1.PubKey",
     "tendermint/PubKeySecp256k1",
     "comet/PubKeySecp256k1Uncompressed",
+    "/cosmos.crypto.mldsa65.PubKey",
+    "cometbft/PubKeyMlDsa65",
 ];
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -32,9 +34,9 @@ pub enum PublicKeyError {
         "it is not a public key: use the output of `show-validator`, or pub_key.value of priv_validator_key.json"
     )]
     Form,
-    #[error("wrong key type: only ed25519 and secp256k1 keys are supported")]
+    #[error("wrong key type: only ed25519, secp256k1 and ML-DSA-65 keys are supported")]
     Kind,
-    #[error("it has {0} bytes, not 32, or 33 or 65 for a secp256k1 key")]
+    #[error("it has {0} bytes, not 32, or 33 or 65 for a secp256k1 key, or 1952 for an ML-DSA-65 key")]
     Length(usize),
     /// No validator can have it.
     #[error("it is not a valid public key: copy it again")]
@@ -68,8 +70,8 @@ fn of_base64(text: &str) -> Result<PublicKey, PublicKeyError> {
     let bytes = BASE64.decode(joined).map_err(|_| PublicKeyError::Form)?;
     let key = match bytes.len() {
         34 => bytes.strip_prefix(&PROTOBUF_HEAD).unwrap_or(&bytes),
-        // This is a private key: its second half is the public key.
-        64 => return Err(PublicKeyError::Private),
+        // The private keys of Ed25519 and ML-DSA-65.
+        64 | 4032 => return Err(PublicKeyError::Private),
         _ => &bytes,
     };
     let key = match SchemeKey::from_bytes(key) {
@@ -78,6 +80,7 @@ fn of_base64(text: &str) -> Result<PublicKey, PublicKeyError> {
     };
     let is_point = match &key {
         SchemeKey::Ed25519(key) => VerifyingKey::from_bytes(key).is_ok_and(|point| !point.is_weak()),
+        SchemeKey::MlDsa65(_) => true,
         key => SchemeKey::secp256k1(key.as_bytes()).is_some(),
     };
     if is_point { Ok(key.to_core()) } else { Err(PublicKeyError::NoPoint) }
@@ -102,6 +105,19 @@ mod tests {
         ] {
             assert_eq!(parse_public_key(&given).as_ref(), Ok(&key), "{given}");
         }
+    }
+
+    #[test]
+    fn an_ml_dsa_key_is_read_but_not_its_private_key() {
+        let text = BASE64.encode([7; 1952]);
+        for given in [
+            format!(r#"{{"@type":"/cosmos.crypto.mldsa65.PubKey","key":"{text}"}}"#),
+            format!(r#"{{"type":"cometbft/PubKeyMlDsa65","value":"{text}"}}"#),
+            text,
+        ] {
+            assert_eq!(parse_public_key(&given).unwrap().as_bytes(), [7; 1952]);
+        }
+        assert_eq!(parse_public_key(&BASE64.encode([7; 4032])), Err(PublicKeyError::Private));
     }
 
     #[test]

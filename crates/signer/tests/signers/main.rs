@@ -8,6 +8,7 @@ mod enrolled;
 mod ethereum;
 mod health;
 mod key_stores;
+mod ml_dsa_keys;
 mod programs;
 mod rig;
 mod secp256k1;

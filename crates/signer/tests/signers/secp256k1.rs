@@ -54,7 +54,7 @@ impl Expected {
     }
 }
 
-fn vote() -> Vote {
+pub(crate) fn vote() -> Vote {
     let part_set_header = PartSetHeader { total: 1, hash: vec![8; 32] };
     Vote {
         msg_type: SignedMsgType::Precommit.into(),

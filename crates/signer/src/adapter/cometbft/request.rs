@@ -158,6 +158,7 @@ fn public_key(signer: &LeasedSigner, chain_id: &str, node: &NodeName) -> Message
             SchemeKey::Secp256k1(_) | SchemeKey::Secp256k1Ethereum(_) => {
                 Some(PublicKeyKind::Secp256k1(bytes))
             }
+            SchemeKey::MlDsa65(_) => Some(PublicKeyKind::MlDsa65(bytes)),
             SchemeKey::Bls12381(_) | SchemeKey::Tezos(_) | SchemeKey::Generic(..) => None,
         };
         return Message::PubKeyResponse(PubKeyResponse::found(PublicKey { kind }));

@@ -52,6 +52,27 @@ async fn one_wrong_key_leaves_all_without_a_watermark() {
     assert_eq!(world.watermarks(), 0);
 }
 
+/// The guard cluster is not asked, because a new one would not know the key.
+#[tokio::test]
+async fn a_key_that_was_enrolled_without_a_testnet_run_gets_none_under_any_name() {
+    let mut world = World::new().await;
+    world.enroll().await;
+    world.config.keys[0].testnet_run = Some(std::num::NonZeroU32::MIN);
+    enroll_on(&world.disk, &world.config).await.unwrap_err();
+    world.config.keys[0].name = "again".parse().unwrap();
+    let error = enroll_on(&world.disk, &world.config).await.unwrap_err();
+    assert!(matches!(error, EnrollError::EnrolledWithoutRun { .. }), "{error}");
+    assert_eq!(world.watermarks(), 1);
+}
+
+#[tokio::test]
+async fn a_testnet_run_that_only_the_signer_has_is_refused() {
+    let mut world = World::new().await;
+    world.config.keys[0].testnet_run = Some(std::num::NonZeroU32::MIN);
+    let error = enroll_on(&world.disk, &world.config).await.unwrap_err().to_string();
+    assert!(error.contains("testnet_run is absent in the guard cluster, but 1 here"), "{error}");
+}
+
 #[tokio::test]
 async fn an_enrollment_that_fails_at_any_file_says_so_and_can_be_finished() {
     let mut world = World::new().await;
