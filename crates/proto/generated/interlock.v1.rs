@@ -256,6 +256,9 @@ pub struct Key {
     /// Nothing was approved or reserved since the key was added, or its state changed. False before rule version 7.
     #[prost(bool, tag = "37")]
     pub starting: bool,
+    /// For a CometBFT test network that restarts under its old chain ID: the run of this key, from 1. Zero: it has no runs.
+    #[prost(uint32, tag = "38")]
+    pub testnet_run: u32,
 }
 /// The public part of one share of a split key.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2623,7 +2626,8 @@ pub mod guard_server {
 pub struct AddKeyRequest {
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// "cometbft", "ethereum", "tezos" or "generic".
+    /// "cometbft", "ethereum", "tezos" or "generic". With testnet_run, "cometbft-testnet": an older guard node refuses that,
+    /// instead of adding the key without its run.
     #[prost(string, tag = "2")]
     pub protocol: ::prost::alloc::string::String,
     /// For Ethereum: the genesis validators root, 64 hex digits.
@@ -2666,6 +2670,9 @@ pub struct AddKeyRequest {
     /// All signers use the key at the same time, without a lease. Guard nodes of release 0.1.0 ignore this.
     #[prost(bool, tag = "35")]
     pub shared: bool,
+    /// See Key.testnet_run.
+    #[prost(uint32, tag = "36")]
+    pub testnet_run: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RemovedVersionsRequest {

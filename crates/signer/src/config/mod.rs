@@ -159,7 +159,10 @@ impl TryFrom<KeyFields> for KeyConfig {
         };
         let key = Self { name, chain_id, testnet_run, protocol, place, undecided, nodes, witness };
         if testnet_run.is_some() && (protocol != KeyProtocol::Cometbft || cosigners::is_split(&key)) {
-            return Err(format!("key {}: `testnet_run` is only for CometBFT keys that are not split", key.name));
+            return Err(format!(
+                "key {}: `testnet_run` is only for CometBFT keys that are not split",
+                key.name
+            ));
         }
         Ok(key)
     }
