@@ -20,7 +20,7 @@ pub(super) fn fit(opened: Opened, chain: &ChainIdentity) -> Result<Opened, Store
         Opened::Split(_) | Opened::Memory(SecretKey::Ed25519Joined(_)) => {
             return Err(StoreError::Refused("keys of Tezos bakers cannot be split".to_owned()));
         }
-        Opened::Memory(SecretKey::Secp256k1Ethereum(_) | SecretKey::Bls12381(_)) => {
+        Opened::Memory(SecretKey::Secp256k1Ethereum(_) | SecretKey::Bls12381(_) | SecretKey::MlDsa65(_)) => {
             return Err(StoreError::Refused("no Tezos baker can have a key of this type".to_owned()));
         }
     };
