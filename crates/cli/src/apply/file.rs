@@ -104,16 +104,17 @@ pub(super) fn empty_state() -> State {
 
 impl KeySection {
     pub(super) fn parse(&self) -> Result<AddKey, Box<dyn Error>> {
-        let chain = match self.protocol {
-            ProtocolName::Cometbft => ChainIdentity::Cometbft(self.chain_id.parse()?),
-            ProtocolName::Tezos => ChainIdentity::Tezos(self.chain_id.parse()?),
-            ProtocolName::Generic => ChainIdentity::Generic(self.chain_id.parse()?),
-            ProtocolName::Ethereum => return Err("add Ethereum keys with `interlock key add-all`".into()),
-        };
-        let chain = match (chain, self.testnet_run) {
-            (chain, None) => chain,
-            (ChainIdentity::Cometbft(chain_id), Some(run)) => ChainIdentity::Testnet { chain_id, run },
-            _ => return Err("`testnet_run` is only for CometBFT keys".into()),
+        let chain = match (self.protocol, self.testnet_run) {
+            (ProtocolName::Cometbft, Some(run)) => {
+                ChainIdentity::Testnet { chain_id: self.chain_id.parse()?, run }
+            }
+            (_, Some(_)) => return Err("`testnet_run` is only for CometBFT keys".into()),
+            (ProtocolName::Cometbft, _) => ChainIdentity::Cometbft(self.chain_id.parse()?),
+            (ProtocolName::Tezos, _) => ChainIdentity::Tezos(self.chain_id.parse()?),
+            (ProtocolName::Generic, _) => ChainIdentity::Generic(self.chain_id.parse()?),
+            (ProtocolName::Ethereum, _) => {
+                return Err("add Ethereum keys with `interlock key add-all`".into());
+            }
         };
         let mut signers = Vec::new();
         for signer in &self.signers {

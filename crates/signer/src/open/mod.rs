@@ -271,9 +271,8 @@ pub(crate) fn open_keys<'a>(
 pub(crate) fn one_cluster(keys: &[OpenKey<'_>]) -> Result<ClusterId, StartError> {
     let pinned = keys[0].watermark.cluster();
     match keys.iter().find(|key| key.watermark.cluster() != pinned) {
-        Some(other) => {
-            let (key, found) = (other.config.name.clone(), other.watermark.cluster());
-            Err(StartError::TwoClusters { key, pinned, found })
+        Some(OpenKey { config, watermark, .. }) => {
+            Err(StartError::TwoClusters { key: config.name.clone(), pinned, found: watermark.cluster() })
         }
         None => Ok(pinned),
     }
