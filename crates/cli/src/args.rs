@@ -49,7 +49,7 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create certificates and configurations for a whole cluster, one directory for each machine
+    /// Create certificates and configurations for a whole cluster, or for one new machine
     Setup(SetupArgs),
     /// Show on one screen whether all is well: guard nodes, keys, and the signer on this machine
     Status(StatusArgs),

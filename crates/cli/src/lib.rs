@@ -76,7 +76,10 @@ fn runtime(command: &Command) -> std::io::Result<Runtime> {
 
 async fn run(command: Command) -> Result<(), CliError> {
     match command {
-        Command::Setup(args) => setup::run(&args),
+        Command::Setup(args) => match &args.one.like {
+            Some(like) => setup::replace::run(&args, like).await,
+            None => setup::run(&args),
+        },
         Command::Status(args) => status::run(&args).await,
         Command::Pki(command) => pki::run(&command),
         Command::Node(command) => node::run(&command).await,

@@ -2,11 +2,10 @@
 //!
 //! Invariant: a restore makes no certificate valid that its backup or its surviving node knows as revoked.
 
-use crate::config::NodeConfig;
 use interlock_disk::{DiskError, RealDisk};
 use interlock_proto::v1;
 use interlock_store::{RevocationFile, RevocationFileError, RevocationList, Revocations, Roster};
-use interlock_tls::{AuthorityList, LOOK_EVERY, TlsError, TlsMaterial};
+use interlock_tls::{AuthorityList, LOOK_EVERY, TlsError, TlsFiles, TlsMaterial};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -53,15 +52,15 @@ fn shown(serials: &[String]) -> String {
     serials[..serials.len().min(SERIALS_SHOWN_MAX)].join(", ") + more
 }
 
-/// Checks the CA file of the first node of a restored cluster. Changes nothing.
-pub fn check_revocations(old: &Roster, config: &NodeConfig) -> Result<RevocationCheck, RevocationError> {
+/// Checks the CA file of a new node. Changes nothing.
+pub fn check_revocations(old: &Roster, tls: &TlsFiles) -> Result<RevocationCheck, RevocationError> {
     let Some(known) = &old.revocations else { return Ok(RevocationCheck::Unknown) };
     let revoked = known.certificates().count();
     if revoked > 0 {
-        let file = of_lists(&config.tls.revocation_lists()?);
+        let file = of_lists(&tls.revocation_lists()?);
         let serials: Vec<String> = known.revived_by(&file).map(|(_, serial)| serial.clone()).collect();
         if !serials.is_empty() {
-            return Err(RevocationError::Revived { path: config.tls.ca.clone(), serials });
+            return Err(RevocationError::Revived { path: tls.ca.clone(), serials });
         }
     }
     Ok(RevocationCheck::Passed { revoked })

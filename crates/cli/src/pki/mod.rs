@@ -5,7 +5,8 @@ mod authority;
 mod renew;
 mod show;
 
-pub(crate) use authority::{create_authority, file_stem, issue_certificate, read_file};
+pub(crate) use authority::{create_authority, file_stem, issue_certificate, read_authority, read_file};
+pub(crate) use renew::{issue_to, issued, revoke_serials};
 
 use crate::error::CliError;
 use crate::new_files::NewFileError;

@@ -4,7 +4,7 @@
 //! be revoked. A revocation list only grows, and its number increases each time. Every file is replaced completely.
 
 use crate::error::CliError;
-use crate::new_files::{NewFile, replace_all};
+use crate::new_files::{NewFile, NewFileError, create_all, replace_all};
 use crate::output;
 use crate::pki::args::{PkiRenewArgs, PkiRevokeArgs};
 use crate::pki::authority::{make_certificate, read_authority, read_file};
@@ -26,7 +26,7 @@ const LIST_END: &str = "-----END X509 CRL-----";
 
 /// The result of a revocation. Programs rely on the JSON names.
 #[derive(Debug, Serialize)]
-struct RevokedView {
+pub(crate) struct RevokedView {
     revoked: Vec<String>,
     /// Serial numbers that were already on the list.
     already: Vec<String>,
@@ -120,9 +120,54 @@ fn is_revoked(directory: &Path, serial: &str) -> Result<bool, CliError> {
     Ok(revoked_of(&directory.join("ca.pem"))?.contains(serial))
 }
 
+/// Issues a certificate into the directory of its owner. The CA keeps no copy of the key: fewer copies are harder to steal.
+/// It records the certificate first, so that each one can be revoked.
+pub(crate) fn issue_to(
+    directory: &Path,
+    owner: &Identity,
+    valid_days: u32,
+    home: &Path,
+) -> Result<(), CliError> {
+    let (certificate, key) = make_certificate(directory, owner, valid_days)?;
+    let at = |directory: &Path, end: &str| directory.join(format!("{}.{end}", file_stem(owner)));
+    let file = |path, mode, text| NewFile { path, mode, text };
+    let current = at(directory, "pem");
+    if current.exists() {
+        let kept = at(directory, &format!("{}.pem", first_facts(&current)?.serial));
+        std::fs::rename(&current, &kept)
+            .map_err(|source| PkiError::from(NewFileError::Write { path: kept, source }))?;
+        // Only a renewal leaves a key here. It belongs to the old certificate.
+        let _if_any = std::fs::remove_file(at(directory, "key"));
+    }
+    create_all(directory, &[file(current, 0o644, &certificate)]).map_err(PkiError::from)?;
+    let files = [file(at(home, "pem"), 0o644, &certificate), file(at(home, "key"), 0o600, &key)];
+    Ok(create_all(home, &files).map_err(PkiError::from)?)
+}
+
+/// The owner and serial number of each certificate of this CA, and whether it is revoked.
+pub(crate) fn issued(directory: &Path) -> Result<Vec<(Identity, String, bool)>, CliError> {
+    let revoked = revoked_of(&directory.join("ca.pem"))?;
+    let row = |(_, facts): (_, CertificateFacts)| {
+        Some((facts.owner.ok()?, facts.serial.clone(), revoked.contains(&facts.serial)))
+    };
+    Ok(all_in(directory)?.into_iter().filter_map(row).collect())
+}
+
 pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
-    let serials = serials_to_revoke(args)?;
-    let path = args.dir.join("ca.pem");
+    let view = revoke_serials(&args.dir, &serials_to_revoke(args)?)?;
+    output::note(&match view.revoked.len() {
+        0 => "already revoked: nothing changed".to_owned(),
+        count => format!(
+            "revoked {count} certificate(s); copy {} to every node, signer and agent: they load it within seconds and close connections with these \
+                certificates",
+            view.list
+        ),
+    });
+    output::show(args.output, &view, |_| String::new())
+}
+
+pub(crate) fn revoke_serials(directory: &Path, serials: &BTreeSet<String>) -> Result<RevokedView, CliError> {
+    let path = directory.join("ca.pem");
     let bundle = read_file(&path)?;
     let authorities =
         certificates_in(bundle.as_bytes()).map_err(|error| PkiError::unreadable(&path, error))?;
@@ -139,22 +184,13 @@ pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
         list: path.display().to_string(),
     };
     if view.revoked.is_empty() {
-        output::note("already revoked: nothing changed");
-        return output::show(args.output, &view, |_| String::new());
+        return Ok(view);
     }
-    let count = view.revoked.len();
     let at_unix_seconds = now.unix_timestamp();
     revoked.extend(view.revoked.iter().cloned().map(|serial| RevokedSerial { serial, at_unix_seconds }));
-    let list = sign_list(&args.dir, &revoked, number + 1, now)?;
-    let text = without_lists(&bundle) + &list;
-    replace_all(&args.dir, &[NewFile { path: path.clone(), mode: 0o644, text: &text }])
-        .map_err(PkiError::from)?;
-    output::note(&format!(
-        "revoked {count} certificate(s); copy {} to every node, signer and agent: they load it within seconds and close connections with these \
-            certificates",
-        path.display()
-    ));
-    output::show(args.output, &view, |_| String::new())
+    let text = without_lists(&bundle) + &sign_list(directory, &revoked, number + 1, now)?;
+    replace_all(directory, &[NewFile { path, mode: 0o644, text: &text }]).map_err(PkiError::from)?;
+    Ok(view)
 }
 
 fn serials_to_revoke(args: &PkiRevokeArgs) -> Result<BTreeSet<String>, PkiError> {

@@ -17,8 +17,7 @@ use crate::node;
 use crate::operator::reason;
 use crate::output::{self, OutputFormat};
 use clap::Args;
-use interlock_node::config::Member;
-use interlock_node::{NodeConfig, Roster};
+use interlock_node::NodeConfig;
 use next_steps::{Step, next_steps};
 use origin::OriginView;
 use serde::Serialize;
@@ -89,26 +88,12 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     };
     args.confirm.require_yes(&confirmation(before, &survey))?;
     let restored = origin.create(&config, &evidence, reason)?;
-    let steps =
-        next_steps(restored.cluster, &args.config, &with_old_members(config, &origin.roster), &survey);
+    let steps = next_steps(restored.cluster, &args.config, &config, &origin.roster, &survey);
     if is_for_people {
         output::note(&format!("created cluster {} with one node", restored.cluster));
     }
     let view = view(Some(restored.cluster.to_string()), steps);
     output::show(args.output, &view, |view| next_steps::render(&view.next_steps))
-}
-
-/// If the configuration names no other guard node, the steps add the other voters of the old cluster.
-fn with_old_members(mut config: NodeConfig, old: &Roster) -> NodeConfig {
-    if config.member.len() == 1 {
-        let others = old.members.iter().flatten().filter(|old| old.is_voter && old.id != config.node_id);
-        config.member.extend(others.cloned().map(|old| Member {
-            id: old.id,
-            peer_address: old.peer_address,
-            client_address: old.client_address,
-        }));
-    }
-    config
 }
 
 /// What the operator must change in the configuration of the new node. Otherwise the restore would refuse it.

@@ -69,7 +69,7 @@ impl Origin {
         config: &NodeConfig,
         flags: &FloorFlags,
     ) -> Result<(Evidence, Survey), CliError> {
-        output::note(&interlock_node::check_revocations(&self.roster, config)?.to_string());
+        output::note(&interlock_node::check_revocations(&self.roster, &config.tls)?.to_string());
         let evidence = flags.gather(&self.state, self.view.saved_at_unix_seconds).await?;
         if !flags.confirm_jump {
             let age = self.written_at.and_then(|written_at| written_at.elapsed().ok()).unwrap_or_default();

@@ -3,6 +3,7 @@
 use super::survey::tests::{CLUSTER, comet, export, state, survey, watermark};
 use super::*;
 use interlock_core::{ClusterId, KeyId, StateName};
+use interlock_node::{Roster, RosterMember};
 use std::path::Path;
 
 const NEW: ClusterId = ClusterId([2; 16]);
@@ -24,7 +25,13 @@ fn config(data_dir: &Path, ids: &[u64]) -> NodeConfig {
 
 /// The commands and file lines of all steps.
 fn lines(file: &Path, members: &[u64], survey: &Survey) -> Vec<String> {
-    let text = next_steps::render(&next_steps(NEW, file, &config(Path::new("/data"), members), survey));
+    let text = next_steps::render(&next_steps(
+        NEW,
+        file,
+        &config(Path::new("/data"), members),
+        &Roster::default(),
+        survey,
+    ));
     text.lines().filter_map(|line| line.strip_prefix("     ")).map(str::to_owned).collect()
 }
 
@@ -38,55 +45,29 @@ fn the_steps_come_in_the_order_of_work_with_the_values_of_the_new_cluster() {
 [[guard]]
 id = 3
 address = "node-3:7401"
-# cluster_id = "{NEW}"
 # key {unknown} signed up to height 77
 interlock signer enroll --repin
 interlock key lift-quarantine --all --cluster-id {NEW} --attestation "HOW YOU KNOW THAT NOTHING ELSE SIGNS"
-interlock signer start
-interlock node format --join --cluster-id {NEW} --config node.toml
-interlock node start --config node.toml
-interlock cluster add 5 --peer-address node-5:7400 --client-address node-5:7401
-interlock node format --join --cluster-id {NEW} --config node.toml
-interlock node start --config node.toml
-interlock cluster add 6 --peer-address node-1:7400 --client-address node-1:7401
-[[guard]]
-id = 5
-address = "node-5:7401"
-[[guard]]
-id = 6
-address = "node-1:7401""#,
+interlock signer start"#,
         unknown = KeyId([9; 32])
     );
     assert_eq!(lines(Path::new("new.toml"), &[1, 3, 5], &survey).join("\n"), expected);
 }
 
 #[test]
-fn nodes_are_added_with_rising_ids() {
-    let lines = lines(Path::new("new.toml"), &[7, 2, 3, 5, 1], &survey(&state(&[]), Vec::new()));
-    let added =
-        lines.iter().filter_map(|line| line.strip_prefix("interlock cluster add ")?.split(':').next());
-    let expected =
-        [(5, 5), (7, 7), (8, 1), (9, 2)].map(|(id, host)| format!("{id} --peer-address node-{host}"));
-    assert_eq!(added.collect::<Vec<_>>(), expected);
-}
-
-#[test]
-fn the_old_voters_are_added_unless_the_configuration_names_others() {
-    let member = |id| interlock_node::RosterMember {
-        id,
-        peer_address: String::new(),
-        client_address: String::new(),
-        is_voter: id != 6,
+fn no_file_is_edited_if_the_first_node_has_the_id_and_address_of_an_old_one() {
+    let edits = |id, address: &str| {
+        let member =
+            RosterMember { id, peer_address: String::new(), client_address: address.into(), is_voter: true };
+        let old = Roster { members: Some(vec![member]), revocations: None };
+        let (config, survey) = (config(Path::new("/data"), &[3]), survey(&state(&[]), Vec::new()));
+        next_steps::render(&next_steps(NEW, Path::new("new.toml"), &config, &old, &survey))
+            .contains("[[guard]]")
     };
-    let old = Roster { members: Some([3, 4, 5, 6].map(member).into()), revocations: None };
-    let ids = |members: &[u64]| -> Vec<u64> {
-        with_old_members(config(Path::new("/data"), members), &old)
-            .member
-            .iter()
-            .map(|member| member.id)
-            .collect()
-    };
-    assert_eq!((ids(&[3]), ids(&[3, 9])), (vec![3, 4, 5], vec![3, 9]));
+    assert_eq!(
+        [edits(3, "node-3:7401"), edits(2, "node-3:7401"), edits(3, "other:7401")],
+        [false, true, true]
+    );
 }
 
 #[test]
@@ -110,14 +91,6 @@ fn the_service_of_the_package_starts_with_the_new_configuration() {
     let enroll =
         "runuser -u interlock -- interlock signer enroll --repin --config /etc/interlock/signer.toml\n";
     assert!(text.contains(enroll), "{text}");
-    let join = format!(
-        r"sed -i -e '/^cluster_id/d' -e '/^\[\[member\]\]/,/^$/d' /etc/interlock/node.toml
-chown -R interlock: /etc/interlock
-runuser -u interlock -- interlock node format --join --cluster-id {NEW} --config /etc/interlock/node.toml
-systemctl enable --now interlock-node
-interlock cluster add 4 "
-    );
-    assert!(text.contains(&format!("systemctl enable --now interlock-signer\n{join}")), "{text}");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Parses the arguments of `interlock setup`.
 
+use crate::operator::OperatorArgs;
 use crate::output::OutputFormat;
 use clap::Args;
 use interlock_proto::{Identity, Role};
@@ -22,10 +23,10 @@ pub(crate) struct SetupArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
     /// A guard node: its id, the host where all others reach it, and where it stands; three or five times
-    #[arg(long = "guard", value_name = "ID=HOST[,REGION]", required_unless_present = "machines")]
+    #[arg(long = "guard", value_name = "ID=HOST[,REGION]", required_unless_present_any = ["machines", "like"])]
     pub(crate) guards: Vec<GuardArg>,
     /// A signer, the host where the other signers of a split key reach it, and where it stands; in order of priority
-    #[arg(long = "signer", value_name = "NAME[=HOST][,REGION]", required_unless_present = "machines")]
+    #[arg(long = "signer", value_name = "NAME[=HOST][,REGION]", required_unless_present_any = ["machines", "like"])]
     pub(crate) signers: Vec<SignerArg>,
     /// A machine with a guard node and a signer: the name of its signer, its host, and where it stands; three or five
     /// times, in order of priority. It replaces --guard
@@ -64,6 +65,42 @@ pub(crate) struct SetupArgs {
     pub(crate) valid_days: u32,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
+    #[command(flatten)]
+    pub(crate) one: OneMachineArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "One machine for an existing cluster")]
+#[group(requires = "like", conflicts_with_all = ["operators", "viewers", "keys", "split", "from", "longest_rtt_ms", "data_dir"])]
+pub(crate) struct OneMachineArgs {
+    /// Write only the directory of one --machine, --guard or --signer, from the state of the cluster and the settings of
+    /// this machine or directory
+    #[arg(long, value_name = "root@HOST|DIR")]
+    pub(crate) like: Option<String>,
+    /// Revoke all certificates of these guard nodes and signers
+    #[arg(long, value_name = "ID|NAME,...", value_delimiter = ',')]
+    pub(crate) lost: Vec<String>,
+    /// The host of another signer of a split key, if --like lacks it
+    #[arg(long = "cosigner", value_name = "NAME=HOST", value_parser = machine)]
+    pub(crate) cosigners: Vec<SignerArg>,
+    /// The keys file of `interlock apply`, for the keys that have [key.on] sections
+    #[arg(long, value_name = "FILE")]
+    pub(crate) keys_file: Option<PathBuf>,
+    /// For the first guard node of a restore: read the state from this backup
+    #[arg(long, value_name = "FILE")]
+    pub(crate) backup: Option<PathBuf>,
+    /// Directory of the CA
+    #[arg(long, value_name = "DIR", default_value = "cluster/authority")]
+    pub(crate) authority: PathBuf,
+    /// The operator's configuration [default: as for all operator commands]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) config: Option<PathBuf>,
+}
+
+impl OneMachineArgs {
+    pub(crate) fn operator(&self) -> OperatorArgs {
+        OperatorArgs { config: self.config.clone() }
+    }
 }
 
 impl SetupArgs {

@@ -12,7 +12,8 @@ use std::path::Path;
 const PEER_PORT: u16 = 7400;
 const CLIENT_PORT: u16 = 7401;
 const HTTPS_PORT: u16 = 7403;
-const COSIGNER_PORT: u16 = 7405;
+pub(super) const COSIGNER_PORT: u16 = 7405;
+pub(super) const CHAIN_DIR: &str = "chains";
 /// Up to this round trip, the default timing of a guard node is right.
 const DEFAULT_TIMING_RTT_MS: u64 = 30;
 /// Up to this round trip, the default timing of a signer is right.
@@ -50,7 +51,7 @@ pub(super) fn node(
 
 /// The listen address for all interfaces of a machine. The one of IPv6 also accepts IPv4. It is used for host names
 /// too, because they may resolve to either.
-fn any_address(host: &str) -> &'static str {
+pub(super) fn any_address(host: &str) -> &'static str {
     if host.parse::<Ipv4Addr>().is_ok() { "0.0.0.0" } else { "[::]" }
 }
 
@@ -74,7 +75,7 @@ pub(super) fn signer(
     data_dir: &Path,
     longest_rtt_ms: u64,
 ) -> String {
-    let mut text = format!("state_dir = \"{}/signer\"\n", data_dir.display());
+    let mut text = format!("state_dir = \"{}/signer\"\nchain_dir = \"{CHAIN_DIR}\"\n", data_dir.display());
     text += &region(own.region.as_deref());
     text += &tls(&format!("signer-{}", own.name));
     text += "\n[listen]\nhttp = \"127.0.0.1:7404\"    # health and metrics, for this machine\n";
@@ -96,9 +97,7 @@ pub(super) fn nodes<'a>(signer: &str, rows: impl Iterator<Item = &'a Row>, usual
     let mut text = String::new();
     for (number, (address, note)) in (1..).zip(rows.filter_map(|row| Some((row.address.as_ref()?, row.note))))
     {
-        // Each validator node needs its own name, even if another signer serves it.
-        let number = if number == 1 { String::new() } else { number.to_string() };
-        let (name, address) = (quoted(&format!("node{number}-{signer}")), quoted(address));
+        let (name, address) = (quoted(&node_name(number, signer)), quoted(address));
         let about = if note.is_some() { "Made up by `interlock setup`. " } else { "" };
         text += &format!(
             "\n# {about}The validator node listens there: its priv_validator_laddr. Each node needs its own name.\n\
@@ -109,6 +108,11 @@ pub(super) fn nodes<'a>(signer: &str, rows: impl Iterator<Item = &'a Row>, usual
         }
     }
     text
+}
+
+/// Each validator node needs its own name, even if another signer serves it.
+pub(super) fn node_name(number: usize, signer: &str) -> String {
+    if number == 1 { format!("node-{signer}") } else { format!("node{number}-{signer}") }
 }
 
 /// Ends the section of a CometBFT key. A wait needs an RPC address that is known to work, so the operator sets it.

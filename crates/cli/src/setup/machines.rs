@@ -36,7 +36,7 @@ pub(super) fn installation(cluster: &Path, machines: &[SignerArg], operator: &st
         runuser -u interlock -- interlock node format --config /etc/interlock/node.toml &&
         systemctl enable --now interlock-node'
 done
-interlock cluster raise-rules --newest --wait 60 --config {cluster}/{operator}/operator.toml
+interlock cluster status --wait 60 --config {cluster}/{operator}/operator.toml
 ",
         each = each.join(" "),
     )

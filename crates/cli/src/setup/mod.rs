@@ -7,9 +7,12 @@ pub(crate) mod args;
 mod config_files;
 mod key_stores;
 mod keys;
+mod like;
 mod machines;
 mod nodes;
 mod other_signer;
+mod present;
+pub(crate) mod replace;
 
 use crate::error::CliError;
 use crate::new_files::{NewFile, NewFileError, create_all, sync_directory};
@@ -51,18 +54,8 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
     let signers = [&args.machines[..], &args.signers].concat();
     let keys = keys::plan(args, &signers)?;
     let shares = shares(args, cluster, &signers, &keys)?;
-    if args.dir.symlink_metadata().is_ok() {
-        return Err(PkiError::from(NewFileError::Exists { path: args.dir.clone() }).into());
-    }
-    let draft = crate::new_files::draft_of(&args.dir);
-    let made = make(&draft, &shares, args.valid_days)
-        .and_then(|()| fs::rename(&draft, &args.dir).map_err(|source| write_error(&args.dir, source)));
-    if let Err(error) = made {
-        // If this fails, the draft remains. Its name shows what it is, and the next attempt uses another name.
-        let _best_effort = fs::remove_dir_all(&draft);
-        return Err(error);
-    }
-    sync(directory_of(&args.dir))?;
+    require_new(&args.dir)?;
+    create_directory(&args.dir, |draft| make(draft, &shares, args.valid_days))?;
     report_created(args, &shares, &signers, &keys);
     output::show(args.output, &SetupView::of(args, cluster, &shares, keys.nodes), SetupView::table)
 }
@@ -207,37 +200,43 @@ fn argument(argument: &'static str, problem: &str) -> CliError {
     wrong_argument(argument, "", problem)
 }
 
+fn require_new(path: &Path) -> Result<(), PkiError> {
+    if path.symlink_metadata().is_ok() {
+        Err(NewFileError::Exists { path: path.to_owned() }.into())
+    } else {
+        Ok(())
+    }
+}
+
+/// Creates a directory with all that `fill` writes into it, or nothing.
+fn create_directory(path: &Path, fill: impl FnOnce(&Path) -> Result<(), CliError>) -> Result<(), CliError> {
+    let draft = crate::new_files::draft_of(path);
+    let filled = make_directory(&draft).and_then(|()| fill(&draft)).and_then(|()| sync(&draft));
+    if let Err(error) =
+        filled.and_then(|()| fs::rename(&draft, path).map_err(|source| write_error(path, source)))
+    {
+        // If this fails, the draft remains. Its name shows what it is, and the next attempt uses another name.
+        let _best_effort = fs::remove_dir_all(&draft);
+        return Err(error);
+    }
+    sync(directory_of(path))
+}
+
 fn make(directory: &Path, shares: &[Share], valid_days: u32) -> Result<(), CliError> {
-    make_directory(directory)?;
     let authority = directory.join(AUTHORITY);
-    let certificate = pki::create_authority(&authority, AUTHORITY_DAYS)?;
-    let authority_pem = read_file(&certificate)?;
+    let ca = read_file(&pki::create_authority(&authority, AUTHORITY_DAYS)?)?;
     for share in shares {
-        let certificate = pki::issue_certificate(&authority, &share.identity, valid_days)?;
         let home = directory.join(&share.directory);
+        let file = |name: &str, text| NewFile { path: home.join(name), mode: 0o644, text };
+        let mut files = vec![file(share.file, &share.text)];
         if !home.exists() {
             make_directory(&home)?;
-            let ca = NewFile { path: home.join("ca.pem"), mode: 0o644, text: &authority_pem };
-            create_all(&home, &[ca]).map_err(PkiError::from)?;
+            files.push(file("ca.pem", &ca));
         }
-        let stem = file_stem(&share.identity);
-        let (pem, key) = (read_file(&certificate)?, read_file(&certificate.with_extension("key"))?);
-        let file = |name: &str, mode, text| NewFile { path: home.join(name), mode, text };
-        create_all(
-            &home,
-            &[
-                file(&format!("{stem}.pem"), 0o644, &pem),
-                file(&format!("{stem}.key"), 0o600, &key),
-                file(share.file, 0o644, &share.text),
-            ],
-        )
-        .map_err(PkiError::from)?;
-        // The owner's directory has the key now. Fewer copies are harder to steal.
-        let copy = certificate.with_extension("key");
-        fs::remove_file(&copy).map_err(|source| write_error(&copy, source))?;
+        create_all(&home, &files).map_err(PkiError::from)?;
+        pki::issue_to(&authority, &share.identity, valid_days, &home)?;
     }
-    sync(&authority)?;
-    sync(directory)
+    Ok(())
 }
 
 fn sync(directory: &Path) -> Result<(), CliError> {
@@ -245,8 +244,7 @@ fn sync(directory: &Path) -> Result<(), CliError> {
 }
 
 fn make_directory(path: &Path) -> Result<(), CliError> {
-    let made = fs::DirBuilder::new().mode(0o700).create(path);
-    made.map_err(|source| PkiError::Directory { path: path.to_owned(), source }.into())
+    fs::DirBuilder::new().mode(0o700).create(path).map_err(|source| write_error(path, source))
 }
 
 fn write_error(path: &Path, source: std::io::Error) -> CliError {
@@ -288,5 +286,7 @@ fn report_created(args: &SetupArgs, shares: &[Share], signers: &[SignerArg], key
 mod contents_tests;
 #[cfg(test)]
 mod layout_tests;
+#[cfg(test)]
+mod replace_tests;
 #[cfg(test)]
 pub(crate) mod tests;

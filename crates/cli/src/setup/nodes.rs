@@ -29,6 +29,13 @@ pub(super) struct Row {
     pub(super) note: Option<&'static str>,
 }
 
+pub(super) fn is_local(address: &Address) -> bool {
+    match address {
+        Address::Tcp { host, .. } | Address::Noise { host, .. } => LOCAL_HOSTS.contains(&&**host),
+        Address::Unix { .. } => true,
+    }
+}
+
 /// One validator node, however many files list it.
 struct Node {
     /// Its host, and its port or the path of its socket.

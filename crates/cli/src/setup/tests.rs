@@ -21,6 +21,15 @@ pub(super) fn args(dir: PathBuf) -> SetupArgs {
         data_dir: "/var/lib/interlock".into(),
         valid_days: 30,
         output: OutputFormat::Table,
+        one: args::OneMachineArgs {
+            like: None,
+            lost: Vec::new(),
+            cosigners: Vec::new(),
+            keys_file: None,
+            backup: None,
+            authority: PathBuf::new(),
+            config: None,
+        },
     }
 }
 

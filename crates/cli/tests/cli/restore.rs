@@ -73,8 +73,7 @@ fn one_command_leads_from_a_backup_to_a_new_cluster() {
     assert_ne!(cluster_id, guard.cluster_id);
     let steps = made["next_steps"].to_string();
     for part in [
-        &*format!("interlock node format --join --cluster-id {cluster_id}"),
-        "interlock cluster add 5 --peer-address 127.0.0.1:",
+        "interlock setup --like",
         "interlock signer enroll --repin",
         &*format!("interlock key lift-quarantine --all --cluster-id {cluster_id}"),
     ] {

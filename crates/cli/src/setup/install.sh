@@ -1,0 +1,86 @@
+# Installs this directory on its machine. Run it on your own machine, beside interlock.deb. It is safe to repeat.
+# Usage: sh install [--new-shares] [FILE...]    FILE: a key, share or token that the settings name
+set -efu
+here=$(dirname "$0")
+etc=/etc/interlock
+service='runuser -u interlock -- interlock'
+missed=
+fail() { echo "error: $*" >&2; exit 1; }
+on() { to=$(echo "$1" | tr -d '[]'); shift; ssh "root@$to" "$@"; }
+put() { scp "$1" "root@$host:$2" && on "$host" "chmod 600 $2 && chown interlock: $2"; }
+reshare=
+[ "${1-}" != --new-shares ] || { reshare=${split_keys:?this signer has no split key}; shift; }
+
+# A replaced machine may be in other hands, so the revocations go first.
+for other in $guards; do scp "$ca" "root@$other:$etc/ca.pem" || missed="$missed $other"; done
+
+# Check everything before the machine changes.
+for file in node.toml signer.toml; do
+    [ -e "$here/$file" ] || continue
+    found=$(on "$host" "! test -e $etc/$file || cat $etc/$file")
+    [ -z "$found" ] || [ "$found" = "$(cat "$here/$file")" ] ||
+        fail "$host has another $etc/$file. If this is the right machine, stop its service and move the file away"
+    [ -n "$found" ] || [ $file != node.toml ] || on "$host" "! test -e $data_dir/identity" ||
+        fail "$host has the data of another guard node: move $data_dir away"
+done
+for given in "$@"; do
+    [ -f "$given" ] || fail "$given is no file"
+    case " $files " in *"/${given##*/} "*) ;; *) fail "the settings name no file ${given##*/}, only: $files" ;; esac
+done
+for file in $files; do
+    case "$* " in "${file##*/} "* | *[/\ ]"${file##*/} "*) continue ;; esac
+    case "${reshare:+ $shares }" in *" $file "*) continue ;; esac
+    on "$host" "test -e $file" || fail "add your copy of ${file##*/} to this command; for a share, or add --new-shares"
+done
+
+scp interlock.deb "root@$host:interlock.deb"
+on "$host" apt-get install -y ./interlock.deb
+scp -r "$here/." "root@$host:$etc"
+scp "$ca" "root@$host:$etc/ca.pem"
+on "$host" "rm $etc/install && chown -R interlock: $etc"
+for file in $files; do
+    for given in "$@"; do [ "${given##*/}" != "${file##*/}" ] || put "$given" "$file"; done
+done
+
+if [ -n "$data_dir" ] && ! on "$host" "test -e $data_dir/identity"; then
+    if [ -n "$backup" ]; then
+        put "$backup" "$etc/restore.backup"
+        echo "next, on $host: interlock restore $etc/restore.backup --config $etc/node.toml"
+        exit
+    fi
+    on "$host" "$service node format --join --config $etc/node.toml"
+fi
+[ -z "$data_dir" ] || on "$host" "chown -R interlock: $data_dir && systemctl enable --now interlock-node"
+# shellcheck disable=SC2086
+[ -z "$join" ] || interlock cluster $join --config "$operator"
+
+for other in ${old_address:+$cosigners}; do
+    on "$other" "sed -i 's/\"$(echo "$old_address" | tr '[]' ..)\"/\"$new_address\"/' $etc/signer.toml &&
+        grep -qF '$new_address' $etc/signer.toml && systemctl restart interlock-signer" || missed="$missed $other"
+done
+if [ -n "$reshare" ]; then
+    for other in $cosigners; do on "$other" true || fail "new shares need all signers, and $other does not answer"; done
+    # After an error too: if no new shares were made, the old ones sign again.
+    start() { for other in $cosigners; do on "$other" systemctl start interlock-signer || missed="$missed $other"; done; }
+    trap start EXIT
+    trap 'exit 1' HUP INT TERM
+    for other in $host $cosigners; do on "$other" systemctl stop interlock-signer; done
+    for key in $reshare; do
+        made=$(for other in $host $cosigners; do
+            on "$other" "$service key-file reshare --key=$key --config $etc/signer.toml" || echo fingerprint failed &
+        done)
+        echo "$made"
+        case $(echo "$made" | grep ^fingerprint | sort -u) in
+            *failed* | *fingerprint*fingerprint*) fail "the new shares of $key are not complete: repeat this command" ;;
+        esac
+    done
+    trap - EXIT && start
+fi
+if [ -e "$here/signer.toml" ] && ! on "$host" systemctl is-active --quiet interlock-signer; then
+    said=$(on "$host" "$service signer enroll --config $etc/signer.toml 2>&1") ||
+        case $said in *IL-0031*) said='already enrolled' ;; *) fail "$said" ;; esac
+    echo "$said"
+    on "$host" systemctl enable --now interlock-signer
+fi
+[ -z "$missed" ] || fail "$host is installed, but these machines were not updated:$missed. Repeat this command"
+echo "$host is installed. Delete $here: it has the keys of its certificates"
