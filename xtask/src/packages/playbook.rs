@@ -77,8 +77,6 @@ impl Trial<'_> {
     fn keys_file(&mut self) -> Outcome<()> {
         self.start_guards(&[], &validator::add())?;
         let (cluster, second) = (self.home.join("cluster"), SigningKey::from_bytes(&[43; 32]));
-        let config = cluster.join("signer-alpha/signer.toml");
-        fs::write(&config, format!("chain_dir = \"chains\"\n{}", fs::read_to_string(&config)?))?;
         let key_file = validator::write_key(&self.home)?;
         let section = |name: &str, key: &SigningKey, file: &str, port: u16| {
             format!(

@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Only files that begin like this are ever deleted.
-const HEADER: &str = "# Written by `interlock apply`. Change the keys file instead.\n";
+pub(crate) const HEADER: &str = "# Written by `interlock apply`. Change the keys file instead.\n";
 
 /// The text of each chain file of `signer`, by the name of its key. A key without `[key.on]` has none.
-pub(super) fn render(keys: &[WantedKey], signer: &str) -> Result<BTreeMap<String, String>, String> {
+pub(crate) fn render(keys: &[WantedKey], signer: &str) -> Result<BTreeMap<String, String>, String> {
     let mut files = BTreeMap::new();
     for section in keys.iter().map(|key| &key.section).filter(|section| !section.on.is_empty()) {
         let name = &section.name;

@@ -1,6 +1,6 @@
 //! `interlock apply`: makes the guard cluster, or the chain files of a signer, match a keys file.
 
-mod chain_files;
+pub(crate) mod chain_files;
 pub(crate) mod file;
 mod plan;
 #[cfg(test)]
