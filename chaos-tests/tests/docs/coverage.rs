@@ -35,9 +35,9 @@ fn each_command_of_the_pages_is_run_or_listed() {
         not_run.extend(super::page::not_run(&text).into_iter().map(|verb| (name.clone(), verb)));
         let is_walked = super::PAGES
             .iter()
-            .chain([&super::FIRST, &super::RESTORE, &super::three_machines::PAGE, &super::own_signer::PAGE])
+            .chain([&super::FIRST, &super::three_machines::PAGE, &super::own_signer::PAGE])
             .chain([&super::many_chains::PAGE])
-            .any(|page| name == format!("docs/{page}"));
+            .any(|page| name.strip_prefix("docs/") == page.split('#').next());
         assert_eq!(
             !super::page::blocks(&text).is_empty(),
             is_walked,

@@ -42,7 +42,8 @@ impl Ended {
     /// Checks that the commands ended as the page says.
     pub(crate) fn judged(self, end: End) -> Ended {
         let missed = self.output.contains("error IL-0090") && self.output.contains("heights were missed");
-        Ended { success: self.success || (end == End::MayMiss && missed), ..self }
+        let reported = end == End::MayReport && self.code == Some(1) && !self.output.contains("error IL-00");
+        Ended { success: self.success || (end == End::MayMiss && missed) || reported, ..self }
     }
 }
 
@@ -118,7 +119,7 @@ impl Machines {
                 let confirmed = block.text.replace(" --reason ", " --yes --reason ");
                 self.shared.run_in(host, &directory, &confirmed, &[])
             }
-            End::MayMiss | End::Well => {
+            End::MayMiss | End::MayReport | End::Well => {
                 let started = Instant::now();
                 loop {
                     let ended = self.shared.run_in(host, &directory, &block.text, &[]).judged(block.end);
@@ -265,21 +266,30 @@ impl Shared {
         let address = address.strip_prefix("root@").expect("the page is root there");
         let name = super::HOSTS.iter().map(|(name, _)| *name);
         let host = name.map(|name| self.host(name)).find(|host| host.address().to_string() == address);
-        self.run(host.expect("a host of the page"), &command.join(" "))
+        let host = host.expect("a host of the page");
+        let ended = self.run(host, &command.join(" "));
+        // On a separate machine, there would be no directory above its paths.
+        Ended { output: ended.output.replace(&self.root(host).display().to_string(), ""), ..ended }
     }
 
     /// `systemctl enable --now interlock-node`, or `interlock-signer`: starts the program of the unit. Other commands
     /// reload or stop it.
     fn systemctl(&self, host: &str, words: &[String]) -> Ended {
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        let ended = |success: bool| Ended { success, code: Some((!success).into()), output: String::new() };
+        let runs = |unit: &str| {
+            self.services.lock().unwrap().contains_key(&(host.to_owned(), unit.replace("interlock-", "")))
+        };
         let (starts, stops, unit) = match words.as_slice() {
             ["reload", "interlock-signer"] => {
                 let mut services = self.services.lock().unwrap();
                 let running = services.get_mut(&(host.to_owned(), "signer".to_owned()));
                 running.expect("something runs there").hang_up().unwrap();
-                return Ended { success: true, code: Some(0), output: String::new() };
+                return ended(true);
             }
-            ["enable", "--now", unit] => (true, false, unit),
+            ["is-active", "--quiet", unit] => return ended(runs(unit)),
+            ["enable", "--now", unit] | ["start", unit] => (!runs(unit), false, unit),
+            ["stop", unit] => (false, runs(unit), unit),
             ["restart", unit] => (true, true, unit),
             ["disable", "--now", unit] => (false, true, unit),
             other => panic!("{other:?}"),
@@ -292,7 +302,7 @@ impl Shared {
             running.expect("something runs there").terminate(STOP).unwrap();
         }
         if !starts {
-            return Ended { success: true, code: Some(0), output: String::new() };
+            return ended(true);
         }
         let mut spec = ProcessSpec::new(
             host.name(),
@@ -311,7 +321,7 @@ impl Shared {
         if role == "node" {
             wait_until_it_listens(host);
         }
-        Ended { success: true, code: Some(0), output: String::new() }
+        ended(true)
     }
 }
 

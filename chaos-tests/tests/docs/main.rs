@@ -12,6 +12,7 @@ mod many_chains;
 mod own_signer;
 mod page;
 mod real_chain;
+mod replace;
 mod standins;
 mod steps;
 mod three_machines;
@@ -30,7 +31,7 @@ use machines::Machines;
 const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs");
 const FIRST: &str = "operating/install.md";
 /// The pages that are tested afterwards on the same cluster, in this order. The last ones end the cluster.
-const PAGES: [&str; 11] = [
+const PAGES: [&str; 13] = [
     "operating/keys.md",
     "operating/audit.md",
     "operating/certificates.md",
@@ -41,12 +42,15 @@ const PAGES: [&str; 11] = [
     "operating/on-call.md",
     "operating/replacing-a-signer.md",
     "operating/replacing-a-node.md",
+    replace::GUARD_NODE,
     SURVIVOR,
+    OTHER_GUARDS,
 ];
-/// The page for the loss of all guard nodes.
-const RESTORE: &str = "operating/backup-and-restore.md";
-/// Its section for the loss of a majority.
-const SURVIVOR: &str = "operating/backup-and-restore.md#losing-a-majority";
+/// Sections of the page about restores.
+const SAVE: &str = "operating/backup-and-restore.md#Save";
+const RESTORE: &str = "operating/backup-and-restore.md#Restore";
+const SURVIVOR: &str = "operating/backup-and-restore.md#Losing a majority";
+const OTHER_GUARDS: &str = "operating/backup-and-restore.md#Add the other guard nodes";
 /// The hosts with their names in the page and their regions. Their order determines the addresses in the page.
 const HOSTS: [(&str, &str); 8] = [
     ("guard-1", "fra"),
@@ -131,17 +135,14 @@ fn restore(lab: Lab) {
     chain.start_guarded();
     take_files(&machines);
     let signed = chain.wait_for_our_vote_above(&machines, chain.height(), DEADLINE);
-    let mut blocks = page::blocks(&read(RESTORE)).into_iter();
-    let save = blocks.next().unwrap();
-    assert!(save.text.contains("interlock backup save"), "{save:?}");
-    judge(&machines, RESTORE, &save, &machines.run_block(&save));
+    follow(&machines, SAVE);
 
     chain.wait_for_height(signed + HEIGHTS_SINCE);
     let signed = chain.wait_for_our_vote_above(&machines, signed + HEIGHTS_SINCE, DEADLINE);
     eprintln!("{:.1} s: all guard nodes are lost after height {signed}", started.elapsed().as_secs_f64());
     ["guard-1", "guard-2", "guard-3"].into_iter().for_each(|guard| machines.lose(guard));
     let mut steps = 0;
-    for block in blocks {
+    for block in page::blocks(&read(RESTORE)) {
         let ended = machines.run_block(&block);
         eprintln!("{:.1} s: {}{}", started.elapsed().as_secs_f64(), block.text, ended.output);
         judge(&machines, RESTORE, &block, &ended);
@@ -150,6 +151,7 @@ fn restore(lab: Lab) {
         steps += done;
     }
     assert!(steps > 0, "the page ends without the steps of a restore");
+    follow(&machines, OTHER_GUARDS);
     let again = chain.wait_for_our_vote_above(&machines, signed + 2, REPEATS);
     let elapsed = started.elapsed().as_secs_f64();
     eprintln!("{elapsed:.1} s: the key signs again at height {again}; the chain is at {}", chain.height());
@@ -204,19 +206,25 @@ fn take_files(machines: &Machines) {
     assert!(copied.success, "{}", copied.output);
 }
 
-/// The text of a page. [`RESTORE`] and [`SURVIVOR`] are two procedures in one file, and each gets only its own.
+/// The text of a page, or of the section `PAGE#HEADING`.
 fn read(page: &str) -> String {
-    let file = if page == SURVIVOR { RESTORE } else { page };
+    let (file, heading) = page.split_once('#').unwrap_or((page, ""));
     let text = std::fs::read_to_string(std::path::Path::new(DOCS).join(file)).unwrap();
-    if file != RESTORE {
+    if heading.is_empty() {
         return text;
     }
-    let (before, section) = text.split_at(text.find("## Losing a majority\n").unwrap());
-    if page == RESTORE {
-        return before.to_owned();
-    }
+    let (before, section) = text.split_once(&format!("\n## {heading}\n")).unwrap();
     // Empty lines keep the line numbers of the file.
-    format!("{}{section}", "\n".repeat(before.lines().count()))
+    "\n".repeat(before.lines().count() + 2) + section.split("\n## ").next().unwrap()
+}
+
+/// Runs all commands of a page or a section.
+fn follow(machines: &Machines, page: &str) {
+    let started = std::time::Instant::now();
+    for block in page::blocks(&read(page)) {
+        judge(machines, page, &block, &machines.run_block(&block));
+    }
+    eprintln!("{page}: {:.1} s", started.elapsed().as_secs_f64());
 }
 
 /// Tests the other pages, one after the other.
@@ -252,12 +260,14 @@ fn read_on(machines: &Machines) {
             wrong.extend(fault(page, &block, &ended));
             wrong.extend(follow_steps(machines, &block, &ended).1);
         }
-        if page == "operating/replacing-a-node.md" {
+        if page == replace::GUARD_NODE {
             prometheus_reads(machines, "guard-4", 4);
         }
         eprintln!("{page}: {:.1} s", started.elapsed().as_secs_f64());
     }
     assert!(wrong.is_empty(), "{}\n{}\n{}", wrong.join("\n"), status(machines), machines.logs());
+    let members = machines.run("you", "interlock cluster members").output;
+    assert_eq!(members.matches(" voter ").count(), 3, "{members}");
 }
 
 /// Reads the metrics of a guard node as `prometheus.yml` says, with the certificate of a viewer.

@@ -15,6 +15,8 @@ pub(crate) enum End {
     /// With exit code 0, or with the message that the drill missed heights: `may-miss`. This depends on how busy the
     /// machine is.
     MayMiss,
+    /// With exit code 0, or with 1 because `interlock status` reports a problem: `may-report`. A person would wait.
+    MayReport,
     /// They do not end: `goes-on`. They have printed something by then.
     GoesOn,
     /// A file from the page is written.
@@ -72,6 +74,7 @@ pub(crate) fn blocks(page: &str) -> Vec<Block> {
             ["sh", host, "refused"] => blocks.push(block(host, End::Refused, "", text)),
             ["sh", host, "confirmed"] => blocks.push(block(host, End::Confirmed, "", text)),
             ["sh", host, "may-miss"] => blocks.push(block(host, End::MayMiss, "", text)),
+            ["sh", host, "may-report"] => blocks.push(block(host, End::MayReport, "", text)),
             ["sh", host, "goes-on"] => blocks.push(block(host, End::GoesOn, "", text)),
             ["toml", host, file] => blocks.push(block(host, End::File, file, text)),
             ["output"] => blocks.last_mut().expect("output follows commands").output = text,
@@ -88,6 +91,16 @@ pub(crate) fn not_run(page: &str) -> Vec<String> {
     let lines: Vec<String> = plain.flat_map(|fence| logical_lines(&fence.text)).collect();
     let commands = lines.iter().map(|line| without_environment(line));
     commands.filter(|line| line.starts_with("interlock ")).map(verb).collect()
+}
+
+/// The number of commands in these blocks. Each command of a chain or a loop counts, once.
+pub(crate) fn commands(blocks: &[Block]) -> usize {
+    let lines = blocks.iter().flat_map(|block| logical_lines(&block.text));
+    let is_command = |part: &&str| !["", "done"].contains(part) && !part.starts_with("for ");
+    let count = |line: String| {
+        line.split([';', '&', '|']).map(str::trim).filter(|part| is_command(part) && *part != "do").count()
+    };
+    lines.map(count).sum()
 }
 
 fn logical_lines(text: &str) -> Vec<String> {

@@ -42,6 +42,15 @@ set -eu
 mkdir -p "$ROOT/etc/interlock" "$ROOT/var/lib/interlock"
 "#;
 
+/// Copies the configurations of a host, without the directory above its paths.
+const RSYNC: &str = r#"#!/bin/sh
+set -eu
+[ "$1 $2 $3 $4 $5 $6 $7" = "-rm --include */ --include *.toml --exclude *" ]
+from=${8#root@}; root="$ROOTS/${from%%:*}"; to="$PWD/$9"
+cd "$root${from#*:}"
+for file in $(find . -name '*.toml'); do mkdir -p "$to/${file%/*}"; sed "s|$root||" "$file" > "$to/$file"; done
+"#;
+
 /// The test has only one user.
 const RUNUSER: &str = "#!/bin/sh\n[ \"$1 $2 $3\" = \"-u interlock --\" ] || exit 2\nshift 3\nexec \"$@\"\n";
 const CHOWN: &str = "#!/bin/sh\nexit 0\n";
@@ -53,6 +62,7 @@ pub(crate) fn write(directory: &Path, program: &Path) {
         ("ssh", ASK),
         ("systemctl", ASK),
         ("scp", SCP),
+        ("rsync", RSYNC),
         ("apt-get", APT_GET),
         ("runuser", RUNUSER),
         ("chown", CHOWN),

@@ -1,7 +1,5 @@
 //! Does the steps that `interlock restore` prints. Each step names its host.
 
-use std::fs;
-
 use super::machines::{Ended, Machines};
 use super::page::{Block, End};
 
@@ -32,16 +30,11 @@ pub(crate) fn printed(output: &str) -> Vec<Step> {
 /// Does a step that `host` printed. Returns the commands and their results.
 pub(crate) fn follow(machines: &Machines, host: &str, step: &Step) -> Vec<(Block, Ended)> {
     let (_, text) = step.text.split_once(". ").expect("a step has a number");
-    if text.starts_with("In each operator.toml, signer.toml and agent.toml, ") {
-        edit(machines, text.contains("replace all [[guard]] sections"), &step.lines);
-        return Vec::new();
-    }
+    assert!(!step.lines.contains("[[guard]]"), "the pages need no edit: {step:?}");
     let hosts = if text.starts_with("On this machine, ") {
         vec![host.to_owned()]
     } else if text.starts_with("On your own machine, ") {
         vec!["you".to_owned()]
-    } else if let Some(rest) = text.strip_prefix("On the machine of guard node ") {
-        vec![format!("guard-{}", rest.split(',').next().unwrap())]
     } else {
         let signers = text.split_once('(').and_then(|(_, rest)| rest.split_once(')'));
         let (signers, _) = signers.unwrap_or_else(|| panic!("it does not say where: {text}"));
@@ -65,34 +58,10 @@ pub(crate) fn follow(machines: &Machines, host: &str, step: &Step) -> Vec<(Block
     hosts.into_iter().map(run).collect()
 }
 
-/// Changes the `[[guard]]` sections of all files that have them.
-fn edit(machines: &Machines, replace: bool, sections: &str) {
-    let you = machines.home("you");
-    let signers = ["alpha", "beta"].map(|signer| machines.home(signer).join("etc/interlock/signer.toml"));
-    let files = [you.join("operator.toml"), you.join("cluster/operator-ops/operator.toml")];
-    for file in files.into_iter().chain(signers) {
-        let text = fs::read_to_string(&file).unwrap();
-        let kept = if replace { without_guards(&text) } else { text };
-        fs::write(&file, format!("{kept}\n{sections}")).unwrap();
-    }
-}
-
-fn without_guards(text: &str) -> String {
-    let mut is_guard = false;
-    let kept = text.lines().filter(|line| {
-        if line.starts_with('[') {
-            is_guard = *line == "[[guard]]";
-        }
-        !is_guard
-    });
-    kept.map(|line| format!("{line}\n")).collect()
-}
-
 #[test]
 fn steps_are_read_as_they_are_printed() {
     let steps = printed("KEY\n\nNext steps:\n\n1. On this machine, start.\n     one\n     two\n\n2. Wait.\n");
     let step = |text: &str, lines: &str| Step { text: text.to_owned(), lines: lines.to_owned() };
     assert_eq!(steps, [step("1. On this machine, start.", "one\ntwo\n"), step("2. Wait.", "")]);
     assert_eq!(printed("KEY\n"), []);
-    assert_eq!(without_guards("a = 1\n[[guard]]\nid = 1\n\n[tls]\nb = 2\n"), "a = 1\n[tls]\nb = 2\n");
 }

@@ -1,25 +1,28 @@
-//! Follows the page about three machines, and kills one of them.
+//! Follows the page about three machines, loses and replaces one of them, and then loses and restores all.
 //!
 //! They have the addresses of the guard nodes in the other pages, so they are the same hosts.
 
 use std::fs;
 
-use interlock_testkit::history::conflicts;
+use interlock_testkit::history::{Entry, conflicts};
 use interlock_testkit::lab::Lab;
 use interlock_testkit::program::interlock;
 use interlock_testkit::wait::{Seen, wait_until};
 
 use super::machines::Machines;
 use super::page::{self, Block};
-use super::validators;
+use super::{replace, validators};
 
 pub(crate) const PAGE: &str = "operating/three-machines.md";
 /// The hosts of the machines alpha, beta and gamma.
 const HOSTS: [&str; 3] = ["guard-1", "guard-2", "guard-3"];
-const SIGNERS: [&str; 3] = ["alpha", "beta", "gamma"];
+/// The hosts after gamma was replaced.
+const LATER: [&str; 3] = ["guard-1", "guard-2", "guard-4"];
+const EVER: [&str; 4] = ["guard-1", "guard-2", "guard-3", "guard-4"];
+const WELL: [&str; 3] = ["All is well.", "val", "active"];
 
 #[test]
-fn a_key_signs_on_when_one_of_three_machines_is_lost() {
+fn three_machines_are_installed_replaced_and_restored_by_the_pages() {
     super::in_lab(walk);
 }
 
@@ -42,30 +45,61 @@ fn walk(lab: Lab) {
         let ended = machines.run(&block.host, &block.text.replace("interlock setup ", &patient));
         super::judge(&machines, PAGE, &block, &ended);
     }
-    let nodes = validators::start_on(&machines, &key, HOSTS);
-    wait_for_status(&machines, &status, 0, &["All is well.", "val", "active"]);
+    let _nodes = validators::start_on(&machines, &key, &EVER);
+    wait_for_status(&machines, &status, 0, &WELL);
 
-    let holder = super::holder(&machines).expect("a signer holds the lease");
-    let lost = SIGNERS.iter().position(|signer| *signer == holder).expect("one of the three");
-    let signatures = || machines.signatures(&HOSTS, key.public());
-    machines.kill(HOSTS[lost]);
-    let before = signatures().iter().map(|entry| entry.signed.height).max().expect("the key signed");
+    let moved = || machines.run("you", "interlock failover val --to gamma --reason test").output;
+    wait_until("gamma to hold the lease", super::DEADLINE, || match super::holder(&machines) {
+        Some(holder) if holder == "gamma" => Seen::Done(()),
+        _ => Seen::Pending(moved()),
+    })
+    .unwrap();
+    machines.kill("guard-3");
+    let of = |hosts: &[&str]| machines.signatures(hosts, key.public());
+    signs_above(&machines, &of(&HOSTS), || of(&HOSTS));
+    let missing = [
+        "guard node 3: it does not answer\n    interlock explain InterlockNodeDown",
+        "signer gamma: not connected",
+    ];
+    wait_for_status(&machines, &status, 1, &missing);
+    let json =
+        Block { text: "interlock status --output json".to_owned(), ..page::blocks(&text).pop().unwrap() };
+    wait_for_status(&machines, &json, 1, &["\"well\":false"]);
+
+    let lost = ["node-3", "signer-gamma", "viewer-gamma"];
+    replace::by_the_page(&machines, replace::MACHINE, "guard-3", &lost);
+    status.host = "guard-4".to_owned();
+    wait_for_status(&machines, &status, 0, &WELL);
+    let share = |host| fs::read(machines.directory(host).join("share.json")).unwrap();
+    assert_ne!(share("guard-3"), share("guard-4"));
+    assert!(!machines.directory("guard-4").join("priv_validator_key.json").exists());
+    // Without beta, the key needs the new share.
+    machines.run("guard-2", "systemctl stop interlock-signer");
+    signs_above(&machines, &of(&EVER), || of(&EVER));
+
+    for (name, host) in ["alpha", "beta", "gamma"].into_iter().zip(LATER) {
+        fs::write(machines.home("you").join(format!("shares/{name}/share.json")), share(host)).unwrap();
+    }
+    super::follow(&machines, super::SAVE);
+    LATER.into_iter().for_each(|host| machines.kill(host));
+    let mut all = of(&EVER);
+    LATER.into_iter().for_each(|host| machines.lose(host));
+    super::follow(&machines, replace::RESTORE);
+    signs_above(&machines, &all, || of(&LATER));
+    wait_for_status(&machines, &status, 0, &WELL);
+    replace::wait_until_accepted(&machines, "guard-3", &lost, false);
+    all.extend(of(&LATER));
+    let conflicts = conflicts(&all);
+    assert!(conflicts.is_empty(), "{}", conflicts[0]);
+}
+
+fn signs_above(machines: &Machines, before: &[Entry], signatures: impl Fn() -> Vec<Entry>) {
+    let before = before.iter().map(|entry| entry.signed.height).max().expect("the key signed");
     wait_until("the key to sign on", super::DEADLINE, || match signatures().last() {
         Some(newest) if newest.signed.height > before => Seen::Done(()),
         newest => Seen::Pending(format!("{newest:?}, and before {before}")),
     })
     .unwrap_or_else(|error| panic!("{error}\n{}", machines.logs()));
-    status.host = HOSTS[(lost + 1) % HOSTS.len()].to_owned();
-    let missing = [
-        format!("guard node {}: it does not answer\n    interlock explain InterlockNodeDown", lost + 1),
-        format!("signer {holder}: not connected"),
-    ];
-    wait_for_status(&machines, &status, 1, &missing.each_ref().map(String::as_str));
-    status.text = "interlock status --output json".to_owned();
-    wait_for_status(&machines, &status, 1, &["\"well\":false"]);
-    let conflicts = conflicts(&signatures());
-    assert!(conflicts.is_empty(), "{}", conflicts[0]);
-    drop(nodes);
 }
 
 /// Repeats the command until it ends with this exit code and prints all parts.

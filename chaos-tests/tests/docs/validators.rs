@@ -15,6 +15,8 @@ use super::machines::Machines;
 pub(crate) const ADDRESS: &str = "127.0.0.1:26659";
 /// The usual RPC address of that node, which `interlock setup` gives to the witness.
 const RPC_ADDRESS: &str = "127.0.0.1:26657";
+/// The RPC of the node that the pages ask during a restore.
+const OTHER_NODE: (&str, &str) = ("delta", "10.2.8.1:26657");
 /// The chain of the page.
 pub(crate) const CHAIN_ID: &str = "my-chain-1";
 /// The chain starts above the height in the state file.
@@ -70,12 +72,12 @@ pub(crate) struct Validators {
 /// Starts the nodes. They belong to one chain, so they send the same requests. Each listens inside its host, because a
 /// socket belongs to the namespace of the thread that opens it.
 pub(crate) fn start(machines: &Machines, key: &Key) -> Validators {
-    start_on(machines, key, ["alpha", "beta", "delta"])
+    start_on(machines, key, &["alpha", "beta", "delta"])
 }
 
 /// Starts the nodes on these hosts.
-pub(crate) fn start_on(machines: &Machines, key: &Key, hosts: [&str; 3]) -> Validators {
-    start_chain(machines, (CHAIN_ID, &key.0, SIGNED_BEFORE), &hosts, ADDRESS)
+pub(crate) fn start_on(machines: &Machines, key: &Key, hosts: &[&str]) -> Validators {
+    start_chain(machines, (CHAIN_ID, &key.0, SIGNED_BEFORE), hosts, ADDRESS)
 }
 
 /// Starts any chain above the height that its key has signed, with a node at `address` of each host.
@@ -90,8 +92,11 @@ pub(crate) fn start_chain(
     let mut config = ChainConfig::new(chain_id, key.verifying_key(), anywhere);
     (config.first_height, config.block_interval_ms) = (signed + 1, 300);
     let rpc = Arc::clone(config.rpc.insert(Rpc::new(chain_id, &key.verifying_key(), 4)));
-    let rpc_doors: Vec<_> =
-        hosts.iter().filter(|_| address == ADDRESS).map(|name| listen(machines, name, RPC_ADDRESS)).collect();
+    let rpc_hosts = hosts.iter().map(|name| (*name, RPC_ADDRESS)).chain([OTHER_NODE]);
+    let rpc_doors: Vec<_> = rpc_hosts
+        .filter(|_| address == ADDRESS)
+        .map(|(name, address)| listen(machines, name, address))
+        .collect();
     in_background(async move {
         for door in rpc_doors {
             door.set_nonblocking(true).unwrap();

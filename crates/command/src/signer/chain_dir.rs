@@ -17,7 +17,8 @@ struct ChainFile {
 /// The sections of all files `*.toml`, in the order of their names. Lock files of editors do not count.
 pub(super) fn read(config: &ConfigFile, directory: &Path) -> Result<Vec<KeyConfig>, ConfigError> {
     // `interlock setup` names this directory before the first chain file exists. Any other name may be a typing error.
-    let is_absent = directory.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
+    let is_absent =
+        directory.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
     if is_absent && directory == config.directory().join("chains") {
         return Ok(Vec::new());
     }

@@ -1,0 +1,81 @@
+//! Follows the page about a lost machine, and counts the commands of the pages for repairs.
+
+use std::fs;
+
+use interlock_testkit::wait::{Seen, wait_until};
+
+use super::machines::Machines;
+use super::page;
+
+pub(crate) const MACHINE: &str = "operating/replace-a-machine.md#A machine with a guard node and a signer";
+pub(crate) const GUARD_NODE: &str = "operating/replace-a-machine.md#A guard node";
+pub(crate) const SIGNER: &str = "operating/replace-a-machine.md#A signer";
+pub(crate) const RESTORE: &str = "operating/backup-and-restore.md#Restore three machines";
+
+#[test]
+fn the_pages_for_repairs_stay_short() {
+    for (section, count) in [(MACHINE, 5), (GUARD_NODE, 5), (SIGNER, 5), (RESTORE, 9)] {
+        let text = super::read(section);
+        assert_eq!(page::commands(&page::blocks(&text)), count, "{section}");
+        for word in [" sed ", "chown", "runuser", "[[guard]]", "cluster/machine-"] {
+            assert!(!text.contains(word), "{section}: {word}");
+        }
+    }
+    // The first block is the text of the key in `keys.toml`.
+    let chain = page::blocks(&super::read("operating/many-chains.md#Add a chain"));
+    assert_eq!(page::commands(&chain[1..]), 8);
+}
+
+/// Replaces a host that was killed. Its certificates must work before, and not afterwards. `setup` and its script
+/// are both repeated.
+pub(crate) fn by_the_page(machines: &Machines, section: &str, lost: &str, certificates: &[&str]) {
+    wait_until_accepted(machines, lost, certificates, true);
+    let blocks = page::blocks(&super::read(section));
+    let first = blocks[0].text.clone();
+    let lines: Vec<&str> = first.lines().collect();
+    let run = |line: &str| machines.run("you", line);
+    let made = wait_until("the cluster to miss the machine", super::DEADLINE, || match run(lines[0]) {
+        ended if ended.output.contains("still answers") => Seen::Pending(ended.output),
+        ended => Seen::Done(ended),
+    })
+    .unwrap();
+    assert!(made.success, "{}", made.output);
+    let ca = || fs::read(machines.home("you").join("cluster/authority/ca.pem")).unwrap();
+    let (before, second) = (ca(), run(lines[0]));
+    assert!(second.output.contains("exists already") && ca() == before, "{}", second.output);
+    for (arguments, part) in [("", "add your copy of"), ("operator.toml", "the settings name no file")] {
+        let refused = run(&format!("sh new/install {arguments}"));
+        assert!(!refused.success && refused.output.contains(part), "{}", refused.output);
+    }
+    // Now it is as if the first run had been interrupted after its revocations.
+    assert!(run("rm -r new").success);
+    for mut block in blocks {
+        block.text = block.text.replace(lines[1], &format!("{0}\n{0}", lines[1]));
+        super::judge(machines, section, &block, &machines.run_block(&block));
+    }
+    wait_until_accepted(machines, lost, certificates, false);
+}
+
+/// Waits until both surviving guard nodes accept, or refuse, each certificate on the disk of a lost host.
+pub(crate) fn wait_until_accepted(machines: &Machines, lost: &str, certificates: &[&str], accepted: bool) {
+    let directory = machines.directory(lost);
+    for (certificate, host) in
+        certificates.iter().flat_map(|it| ["guard-1", "guard-2"].map(|host| (it, host)))
+    {
+        let (files, address) = (directory.join(certificate), machines.host(host).address());
+        let ask = format!(
+            "curl -sSk -o /dev/null --cert {0}.pem --key {0}.key https://{address}:7403/healthz",
+            files.display()
+        );
+        wait_until(&format!("{host} to accept {certificate}: {accepted}"), super::DEADLINE, || {
+            let ended = machines.run("you", &ask);
+            // Exit code 7 would be a node that does not listen.
+            if ended.success == accepted && ended.code != Some(7) {
+                Seen::Done(())
+            } else {
+                Seen::Pending(ended.output)
+            }
+        })
+        .unwrap();
+    }
+}
