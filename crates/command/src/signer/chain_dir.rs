@@ -7,6 +7,9 @@ use serde::Deserialize;
 use std::path::{Path, PathBuf};
 use tokio::signal::unix::Signal;
 
+/// The `chain_dir` that `interlock setup` writes.
+const OF_SETUP: &str = "chains";
+
 /// A file without a key is an error: it may be half written.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -19,7 +22,7 @@ pub(super) fn read(config: &ConfigFile, directory: &Path) -> Result<Vec<KeyConfi
     // `interlock setup` names this directory before the first chain file exists. Any other name may be a typing error.
     let is_absent =
         directory.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
-    if is_absent && directory == config.directory().join("chains") {
+    if is_absent && directory == config.directory().join(OF_SETUP) {
         return Ok(Vec::new());
     }
     config.require_directory("chain_dir", directory)?;
@@ -44,12 +47,19 @@ pub(super) fn read(config: &ConfigFile, directory: &Path) -> Result<Vec<KeyConfi
 
 /// Reloads the keys at each of the `hangups`, until the signer must end.
 pub(super) async fn follow(signer: &mut Signer, path: &Path, mut hangups: Option<Signal>) -> CommandError {
+    let directory = path.with_file_name(OF_SETUP);
+    let mut existed = directory.exists();
     loop {
         tokio::select! {
             lost = signer.lost() => return CommandError::SignerStopped(lost),
             Some(()) = async { hangups.as_mut()?.recv().await } => {}
         }
-        let sections = super::read(path).map(|(_, config)| config.keys).map_err(|error| error.to_string());
+        let mut sections = super::read(path).map(|(_, config)| config.keys).map_err(|error| error.to_string());
+        let exists = directory.exists();
+        if existed && !exists {
+            sections = Err(format!("{} is gone: put it back, or create it empty", directory.display()));
+        }
+        existed |= exists;
         if let Err(problem) = signer.reload(sections).await {
             tracing::error!("keys not reloaded, the old ones stay: {problem}");
         }
