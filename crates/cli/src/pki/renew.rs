@@ -120,7 +120,7 @@ fn is_revoked(directory: &Path, serial: &str) -> Result<bool, CliError> {
     Ok(revoked_of(&directory.join("ca.pem"))?.contains(serial))
 }
 
-/// Issues a certificate into the directory of its owner. The CA keeps no copy of the key: fewer copies are harder to steal.
+/// Issues a certificate into the directory of its owner. The CA keeps no key: fewer copies are harder to steal.
 /// It records the certificate first, so that each one can be revoked.
 pub(crate) fn issue_to(
     directory: &Path,

@@ -73,7 +73,7 @@ pub(crate) struct SetupArgs {
 #[command(next_help_heading = "One machine for an existing cluster")]
 #[group(requires = "like", conflicts_with_all = ["operators", "viewers", "keys", "split", "from", "longest_rtt_ms", "data_dir"])]
 pub(crate) struct OneMachineArgs {
-    /// Write only the directory of one --machine, --guard or --signer, from the state of the cluster and the settings of
+    /// Write only the directory of one --machine, --guard or --signer, from the cluster and from the settings of
     /// this machine or directory
     #[arg(long, value_name = "root@HOST|DIR")]
     pub(crate) like: Option<String>,
