@@ -3,13 +3,13 @@
 //! Invariant: to sign a slashable message, a key consumes a permit for exactly that payload, and the proof that its
 //! mark is on disk. The bytes to sign are compared with the permit here, next to the key.
 
-use crate::outside::{Authorized, OutsideKey, StoreError};
+use crate::outside::{Authorized, OutsideKey, Prepared, StoreError};
 use crate::pending::Pending;
 use crate::scheme::{SchemeKey, SecretKey};
 use interlock_core::cometbft::Timestamp;
 use interlock_core::{ChainId, ChainIdentity, Digest, KeyId, Position, Protocol};
 use interlock_messages::cometbft::ExtensionSignBytes;
-use interlock_messages::{Slashable, Unslashable};
+use interlock_messages::{BftMessage, Slashable, Unslashable};
 use interlock_permit::Permit;
 use sha2::{Digest as _, Sha256};
 use std::fmt;
@@ -124,6 +124,14 @@ impl Key {
     #[must_use]
     pub fn is_in_memory(&self) -> bool {
         matches!(self.private, Private::Memory(_))
+    }
+
+    /// Lets a key store prepare while the guard cluster decides. Keep the result until [`Self::sign`] has returned.
+    pub fn prepare(&self, message: &BftMessage) -> Option<Prepared> {
+        let Private::Outside(key) = &self.private else { return None };
+        let mut messages = vec![message.sign_bytes(message.intent().timestamp()?)];
+        messages.extend(message.extension().map(|extension| extension.as_bytes().to_vec()));
+        key.prepare(messages)
     }
 
     /// Signs the pending message with the timestamp of the permit, and its vote extension.

@@ -31,6 +31,6 @@ mod tests;
 pub mod watermark;
 
 pub use key::{Key, SignError, Signed};
-pub use outside::{Authorized, OutsideKey, Signatures, StoreError, TRIAL};
+pub use outside::{Authorized, OutsideKey, Prepared, Signatures, StoreError, TRIAL};
 pub use pending::Pending;
 pub use scheme::{BakingKey, GENERIC_KEY_BYTES_MAX, SchemeKey, SecretKey};

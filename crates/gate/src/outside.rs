@@ -14,7 +14,15 @@ pub type Signatures = Result<Vec<Vec<u8>>, StoreError>;
 pub trait OutsideKey: fmt::Debug + Send + Sync {
     /// Signs the messages, and verifies each signature with the public key.
     fn sign(&self, messages: Authorized) -> Pin<Box<dyn Future<Output = Signatures> + Send + '_>>;
+
+    /// Starts the work that needs no secret, for messages that may be authorized soon.
+    fn prepare(&self, _messages: Vec<Vec<u8>>) -> Option<Prepared> {
+        None
+    }
 }
+
+/// Dropping it cancels the work of [`OutsideKey::prepare`], unless a signature has used that work.
+pub type Prepared = Box<dyn Send>;
 
 /// Bytes that have passed the checks of the gate: one message, or a vote and its extension.
 #[derive(Debug)]
