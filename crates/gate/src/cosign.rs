@@ -166,7 +166,7 @@ impl KeyShare {
         self.share.public()
     }
 
-    /// Makes nonces for a set in which other signers come after this one. This reveals nothing about the share.
+    /// Makes nonces for one set. This reveals nothing about the share, so it needs none of the checks.
     pub fn begin(&self, message: &[u8], before: &[Commitment]) -> Result<(Nonces, Commitment), NoShare> {
         Ok(self.share.begin(message, before, &self.fresh_bytes()?))
     }
@@ -234,14 +234,6 @@ impl Allowed {
         Err(NoShare::Broken(format!(
             "here, {threshold} signers sign together: set the same threshold on all"
         )))
-    }
-
-    /// Answers as the last signer of a set.
-    pub fn answer(&self, before: &[Vec<Commitment>]) -> Result<Parts, NoShare> {
-        let begin = |(message, before): (&Vec<u8>, &Vec<Commitment>)| self.key.begin(message, before);
-        let begun = self.messages.iter().zip(before).map(begin).collect::<Result<_, _>>()?;
-        let parts = self.add(begun, before, &vec![Vec::new(); before.len()]);
-        parts.map_err(NoShare::Set)
     }
 
     /// Completes the signatures as the first signer of a set, and verifies them. With the description of the split, an

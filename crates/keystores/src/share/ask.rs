@@ -1,36 +1,54 @@
 //! Signs with the share of this signer and the parts of others.
 //!
-//! Each possible set of cosigners is asked at the same time, with its own nonces. So a cosigner that fails delays
-//! nothing. The first valid answer counts. Each signature is verified.
+//! The cosigners are asked while the guard cluster decides. This reveals nothing: each of them waits for the approval
+//! itself. The first valid answer counts. Each signature is verified.
 
 use super::cosigner::{Cosigner, NoParts, Outcome};
 use super::give::{Caller, Link, SplitKey};
+use super::requests::{Answer, Requests};
 use crate::worker::{CHECK_EVERY, publish};
-use interlock_gate::cosign::{Allowed, NoShare, Parts};
+use interlock_gate::cosign::{APPROVAL_TIMEOUT, Allowed, NoShare, Parts};
 use interlock_gate::watermark::LocalRefusal;
-use interlock_gate::{Authorized, OutsideKey, StoreError, TRIAL};
-use interlock_shares::{Commitment, Nonces, SignError, sets_of};
+use interlock_gate::{Authorized, OutsideKey, Prepared, StoreError, TRIAL};
+use interlock_shares::{Commitment, Nonces, SignError};
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// Pause before the sets are asked again, if none was reachable. Each further pause is twice as long.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
 /// Shortest pause between two trial signatures.
 const TRIAL_PAUSE: Duration = Duration::from_millis(500);
+/// The fastest set is slow if it needs the time limit of a signature, divided by this.
+const SLOW_DIVISOR: u32 = 10;
 
 pub(super) const FIRST_COSIGNER_WRONG: SignError = SignError::Wrong { place: 1 };
 
 type Signatures = Vec<Vec<u8>>;
 
-/// The answer of one set, and the nonces that it was asked with.
-pub(super) struct Answer {
-    pub(super) set: Vec<Arc<Cosigner>>,
-    pub(super) begun: Vec<(Nonces, Commitment)>,
-    pub(super) parts: Result<Parts, NoParts>,
+/// The requests for a message that is not approved yet.
+#[derive(Clone, Default)]
+pub(super) struct EarlyRequests(Arc<Mutex<Option<Requests>>>);
+
+impl EarlyRequests {
+    fn lock(&self) -> MutexGuard<'_, Option<Requests>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A repeated vote is approved with its first timestamp, so its bytes can differ. And after a slow approval, the
+    /// cosigners may have stopped waiting.
+    fn take(&self, messages: &[Vec<u8>]) -> Option<Requests> {
+        let requests = self.lock().take_if(|requests| requests.messages == messages);
+        requests.filter(|requests| requests.since.elapsed() < APPROVAL_TIMEOUT / 2)
+    }
+}
+
+impl Drop for EarlyRequests {
+    fn drop(&mut self) {
+        *self.lock() = None;
+    }
 }
 
 impl OutsideKey for SplitKey {
@@ -39,6 +57,15 @@ impl OutsideKey for SplitKey {
         messages: Authorized,
     ) -> Pin<Box<dyn Future<Output = interlock_gate::Signatures> + Send + '_>> {
         Box::pin(async move { self.sign_messages(&messages.into_messages()).await })
+    }
+
+    fn prepare(&self, messages: Vec<Vec<u8>>) -> Option<Prepared> {
+        if !self.link().ok()?.may_be_approved(&messages) {
+            return None;
+        }
+        // An error comes again when the messages are signed.
+        *self.prepared.lock() = Requests::start(self, &messages).ok();
+        Some(Box::new(self.prepared.clone()))
     }
 }
 
@@ -91,14 +118,23 @@ impl SplitKey {
     }
 
     async fn sign_once(&self, link: &Link, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
-        let mut answers = self.ask_all(link, messages).map_err(own_failure)?;
+        let requests = self.prepared.take(messages).map_or_else(|| Requests::start(self, messages), Ok);
+        let mut requests = requests.map_err(own_failure)?;
         let allowed = self.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(own_failure)?;
         // A cosigner that fails is in several sets, but is named once.
         let mut problems = BTreeMap::new();
         let mut is_declined = false;
-        while let Some(Answer { set, begun, parts }) = answers.recv().await {
+        loop {
+            let Ok(answer) = timeout(link.timeout / SLOW_DIVISOR, requests.next()).await else {
+                requests.ask_spare(self, link).map_err(own_failure)?;
+                continue;
+            };
+            let Some(Answer { set, begun, parts }) = answer else { break };
             match parts.map(|parts| self.join(&allowed, &set, begun, &parts)) {
-                Ok(Ok(signatures)) => return Ok(signatures),
+                Ok(Ok(signatures)) => {
+                    requests.finish(set);
+                    return Ok(signatures);
+                }
                 Ok(Err(error)) => {
                     let names: Vec<&str> = set.iter().map(|cosigner| cosigner.name.as_str()).collect();
                     tracing::error!(key = %link.name, cosigner = names.join(" + "), "invalid share: {error}");
@@ -111,6 +147,7 @@ impl SplitKey {
                     problems.insert(signer.to_string(), reason);
                 }
             }
+            requests.ask_spare(self, link).map_err(own_failure)?;
         }
         let problems: Vec<String> =
             problems.iter().map(|(name, what)| format!("signer {name}: {what}")).collect();
@@ -131,50 +168,6 @@ impl SplitKey {
             set[0].count(Outcome::Invalid);
         }
         joined
-    }
-
-    /// Asks every set in its own task. A slower one finishes its answer, so that its health stays known.
-    pub(super) fn ask_all(
-        &self,
-        link: &Link,
-        messages: &[Vec<u8>],
-    ) -> Result<mpsc::UnboundedReceiver<Answer>, NoShare> {
-        // At most 20 sets send one answer each.
-        let (sender, answers) = mpsc::unbounded_channel();
-        for set in sets_of(&link.cosigners, usize::from(self.threshold) - 1) {
-            let answer = self.ask(link, &set, messages)?;
-            let sender = sender.clone();
-            tokio::spawn(async move {
-                // The signature may be complete already.
-                let _unused = sender.send(answer.await);
-            });
-        }
-        Ok(answers)
-    }
-
-    fn ask(
-        &self,
-        link: &Link,
-        set: &[&Arc<Cosigner>],
-        messages: &[Vec<u8>],
-    ) -> Result<impl Future<Output = Answer> + use<>, NoShare> {
-        let begun = messages.iter().map(|message| self.share.begin(message, &[]));
-        let begun = begun.collect::<Result<Vec<_>, _>>()?;
-        let asked = messages.iter().zip(&begun).map(|(message, (_, ours))| (message.clone(), vec![*ours]));
-        let (asked, set): (_, Vec<_>) = (asked.collect(), set.iter().copied().cloned().collect());
-        let key = link.key;
-        let timeout = link.timeout_at_place(1);
-        let votes = (messages != [TRIAL]).then(|| Arc::clone(&self.answers));
-        Ok(async move {
-            let since = Instant::now();
-            let next: Vec<_> = set[1..].iter().map(|cosigner| cosigner.name.clone()).collect();
-            let parts = set[0].ask(key, asked, &next, timeout).await;
-            set.iter().for_each(|cosigner| cosigner.count_answer(parts.as_ref().err(), since.elapsed()));
-            if let Some(answers) = votes {
-                answers.record_vote(&set, parts.as_ref().err());
-            }
-            Answer { set, begun, parts }
-        })
     }
 }
 
@@ -197,8 +190,9 @@ pub enum TrialError {
 pub async fn try_with(key: &SplitKey, set: &[&Arc<Cosigner>]) -> Result<(), TrialError> {
     let refused = |problem: NoShare| TrialError::Refused(problem.to_string());
     let messages = [TRIAL.to_vec()];
-    let Answer { begun, parts, .. } =
-        key.ask(key.link().map_err(refused)?, set, &messages).map_err(refused)?.await;
+    let set = set.iter().copied().cloned().collect();
+    let mut requests = Requests::of_sets(key, &messages, vec![set], Vec::new()).map_err(refused)?;
+    let Answer { begun, parts, .. } = requests.next().await.ok_or_else(|| refused(NoShare::NotRunning))?;
     let parts = parts.map_err(|problem| match problem.is_unreachable {
         true => TrialError::Missing(problem.to_string()),
         false => TrialError::Refused(problem.to_string()),

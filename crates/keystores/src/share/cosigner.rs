@@ -17,6 +17,9 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_millis(1_000);
 /// If a probe gets no answer for this long, the connection is closed.
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_millis(2_000);
 
+/// Each message, with the commitments of the signers before the one that is asked.
+pub(super) type Asked = Vec<(Vec<u8>, Vec<Commitment>)>;
+
 /// How a request to a cosigner ended. Dashboards depend on the labels, so they must not change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
@@ -104,12 +107,11 @@ impl Cosigner {
         }
     }
 
-    /// Asks for the parts of this signer and of the `next` ones. Each message has the commitments of the signers before
-    /// it.
+    /// Asks for the parts of this signer and of the `next` ones.
     pub(super) async fn ask(
         &self,
         key: KeyId,
-        messages: Vec<(Vec<u8>, Vec<Commitment>)>,
+        messages: Asked,
         next: &[SignerId],
         timeout: Duration,
     ) -> Result<Parts, NoParts> {

@@ -27,6 +27,9 @@ use tokio::time::{sleep, timeout};
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
+#[path = "early_tests.rs"]
+mod early;
+
 const NAMES: [&str; 3] = ["alpha", "beta", "gamma"];
 const LONG: Duration = Duration::from_secs(60);
 /// For requests that cannot succeed.
@@ -55,6 +58,8 @@ struct Script {
     after: Option<Arc<Cosigner>>,
     /// The commitments of all requests.
     seen: Vec<Vec<u8>>,
+    /// Each request that is not answered or canceled yet holds a clone.
+    open: Arc<()>,
 }
 
 #[derive(Clone)]
@@ -69,7 +74,7 @@ impl Answers for Moody {
         &self,
         request: Request<wire::SignRequest>,
     ) -> Result<Response<wire::SignResponse>, Status> {
-        let (mood, after) = {
+        let (mood, after, _open) = {
             let mut script = self.script.lock().unwrap();
             let commitments = request.get_ref().messages.iter().flat_map(|message| &message.commitments);
             script.seen.extend(commitments.map(|commitment| commitment.points.clone()));
@@ -77,7 +82,7 @@ impl Answers for Moody {
             if mood == Mood::AwayOnce {
                 script.mood = Mood::Signs;
             }
-            (mood, script.after.clone())
+            (mood, script.after.clone(), Arc::clone(&script.open))
         };
         while after.as_ref().is_some_and(|other| counted(other).is_empty()) {
             sleep(Duration::from_millis(2)).await;
@@ -156,8 +161,8 @@ impl Three {
             signer.split.description.send_replace(description.clone());
             let keys =
                 tokio::sync::watch::channel(BTreeMap::from([(signer.key, Arc::clone(&signer.split))])).1;
-            let script =
-                Script { mood: [Mood::Signs, moods[0], moods[1]][me], after: None, seen: Vec::new() };
+            let mood = [Mood::Signs, moods[0], moods[1]][me];
+            let script = Script { mood, after: None, seen: Vec::new(), open: Arc::default() };
             let server = Moody {
                 service: Service { keys, given: Arc::default() },
                 script: Arc::new(Mutex::new(script)),

@@ -2,7 +2,8 @@
 //!
 //! Only this signer and its configured cosigners may ask. [`interlock_gate::cosign`] makes all other checks.
 
-use super::cosigner::Cosigner;
+use super::ask::EarlyRequests;
+use super::cosigner::{Asked, Cosigner};
 use super::survey::Answers;
 use interlock_client::KeyView;
 use interlock_core::{ChainId, KeyId, KeyName, SignerId};
@@ -11,7 +12,7 @@ use interlock_gate::cosign::{
     APPROVAL_TIMEOUT, Allowed, Judgment, KeyReport, KeyShare, NoShare, ShareRequest,
 };
 use interlock_gate::watermark::{LocalRefusal, Watermark};
-use interlock_shares::{Description, Share};
+use interlock_shares::{Commitment, Description, Nonces, Share};
 use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
@@ -28,6 +29,7 @@ pub struct SplitKey {
     /// Starts a trial after a request was refused.
     pub(super) declined: Notify,
     pub(super) answers: Arc<Answers>,
+    pub(super) prepared: EarlyRequests,
     /// The split of this share, if the guard cluster has enough public halves of it.
     pub(super) description: watch::Sender<Option<Description>>,
     /// Set when the signer runs. Without it, the share is not used.
@@ -78,6 +80,7 @@ impl SplitKey {
             works: watch::Sender::new(false),
             declined: Notify::new(),
             answers: Arc::new(Answers::new(threshold)),
+            prepared: EarlyRequests::default(),
             description: watch::Sender::new(None),
             link: OnceLock::new(),
         }
@@ -94,6 +97,19 @@ impl SplitKey {
 
     pub(super) fn link(&self) -> Result<&Link, NoShare> {
         self.link.get().ok_or(NoShare::NotRunning)
+    }
+
+    /// Makes nonces for each message, and the request for the next signer of the set.
+    pub(super) fn begin(
+        &self,
+        messages: &[Vec<u8>],
+        before: &[Vec<Commitment>],
+    ) -> Result<(Vec<(Nonces, Commitment)>, Asked), NoShare> {
+        let begin = |(message, before): (&Vec<u8>, &Vec<Commitment>)| {
+            let (nonces, ours) = self.share.begin(message, before)?;
+            Ok(((nonces, ours), (message.clone(), [&before[..], &[ours]].concat())))
+        };
+        messages.iter().zip(before).map(begin).collect()
     }
 
     /// Checks messages that are signed together: one message, or a precommit and its extension.
@@ -116,6 +132,13 @@ impl Link {
     /// that the first learns which signer did not answer.
     pub(super) fn timeout_at_place(&self, place: usize) -> Duration {
         (0..place).fold(self.timeout, |timeout, _| timeout.mul_f64(0.9))
+    }
+
+    /// False if the last report already contradicts the messages. The cosigners would only log a refusal.
+    pub(super) fn may_be_approved(&self, messages: &[Vec<u8>]) -> bool {
+        let report = self.view.borrow().as_ref().map(|view| self.report_of(view));
+        let request = ShareRequest::parse(&self.chain_id, messages.to_vec(), None);
+        request.is_ok_and(|request| !matches!(request.judge(report.as_ref()), Judgment::No(_)))
     }
 
     /// Waits until a guard node confirms what the message needs: an active key, or an approval. Fails if the guard

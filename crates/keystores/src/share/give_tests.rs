@@ -30,7 +30,7 @@ pub(in crate::share) struct World {
     pub(in crate::share) disk: SimDisk,
     pub(in crate::share) split: Arc<SplitKey>,
     pub(in crate::share) key: KeyId,
-    gate: Arc<Gate>,
+    pub(in crate::share) gate: Arc<Gate>,
     view: watch::Sender<Option<KeyView>>,
     /// Whom the guard nodes name as the holder.
     holder: &'static str,
@@ -288,7 +288,6 @@ async fn a_set_of_another_size_gets_no_answer() {
     let theirs: Vec<Commitment> =
         others[1..].iter().map(|share| share.begin(b"m", &[], &[1; 32]).1).collect();
     allowed.check_set(&[vec![theirs[0]]], 0).unwrap();
-    assert_eq!(allowed.answer(&[vec![theirs[0]]]).unwrap().len(), 1);
     for before in [vec![], vec![vec![]], vec![theirs.clone()], vec![vec![theirs[0]], vec![theirs[0]]]] {
         assert!(matches!(allowed.check_set(&before, 0), Err(NoShare::Broken(_))), "{before:?}");
     }

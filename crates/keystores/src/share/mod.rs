@@ -16,6 +16,7 @@ pub(crate) mod give;
 mod listen;
 pub(crate) mod offline;
 pub(crate) mod place;
+mod requests;
 mod rounds;
 mod sealed;
 pub(crate) mod serve;

@@ -122,23 +122,29 @@ impl Service {
         }
         let is_relayed = before.iter().all(|earlier| earlier.len() > 1);
         let caller = if is_relayed { Caller::Relay(caller) } else { Caller::Cosigner(caller) };
-        let allowed = key.allow(caller, messages.clone()).await?;
-        allowed.check_set(&before, next.len())?;
-        let Some((name, rest)) = next.split_first() else { return allowed.answer(&before).map(Ok) };
-        let link = key.link()?;
-        let cosigner = link.cosigners.iter().find(|cosigner| cosigner.name == *name);
-        let cosigner = cosigner.ok_or_else(|| NoShare::Stranger(name.clone()))?;
-        let mut begun = Vec::new();
-        let mut asked = Vec::new();
-        for (message, before) in messages.into_iter().zip(&before) {
-            let (nonces, ours) = key.share.begin(&message, before)?;
-            begun.push((nonces, ours));
-            asked.push((message, [&before[..], &[ours]].concat()));
-        }
-        let place = before.first().map_or(0, Vec::len) + 1;
-        match cosigner.ask(id, asked, rest, link.timeout_at_place(place)).await {
-            Ok(after) => allowed.add(begun, &before, &after).map(Ok).map_err(NoShare::Set),
-            Err(failure) => Ok(Err(failure)),
+        let checked = async {
+            let allowed = key.allow(caller, messages.clone()).await?;
+            allowed.check_set(&before, next.len())?;
+            Ok(allowed)
+        };
+        // Commitments reveal nothing about the share. So this work does not wait for the approval and the disk.
+        let prepared = async {
+            let (begun, asked) = key.begin(&messages, &before)?;
+            let Some((name, rest)) = next.split_first() else {
+                return Ok((begun, Ok(vec![Vec::new(); messages.len()])));
+            };
+            let link = key.link()?;
+            let cosigner = link.cosigners.iter().find(|cosigner| cosigner.name == *name);
+            let cosigner = cosigner.ok_or_else(|| NoShare::Stranger(name.clone()))?;
+            let place = before.first().map_or(0, Vec::len) + 1;
+            Ok::<_, NoShare>((begun, cosigner.ask(id, asked, rest, link.timeout_at_place(place)).await))
+        };
+        // The checks come first, so that nothing is passed on for a stranger.
+        match tokio::try_join!(biased; checked, prepared)? {
+            (allowed, (begun, Ok(after))) => {
+                allowed.add(begun, &before, &after).map(Ok).map_err(NoShare::Set)
+            }
+            (_, (_, Err(failure))) => Ok(Err(failure)),
         }
     }
 }

@@ -3,9 +3,10 @@
 //! A survey asks all sets for a trial signature, and verifies every answer. A trial needs no approval, so refused votes
 //! count in addition. The result is only for operators.
 
-use super::ask::{Answer, FIRST_COSIGNER_WRONG};
+use super::ask::FIRST_COSIGNER_WRONG;
 use super::cosigner::{Cosigner, NoParts, Outcome};
 use super::give::{Caller, SplitKey};
+use super::requests::{Answer, Fastest, Requests};
 use interlock_core::SignerId;
 use interlock_gate::TRIAL;
 use interlock_gate::cosign::NoShare;
@@ -27,6 +28,7 @@ const REFUSALS_MIN: u32 = 3;
 pub(super) struct Answers {
     known: Mutex<BTreeMap<SignerId, Known>>,
     shares: watch::Sender<Shares>,
+    pub(super) fastest: watch::Sender<Option<Fastest>>,
 }
 
 #[derive(Debug, Default)]
@@ -47,6 +49,7 @@ impl Answers {
         Self {
             known: Mutex::default(),
             shares: watch::Sender::new(Shares { threshold, cosigners: BTreeMap::new() }),
+            fastest: watch::Sender::new(None),
         }
     }
 
@@ -97,13 +100,13 @@ impl SplitKey {
     pub(super) async fn survey(&self) -> Result<bool, NoShare> {
         let link = self.link()?;
         let messages = vec![TRIAL.to_vec()];
-        let mut answers = self.ask_all(link, &messages)?;
+        let mut requests = Requests::start(self, &messages)?;
         let allowed = self.allow(Caller::ThisSigner, messages).await?;
         let mut valid = Vec::new();
         let mut invalid = Vec::new();
         let mut proved_wrong = Vec::new();
         let mut failed = BTreeMap::new();
-        while let Some(Answer { set, begun, parts }) = answers.recv().await {
+        while let Some(Answer { set, begun, parts }) = requests.next().await {
             match parts.map(|parts| self.join(&allowed, &set, begun, &parts)) {
                 Ok(Ok(_)) => valid.extend(set),
                 Ok(Err(FIRST_COSIGNER_WRONG)) => proved_wrong.push(Arc::clone(&set[0])),

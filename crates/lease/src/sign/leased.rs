@@ -15,7 +15,7 @@ use interlock_core::cometbft::Position;
 use interlock_core::{ChainId, Holder, Intent, KeyName, Protocol, Rule};
 use interlock_disk::DirectoryLock;
 use interlock_gate::watermark::{LocalRefusal, Mark};
-use interlock_gate::{Key, Pending, Signed};
+use interlock_gate::{Key, Pending, Prepared, Signed};
 use interlock_messages::{BftMessage, Unslashable};
 use interlock_proto::HolderSignature;
 use std::sync::{Arc, Weak};
@@ -263,11 +263,23 @@ impl LeasedSigner {
         let is_far = self.is_far(&state, height);
         let approval = self.guard.approve(self.key.id(), epoch, &request.intent, deadline);
         let asking = Asking { signer: self, state, epoch, message: &request.message };
-        let (Asking { mut state, .. }, pending, permit) = approve(asking, is_far, approval).await?;
+        // Without a signature, `_prepared` cancels the requests to the cosigners.
+        let (approved, _prepared) = tokio::join!(approve(asking, is_far, approval), self.prepare(request));
+        let (Asking { mut state, .. }, pending, permit) = approved?;
         if is_late() {
             return Err(Refused::Late);
         }
         self.sign_approved(&mut state, pending, permit, request, in_flight).await
+    }
+
+    /// Asks the cosigners of a split key, so that their round trip runs beside that of the approval.
+    async fn prepare(&self, request: &SignRequest) -> Option<Prepared> {
+        if !self.is_split {
+            return None;
+        }
+        // The request to the guard cluster leaves first.
+        tokio::task::yield_now().await;
+        self.key.prepare(&request.message)
     }
 
     async fn sign_in_window(

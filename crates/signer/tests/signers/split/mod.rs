@@ -4,12 +4,15 @@ mod new_shares;
 
 use crate::rig::{CHAIN, FLOOR, Node, Rig, precommit, prevote, write_key_file};
 use ed25519_dalek::{Signature, SigningKey};
-use interlock_client::fake_guard::Inner;
-use interlock_core::KeyId;
+use interlock_client::fake_guard::{Answer, Inner};
+use interlock_core::{KeyId, KeyName};
+use interlock_disk::RealDisk;
+use interlock_gate::watermark::{read_record, share_path_of};
 use interlock_privval::{Timestamp, Vote, vote_extension_sign_bytes, vote_sign_bytes};
 use interlock_proto::Role;
 use interlock_signer::{Signer, SignerConfig, StartError, WatermarkError, enroll};
 use interlock_testkit::ports::free_port;
+use interlock_testkit::wait::eventually;
 use rand_core::OsRng;
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -174,6 +177,32 @@ async fn a_standby_signs_the_same_vote_with_the_old_holder_as_its_cosigner() {
     world.verify_vote(&second);
     assert!(other.vote(prevote(5, 2)).await.is_err());
     world.verify_vote(&other.vote(prevote(6, 1)).await.unwrap());
+}
+
+/// The guard cluster approves, but the holder gets no answer.
+#[tokio::test]
+async fn a_cosigner_is_asked_with_the_approval_but_the_share_of_the_holder_waits_for_its_permit() {
+    let (world, mut node) = (World::new().await, Node::bind().await);
+    let mut config = world.config("alpha", Some(&node));
+    config.timing.attempt_timeout_ms = config.timing.answer_deadline_ms;
+    enroll(&config).await.unwrap();
+    let alpha = Signer::start(&config, None).await.unwrap();
+    let _beta = world.start("beta", None).await;
+    world.wait_fit("alpha", true).await;
+    world.rig.guard.grant(world.key, "alpha", alpha.holder().incarnation);
+    node.accept().await;
+    world.verify_vote(&node.vote(prevote(5, 1)).await.unwrap());
+
+    let given_at = |signer: &str| {
+        let path = share_path_of(&world.config(signer, None).state_dir, &KeyName::parse("hub").unwrap());
+        Some(read_record(&RealDisk, &path).ok()?.newest?.position.height)
+    };
+    world.rig.guard.script(1, Answer::Hang { commit: true });
+    let has_given = async || given_at("beta").filter(|height| *height == 6).ok_or("an older height");
+    tokio::select! {
+        answer = node.vote(precommit(6, 1, b"price")) => panic!("beta was not asked before {answer:?}"),
+        _ = eventually("the part of beta", has_given) => assert_eq!(given_at("alpha"), Some(5)),
+    }
 }
 
 #[tokio::test]
