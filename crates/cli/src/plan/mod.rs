@@ -30,6 +30,7 @@ struct PlacementView {
     nodes: Vec<String>,
     outlives_a_site: bool,
     approvals: Vec<ApprovalView>,
+    any_leader_ms: f64,
     /// Absent if the loss of one site can stop the guard cluster.
     site_lost_ms: Option<f64>,
     added_per_block_ms: f64,
@@ -76,6 +77,7 @@ fn view(topology: &Topology, placement: &Placement) -> PlacementView {
         nodes: placement.nodes.iter().map(|site| name(*site)).collect(),
         outlives_a_site: placement.survives_site_loss(),
         approvals: approvals.collect(),
+        any_leader_ms: placement.any_leader_ms,
         site_lost_ms: placement.survives_site_loss().then_some(placement.site_lost_ms),
         added_per_block_ms: added,
         share_of_block_percent: 100.0 * added / topology.block_ms,
@@ -84,7 +86,7 @@ fn view(topology: &Topology, placement: &Placement) -> PlacementView {
 }
 
 fn table(view: &PlanView) -> String {
-    let head = ["NODES", "APPROVAL", "A SITE LOST", "ADDED PER BLOCK", "FITS"];
+    let head = ["NODES", "APPROVAL", "ANY LEADER", "A SITE LOST", "ADDED PER BLOCK", "FITS"];
     let approval = |ApprovalView { signer, leader, approval_ms }: &ApprovalView| {
         format!("{signer} {approval_ms:.1} ms (leader {leader})")
     };
@@ -92,14 +94,17 @@ fn table(view: &PlanView) -> String {
         [
             placement.nodes.join(" "),
             placement.approvals.iter().map(approval).collect::<Vec<_>>().join(", "),
+            format!("{:.1} ms", placement.any_leader_ms),
             placement.site_lost_ms.map_or_else(|| "stops".to_owned(), |ms| format!("{ms:.1} ms")),
             format!("{:.1} ms, {:.0} %", placement.added_per_block_ms, placement.share_of_block_percent),
             placement.fits.to_owned(),
         ]
     });
     let legend = format!(
-        "\nAn approval takes the round trip to the leader and one round trip to a majority with an fsync of {} ms. Each block of {} ms needs two \
-            approvals in sequence.\nFits: at most a tenth of the block time; tight: at most a third. See docs/operating/sizing.md\n",
+        "\nAn approval takes the round trip to the leader and one round trip to a majority with an fsync of \
+            {} ms.\nWith three guard nodes, a signer beside any of them needs only one round trip. Each block of {} ms \
+            needs two approvals in sequence.\nFits: at most a tenth of the block time; tight: at most a third. \
+            See docs/operating/sizing.md\n",
         view.fsync_ms, view.block_time_ms
     );
     output::table(head, rows) + &legend

@@ -2,13 +2,16 @@
 //! nothing.
 //!
 //! An approval takes the round trip from the signer to the leader, plus the longer of two times: the leader's own
-//! fsync, or the answer of the follower that completes the majority, including its fsync. No design that commits each
-//! approval can be faster. The software adds less than a millisecond, which is left out.
+//! fsync, or the answer of the follower that completes the majority, including its fsync. With three voters, a follower
+//! beside the signer answers earlier: after one round trip to the leader, and one fsync. The software adds less than a
+//! millisecond, which is left out.
 
 use std::collections::BTreeMap;
 
 /// Consecutive approvals for one CometBFT block: prevote, then precommit.
 const APPROVALS_PER_BLOCK: f64 = 2.0;
+/// A follower answers only if the leader is at least this far away, in ms.
+const FOLLOWER_ANSWERS_FROM_MS: f64 = 4.0;
 
 #[derive(Debug, Clone)]
 pub(super) struct Topology {
@@ -29,6 +32,8 @@ pub(super) struct Placement {
     pub(super) nodes: Vec<usize>,
     /// For each signer: the best site for the leader, and the time of an approval with this leader, in ms.
     pub(super) approvals: Vec<(usize, f64)>,
+    /// The slowest approval with any leader, in ms. Keys at several sites share one leader.
+    pub(super) any_leader_ms: f64,
     /// The slowest approval after the loss of any one site, for the signers that remain, in ms. Infinite if no majority
     /// remains.
     pub(super) site_lost_ms: f64,
@@ -65,6 +70,10 @@ impl Topology {
 
     /// Time of one approval through a leader at `leader`, if only the nodes in `alive` run out of `members`.
     fn approval_ms(&self, signer: usize, leader: usize, alive: &[usize], members: usize) -> f64 {
+        let to_leader = self.rtt(signer, leader);
+        if members == 3 && alive.contains(&signer) && to_leader >= FOLLOWER_ANSWERS_FROM_MS {
+            return to_leader + self.fsync_ms;
+        }
         let mut others: Vec<usize> = alive.to_vec();
         if let Some(at) = others.iter().position(|node| *node == leader) {
             others.remove(at);
@@ -74,12 +83,14 @@ impl Topology {
         answers.sort_by(f64::total_cmp);
         let needed = members / 2;
         let majority = if needed == 0 { Some(0.0) } else { answers.get(needed - 1).copied() };
-        majority.map_or(f64::INFINITY, |majority| self.rtt(signer, leader) + self.fsync_ms.max(majority))
+        majority.map_or(f64::INFINITY, |majority| to_leader + self.fsync_ms.max(majority))
     }
 
     fn best_leader(&self, signer: usize, alive: &[usize], members: usize) -> (usize, f64) {
         let costs = alive.iter().map(|leader| (*leader, self.approval_ms(signer, *leader, alive, members)));
-        costs.min_by(|one, other| one.1.total_cmp(&other.1)).unwrap_or((signer, f64::INFINITY))
+        let best = costs
+            .min_by(|one, other| one.1.total_cmp(&other.1).then((other.0 == signer).cmp(&(one.0 == signer))));
+        best.unwrap_or((signer, f64::INFINITY))
     }
 
     fn judge(&self, nodes: Vec<usize>) -> Placement {
@@ -94,7 +105,11 @@ impl Topology {
             left.map(|signer| self.best_leader(*signer, &alive, members).1).fold(stopped, f64::max)
         };
         let site_lost_ms = (0..self.sites.len()).map(lost).fold(0.0, f64::max);
-        Placement { nodes, approvals, site_lost_ms }
+        let pairs = self.signers.iter().flat_map(|signer| nodes.iter().map(move |leader| (*signer, *leader)));
+        let any_leader_ms = pairs
+            .map(|(signer, leader)| self.approval_ms(signer, leader, &nodes, members))
+            .fold(0.0, f64::max);
+        Placement { nodes, approvals, any_leader_ms, site_lost_ms }
     }
 
     /// All placements of `count` nodes, best first. Placements that survive the loss of a site come first, then the
@@ -142,6 +157,22 @@ mod tests {
         assert_eq!(best.nodes, [0, 1, 2]);
         assert_eq!(best.approvals, [(0, 10.0)], "8 ms to the nearest follower and its flush of 2 ms");
         assert_eq!(best.site_lost_ms, 12.0, "with Amsterdam lost, Paris completes the majority");
+    }
+
+    #[test]
+    fn only_with_three_voters_a_signer_beside_a_follower_needs_one_round_trip() {
+        let mut topology = topology(&[0]);
+        assert_eq!(topology.judge(vec![0, 1, 2]).any_leader_ms, 10.0 + 2.0, "the leader in Paris");
+        assert_eq!(topology.judge(vec![0, 0, 1, 1, 2]).any_leader_ms, 10.0 + 10.0 + 2.0, "five voters");
+        assert_eq!(topology.approval_ms(0, 2, &[1, 2, 3], 3), 10.0 + 12.0 + 2.0, "no node beside the signer");
+        assert_eq!(topology.judge(vec![0, 1, 2]).approvals, [(0, 10.0)], "of equal leaders, the near one");
+        assert_eq!(topology.best_leader(1, &[0, 1, 2], 3), (1, 10.0));
+        topology.rtt_ms.insert((0, 1), 3.0);
+        assert_eq!(
+            topology.approval_ms(0, 1, &[0, 1, 2], 3),
+            3.0 + 3.0 + 2.0,
+            "a near leader answers itself"
+        );
     }
 
     #[test]
