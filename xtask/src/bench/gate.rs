@@ -1,9 +1,9 @@
 //! `cargo xtask bench gate`: compares counts that do not depend on the load of the machine with a table in the
 //! repository.
 //!
-//! It measures no times. callgrind counts the instructions of the hot path (encode, decode, apply, audit chain), as the
+//! It compares no times. callgrind counts the instructions of the hot path (encode, decode, apply, audit chain), as the
 //! difference between two runs of different length. On three real nodes, the tracer counts the syncs per approval, and
-//! the nodes count the messages between them.
+//! the nodes count the messages between them. `failover/counts.rs` counts whole votes on three sites.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,8 @@ use interlock_testkit::json;
 use interlock_testkit::process::run_to_end;
 use serde::{Deserialize, Serialize};
 
-use super::{Profile, build, need_strace};
+use super::failover::counts;
+use super::{Profile, Programs, build, need_strace};
 use crate::{Outcome, cargo, workspace_root};
 
 const TABLE: &str = "xtask/bench-gate.json";
@@ -49,6 +50,14 @@ pub(super) fn run(write: bool) -> Outcome<()> {
     Ok(std::fs::write(path, serde_json::to_string_pretty(&limits)? + "\n")?)
 }
 
+/// Prints the counts of votes for any build, such as an earlier release.
+pub(super) fn print_votes(program: &Path) -> Outcome<()> {
+    need_strace()?;
+    let program = program.canonicalize().map_err(|error| format!("{}: {error}", program.display()))?;
+    println!("{}", serde_json::to_string(&counts::of_votes(&program)?)?);
+    Ok(())
+}
+
 fn need_valgrind() -> Outcome<()> {
     let found = run_to_end(Command::new("valgrind").arg("--version"));
     found.map(drop).map_err(|error| format!("valgrind is needed (Debian: valgrind): {error}").into())
@@ -57,7 +66,10 @@ fn need_valgrind() -> Outcome<()> {
 fn count() -> Outcome<Counts> {
     need_strace()?;
     need_valgrind()?;
-    let mut counts = of_nodes()?;
+    // Syncs and messages do not depend on the compiler settings, so this uses the program of the tests.
+    let programs = build(Profile::Dev)?;
+    let mut counts = of_nodes(&programs)?;
+    counts.extend(counts::of_votes(&programs.interlock)?);
     let instructions = instructions()?;
     counts.insert("instructions_per_approval".to_owned(), instructions);
     Ok(counts)
@@ -83,10 +95,8 @@ fn check(limits: &Limits, counts: &Counts) -> Outcome<()> {
     if wrong.is_empty() { Ok(()) } else { Err(wrong.join("\n").into()) }
 }
 
-/// Syncs and messages per approval, counted on three nodes. They do not depend on the compiler settings, so this uses
-/// the program of the tests.
-fn of_nodes() -> Outcome<Counts> {
-    let programs = build(Profile::Dev)?;
+/// Syncs and messages per approval, counted on three nodes.
+fn of_nodes(programs: &Programs) -> Outcome<Counts> {
     let directory = workspace_root().join("target/bench");
     std::fs::create_dir_all(&directory)?;
     let mut command = Command::new(&programs.compare);
@@ -167,6 +177,6 @@ mod tests {
     fn the_table_in_the_project_reads() {
         let text = std::fs::read_to_string(workspace_root().join(TABLE)).unwrap();
         let limits: Limits = serde_json::from_str(&text).unwrap();
-        assert_eq!(limits.len(), 4);
+        assert_eq!(limits.len(), 14);
     }
 }

@@ -45,12 +45,15 @@ pub(crate) enum Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
-    /// Checks that each approval needs no more syncs, messages and instructions than xtask/bench-gate.json allows.
-    /// Measures no times. Needs strace and valgrind
+    /// Checks that approvals and votes need no more syncs, messages, trips and instructions than xtask/bench-gate.json
+    /// allows. Needs strace, valgrind, root or user namespaces, and /dev/net/tun
     Gate {
         /// Write the counts of this run into the table
         #[arg(long)]
         write: bool,
+        /// Only print the counts of votes for this build of Interlock
+        #[arg(long, value_name = "PROGRAM", conflicts_with = "write")]
+        votes_of: Option<PathBuf>,
     },
     /// What a key in SoftHSM adds to a vote, how a hanging key store affects other keys, and what a split key adds.
     /// Needs SoftHSM 2
@@ -78,8 +81,9 @@ pub(crate) fn run(what: &Bench) -> Outcome<()> {
         Bench::Compare { options } => compare::run(&as_str(options)),
         Bench::Ethereum { options } => single::run("ethereum", &as_str(options)),
         Bench::Failover(options) => failover::run(options),
-        Bench::Figures { options } => figures::run(&as_str(options)),
-        Bench::Gate { write } => gate::run(*write),
+        Bench::Figures { options } => failover::as_root().unwrap_or_else(|| figures::run(&as_str(options))),
+        Bench::Gate { write, votes_of } => failover::as_root()
+            .unwrap_or_else(|| votes_of.as_deref().map_or_else(|| gate::run(*write), gate::print_votes)),
         Bench::Keys(options) => failover::key_stores::run(options),
         Bench::Permit { options } => single::run("permit", &as_str(options)),
         Bench::Rivals(options) => failover::rivals::run(options),

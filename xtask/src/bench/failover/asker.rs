@@ -15,7 +15,7 @@ use interlock_testkit::lab::Host;
 use interlock_toychain::SigningKey;
 use tokio::sync::watch;
 
-use super::chain::{CHAIN_ID, Chain, Step};
+use super::chain::{Chain, Step};
 use super::signatures::{Answer, Answers};
 use crate::Outcome;
 
@@ -144,7 +144,7 @@ impl Work {
         let vote = self.chain.vote(step, self.signer);
         let timestamp = vote.timestamp;
         let request =
-            SignVoteRequest { vote: Some(vote), chain_id: CHAIN_ID.to_owned(), ..Default::default() };
+            SignVoteRequest { vote: Some(vote), chain_id: self.chain.id().to_owned(), ..Default::default() };
         let asked_at = Instant::now();
         connection.send(Message::SignVoteRequest(request)).await.ok()?;
         let answer = tokio::time::timeout(ANSWER_TIMEOUT, connection.recv()).await.ok()?.ok()?;

@@ -22,7 +22,9 @@ const VALIDATOR_INDEX: i32 = 3;
 /// The clock of the chain, and its validator.
 #[derive(Debug, Clone)]
 pub(super) struct Chain {
+    id: String,
     began: Instant,
+    step: Duration,
     validator_address: Vec<u8>,
 }
 
@@ -55,17 +57,27 @@ impl Step {
 impl Chain {
     pub(super) fn begin(validator: &VerifyingKey) -> Self {
         let validator_address = PeerId::of(validator).as_bytes().to_vec();
-        Self { began: Instant::now(), validator_address }
+        let step = Duration::from_millis(STEP_MS);
+        Self { id: CHAIN_ID.to_owned(), began: Instant::now(), step, validator_address }
+    }
+
+    /// Another chain, with steps of another duration. It began earlier by `ahead`.
+    pub(super) fn other(self, id: String, step: Duration, ahead: Duration) -> Self {
+        Self { id, step, began: self.began.checked_sub(ahead).unwrap_or(self.began), ..self }
+    }
+
+    pub(super) fn id(&self) -> &str {
+        &self.id
     }
 
     /// Where the chain is.
     pub(super) fn step(&self) -> Step {
-        Step(u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX) / STEP_MS)
+        Step(u64::try_from(self.began.elapsed().as_millis() / self.step.as_millis()).unwrap_or(u64::MAX))
     }
 
     /// When the next step starts.
     pub(super) fn end_of(&self, step: Step) -> Instant {
-        self.began + Duration::from_millis((step.0 + 1) * STEP_MS)
+        self.began + self.step * u32::try_from(step.0 + 1).unwrap_or(u32::MAX)
     }
 
     /// The vote for which the validator of this signer requests a signature. Each validator has its own clock.

@@ -10,6 +10,7 @@
 mod asker;
 mod budget;
 mod chain;
+pub(super) mod counts;
 mod fault;
 mod files;
 pub(super) mod key_stores;
@@ -58,7 +59,7 @@ pub(super) fn run(options: &Options) -> Outcome<()> {
 
 /// Only root may create a network, and every user is root inside a user namespace. So for other users, this runs the
 /// program again in one, and returns its result.
-fn as_root() -> Option<Outcome<()>> {
+pub(super) fn as_root() -> Option<Outcome<()>> {
     let again = || {
         let status = stand_in_own_user_namespace(&std::env::args().skip(1).collect::<Vec<_>>())?;
         if status.success() { Ok(()) } else { Err(format!("in a user namespace: {status}").into()) }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::super::loopback::Times;
-use super::super::sites::{Product, Signal, with_sites};
+use super::super::sites::{Plan, Product, Signal, with_sites};
 use super::Spread;
 use crate::Outcome;
 
@@ -32,7 +32,7 @@ struct Key {
 
 pub(super) fn measure(program: &Path, rtt_ms: u64, time: Duration, faults: u32) -> Outcome<Distance> {
     let of = |product| {
-        with_sites(&product, rtt_ms, |sites| {
+        with_sites(&product, Plan::at(rtt_ms), |sites| {
             let (mut votes, mut beside_hang) = (sites.votes(time)?, sites.votes_beside_hang(time)?);
             let mut failovers = Times::default();
             for _ in 0..faults {

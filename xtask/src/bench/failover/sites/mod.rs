@@ -1,34 +1,36 @@
-//! One signer product on three sites, with a validator node on the first two. Each product gets the same requests and
-//! the same faults, so that their times can be compared.
+//! One signer product on three sites, with validator nodes. Each product gets the same requests and the same faults, so
+//! that their times can be compared.
 
+mod interlock;
+mod plan;
 mod product;
+mod rivals;
+mod trace;
 mod usage;
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use interlock_privval::Address;
 use interlock_testkit::lab::{HostPlan, Lab};
 use interlock_testkit::wait::{Seen, wait_until};
-use interlock_toychain::SigningKey;
 
 use super::asker::{Asker, Work};
-use super::chain::Chain;
-use super::files::VALIDATOR_PORT;
 use super::loopback::Times;
 use super::signatures::{Answer, Answers};
+use super::world::Station;
 use crate::{Outcome, workspace_root};
+pub(super) use plan::Plan;
 use product::Installed;
 pub(super) use product::Product;
+use trace::Calls;
 use usage::Counters;
 pub(super) use usage::Usage;
 
 const SITES: [&str; 3] = ["site-1", "site-2", "site-3"];
-const KEY_SEED: [u8; 32] = [42; 32];
 /// Longest wait until a product signs, at the start or after a fault.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Time after a start or a fault, in which leaders move and caches fill.
@@ -49,8 +51,10 @@ pub(super) struct Votes {
     pub(super) prevotes: Times,
     /// With their extensions.
     pub(super) precommits: Times,
-    /// Processor time of all processes for one vote.
+    pub(super) count: usize,
+    /// Processor time of all processes.
     pub(super) processor: Duration,
+    pub(super) within: Duration,
 }
 
 /// Dropping it ends the validators, the processes and the network, in this order.
@@ -65,12 +69,15 @@ pub(super) struct Sites {
 /// Starts a product, and gives it to `measure`. Its files are removed after a success.
 pub(super) fn with_sites<T>(
     product: &Product,
-    rtt_ms: u64,
+    plan: Plan,
     measure: impl FnOnce(&mut Sites) -> Outcome<T>,
 ) -> Outcome<T> {
-    eprintln!("{}, {rtt_ms} ms between the sites", product.name());
-    let home = workspace_root().join("target/bench-sites").join(std::process::id().to_string());
-    let started = Sites::start(product, &home, Duration::from_millis(rtt_ms));
+    static RUNS: AtomicU32 = AtomicU32::new(0);
+    let chains = plan.many_chains.map(|count| format!(", {count} chains")).unwrap_or_default();
+    eprintln!("{}, {} ms between the sites{chains}", product.name(), plan.rtt_ms);
+    let run = format!("{}-{}", std::process::id(), RUNS.fetch_add(1, Ordering::Relaxed));
+    let home = workspace_root().join("target/bench-sites").join(run);
+    let started = Sites::start(product, &home, plan);
     let measured = started.and_then(|mut sites| measure(&mut sites));
     let measured =
         measured.map_err(|error| format!("{error}\nlogs and state are kept in {}", home.display()))?;
@@ -79,38 +86,60 @@ pub(super) fn with_sites<T>(
 }
 
 impl Sites {
-    /// Only the first validator node asks, and the leader of the product is on its site.
-    fn start(product: &Product, home: &Path, rtt: Duration) -> Outcome<Self> {
+    /// Only the first validator node of each chain asks. The leader of the product is on the first site.
+    fn start(product: &Product, home: &Path, plan: Plan) -> Outcome<Self> {
         let lab = Lab::start(&SITES.map(|site| HostPlan::new(site, site)), 1)?;
         for (one, other) in [(0, 1), (0, 2), (1, 2)] {
-            lab.rtt(SITES[one], SITES[other], rtt)?;
+            lab.rtt(SITES[one], SITES[other], plan.rtt())?;
         }
-        let key = SigningKey::from_bytes(&KEY_SEED);
-        let (chain, answers, is_idle) = (Chain::begin(&key.verifying_key()), Arc::default(), Arc::default());
-        let (mut askers, mut nodes) = (Vec::new(), Vec::new());
-        for (signer, site) in SITES[..2].iter().enumerate() {
-            let host = lab.host(site)?;
-            let address =
-                Address::Tcp { peer_id: None, host: host.address().to_string(), port: VALIDATOR_PORT };
-            nodes.push(address.to_string());
-            let (chain, answers, is_idle) = (chain.clone(), Arc::clone(&answers), Arc::clone(&is_idle));
-            askers.push(Asker::start(host, Work { signer, address, chain, answers, is_idle })?);
+        let validators = plan.validators(&lab)?;
+        let (answers, is_idle) = (Arc::<Answers>::default(), Arc::<AtomicBool>::default());
+        let mut askers = Vec::new();
+        for validator in &validators {
+            for (site, address) in validator.nodes.iter().cloned() {
+                let (chain, answers, is_idle) = (validator.chain.clone(), answers.clone(), is_idle.clone());
+                let work = Work { signer: askers.len(), address, chain, answers, is_idle };
+                askers.push(Asker::start(lab.host(SITES[site])?, work)?);
+            }
         }
-        askers[1].kill();
-        let installed = product.install(&lab, home, (&key, &nodes), rtt)?;
-        let sites = Self { askers, installed, answers, is_idle, lab };
-        sites.new_signatures(Instant::now())?;
-        sites.installed.lead_from_first_site(&sites.lab)?;
-        sleep(SETTLE);
+        if plan.many_chains.is_none() {
+            askers[1].kill();
+        }
+        let installed = product.install(&lab, home, plan, &validators)?;
+        let mut sites = Self { askers, installed, answers, is_idle, lab };
+        wait_until("a signature for each chain", PATIENCE, || {
+            match (0..validators.len()).find(|asker| sites.answers.signed_by(*asker).is_empty()) {
+                Some(asker) => Seen::Pending(format!("{} has none", validators[asker].name)),
+                None => Seen::Done(()),
+            }
+        })?;
+        sites.lead_from(0)?;
         Ok(sites)
     }
 
-    /// Measures the votes of the first validator node for this time. A refusal is an error.
+    /// Moves the leader to this site, and waits until the product signs as usual.
+    pub(super) fn lead_from(&mut self, site: usize) -> Outcome<()> {
+        self.installed.lead_from(&self.lab, site)?;
+        self.new_signatures(Instant::now())?;
+        sleep(SETTLE);
+        Ok(())
+    }
+
+    /// Like [`Self::votes`]. It is an error if the leader has left this site afterwards.
+    pub(super) fn votes_led_from(&mut self, site: usize, time: Duration) -> Outcome<Votes> {
+        let votes = self.votes(time)?;
+        let leader = self.installed.leader(&self.lab)?;
+        if leader == site { Ok(votes) } else { Err(format!("the leader moved to {}", SITES[leader]).into()) }
+    }
+
+    /// Measures the votes for this time. A refusal is an error.
     pub(super) fn votes(&mut self, time: Duration) -> Outcome<Votes> {
         let (since, counters) = (Instant::now(), self.counters()?);
         sleep(time);
-        let used: Duration = counters.iter().map(|(_, counters)| counters.since().processor).sum();
-        let (answers, mut votes) = (self.answers.since(since), Votes::default());
+        let processor = counters.iter().map(|(_, counters)| counters.since().processor).sum();
+        let answers = self.answers.since(since);
+        let mut votes =
+            Votes { count: answers.len(), processor, within: since.elapsed(), ..Votes::default() };
         for Answer { position, asked_at, heard_at, refusal, .. } in &answers {
             if let Some(refusal) = refusal {
                 return Err(format!("a vote was refused: {refusal}").into());
@@ -118,8 +147,7 @@ impl Sites {
             let times = if position.is_precommit { &mut votes.precommits } else { &mut votes.prevotes };
             times.add(*heard_at - *asked_at);
         }
-        votes.processor = used.checked_div(answers.len().try_into()?).ok_or("no vote was answered")?;
-        Ok(votes)
+        if answers.is_empty() { Err("no vote was answered".into()) } else { Ok(votes) }
     }
 
     /// The same, while the last process hangs. With a split key, that is a cosigner.
@@ -142,6 +170,23 @@ impl Sites {
         let used = counters.into_iter().map(|(name, counters)| (name, counters.since())).collect();
         self.is_idle.store(false, Ordering::Relaxed);
         Ok(used)
+    }
+
+    /// All calls so far, if the plan has `is_traced`.
+    pub(super) fn calls(&self) -> Outcome<Calls> {
+        trace::calls(self.installed.stations.iter().map(Station::log))
+    }
+
+    /// The calls in one second without votes.
+    pub(super) fn idle_calls(&self, time: Duration) -> Outcome<Calls> {
+        self.is_idle.store(true, Ordering::Relaxed);
+        sleep(SETTLE / 2);
+        let (before, since) = (self.calls()?, Instant::now());
+        sleep(time);
+        let (after, seconds) = (self.calls()?, since.elapsed().as_secs_f64());
+        self.is_idle.store(false, Ordering::Relaxed);
+        let syncs = (after.syncs - before.syncs) / seconds;
+        Ok(Calls { syncs, messages: (after.messages - before.messages) / seconds })
     }
 
     /// The longest time without a new signature after a fault of the process that signs. Both validator nodes ask.

@@ -1,0 +1,48 @@
+//! Counts of whole votes for `cargo xtask bench gate`, on three sites: one-way trips, fsyncs and messages.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use super::sites::{Plan, Product, Sites, with_sites};
+use crate::Outcome;
+
+/// So long that the fastest vote works for less than one trip, also on a busy machine.
+const RTT_MS: u64 = 100;
+const TIME: Duration = Duration::from_secs(6);
+
+/// Each count by its name.
+pub(in crate::bench) fn of_votes(program: &Path) -> Outcome<BTreeMap<String, f64>> {
+    let whole = Product::Interlock(program.to_owned());
+    let split = Product::InterlockSplit(program.to_owned());
+    let near = Plan { is_traced: true, ..Plan::at(0) };
+    let far = Plan { rtt_ms: RTT_MS, is_leader_fixed: true, ..near };
+    let mut counts = BTreeMap::new();
+    let idle = with_sites(&whole, near, |sites| sites.idle_calls(TIME))?;
+    counts.insert("messages_per_idle_second".to_owned(), idle.messages);
+    with_sites(&whole, far, |sites| {
+        sites.lead_from(1)?;
+        count(sites, "vote_beside_follower", &mut counts)
+    })?;
+    with_sites(&split, far, |sites| {
+        count(sites, "split_vote", &mut counts)?;
+        sites.lead_from(1)?;
+        count(sites, "split_vote_beside_follower", &mut counts)
+    })?;
+    Ok(counts)
+}
+
+/// What the processes also do without votes is subtracted.
+fn count(sites: &mut Sites, name: &str, counts: &mut BTreeMap<String, f64>) -> Outcome<()> {
+    let before = sites.calls()?;
+    let votes = sites.votes(TIME)?;
+    let after = sites.calls()?;
+    let idle = sites.idle_calls(TIME / 2)?;
+    let per_vote = |grown: f64, idle: f64| (grown - idle * votes.within.as_secs_f64()) / votes.count as f64;
+    counts.insert(format!("syncs_per_{name}"), per_vote(after.syncs - before.syncs, idle.syncs));
+    counts.insert(format!("messages_per_{name}"), per_vote(after.messages - before.messages, idle.messages));
+    // With an extension, so that it costs no further trip.
+    let trips = votes.precommits.at(0).div_duration_f64(Duration::from_millis(RTT_MS / 2));
+    counts.insert(format!("one_way_trips_per_{name}"), trips.floor());
+    Ok(())
+}
