@@ -9,11 +9,12 @@ use super::requests::{Answer, Requests};
 use crate::worker::{CHECK_EVERY, publish};
 use interlock_gate::cosign::{APPROVAL_TIMEOUT, Allowed, NoShare, Parts};
 use interlock_gate::watermark::LocalRefusal;
-use interlock_gate::{Authorized, OutsideKey, Prepared, StoreError, TRIAL};
+use interlock_gate::{Authorized, OutsideKey, Prepared, Signatures, StoreError, TRIAL};
+use interlock_host::Mutex;
 use interlock_shares::{Commitment, Nonces, SignError};
 use std::collections::BTreeMap;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
@@ -26,36 +27,27 @@ const SLOW_DIVISOR: u32 = 10;
 
 pub(super) const FIRST_COSIGNER_WRONG: SignError = SignError::Wrong { place: 1 };
 
-type Signatures = Vec<Vec<u8>>;
-
 /// The requests for a message that is not approved yet.
 #[derive(Clone, Default)]
 pub(super) struct EarlyRequests(Arc<Mutex<Option<Requests>>>);
 
 impl EarlyRequests {
-    fn lock(&self) -> MutexGuard<'_, Option<Requests>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// A repeated vote is approved with its first timestamp, so its bytes can differ. And after a slow approval, the
     /// cosigners may have stopped waiting.
     fn take(&self, messages: &[Vec<u8>]) -> Option<Requests> {
-        let requests = self.lock().take_if(|requests| requests.messages == messages);
+        let requests = self.0.lock().take_if(|requests| requests.messages == messages);
         requests.filter(|requests| requests.since.elapsed() < APPROVAL_TIMEOUT / 2)
     }
 }
 
 impl Drop for EarlyRequests {
     fn drop(&mut self) {
-        *self.lock() = None;
+        *self.0.lock() = None;
     }
 }
 
 impl OutsideKey for SplitKey {
-    fn sign(
-        &self,
-        messages: Authorized,
-    ) -> Pin<Box<dyn Future<Output = interlock_gate::Signatures> + Send + '_>> {
+    fn sign(&self, messages: Authorized) -> Pin<Box<dyn Future<Output = Signatures> + Send + '_>> {
         Box::pin(async move { self.sign_messages(&messages.into_messages()).await })
     }
 
@@ -64,7 +56,7 @@ impl OutsideKey for SplitKey {
             return None;
         }
         // An error comes again when the messages are signed.
-        *self.prepared.lock() = Requests::start(self, &messages).ok();
+        *self.prepared.0.lock() = Requests::start(self, &messages).ok();
         Some(Box::new(self.prepared.clone()))
     }
 }
@@ -72,7 +64,7 @@ impl OutsideKey for SplitKey {
 impl SplitKey {
     /// Signs messages that belong together. If too few cosigners answer, or they refuse a trial, the key is not
     /// healthy.
-    pub(super) async fn sign_messages(&self, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
+    pub(super) async fn sign_messages(&self, messages: &[Vec<u8>]) -> Signatures {
         let link = self.link().map_err(own_failure)?;
         let signed = self.sign_in_time(link, messages).await;
         match &signed {
@@ -99,7 +91,7 @@ impl SplitKey {
         }
     }
 
-    async fn sign_in_time(&self, link: &Link, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
+    async fn sign_in_time(&self, link: &Link, messages: &[Vec<u8>]) -> Signatures {
         let until = Instant::now() + link.timeout;
         let mut pause = ASK_PAUSE;
         loop {
@@ -117,7 +109,7 @@ impl SplitKey {
         }
     }
 
-    async fn sign_once(&self, link: &Link, messages: &[Vec<u8>]) -> Result<Signatures, StoreError> {
+    async fn sign_once(&self, link: &Link, messages: &[Vec<u8>]) -> Signatures {
         let requests = self.prepared.take(messages).map_or_else(|| Requests::start(self, messages), Ok);
         let mut requests = requests.map_err(own_failure)?;
         let allowed = self.allow(Caller::ThisSigner, messages.to_vec()).await.map_err(own_failure)?;
@@ -126,7 +118,7 @@ impl SplitKey {
         let mut is_declined = false;
         loop {
             let Ok(answer) = timeout(link.timeout / SLOW_DIVISOR, requests.next()).await else {
-                requests.ask_spare(self, link).map_err(own_failure)?;
+                requests.ask_spare(self).map_err(own_failure)?;
                 continue;
             };
             let Some(Answer { set, begun, parts }) = answer else { break };
@@ -147,7 +139,7 @@ impl SplitKey {
                     problems.insert(signer.to_string(), reason);
                 }
             }
-            requests.ask_spare(self, link).map_err(own_failure)?;
+            requests.ask_spare(self).map_err(own_failure)?;
         }
         let problems: Vec<String> =
             problems.iter().map(|(name, what)| format!("signer {name}: {what}")).collect();
@@ -162,7 +154,7 @@ impl SplitKey {
         set: &[Arc<Cosigner>],
         begun: Vec<(Nonces, Commitment)>,
         parts: &Parts,
-    ) -> Result<Signatures, SignError> {
+    ) -> Result<Vec<Vec<u8>>, SignError> {
         let joined = allowed.join(begun, parts, self.description.borrow().as_ref());
         if joined == Err(FIRST_COSIGNER_WRONG) {
             set[0].count(Outcome::Invalid);

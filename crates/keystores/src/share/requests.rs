@@ -4,7 +4,7 @@
 //! fastest set. The others are spare: they are asked when it fails or is slow.
 
 use super::cosigner::{Cosigner, NoParts};
-use super::give::{Link, SplitKey};
+use super::give::SplitKey;
 use super::survey::Answers;
 use interlock_gate::TRIAL;
 use interlock_gate::cosign::{NoShare, Parts};
@@ -72,21 +72,21 @@ impl Requests {
             spare,
             answers: Arc::clone(&key.answers),
         };
-        first.into_iter().try_for_each(|set| requests.ask(key, key.link()?, set))?;
+        first.into_iter().try_for_each(|set| requests.ask(key, set))?;
         Ok(requests)
     }
 
     /// Call it when a set has failed or is slow.
-    pub(super) fn ask_spare(&mut self, key: &SplitKey, link: &Link) -> Result<(), NoShare> {
+    pub(super) fn ask_spare(&mut self, key: &SplitKey) -> Result<(), NoShare> {
         self.is_race = false;
         self.answers.fastest.send_replace(None);
-        std::mem::take(&mut self.spare).into_iter().try_for_each(|set| self.ask(key, link, set))
+        std::mem::take(&mut self.spare).into_iter().try_for_each(|set| self.ask(key, set))
     }
 
-    fn ask(&mut self, key: &SplitKey, link: &Link, set: Set) -> Result<(), NoShare> {
+    fn ask(&mut self, key: &SplitKey, set: Set) -> Result<(), NoShare> {
         let (begun, asked) = key.begin(&self.messages, &vec![Vec::new(); self.messages.len()])?;
-        let id = link.key;
-        let timeout = link.timeout_at_place(1);
+        let id = key.link()?.key;
+        let timeout = key.link()?.timeout_at_place(1);
         self.calls.spawn(async move {
             let since = Instant::now();
             let next: Vec<_> = set[1..].iter().map(|cosigner| cosigner.name.clone()).collect();

@@ -11,9 +11,10 @@ use interlock_core::SignerId;
 use interlock_gate::TRIAL;
 use interlock_gate::cosign::NoShare;
 use interlock_health::{ShareAnswer, Shares};
+use interlock_host::Mutex;
 use interlock_proto::cosigner::Cause;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -54,8 +55,7 @@ impl Answers {
     }
 
     fn change(&self, name: &SignerId, change: impl FnOnce(&mut Known)) {
-        // Each statement leaves the table consistent.
-        let mut all = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.known.lock();
         let known = all.entry(name.clone()).or_default();
         change(known);
         let answer = known.answer();

@@ -115,11 +115,6 @@ impl Drain {
         self.order = self.order.filter(|order| now < order.until);
     }
 
-    /// Whether a drain order is in force.
-    pub(crate) fn is_ordered(&self) -> bool {
-        self.order.is_some()
-    }
-
     pub(crate) fn state(&self) -> DrainState {
         let drained = self.order.filter(|order| order.is_over && self.in_progress == 0);
         DrainState {

@@ -4,7 +4,6 @@
 //! elsewhere.
 
 use super::drain::{Drain, DrainState};
-use interlock_client::DrainOrder;
 use interlock_core::cometbft::Position;
 use interlock_core::{Epoch, Protocol};
 use interlock_host::Mutex;
@@ -33,16 +32,13 @@ impl DrainGate {
         Self { drain: Mutex::new(drain), state }
     }
 
-    fn change<T>(&self, change: impl FnOnce(&mut Drain) -> T) -> T {
+    /// Calls [`Drain`], and reports the change of its state.
+    pub(super) fn change<T>(&self, change: impl FnOnce(&mut Drain) -> T) -> T {
         let mut drain = self.drain.lock();
         let changed = change(&mut drain);
         // Sent while the lock is held, so that an older state never overwrites a newer one.
         let now = drain.state();
-        self.state.send_if_modified(|state| {
-            let is_new = *state != now;
-            *state = now;
-            is_new
-        });
+        self.state.send_if_modified(|state| std::mem::replace(state, now) != now);
         changed
     }
 
@@ -57,21 +53,6 @@ impl DrainGate {
         passes.then(|| InFlight { drain_gate: Arc::clone(self), epoch, signed: None })
     }
 
-    /// Takes a drain order of the guard cluster. `held` is the lease that this process holds.
-    pub(crate) fn order(&self, order: DrainOrder, held: Option<Epoch>) {
-        self.change(|drain| drain.order(order, held, Instant::now()));
-    }
-
-    /// Ends an order whose time is over.
-    pub(crate) fn tick(&self) {
-        self.change(|drain| drain.tick(Instant::now()));
-    }
-
-    /// Closes the gate permanently for leases up to this one.
-    pub(crate) fn leave_for_good(&self, epoch: Epoch) {
-        self.change(|drain| drain.leave_for_good(epoch));
-    }
-
     /// Whether the gate is permanently closed for this lease.
     pub(crate) fn has_left(&self, epoch: Epoch) -> bool {
         self.drain.lock().has_left(epoch)
@@ -79,7 +60,7 @@ impl DrainGate {
 
     /// Whether a drain order is in force.
     pub(crate) fn is_ordered(&self) -> bool {
-        self.drain.lock().is_ordered()
+        self.state.borrow().until.is_some()
     }
 }
 
@@ -97,8 +78,6 @@ impl InFlight {
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        let epoch = self.epoch;
-        let signed = self.signed;
-        self.drain_gate.change(|drain| drain.leave(epoch, signed));
+        self.drain_gate.change(|drain| drain.leave(self.epoch, self.signed));
     }
 }

@@ -203,7 +203,7 @@ fn a_precommit_ends_the_height_only_after_the_last_request_in_progress() {
     assert!(world.enter(at(7, Prevote), 0));
     world.sign(at(7, Precommit));
     world.order(E3);
-    assert!(world.drain.is_ordered());
+    assert!(world.drain.state().until.is_some());
     assert_eq!(world.drain.state().held_back, None);
     world.drain.leave(E3, Some(at(7, Prevote)));
     assert_eq!(world.drained(), Some(E3));

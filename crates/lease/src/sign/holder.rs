@@ -28,19 +28,12 @@ impl LeasedSigner {
     pub(super) async fn pass_on(&self, asked: &SignRequest) -> Result<SignatureFound, Refused> {
         let mut view = self.view.clone();
         let position = asked.mark.position;
-        let of_another = |view: &KeyView| {
-            let signatures = Some(&view.signatures).filter(|_| view.holder.as_ref() != Some(&self.me));
-            signatures.and_then(|signatures| signatures.at(position)).cloned()
+        let of_another = |view: &Option<KeyView>| {
+            let view = view.as_ref().filter(|view| view.holder.as_ref() != Some(&self.me))?;
+            view.signatures.at(position).cloned()
         };
-        let made = loop {
-            let made = view.borrow_and_update().as_ref().and_then(of_another);
-            if let Some(made) = made {
-                break made;
-            }
-            if view.changed().await.is_err() {
-                return std::future::pending().await;
-            }
-        };
+        let made = view.wait_for(|view| of_another(view).is_some()).await.ok().and_then(|it| of_another(&it));
+        let Some(made) = made else { return std::future::pending().await };
         let Some(signature) = fitting(made, &asked.message, self.key.public_key()) else {
             tracing::debug!(key = %self.name, %position, "the holder signed another message");
             return std::future::pending().await;

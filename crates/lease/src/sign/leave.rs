@@ -34,12 +34,7 @@ impl LeasedSigner {
                 Some(epoch) => self.finish_drain(epoch).await,
                 None => self.health.drained(None),
             }
-            let ends = async {
-                match drain.until {
-                    Some(until) => sleep_until(until).await,
-                    None => std::future::pending().await,
-                }
-            };
+            let ends = sleep_until(drain.until.unwrap_or_else(Instant::now));
             tokio::select! {
                 changed = orders.changed() => {
                     if changed.is_err() {
@@ -47,15 +42,12 @@ impl LeasedSigner {
                     }
                     if let Some(order) = *orders.borrow_and_update() {
                         tracing::info!(key = %self.name, epoch = %order.epoch, "drain requested");
-                        self.drain_gate.order(order, self.lease());
+                        let held = self.lease();
+                        self.drain_gate.change(|drain| drain.order(order, held, Instant::now()));
                     }
                 }
-                changed = gate.changed() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                }
-                () = ends => self.drain_gate.tick(),
+                Ok(()) = gate.changed() => {}
+                () = ends, if drain.until.is_some() => self.drain_gate.change(|drain| drain.tick(Instant::now())),
             }
         }
     }
@@ -138,7 +130,7 @@ impl LeasedSigner {
         let mut state = Arc::clone(&self.state).lock_owned().await;
         self.recover_unknown_window(&mut state, epoch, deadline).await;
         let closed = state.window.close(epoch);
-        self.drain_gate.leave_for_good(epoch);
+        self.drain_gate.change(|drain| drain.leave_for_good(epoch));
         if closed.had_window() {
             state.watermark.leave_window();
             // If this write fails, the file still excludes the whole window. That is more than necessary, never less.

@@ -111,18 +111,12 @@ impl SignMetrics {
         self.ended(Outcome::Malformed);
     }
 
-    /// Counts the result of a request for a key without a lease, and its duration.
+    /// Counts the result of a request, and its duration.
     pub fn decided<T>(&self, result: &Result<T, Refused>, took: Duration) {
-        match result {
-            Ok(_) => {
-                self.ended(Outcome::Signed);
-                self.signed.observe(took);
-            }
-            Err(refused) => self.refused(refused),
-        }
-    }
-
-    fn refused(&self, refused: &Refused) {
+        let Err(refused) = result else {
+            self.ended(Outcome::Signed);
+            return self.signed.observe(took);
+        };
         self.ended(Outcome::of(refused));
         match refused {
             Refused::Local(refusal) => self.by_watermark[local_reason(refusal)].add_one(),
@@ -172,20 +166,18 @@ impl KeyMetrics {
 
     /// Counts the result of a request, and its duration.
     pub(crate) fn decided(&self, asked: Position, result: &Result<SignatureFound, Refused>, took: Duration) {
-        match result {
-            Ok(SignatureFound { is_own: false, .. }) => self.all.ended(Outcome::PassedOn),
-            Ok(_) => {
-                let kind = match asked.step {
-                    Step::Proposal => 0,
-                    Step::Prevote => 1,
-                    Step::Precommit => 2,
-                };
-                self.signatures[kind % self.kinds.len()].add_one();
-                self.all.ended(Outcome::Signed);
-                self.all.signed.observe(took);
+        if let Ok(found) = result {
+            if !found.is_own {
+                return self.all.ended(Outcome::PassedOn);
             }
-            Err(refused) => self.all.refused(refused),
+            let kind = match asked.step {
+                Step::Proposal => 0,
+                Step::Prevote => 1,
+                Step::Precommit => 2,
+            };
+            self.signatures[kind % self.kinds.len()].add_one();
         }
+        self.all.decided(result, took);
     }
 
     /// Signatures by kind.

@@ -7,6 +7,7 @@ use interlock_core::tezos::Kind;
 use interlock_core::{ChainId, Holder, Intent, PublicKey};
 use interlock_host::Mutex;
 use serde::Serialize;
+use serde_json::{Value, json};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -26,33 +27,9 @@ struct Line<'a> {
     signer: &'a str,
     /// The process of this signer, because an approval is for one process.
     incarnation: String,
-    chain_id: &'a str,
-    kind: &'static str,
-    /// Absent for raw bytes, which belong to no height.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    height: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    round: Option<u32>,
-    sign_bytes: String,
-    signature: String,
-}
-
-/// A block or an attestation.
-#[derive(Serialize)]
-struct EthereumLine<'a> {
-    time_unix_ns: u128,
-    signer: &'a str,
-    incarnation: String,
-    public_key: String,
-    kind: &'static str,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    slot: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    source_epoch: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    target_epoch: Option<u64>,
-    signing_root: String,
-    /// The domain, and then the object in SSZ: its root is what was signed.
+    /// The key, the kind and the position. They depend on the chain.
+    #[serde(flatten)]
+    message: Value,
     sign_bytes: String,
     signature: String,
 }
@@ -98,20 +75,16 @@ impl SignatureLog {
         sign_bytes: &[u8],
         signature: &[u8],
     ) -> Result<(), SignatureLogError> {
-        let line = Line {
-            time_unix_ns: now_unix_ns(),
-            signer: self.me.signer.as_str(),
-            incarnation: self.me.incarnation.to_string(),
-            chain_id: chain_id.as_str(),
-            kind,
-            height: position.map(|position| position.height),
-            round: position.map(|position| position.round),
-            sign_bytes: hex::encode(sign_bytes),
-            signature: hex::encode(signature),
-        };
-        self.append(&line)
+        let mut message = json!({ "chain_id": chain_id.as_str(), "kind": kind });
+        // Raw bytes belong to no height.
+        if let Some(position) = position {
+            message["height"] = position.height.into();
+            message["round"] = position.round.into();
+        }
+        self.append(message, sign_bytes, signature)
     }
 
+    /// `sign_bytes` has the domain, and then the object in SSZ: its root is what was signed.
     pub fn record_ethereum(
         &self,
         public_key: &PublicKey,
@@ -119,30 +92,31 @@ impl SignatureLog {
         sign_bytes: &[u8],
         signature: &[u8],
     ) -> Result<(), SignatureLogError> {
-        let (kind, slot, source_epoch, target_epoch, signing_root) = match *intent {
-            EthereumIntent::Block { slot, signing_root } => ("block", Some(slot), None, None, signing_root),
-            EthereumIntent::Attestation { source_epoch, target_epoch, signing_root } => {
-                ("attestation", None, Some(source_epoch), Some(target_epoch), signing_root)
+        let (mut message, signing_root) = match *intent {
+            EthereumIntent::Block { slot, signing_root } => {
+                (json!({ "kind": "block", "slot": slot }), signing_root)
             }
+            EthereumIntent::Attestation { source_epoch, target_epoch, signing_root } => (
+                json!({ "kind": "attestation", "source_epoch": source_epoch, "target_epoch": target_epoch }),
+                signing_root,
+            ),
         };
-        self.append(&EthereumLine {
+        message["public_key"] = hex::encode(public_key.as_bytes()).into();
+        message["signing_root"] = signing_root.to_string().into();
+        self.append(message, sign_bytes, signature)
+    }
+
+    fn append(&self, message: Value, sign_bytes: &[u8], signature: &[u8]) -> Result<(), SignatureLogError> {
+        let line = Line {
             time_unix_ns: now_unix_ns(),
             signer: self.me.signer.as_str(),
             incarnation: self.me.incarnation.to_string(),
-            public_key: hex::encode(public_key.as_bytes()),
-            kind,
-            slot,
-            source_epoch,
-            target_epoch,
-            signing_root: signing_root.to_string(),
+            message,
             sign_bytes: hex::encode(sign_bytes),
             signature: hex::encode(signature),
-        })
-    }
-
-    fn append(&self, line: &impl Serialize) -> Result<(), SignatureLogError> {
+        };
         let failed = |source| SignatureLogError { path: self.path.clone(), source };
-        let mut text = serde_json::to_vec(line).map_err(|error| failed(error.into()))?;
+        let mut text = serde_json::to_vec(&line).map_err(|error| failed(error.into()))?;
         text.push(b'\n');
         let mut file = self.file.lock();
         file.write_all(&text).map_err(failed)

@@ -16,8 +16,7 @@ use interlock_core::{Epoch, Rule};
 use interlock_gate::Pending;
 use interlock_gate::watermark::Watermark;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::sync::OwnedMutexGuard;
+use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
 
 /// A lease of this process, as the guard nodes last reported it.
@@ -28,18 +27,8 @@ pub struct HeldLease {
     pub(crate) ahead: u64,
 }
 
-/// Whether the window is being extended. Only one extension runs at a time.
-#[derive(Debug, Default)]
-pub(crate) struct Extending(AtomicBool);
-
-/// A running extension of the window. Dropping it allows the next one.
-struct Extension(Arc<LeasedSigner>);
-
-impl Drop for Extension {
-    fn drop(&mut self) {
-        self.0.extending.0.store(false, Ordering::Release);
-    }
-}
+/// Locked while the window is being extended, so that only one extension runs at a time.
+pub(crate) type Extending = Arc<Mutex<()>>;
 
 impl LeasedSigner {
     /// The lease, if this process holds it and the key is active.
@@ -110,13 +99,12 @@ impl LeasedSigner {
         state: OwnedMutexGuard<SigningState>,
         reservation: Reservation,
     ) -> Result<OwnedMutexGuard<SigningState>, Refused> {
+        let epoch = reservation.epoch();
         if !state.window.accepts(&reservation) {
             let rule = Rule::HolderMatches;
-            let epoch = reservation.epoch();
             let text = format!("{rule}: the lease with lease epoch {epoch} ended");
             return Err(Refused::NoLease { text, may_change: true });
         }
-        let epoch = reservation.epoch();
         let up_to_height = reservation.up_to_height();
         let write = move |state: &mut SigningState| Watermark::enter_window(state, up_to_height);
         let (mut state, ()) = self.on_disk(state, write).await?;
@@ -132,11 +120,12 @@ impl LeasedSigner {
         let Some(open_up_to) = state.window.up_to_height() else { return };
         let up_to_height = height.saturating_add(held.ahead);
         let is_near = open_up_to.saturating_sub(height) <= held.ahead / 2 && up_to_height > open_up_to;
-        if !is_near || self.drain_gate.is_ordered() || self.extending.0.swap(true, Ordering::AcqRel) {
+        if !is_near || self.drain_gate.is_ordered() {
             return;
         }
+        let Ok(extending) = Arc::clone(&self.extending).try_lock_owned() else { return };
         let wanted = Wanted { epoch: held.epoch, height, up_to_height };
-        tokio::spawn(extend(Extension(Arc::clone(self)), wanted));
+        tokio::spawn(extend(Arc::clone(self), wanted, extending));
     }
 
     /// Like [`Self::begin_window`], for a window that stays open meanwhile: requests inside it do not wait for the
@@ -158,8 +147,7 @@ impl LeasedSigner {
     }
 }
 
-async fn extend(extension: Extension, wanted: Wanted) {
-    let signer = &extension.0;
+async fn extend(signer: Arc<LeasedSigner>, wanted: Wanted, _extending: OwnedMutexGuard<()>) {
     match signer.reserve(wanted, signer.deadline()).await {
         ReserveOutcome::Reserved(reservation) => signer.extend_window(reservation).await,
         ReserveOutcome::Denied { refusal, .. } if ends_the_window(refusal.rule) => {

@@ -170,9 +170,8 @@ impl World {
     }
 
     fn order_drain(&self) {
-        self.signer
-            .drain_gate
-            .order(DrainOrder { epoch: FIRST, until: Instant::now() + 3 * PATIENCE }, Some(FIRST));
+        let order = DrainOrder { epoch: FIRST, until: Instant::now() + 3 * PATIENCE };
+        self.signer.drain_gate.change(|drain| drain.order(order, Some(FIRST), Instant::now()));
     }
 
     /// What a start finds after a power cut.
