@@ -11,6 +11,7 @@ mod config;
 #[cfg(feature = "fake-guard")]
 pub mod fake_guard;
 mod follow;
+mod follower;
 mod guard;
 mod guard_sessions;
 mod key_health;

@@ -3,16 +3,17 @@
 //! Invariant: to sign a slashable message, a key consumes a permit for exactly that payload, and the proof that its
 //! mark is on disk. The bytes to sign are compared with the permit here, next to the key.
 
-use crate::outside::{Authorized, OutsideKey, StoreError};
+use crate::outside::{Authorized, OutsideKey, Prepared, StoreError};
 use crate::pending::Pending;
 use crate::scheme::{SchemeKey, SecretKey};
 use interlock_core::cometbft::Timestamp;
 use interlock_core::{ChainId, ChainIdentity, Digest, KeyId, Position, Protocol};
 use interlock_messages::cometbft::ExtensionSignBytes;
-use interlock_messages::{Slashable, Unslashable};
+use interlock_messages::{BftMessage, Slashable, Unslashable};
 use interlock_permit::Permit;
 use sha2::{Digest as _, Sha256};
 use std::fmt;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 
 /// A payload is the digest of the bytes with this timestamp, so the real time does not change the payload.
@@ -57,6 +58,7 @@ pub struct Signed {
 pub struct Key {
     id: KeyId,
     protocol: Protocol,
+    testnet_run: Option<NonZeroU32>,
     public_key: SchemeKey,
     private: Private,
 }
@@ -80,7 +82,8 @@ impl fmt::Debug for Private {
 
 impl Key {
     fn new(private: Private, public_key: SchemeKey, chain: &ChainIdentity) -> Self {
-        Self { id: KeyId::of(chain, &public_key.to_core()), protocol: chain.protocol(), public_key, private }
+        let id = KeyId::of(chain, &public_key.to_core());
+        Self { id, protocol: chain.protocol(), testnet_run: chain.testnet_run(), public_key, private }
     }
 
     /// It signs on the thread of its caller, because this takes less time than waking another thread.
@@ -112,7 +115,7 @@ impl Key {
         self.id
     }
 
-    /// The ID that the key would have on this CometBFT chain.
+    /// The ID that the key would have on this CometBFT chain, without a testnet run.
     pub fn id_on(&self, chain_id: &ChainId) -> KeyId {
         KeyId::of(&ChainIdentity::Cometbft(chain_id.clone()), &self.public_key.to_core())
     }
@@ -124,6 +127,14 @@ impl Key {
     #[must_use]
     pub fn is_in_memory(&self) -> bool {
         matches!(self.private, Private::Memory(_))
+    }
+
+    /// Lets a key store prepare while the guard cluster decides. Keep the result until [`Self::sign`] has returned.
+    pub fn prepare(&self, message: &BftMessage) -> Option<Prepared> {
+        let Private::Outside(key) = &self.private else { return None };
+        let mut messages = vec![message.sign_bytes(message.intent().timestamp()?)];
+        messages.extend(message.extension().map(|extension| extension.as_bytes().to_vec()));
+        key.prepare(messages)
     }
 
     /// Signs the pending message with the timestamp of the permit, and its vote extension.
@@ -138,7 +149,7 @@ impl Key {
         if marked != self.id {
             return Err(SignError::Watermark { marked, ours: self.id });
         }
-        if KeyId::of(&message.chain(), &self.public_key.to_core()) != self.id {
+        if KeyId::of(&message.chain(), &self.public_key.to_core()).in_run(self.testnet_run) != self.id {
             return Err(SignError::Chain);
         }
         let intent = message.intent();

@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 /// Only files that begin like this are ever deleted.
-const HEADER: &str = "# Written by `interlock apply`. Change the keys file instead.\n";
+pub(crate) const HEADER: &str = "# Written by `interlock apply`. Change the keys file instead.\n";
 
 /// The text of each chain file of `signer`, by the name of its key. A key without `[key.on]` has none.
-pub(super) fn render(keys: &[WantedKey], signer: &str) -> Result<BTreeMap<String, String>, String> {
+pub(crate) fn render(keys: &[WantedKey], signer: &str) -> Result<BTreeMap<String, String>, String> {
     let mut files = BTreeMap::new();
     for section in keys.iter().map(|key| &key.section).filter(|section| !section.on.is_empty()) {
         let name = &section.name;
@@ -25,12 +25,17 @@ pub(super) fn render(keys: &[WantedKey], signer: &str) -> Result<BTreeMap<String
         }
         let wrong = |problem: &str| format!("key {name}: [key.on.{signer}]: {problem}");
         let mut table = section.on.get(signer).ok_or_else(|| wrong("it is missing"))?.clone();
-        let given =
-            [("name", &**name), ("chain_id", &section.chain_id), ("protocol", section.protocol.name())];
+        let given = [
+            ("name", Some(name.as_str().into())),
+            ("chain_id", Some(section.chain_id.as_str().into())),
+            ("protocol", Some(section.protocol.name().into())),
+            ("testnet_run", section.testnet_run.map(|run| run.get().into())),
+        ];
         for (setting, value) in given {
-            if table.insert(setting.to_owned(), value.into()).is_some() {
-                return Err(wrong(&format!("remove `{setting}`: the [[key]] section has it")));
+            if table.contains_key(setting) {
+                return Err(wrong(&format!("remove `{setting}`: it belongs to the [[key]] section")));
             }
+            table.extend(value.map(|value| (setting.to_owned(), value)));
         }
         table.clone().try_into::<KeyConfig>().map_err(|error| wrong(error.message()))?;
         let file = toml::Table::from_iter([("key".to_owned(), vec![table].into())]);

@@ -3,16 +3,18 @@
 //! A survey asks all sets for a trial signature, and verifies every answer. A trial needs no approval, so refused votes
 //! count in addition. The result is only for operators.
 
-use super::ask::{Answer, FIRST_COSIGNER_WRONG};
+use super::ask::FIRST_COSIGNER_WRONG;
 use super::cosigner::{Cosigner, NoParts, Outcome};
 use super::give::{Caller, SplitKey};
+use super::requests::{Answer, Fastest, Requests};
 use interlock_core::SignerId;
 use interlock_gate::TRIAL;
 use interlock_gate::cosign::NoShare;
 use interlock_health::{ShareAnswer, Shares};
+use interlock_host::Mutex;
 use interlock_proto::cosigner::Cause;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -27,6 +29,7 @@ const REFUSALS_MIN: u32 = 3;
 pub(super) struct Answers {
     known: Mutex<BTreeMap<SignerId, Known>>,
     shares: watch::Sender<Shares>,
+    pub(super) fastest: watch::Sender<Option<Fastest>>,
 }
 
 #[derive(Debug, Default)]
@@ -47,12 +50,12 @@ impl Answers {
         Self {
             known: Mutex::default(),
             shares: watch::Sender::new(Shares { threshold, cosigners: BTreeMap::new() }),
+            fastest: watch::Sender::new(None),
         }
     }
 
     fn change(&self, name: &SignerId, change: impl FnOnce(&mut Known)) {
-        // Each statement leaves the table consistent.
-        let mut all = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.known.lock();
         let known = all.entry(name.clone()).or_default();
         change(known);
         let answer = known.answer();
@@ -97,13 +100,13 @@ impl SplitKey {
     pub(super) async fn survey(&self) -> Result<bool, NoShare> {
         let link = self.link()?;
         let messages = vec![TRIAL.to_vec()];
-        let mut answers = self.ask_all(link, &messages)?;
+        let mut requests = Requests::start(self, &messages)?;
         let allowed = self.allow(Caller::ThisSigner, messages).await?;
         let mut valid = Vec::new();
         let mut invalid = Vec::new();
         let mut proved_wrong = Vec::new();
         let mut failed = BTreeMap::new();
-        while let Some(Answer { set, begun, parts }) = answers.recv().await {
+        while let Some(Answer { set, begun, parts }) = requests.next().await {
             match parts.map(|parts| self.join(&allowed, &set, begun, &parts)) {
                 Ok(Ok(_)) => valid.extend(set),
                 Ok(Err(FIRST_COSIGNER_WRONG)) => proved_wrong.push(Arc::clone(&set[0])),

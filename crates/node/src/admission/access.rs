@@ -53,6 +53,7 @@ pub(crate) const METHODS: [Method; 55] = [
     method("/interlock.v1.Guard/Acquire", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Approve", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/ApproveBatch", SIGNER, Kind::Plain),
+    method("/interlock.v1.Guard/AwaitApprovals", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/GetKey", KEY, Kind::Plain),
     method("/interlock.v1.Guard/Release", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Renew", SIGNER, Kind::Plain),
