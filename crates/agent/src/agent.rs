@@ -11,9 +11,8 @@ use crate::timeline::Timeline;
 use crate::verify::verify_hooks;
 use crate::watchdog::{UnitError, state_of_unit};
 use interlock_client::{
-    MemberFile,
     CallLimits, Channels, ChannelsError, GetKeyError, GuardClient, KeySelector, LOOK_EVERY, LeaderClient,
-    Repeat, TlsError, TlsMaterial, get_key,
+    MemberFile, Repeat, TlsError, TlsMaterial, get_key,
 };
 use interlock_core::{ClusterId, Holder, Incarnation, KeyId, KeyName, SignerId};
 use interlock_proto::{ConversionError, Role};

@@ -143,7 +143,7 @@ const ARROWS: [Arrow; 38] = [
 const HOMES: [(&str, &[&str]); 10] = [
     ("openraft", &[STORE, NODE]),
     ("sled", &[STORE]),
-    ("prost", &[PROTO, PRIVVAL, WITNESS, COMPARE, FUZZ]),
+    ("prost", &[PROTO, CLIENT, PRIVVAL, WITNESS, COMPARE, FUZZ]),
     ("tonic-prost", &[PROTO, COMPARE]),
     ("tonic-prost-build", &[PROTO]),
     ("protox", &[PROTO, NODE]),

@@ -35,7 +35,7 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 55] = [
+pub(crate) const METHODS: [Method; 56] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),

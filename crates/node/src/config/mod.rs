@@ -17,9 +17,9 @@ pub(crate) use webhook::Receiver;
 pub use webhook::{ChatId, Format, SecretUrl, Webhook, WebhookError};
 
 use interlock_core::ClusterId;
+use interlock_core::book::RULES_NEWEST;
 use interlock_store::FoundingMember;
 use interlock_tls::host_and_port;
-use interlock_core::book::RULES_NEWEST;
 use serde::Deserialize;
 use std::net::SocketAddr;
 use std::path::PathBuf;
