@@ -3,17 +3,13 @@
 use std::io;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-/// SIGHUP signals since this was created. By default, and on a simulated host, none ever arrives.
+/// SIGHUP signals since this was created. By default, none ever arrives.
 #[derive(Debug, Default)]
 pub struct Hangup(Option<Signal>);
 
 impl Hangup {
     /// Listens for SIGHUP. From then on, the signal does not end the process.
     pub fn listen() -> io::Result<Hangup> {
-        #[cfg(feature = "simulation")]
-        if crate::simulation::is_inside() {
-            return Ok(Hangup::default());
-        }
         signal(SignalKind::hangup()).map(|signal| Hangup(Some(signal)))
     }
 

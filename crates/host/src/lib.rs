@@ -2,9 +2,8 @@
 //! to read its files again, and credentials from systemd.
 //!
 //! With this crate, the same code of node, client and signer runs on real and on simulated hosts
-//! (`chaos-tests/turmoil`). Only this crate distinguishes the two. It does not decide anything else. Without the
-//! feature `simulation`, every function is a single call of the system or of tokio. Release binaries are built without
-//! that feature.
+//! (`chaos-tests/turmoil`). With the feature `simulation`, the module of that name replaces these items. Release
+//! binaries are built without it.
 
 mod blocking;
 pub mod credentials;
@@ -18,11 +17,19 @@ pub mod simulation;
 mod slots;
 mod worker;
 
-pub use blocking::{blocking, try_blocking};
-pub use hangup::Hangup;
-pub use mailbox::{Mailbox, Sender, Silence, mailbox};
+pub use blocking::try_blocking;
+pub use mailbox::Silence;
 pub use mutex::Mutex;
-pub use net::{Listener, Stream, closes_unconfirmed, listen};
-pub use random::random_bytes;
+pub use net::listen;
+#[cfg(feature = "simulation")]
+pub use simulation::items::*;
 pub use slots::{AddressSlots, Slot, Slots};
-pub use worker::{Worker, disk_takes_time, processors, rest, yield_to_others};
+#[cfg(not(feature = "simulation"))]
+pub use {
+    blocking::blocking,
+    hangup::Hangup,
+    mailbox::{Mailbox, Sender, mailbox},
+    net::{Listener, Stream, closes_unconfirmed},
+    random::random_bytes,
+    worker::{Worker, disk_takes_time, processors, rest, yield_to_others},
+};

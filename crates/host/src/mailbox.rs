@@ -7,25 +7,11 @@ use std::time::{Duration, Instant};
 
 /// The sending side.
 #[derive(Debug)]
-pub struct Sender<T>(SenderKind<T>);
-
-#[derive(Debug)]
-enum SenderKind<T> {
-    Thread(Arc<Queue<T>>),
-    #[cfg(feature = "simulation")]
-    Task(tokio::sync::mpsc::UnboundedSender<T>),
-}
+pub struct Sender<T>(Arc<Queue<T>>);
 
 /// The worker's side.
 #[derive(Debug)]
-pub struct Mailbox<T>(MailboxKind<T>);
-
-#[derive(Debug)]
-enum MailboxKind<T> {
-    Thread(Arc<Queue<T>>),
-    #[cfg(feature = "simulation")]
-    Task(tokio::sync::mpsc::UnboundedReceiver<T>),
-}
+pub struct Mailbox<T>(Arc<Queue<T>>);
 
 /// The queue between the senders and a thread.
 #[derive(Debug)]
@@ -100,26 +86,16 @@ impl<T> Queue<T> {
 
 impl<T> Drop for Sender<T> {
     fn drop(&mut self) {
-        match &self.0 {
-            SenderKind::Thread(queue) => queue.close(),
-            #[cfg(feature = "simulation")]
-            SenderKind::Task(_) => {}
-        }
+        self.0.close();
     }
 }
 
 impl<T> Drop for Mailbox<T> {
     fn drop(&mut self) {
-        match &self.0 {
-            MailboxKind::Thread(queue) => {
-                queue.close();
-                // Drop the queued jobs, so that their senders get an error instead of waiting.
-                let left = std::mem::take(&mut queue.inner.lock().jobs);
-                drop(left);
-            }
-            #[cfg(feature = "simulation")]
-            MailboxKind::Task(_) => {}
-        }
+        self.0.close();
+        // Drop the queued jobs, so that their senders get an error instead of waiting.
+        let left = std::mem::take(&mut self.0.inner.lock().jobs);
+        drop(left);
     }
 }
 
@@ -132,76 +108,40 @@ pub enum Silence {
     Gone,
 }
 
-/// Creates a mailbox for a [`crate::Worker`], of the right kind for this host.
+/// Creates a mailbox for a [`crate::Worker`].
 pub fn mailbox<T>() -> (Sender<T>, Mailbox<T>) {
-    #[cfg(feature = "simulation")]
-    if crate::simulation::is_inside() {
-        let (sender, receiver) = tokio::sync::mpsc::unbounded_channel();
-        return (Sender(SenderKind::Task(sender)), Mailbox(MailboxKind::Task(receiver)));
-    }
     let inner = Inner { jobs: VecDeque::new(), open: true, worker: Activity::Works };
     let queue = Arc::new(Queue { inner: Mutex::new(inner), changed: Condvar::new() });
-    (Sender(SenderKind::Thread(Arc::clone(&queue))), Mailbox(MailboxKind::Thread(queue)))
+    (Sender(Arc::clone(&queue)), Mailbox(queue))
 }
 
 impl<T> Sender<T> {
     /// Sends `job`. Returns it if the worker is gone.
     pub fn send(&self, job: T) -> Result<(), T> {
-        self.enqueue(job, true)
+        self.0.send(job, true)
     }
 
     /// Like [`Self::send`], for a job that is not urgent: it does not wake a worker that will check its queue soon
     /// anyway.
     pub fn send_lazily(&self, job: T) -> Result<(), T> {
-        self.enqueue(job, false)
-    }
-
-    fn enqueue(&self, job: T, urgent: bool) -> Result<(), T> {
-        match &self.0 {
-            SenderKind::Thread(queue) => queue.send(job, urgent),
-            #[cfg(feature = "simulation")]
-            SenderKind::Task(sender) => sender.send(job).map_err(|refused| refused.0),
-        }
+        self.0.send(job, false)
     }
 }
 
 impl<T> Mailbox<T> {
     /// Waits for the next job; `None` if there will be none. This blocks the worker's thread.
     pub async fn next(&mut self) -> Option<T> {
-        match &mut self.0 {
-            MailboxKind::Thread(queue) => queue.next(None).ok(),
-            #[cfg(feature = "simulation")]
-            MailboxKind::Task(receiver) => {
-                let job = receiver.recv().await?;
-                crate::simulation::work_takes_time().await;
-                Some(job)
-            }
-        }
+        self.0.next(None).ok()
     }
 
     /// Like [`Mailbox::next`], but waits at most for `patience`.
     pub async fn next_within(&mut self, patience: Duration) -> Result<T, Silence> {
-        match &mut self.0 {
-            MailboxKind::Thread(queue) => queue.next(Some(Instant::now() + patience)),
-            #[cfg(feature = "simulation")]
-            MailboxKind::Task(receiver) => match tokio::time::timeout(patience, receiver.recv()).await {
-                Ok(Some(job)) => {
-                    crate::simulation::work_takes_time().await;
-                    Ok(job)
-                }
-                Ok(None) => Err(Silence::Gone),
-                Err(_) => Err(Silence::Quiet),
-            },
-        }
+        self.0.next(Some(Instant::now() + patience))
     }
 
     /// The next job, if there is one now.
     pub fn at_hand(&mut self) -> Option<T> {
-        match &mut self.0 {
-            MailboxKind::Thread(queue) => queue.inner.lock().jobs.pop_front(),
-            #[cfg(feature = "simulation")]
-            MailboxKind::Task(receiver) => receiver.try_recv().ok(),
-        }
+        self.0.inner.lock().jobs.pop_front()
     }
 }
 
@@ -247,14 +187,6 @@ mod tests {
         );
     }
 
-    fn queue<T>(sender: &Sender<T>) -> &Queue<T> {
-        match &sender.0 {
-            SenderKind::Thread(queue) => queue,
-            #[cfg(feature = "simulation")]
-            SenderKind::Task(_) => unreachable!("no host is simulated here"),
-        }
-    }
-
     /// Shown by the order of the jobs: the urgent job wakes the worker, which finds the lazy job before it.
     #[test]
     fn a_lazy_job_keeps_its_place_and_wakes_only_a_worker_that_would_sleep_on() {
@@ -267,7 +199,7 @@ mod tests {
             // The sender is gone, so a wait without a limit also ends.
             assert_eq!(block_on(mailbox.next()), None);
         });
-        while queue(&sender).inner.lock().worker != Activity::WaitsForAWhile {
+        while sender.0.inner.lock().worker != Activity::WaitsForAWhile {
             std::thread::yield_now();
         }
         sender.send_lazily(1).unwrap();
@@ -282,7 +214,7 @@ mod tests {
 
         let (sender, mut mailbox) = super::mailbox();
         let worker = std::thread::spawn(move || block_on(mailbox.next()));
-        while queue(&sender).inner.lock().worker != Activity::Waits {
+        while sender.0.inner.lock().worker != Activity::Waits {
             std::thread::yield_now();
         }
         sender.send_lazily(3).unwrap();

@@ -1,4 +1,4 @@
-//! Listeners and connections, of the real system or of a simulated network.
+//! Listeners and connections.
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -15,28 +15,10 @@ use tokio::sync::{Semaphore, oneshot};
 
 /// An open connection.
 #[derive(Debug)]
-pub struct Stream(StreamKind);
+pub struct Stream(TcpStream);
 
 #[derive(Debug)]
-enum StreamKind {
-    Tcp(TcpStream),
-    #[cfg(feature = "simulation")]
-    Simulated(turmoil::net::TcpStream),
-}
-
-pub struct Listener(ListenerKind);
-
-enum ListenerKind {
-    Tcp(TcpListener),
-    #[cfg(feature = "simulation")]
-    Simulated(turmoil::net::TcpListener),
-}
-
-impl std::fmt::Debug for Listener {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "listener at {:?}", self.local_addr())
-    }
-}
+pub struct Listener(TcpListener);
 
 /// Most simultaneous name lookups. A lookup without an answer blocks its thread long after its caller has given up. The
 /// signer needs threads of the same pool to write its watermarks.
@@ -95,44 +77,20 @@ async fn connect_to_any<T, Fut: Future<Output = io::Result<T>>>(
     }
 }
 
-impl From<TcpStream> for Stream {
-    fn from(stream: TcpStream) -> Stream {
-        Stream(StreamKind::Tcp(stream))
-    }
-}
-
 /// Whether [`Stream::set_unconfirmed_max`] works here. Otherwise, a program must notice dead connections itself.
 pub fn closes_unconfirmed() -> bool {
-    #[cfg(feature = "simulation")]
-    if crate::simulation::is_inside() {
-        return false;
-    }
     cfg!(target_os = "linux")
 }
 
 impl Stream {
     /// Connects to a host by name or literal address.
     pub async fn connect(host: &str, port: u16) -> io::Result<Stream> {
-        #[cfg(feature = "simulation")]
-        if crate::simulation::is_inside() {
-            let connected = turmoil::net::TcpStream::connect((host, port)).await;
-            if connected.is_err() {
-                // A refusal must take time in the simulation. Otherwise, a caller that retries immediately would never
-                // let time pass.
-                crate::simulation::refusal_takes_time().await;
-            }
-            return Ok(Stream(StreamKind::Simulated(connected?)));
-        }
-        connect_to_any(resolve(host, port).await?, TcpStream::connect).await.map(Stream::from)
+        connect_to_any(resolve(host, port).await?, TcpStream::connect).await.map(Stream)
     }
 
     /// Sends small writes immediately.
     pub fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
-        match &self.0 {
-            StreamKind::Tcp(stream) => stream.set_nodelay(nodelay),
-            #[cfg(feature = "simulation")]
-            StreamKind::Simulated(_) => Ok(()),
-        }
+        self.0.set_nodelay(nodelay)
     }
 
     /// Closes the connection if the other machine does not confirm data for this long. Otherwise, TCP repeats the data
@@ -140,17 +98,10 @@ impl Stream {
     ///
     /// Only [`closes_unconfirmed`] says whether this has an effect.
     pub fn set_unconfirmed_max(&self, limit: Duration) -> io::Result<()> {
-        match &self.0 {
-            #[cfg(target_os = "linux")]
-            StreamKind::Tcp(stream) => {
-                let limit = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
-                Ok(rustix::net::sockopt::set_tcp_user_timeout(stream, limit)?)
-            }
-            #[cfg(not(target_os = "linux"))]
-            StreamKind::Tcp(_) => Ok(()),
-            #[cfg(feature = "simulation")]
-            StreamKind::Simulated(_) => Ok(()),
-        }
+        let limit = u32::try_from(limit.as_millis()).unwrap_or(u32::MAX);
+        #[cfg(target_os = "linux")]
+        rustix::net::sockopt::set_tcp_user_timeout(&self.0, limit)?;
+        Ok(())
     }
 }
 
@@ -182,112 +133,62 @@ pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 impl Listener {
     /// Listens on an address, like [`listen`].
     pub async fn bind(address: SocketAddr) -> io::Result<Listener> {
-        #[cfg(feature = "simulation")]
-        if crate::simulation::is_inside() {
-            let listener = turmoil::net::TcpListener::bind(address).await?;
-            return Ok(Listener(ListenerKind::Simulated(listener)));
-        }
-        listen(address).map(Listener::from)
+        listen(address).map(Listener)
     }
 
     /// Listens on a name or a literal address.
     pub async fn bind_host(host: &str, port: u16) -> io::Result<Listener> {
-        #[cfg(feature = "simulation")]
-        if crate::simulation::is_inside() {
-            // A simulated host has one address.
-            return Listener::bind(SocketAddr::from(([0, 0, 0, 0], port))).await;
-        }
         if let Ok(address) = host.parse::<IpAddr>() {
-            return listen(SocketAddr::new(address, port)).map(Listener::from);
+            return listen(SocketAddr::new(address, port)).map(Listener);
         }
-        TcpListener::bind((host, port)).await.map(Listener::from)
+        TcpListener::bind((host, port)).await.map(Listener)
     }
 
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        match &self.0 {
-            ListenerKind::Tcp(listener) => listener.local_addr(),
-            #[cfg(feature = "simulation")]
-            ListenerKind::Simulated(listener) => listener.local_addr(),
-        }
+        self.0.local_addr()
     }
 
-    /// Waits for the next connection.
-    ///
-    /// # Errors
-    /// If the system returns an error. The listener can still be used.
+    /// Waits for the next connection. After an error, the listener can still be used.
     pub async fn accept(&self) -> io::Result<(Stream, SocketAddr)> {
-        match &self.0 {
-            ListenerKind::Tcp(listener) => {
-                listener.accept().await.map(|(stream, from)| (stream.into(), from))
-            }
-            #[cfg(feature = "simulation")]
-            ListenerKind::Simulated(listener) => {
-                listener.accept().await.map(|(stream, from)| (Stream(StreamKind::Simulated(stream)), from))
-            }
-        }
+        self.0.accept().await.map(|(stream, from)| (Stream(stream), from))
     }
 }
 
 impl From<TcpListener> for Listener {
     fn from(listener: TcpListener) -> Listener {
-        Listener(ListenerKind::Tcp(listener))
+        Listener(listener)
     }
 }
 
-/// Calls the same method on either type of connection.
-macro_rules! of_either {
-    ($stream:expr, $inner:ident => $call:expr) => {
-        match &mut $stream.get_mut().0 {
-            StreamKind::Tcp(stream) => {
-                let $inner = Pin::new(stream);
-                $call
-            }
-            #[cfg(feature = "simulation")]
-            StreamKind::Simulated(stream) => {
-                let $inner = Pin::new(stream);
-                $call
-            }
-        }
-    };
-}
-
 impl AsyncRead for Stream {
-    fn poll_read(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        of_either!(self, stream => stream.poll_read(context, buffer))
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().0).poll_read(cx, into)
     }
 }
 
 impl AsyncWrite for Stream {
-    fn poll_write(self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        of_either!(self, stream => stream.poll_write(context, bytes))
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.get_mut().0).poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
         self: Pin<&mut Self>,
-        context: &mut Context<'_>,
+        cx: &mut Context<'_>,
         slices: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        of_either!(self, stream => stream.poll_write_vectored(context, slices))
+        Pin::new(&mut self.get_mut().0).poll_write_vectored(cx, slices)
     }
 
     fn is_write_vectored(&self) -> bool {
-        match &self.0 {
-            StreamKind::Tcp(stream) => stream.is_write_vectored(),
-            #[cfg(feature = "simulation")]
-            StreamKind::Simulated(stream) => stream.is_write_vectored(),
-        }
+        self.0.is_write_vectored()
     }
 
-    fn poll_flush(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        of_either!(self, stream => stream.poll_flush(context))
+    fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().0).poll_flush(cx)
     }
 
-    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        of_either!(self, stream => stream.poll_shutdown(context))
+    fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.get_mut().0).poll_shutdown(cx)
     }
 }
 

@@ -12,66 +12,39 @@ const BACKGROUND_NICE: i32 = 10;
 
 /// A worker. It continues to run if this is dropped.
 #[derive(Debug)]
-pub struct Worker {
-    /// `None` on a simulated host: there it is a task, which ends together with its host.
-    thread: Option<JoinHandle<()>>,
-}
+pub struct Worker(JoinHandle<()>);
 
 impl Worker {
     /// Starts `work` on a thread with this name. It may block at any time.
     pub fn start(name: &str, work: impl Future<Output = ()> + Send + 'static) -> io::Result<Worker> {
-        #[cfg(feature = "simulation")]
-        if crate::simulation::is_inside() {
-            drop(tokio::spawn(work));
-            return Ok(Worker { thread: None });
-        }
         let thread = std::thread::Builder::new().name(name.to_owned());
-        let thread = thread.spawn(move || futures::executor::block_on(work))?;
-        Ok(Worker { thread: Some(thread) })
+        thread.spawn(move || futures::executor::block_on(work)).map(Worker)
     }
 
-    /// Waits until the work has ended. On a simulated host, this returns immediately: the work ends with the host.
+    /// Waits until the work has ended.
     pub fn join(self) -> std::thread::Result<()> {
-        self.thread.map_or(Ok(()), JoinHandle::join)
+        self.0.join()
     }
 }
 
-/// How many workers can use all processors. A simulated host has one, so that a seed gives the same run on every
-/// machine.
+/// How many workers can use all processors.
 pub fn processors() -> usize {
-    #[cfg(feature = "simulation")]
-    if crate::simulation::is_inside() {
-        return 1;
-    }
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// For a [`Worker`] with its own queue: call this before it writes its queue to disk. On a simulated host, this takes
 /// time, as with a [`crate::Mailbox`]. On a real host, it returns immediately, because the write itself takes time.
-pub async fn disk_takes_time() {
-    #[cfg(feature = "simulation")]
-    if crate::simulation::is_inside() {
-        crate::simulation::work_takes_time().await;
-    }
-}
+pub async fn disk_takes_time() {}
 
 /// Pauses a worker, so that the requests in the meantime wake it only once. Only for a [`Worker`], because it blocks
 /// the thread.
 pub async fn rest(time: Duration) {
-    #[cfg(feature = "simulation")]
-    if crate::simulation::is_inside() {
-        return tokio::time::sleep(time).await;
-    }
     std::thread::sleep(time);
 }
 
 /// Gives the calling thread, and those that it starts, a low priority. This is for work that is not urgent. If the
 /// system refuses, the priority stays normal. Only for a [`Worker`].
 pub fn yield_to_others() {
-    #[cfg(feature = "simulation")]
-    if crate::simulation::is_inside() {
-        return;
-    }
     // On Linux, this priority applies to a single thread, not to its process.
     #[cfg(target_os = "linux")]
     if rustix::process::getpriority_process(None).is_ok_and(|nice| nice < BACKGROUND_NICE) {

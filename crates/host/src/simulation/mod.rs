@@ -3,8 +3,21 @@
 //! There are no threads and no real sockets, and only the simulated clock advances. So a seed always gives the same
 //! run.
 
+mod mailbox;
+mod net;
+mod work;
+
 use std::cell::Cell;
 use std::time::Duration;
+
+/// The replacements of the crate's items. Outside a simulated host, each calls the real one.
+pub(crate) mod items {
+    pub use super::mailbox::{Mailbox, Sender, mailbox};
+    pub use super::net::{Listener, Stream, closes_unconfirmed};
+    pub use super::work::{
+        Hangup, Worker, blocking, disk_takes_time, processors, random_bytes, rest, yield_to_others,
+    };
+}
 
 thread_local! {
     static DISK_TIME: Cell<Duration> = const { Cell::new(Duration::from_millis(1)) };
@@ -26,17 +39,17 @@ pub fn repeat_random_bytes() {
     REPEATS_RANDOM_BYTES.set(true);
 }
 
-pub(crate) fn repeats_random_bytes() -> bool {
+fn repeats_random_bytes() -> bool {
     REPEATS_RANDOM_BYTES.get()
 }
 
-pub(crate) async fn work_takes_time() {
+async fn work_takes_time() {
     tokio::time::sleep(DISK_TIME.get()).await;
 }
 
 /// Time until a caller learns that its connection was refused.
 const REFUSAL_TIME: Duration = Duration::from_millis(1);
 
-pub(crate) async fn refusal_takes_time() {
+async fn refusal_takes_time() {
     tokio::time::sleep(REFUSAL_TIME).await;
 }
