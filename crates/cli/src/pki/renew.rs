@@ -144,13 +144,11 @@ pub(crate) fn issue_to(
     Ok(create_all(home, &files).map_err(PkiError::from)?)
 }
 
-/// The owner and serial number of each certificate of this CA, and whether it is revoked.
-pub(crate) fn issued(directory: &Path) -> Result<Vec<(Identity, String, bool)>, CliError> {
+/// The owner of each certificate of this CA, and its serial number unless it is revoked.
+pub(crate) fn issued(directory: &Path) -> Result<Vec<(Identity, Option<String>)>, CliError> {
     let revoked = revoked_of(&directory.join("ca.pem"))?;
-    let row = |(_, facts): (_, CertificateFacts)| {
-        Some((facts.owner.ok()?, facts.serial.clone(), revoked.contains(&facts.serial)))
-    };
-    Ok(all_in(directory)?.into_iter().filter_map(row).collect())
+    let all = all_in(directory)?.into_iter().filter_map(|(_, facts)| Some((facts.owner.ok()?, facts.serial)));
+    Ok(all.map(|(owner, serial)| (owner, (!revoked.contains(&serial)).then_some(serial))).collect())
 }
 
 pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {

@@ -1,6 +1,5 @@
 //! Parses the arguments of `interlock setup`.
 
-use crate::operator::OperatorArgs;
 use crate::output::OutputFormat;
 use clap::Args;
 use interlock_proto::{Identity, Role};
@@ -95,12 +94,6 @@ pub(crate) struct OneMachineArgs {
     /// The operator's configuration [default: as for all operator commands]
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
-}
-
-impl OneMachineArgs {
-    pub(crate) fn operator(&self) -> OperatorArgs {
-        OperatorArgs { config: self.config.clone() }
-    }
 }
 
 impl SetupArgs {

@@ -2,13 +2,13 @@
 //!
 //! Invariant: a setting that is not named here stays as it is. So a webhook or a timeout cannot get lost.
 
-use super::args::{Listing, SignerArg};
-use super::config_files::{CHAIN_DIR, COSIGNER_PORT, any_address};
+use super::args::Listing;
+use super::config_files::{any_address, node_name};
 use super::nodes::is_local;
-use super::present::PresentKey;
+use interlock_proto::v1;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use toml::{Table, Value};
+use toml::{Table, Value, toml};
 
 /// Parsed configuration files, by their path in the directory of a machine.
 pub(super) type Files = BTreeMap<String, Table>;
@@ -16,10 +16,6 @@ pub(super) type Files = BTreeMap<String, Table>;
 /// The sections `[[name]]` of a table.
 pub(super) fn sections<'a>(table: &'a Table, name: &str) -> impl Iterator<Item = &'a Table> + use<'a> {
     table.get(name).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_table)
-}
-
-fn sections_mut<'a>(table: &'a mut Table, name: &str) -> impl Iterator<Item = &'a mut Table> + use<'a> {
-    table.get_mut(name).and_then(Value::as_array_mut).into_iter().flatten().filter_map(Value::as_table_mut)
 }
 
 /// The text at a path such as `tls.cert`. Empty if there is none.
@@ -36,10 +32,9 @@ pub(super) fn address(config: &Table, listener: &str, host: &str) -> String {
 }
 
 /// Sets what differs on each machine: certificate, region, and the interfaces of listeners.
-pub(super) fn moved(like: &Table, certificate: &str, host: &str, region: Option<&String>) -> Table {
-    let mut config = like.clone();
+pub(super) fn move_to(config: &mut Table, certificate: &str, host: &str, region: Option<&String>) {
     let (cert, key) = (format!("{certificate}.pem"), format!("{certificate}.key"));
-    config.extend(toml::toml! { tls = { ca = "ca.pem", cert = cert, key = key } });
+    config.extend(toml! { tls = { ca = "ca.pem", cert = cert, key = key } });
     config.remove("region");
     config.extend(region.map(|region| ("region".to_owned(), region.as_str().into())));
     for (name, value) in config.get_mut("listen").and_then(Value::as_table_mut).into_iter().flatten() {
@@ -50,91 +45,44 @@ pub(super) fn moved(like: &Table, certificate: &str, host: &str, region: Option<
             *value = if is_bound { own } else { format!("{}:{}", any_address(host), old.port()) }.into();
         }
     }
-    config
 }
 
-/// The new signer, and what only the operator knows about it.
-pub(super) struct NewSigner<'a> {
-    pub(super) own: &'a SignerArg,
-    /// The name of the signer whose settings are adapted.
-    pub(super) like: &'a str,
-    pub(super) cosigners: &'a [SignerArg],
-    pub(super) nodes: &'a [Listing],
-}
-
-impl NewSigner<'_> {
-    /// The chain file of a key, from the section that another signer has for it.
-    pub(super) fn chain_file(&self, name: &str, like: &Files) -> Result<Table, String> {
-        let mut all = like.values().flat_map(|file| sections(file, "key"));
-        let missing =
-            || format!("key {name} has no settings: give --keys-file, or --like a signer of this key");
-        let mut key = all.find(|key| text(key, "name") == name).ok_or_else(missing)?.clone();
-        let chain_id = text(&key, "chain_id").to_owned();
-        let given = self.nodes.iter().filter(|node| node.chain_id.as_ref() == Some(&chain_id));
-        let given: Vec<String> = given.map(|node| node.address.to_string()).collect();
-        if !given.is_empty() {
-            let kept =
-                |address: &String| sections(&key, "node").find(|node| text(node, "address") == address);
-            let node = |address| kept(address).cloned().unwrap_or(toml::toml! { address = (&**address) });
-            let nodes: Vec<Table> = given.iter().map(node).collect();
-            key.insert("node".to_owned(), nodes.into());
+/// The chain file of the signer `own`, from the section that the signer `model` has for this key.
+pub(super) fn chain_file(
+    key: &v1::Key,
+    like: &Files,
+    (model, own): (&str, &str),
+    given: &[Listing],
+) -> Result<Table, String> {
+    let v1::Key { name, chain_id, .. } = key;
+    let found = like.values().flat_map(|file| sections(file, "key")).find(|it| text(it, "name") == name);
+    let missing = format!("key {name} has no settings: give --keys-file, or --like a signer of this key");
+    let mut section = found.ok_or(missing)?.clone();
+    let given = given.iter().filter(|node| node.chain_id.as_ref() == Some(chain_id));
+    let mut nodes: Vec<Table> = given.map(|node| toml! { address = (node.address.to_string()) }).collect();
+    if nodes.is_empty() {
+        nodes = sections(&section, "node").cloned().collect();
+        if model != own && !nodes.iter().all(|it| text(it, "address").parse().is_ok_and(|at| is_local(&at))) {
+            return Err(format!("{model} has its node on another host: give --node {chain_id}=ADDRESS"));
         }
-        for (number, node) in (1..).zip(sections_mut(&mut key, "node")) {
-            let is_own = text(node, "address").parse().is_ok_and(|address| is_local(&address));
-            if !is_own && given.is_empty() && self.like != self.own.name {
-                let like = self.like;
-                return Err(format!(
-                    "{like} has a node of key {name} on another host: give --node {chain_id}=ADDRESS"
-                ));
-            }
-            node.insert("name".to_owned(), super::config_files::node_name(number, &self.own.name).into());
-        }
-        Ok(toml::toml! { key = [key] })
     }
-
-    /// Replaces the keys and cosigners of `signer.toml`. `keys` are those of this signer.
-    pub(super) fn complete(
-        &self,
-        config: &mut Table,
-        keys: &[&PresentKey],
-        is_split: bool,
-    ) -> Result<(), String> {
-        let known =
-            sections(config, "cosigner").map(|it| (text(it, "name").into(), text(it, "address").into()));
-        let mut addresses: BTreeMap<String, String> = known.collect();
-        let given =
-            self.cosigners.iter().map(|it| (it.name.clone(), format!("{}:{COSIGNER_PORT}", it.host())));
-        addresses.extend(given);
-        addresses.remove(&self.own.name);
-        addresses.retain(|name, _| keys.iter().any(|key| key.signers.contains(name)));
-        config.retain(|name, _| name != "key" && name != "cosigner");
-        config.insert("chain_dir".to_owned(), CHAIN_DIR.into());
-        if !is_split {
-            config.get_mut("listen").and_then(Value::as_table_mut).map(|listen| listen.remove("cosigners"));
-            return Ok(());
-        }
-        let split = keys.iter().filter(|key| key.thresholds.len() > 1).flat_map(|key| &key.signers);
-        let mut others = split.map(String::as_str).chain([self.like]).filter(|name| *name != self.own.name);
-        if let Some(name) = others.find(|name| !addresses.contains_key(*name)) {
-            return Err(format!("the address of cosigner {name} is unknown: give --cosigner {name}=HOST"));
-        }
-        let section = |(name, address): (String, String)| toml::toml! { name = name address = address };
-        config.insert("cosigner".to_owned(), addresses.into_iter().map(section).collect::<Vec<_>>().into());
-        Ok(())
+    for (number, node) in (1..).zip(&mut nodes) {
+        node.insert("name".to_owned(), node_name(number, own).into());
     }
+    section.insert("node".to_owned(), nodes.into());
+    Ok(toml! { key = [section] })
 }
 
 /// The share file of a chain file, if its key is split. Settings that are older than the split are an error.
-pub(super) fn share_file(file: &Table, key: &PresentKey) -> Result<Option<String>, String> {
-    let store = sections(file, "key").filter_map(|key| key.get("store")?.as_table()).next();
-    let share = store.filter(|store| text(store, "kind") == "share");
-    let ours = share.and_then(|share| share.get("threshold")?.as_integer()).unwrap_or_default();
-    match key.thresholds.iter().min().filter(|_| key.thresholds.len() > 1) {
-        Some(threshold) if ours < i64::from(*threshold) => Err(format!(
+pub(super) fn share_file<'a>(file: &'a Table, key: &v1::Key) -> Result<Option<&'a str>, String> {
+    let share = sections(file, "key").find(|section| text(section, "store.kind") == "share");
+    let ours = share.and_then(|share| share["store"].get("threshold")?.as_integer()).unwrap_or_default();
+    match key.shares.iter().map(|share| share.threshold).min() {
+        Some(threshold) if key.shares.len() > 1 && ours < threshold.into() => Err(format!(
             "key {} is split with threshold {threshold}, and these settings are older: use those of a signer that runs",
             key.name
         )),
-        _ => Ok(share.map(|share| text(share, "file").to_owned())),
+        _ => Ok(share.map(|share| text(share, "store.file"))),
     }
 }
 

@@ -10,16 +10,15 @@ mod keys;
 mod like;
 mod machines;
 mod nodes;
+mod one_machine;
 mod other_signer;
-mod present;
 pub(crate) mod replace;
 
 use crate::error::CliError;
-use crate::new_files::{NewFile, NewFileError, create_all, sync_directory};
+use crate::new_files::{NewFile, NewFileError, replace_all, sync_directory};
 use crate::operator::wrong_argument;
 use crate::output;
-use crate::pki::{self, PkiError};
-use crate::pki::{file_stem, read_file};
+use crate::pki::{self, PkiError, file_stem, read_file};
 use args::{GuardArg, SetupArgs, SignerArg};
 use interlock_core::ClusterId;
 use interlock_disk::directory_of;
@@ -227,16 +226,18 @@ fn make(directory: &Path, shares: &[Share], valid_days: u32) -> Result<(), CliEr
     let ca = read_file(&pki::create_authority(&authority, AUTHORITY_DAYS)?)?;
     for share in shares {
         let home = directory.join(&share.directory);
-        let file = |name: &str, text| NewFile { path: home.join(name), mode: 0o644, text };
-        let mut files = vec![file(share.file, &share.text)];
         if !home.exists() {
             make_directory(&home)?;
-            files.push(file("ca.pem", &ca));
+            write(&home.join("ca.pem"), &ca)?;
         }
-        create_all(&home, &files).map_err(PkiError::from)?;
+        write(&home.join(share.file), &share.text)?;
         pki::issue_to(&authority, &share.identity, valid_days, &home)?;
     }
     Ok(())
+}
+
+fn write(path: &Path, text: &str) -> Result<(), PkiError> {
+    Ok(replace_all(directory_of(path), &[NewFile { path: path.to_owned(), mode: 0o644, text }])?)
 }
 
 fn sync(directory: &Path) -> Result<(), CliError> {

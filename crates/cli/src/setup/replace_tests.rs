@@ -1,12 +1,12 @@
 //! The directory of one new machine. `chaos-tests/tests/docs` runs the command and its script on real processes.
 
 use super::like::{Files, sections, text};
-use super::present::{Present, PresentKey};
-use super::replace::{Plan, plan, to_revoke};
+use super::one_machine::{Plan, Present};
 use super::*;
 use crate::args::{Cli, Command};
 use clap::Parser as _;
-use interlock_node::{Roster, RosterMember};
+use interlock_node::RosterMember;
+use interlock_proto::v1;
 use toml::Table;
 
 fn parse(line: &str) -> SetupArgs {
@@ -34,13 +34,24 @@ fn present(thresholds: &[u32]) -> Present {
         client_address: format!("10.0.0.{id}:7401"),
         is_voter: true,
     };
-    let signers = ["alpha", "beta", "gamma"].map(String::from).into();
+    let key = v1::Key {
+        name: "val".into(),
+        chain_id: "x-1".into(),
+        state: "active".into(),
+        signers: ["alpha", "beta", "gamma"].map(String::from).into(),
+        shares: thresholds.iter().map(|it| v1::HeldShare { threshold: *it, ..Default::default() }).collect(),
+        ..Default::default()
+    };
+    let nodes = ["1", "2", "3", "5"].map(|id| (id, Role::Node));
+    let owners = nodes.into_iter().chain([("alpha", Role::Signer), ("gamma", Role::Signer)]);
     Present {
         cluster: Some(ClusterId([2; 16])),
-        roster: Roster { members: Some([1, 3, 5].map(member).into()), revocations: None },
-        highest_id: 5,
+        members: [1, 3, 5].map(member).into(),
+        keys: vec![v1::Key { name: "gone".into(), state: "retired".into(), ..key.clone() }, key],
         running: ["1", "5", "alpha", "beta"].map(String::from).into(),
-        keys: vec![PresentKey { name: "val".into(), signers, thresholds: thresholds.to_vec() }],
+        issued: owners.map(|(name, role)| (identity(name, role).unwrap(), None)).collect(),
+        wanted: None,
+        like: Files::new(),
     }
 }
 
@@ -48,9 +59,8 @@ const GAMMA: &str = "--like a --lost 3,gamma --machine gamma=10.0.0.9,par";
 const WHOLE: &str = "--key val=x-1";
 const SPLIT: &str = "--key val=x-1 --split";
 
-fn replace(options: &str, present: &Present, like: &Files) -> Result<Plan, String> {
-    let planned = plan(&parse(options), present, like, 6);
-    planned.and_then(|plan| plan.script(&[]).map(|_| plan)).map_err(|error| error.to_string())
+fn replace(options: &str, present: Present, like: &Files) -> Result<Plan, String> {
+    Plan::new(&parse(options), &Present { like: like.clone(), ..present }, &[])
 }
 
 fn file(plan: &Plan, name: &str) -> Table {
@@ -61,7 +71,7 @@ fn file(plan: &Plan, name: &str) -> Table {
 fn the_state_comes_from_the_cluster_and_all_other_settings_stay() {
     let webhook = "[webhook]\nurl_file = \"hook.url\"\n[failover]\nstalled_ms = 77\n[listen]\npeers = \"10.0.0.1:7500\"";
     let like = alpha(SPLIT, &[("[listen]\npeers = \"0.0.0.0:7400\"", webhook)]);
-    let plan = replace(&format!("{GAMMA} --cosigner alpha=10.0.0.1"), &present(&[2, 2, 2]), &like).unwrap();
+    let plan = replace(&format!("{GAMMA} --cosigner alpha=10.0.0.1"), present(&[2, 2, 2]), &like).unwrap();
     let node: interlock_node::NodeConfig = file(&plan, "node.toml").try_into().unwrap();
     node.check_joins().unwrap();
     assert_eq!((node.node_id, node.expected_cluster().unwrap()), (6, Some(ClusterId([2; 16]))));
@@ -88,18 +98,18 @@ fn the_state_comes_from_the_cluster_and_all_other_settings_stay() {
         ("guards", "10.0.0.1 10.0.0.5"),
         ("old_address", "10.0.0.3:7405"),
     ] {
-        assert_eq!(plan.variables[variable].join(" "), value);
+        assert!(plan.files["install"].contains(&format!("\n{variable}='{value}'\n")), "{variable}");
     }
 }
 
 #[test]
 fn the_first_node_of_a_restore_keeps_the_id_of_its_address() {
-    let down = Present { cluster: None, highest_id: 0, ..present(&[]) };
+    let down = || Present { cluster: None, ..present(&[]) };
     for (host, id) in [("10.0.0.5", 5), ("10.0.0.9", 6)] {
-        let plan = replace(&format!("--like a --machine alpha={host}"), &down, &alpha(WHOLE, &[])).unwrap();
+        let plan = replace(&format!("--like a --machine alpha={host}"), down(), &alpha(WHOLE, &[])).unwrap();
         let node: interlock_node::NodeConfig = file(&plan, "node.toml").try_into().unwrap();
         assert_eq!((node.node_id, node.cluster_id, node.member.len()), (id, None, 1));
-        assert!(plan.variables["join"].is_empty() && plan.variables["guards"].is_empty());
+        assert!(!plan.files["install"].contains("join='") && plan.files["install"].contains("guards=''"));
     }
 }
 
@@ -115,19 +125,20 @@ fn what_cannot_be_known_or_is_outdated_is_refused_with_its_remedy() {
         (GAMMA, &[], alpha(WHOLE, &remote), "--node x-1=ADDRESS"),
         (GAMMA, &[], alpha(WHOLE, &[("priv_validator_key.json", "$(x)/../a;b")]), ""),
         (GAMMA, &[], alpha(WHOLE, &[("/var/lib/interlock/node", "/a;b")]), "use only letters"),
+        (GAMMA, &[], alpha(WHOLE, &[("/var/lib/interlock/node", "/a /b")]), "use only letters"),
         (GAMMA, &[], Files::new(), "it has no node.toml"),
         ("--like a --signer delta=10.0.0.9", &[], alpha(WHOLE, &[]), "interlock key signers"),
         ("--like a --signer gamma", &[], alpha(WHOLE, &[]), "NAME=HOST"),
-        ("--like a --guard 4=10.0.0.9", &[], alpha(WHOLE, &[]), "above 5"),
+        ("--like a --guard 4=10.0.0.9", &[], alpha(WHOLE, &[]), "--guard 6=HOST"),
     ] {
-        match replace(options, &present(thresholds), &like) {
+        match replace(options, present(thresholds), &like) {
             Err(error) => assert!(!part.is_empty() && error.contains(part), "{part}: {error}"),
             // A credential of systemd never reaches the script.
-            Ok(plan) => assert!(part.is_empty() && plan.variables["files"].is_empty(), "{part}"),
+            Ok(plan) => assert!(part.is_empty() && plan.needs.is_empty(), "{part}"),
         }
     }
     let options = format!("{GAMMA} --node x-1=tcp://10.9.0.3:26659");
-    let chain = file(&replace(&options, &present(&[]), &alpha(WHOLE, &remote)).unwrap(), "chains/val.toml");
+    let chain = file(&replace(&options, present(&[]), &alpha(WHOLE, &remote)).unwrap(), "chains/val.toml");
     let nodes = sections(&chain, "key").flat_map(|key| sections(key, "node"));
     assert_eq!(nodes.map(|node| text(node, "address")).collect::<Vec<_>>(), ["tcp://10.9.0.3:26659"]);
 }
@@ -140,21 +151,20 @@ fn all_certificates_of_a_lost_machine_are_revoked_and_none_of_a_running_one() {
     run(&args).unwrap();
     let (authority, signer) = (args.dir.join(AUTHORITY), identity("gamma", Role::Signer).unwrap());
     pki::issue_to(&authority, &signer, 1, scratch.path()).unwrap();
-    let revoke = |lost: &[&str]| {
-        let lost: Vec<String> = lost.iter().map(|name| (*name).to_owned()).collect();
-        to_revoke(&lost, &present(&[]), &pki::issued(&authority).unwrap(), std::slice::from_ref(&signer))
+    let revoke = |lost: &str| {
+        let present = Present { issued: pki::issued(&authority).unwrap(), ..present(&[]) };
+        let options = format!("--like a --machine gamma=d --lost {lost}");
+        replace(&options, present, &alpha(WHOLE, &[])).map(|plan| plan.revoked)
     };
-    for (lost, part) in [
-        (&["3"][..], "has a valid certificate"),
-        (&["gamma", "1"], "1 still answers"),
-        (&["gama"], "no certificate"),
-    ] {
-        let error = revoke(lost).unwrap_err().to_string();
+    for (lost, part) in
+        [("3", "has a valid certificate"), ("gamma,1", "1 still answers"), ("gama", "no certificate")]
+    {
+        let error = revoke(lost).unwrap_err();
         assert!(error.contains(part), "{error}");
     }
-    pki::revoke_serials(&authority, &revoke(&["3", "gamma"]).unwrap()).unwrap();
-    let revoked = pki::issued(&authority).unwrap().into_iter().filter(|(.., is_revoked)| *is_revoked);
+    pki::revoke_serials(&authority, &revoke("3,gamma").unwrap()).unwrap();
+    let revoked = pki::issued(&authority).unwrap().into_iter().filter(|(_, serial)| serial.is_none());
     let owners: Vec<_> = revoked.map(|(owner, ..)| file_stem(&owner)).collect();
     assert_eq!(owners, ["node-3", "signer-gamma", "signer-gamma", "viewer-gamma"]);
-    assert!(revoke(&["3", "gamma"]).unwrap().is_empty(), "an interrupted run can be repeated");
+    assert!(revoke("3,gamma").unwrap().is_empty(), "an interrupted run can be repeated");
 }

@@ -54,7 +54,8 @@ pub(super) async fn follow(signer: &mut Signer, path: &Path, mut hangups: Option
             lost = signer.lost() => return CommandError::SignerStopped(lost),
             Some(()) = async { hangups.as_mut()?.recv().await } => {}
         }
-        let mut sections = super::read(path).map(|(_, config)| config.keys).map_err(|error| error.to_string());
+        let mut sections =
+            super::read(path).map(|(_, config)| config.keys).map_err(|error| error.to_string());
         let exists = directory.exists();
         if existed && !exists {
             sections = Err(format!("{} is gone: put it back, or create it empty", directory.display()));
