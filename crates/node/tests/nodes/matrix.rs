@@ -34,6 +34,7 @@ const MATRIX: &str = "
     interlock.v1.Guard/Acquire                                       s
     interlock.v1.Guard/Approve                                       s
     interlock.v1.Guard/ApproveBatch                                  s
+    interlock.v1.Guard/AwaitApprovals                                s
     interlock.v1.Guard/GetKey                                        sov
     interlock.v1.Guard/Release                                       s
     interlock.v1.Guard/Renew                                         s
@@ -45,6 +46,7 @@ const MATRIX: &str = "
     interlock.v1.Membership/ChangeMembers                            o
     interlock.v1.Membership/Members                                  nov
     interlock.v1.Membership/TransferLeader                           o
+    interlock.v1.Membership/WatchMembers                             sov
     interlock.v1.Operator/AddKey                                     o
     interlock.v1.Operator/AddKeys                                    o
     interlock.v1.Operator/AuditPage                                  ov
