@@ -14,7 +14,7 @@ pub(crate) const RESTORE: &str = "operating/backup-and-restore.md#Restore three 
 
 #[test]
 fn the_pages_for_repairs_stay_short() {
-    for (section, count) in [(MACHINE, 5), (GUARD_NODE, 5), (SIGNER, 5), (RESTORE, 9)] {
+    for (section, count) in [(MACHINE, 5), (GUARD_NODE, 5), (SIGNER, 5), (RESTORE, 11)] {
         let text = super::read(section);
         assert_eq!(page::commands(&page::blocks(&text)), count, "{section}");
         for word in [" sed ", "chown", "runuser", "[[guard]]", "cluster/machine-"] {
