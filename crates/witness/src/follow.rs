@@ -10,7 +10,6 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_proto::WITNESSED_MAX;
 use interlock_proto::v1::Standing;
 use prost::Message as _;
-use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,8 +24,6 @@ const LOOK_BACK: u64 = 100;
 const COMMITS_AT_ONCE: usize = 16;
 /// After this many errors, a height stays unknown.
 const ATTEMPTS: u8 = 3;
-/// Each has 100 validators.
-const PAGES_MAX: u64 = 20;
 
 struct Follower {
     subject: Arc<Subject>,
@@ -124,7 +121,7 @@ impl Follower {
         while heads.changed().await.is_ok() {
             let Some(head) = *heads.borrow_and_update() else { continue };
             if self.notes.borrow().is_looking() {
-                let power = self.power("").await.ok();
+                let power = self.node.voting_power(None, self.subject.address).await.ok();
                 let is_essential = power.map(|(own, all)| own > 0 && own.saturating_mul(3) >= all);
                 self.notes.send_modify(|notes| notes.nodes[self.index].is_essential = is_essential);
             }
@@ -161,41 +158,12 @@ impl Follower {
         let is_in_set = match &progress.membership {
             _ if commit.vote.is_some() => true,
             Some((hash, is_in_set)) if *hash == commit.validators_hash => *is_in_set,
-            _ => self.power(&format!("height={height}&")).await?.0 > 0,
+            _ => self.node.voting_power(Some(height), self.subject.address).await?.0 > 0,
         };
         progress.membership = Some((commit.validators_hash.clone(), is_in_set));
         let is_new = Some(height) >= progress.first;
         self.notes.send_modify(|notes| notes.add_commit(height, commit, is_in_set, is_new));
         Ok(is_in_set)
-    }
-
-    /// The voting power of the key, and that of all validators.
-    async fn power(&self, height: &str) -> Result<(u64, u64), String> {
-        #[derive(Deserialize)]
-        struct Page {
-            validators: Vec<Validator>,
-            total: String,
-        }
-        #[derive(Deserialize)]
-        struct Validator {
-            address: String,
-            voting_power: String,
-        }
-        let number = |text: &str| text.parse::<u64>().map_err(|_| "its validators have an invalid number");
-        let (address, mut own, mut all, mut count) = (hex::encode_upper(self.subject.address), 0, 0_u64, 0);
-        for page in 1..=PAGES_MAX {
-            let page: Page =
-                self.node.result(&format!("/validators?{height}page={page}&per_page=100")).await?;
-            for validator in &page.validators {
-                let power = number(&validator.voting_power)?;
-                (all, count) = (all.saturating_add(power), count + 1);
-                own = if validator.address == address { power } else { own };
-            }
-            if count >= number(&page.total)? {
-                return Ok((own, all));
-            }
-        }
-        Err(format!("it has more than {PAGES_MAX} pages of validators"))
     }
 
     /// Why the Cosmos SDK has removed the validator. `None`: it has not, or this is another application.

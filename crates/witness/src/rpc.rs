@@ -21,30 +21,25 @@ use time::format_description::well_known::Rfc3339;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// A status has about 2 KiB, a commit of 200 validators about 50 KiB, or 1 MiB with ML-DSA-65 keys.
 const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Each has 100 validators.
+const PAGES_MAX: u64 = 20;
 /// On known chains, blocks are seconds apart. If the newest block is older than this, the node stands still.
 const BLOCK_AGE_MAX: time::Duration = time::Duration::minutes(1);
 
 /// A chain and its newest height.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Head {
-    /// The chain, as the node calls it.
     pub chain_id: String,
-    /// Its newest block.
     pub height: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeStatus {
-    /// Its chain and the newest block that it has.
     pub head: Head,
-    /// It has not caught up with its chain.
     pub catching_up: bool,
 }
 
 /// Asks the node at `url` for the head of its chain.
-///
-/// # Errors
-/// If the node does not answer, does not report its head, is catching up, or stands still. The error is text.
 pub async fn head(url: &str) -> Result<Head, String> {
     CometNode::at(url)?.head().await
 }
@@ -63,9 +58,6 @@ impl std::fmt::Display for CometNode {
 
 impl CometNode {
     /// The node at `url`, such as `http://HOST:PORT` or `https://HOST`.
-    ///
-    /// # Errors
-    /// If the address is invalid, or this machine trusts no CA. The error is text.
     pub fn at(url: &str) -> Result<Self, String> {
         let settings = Settings {
             authorities: None,
@@ -78,10 +70,7 @@ impl CometNode {
         Ok(Self { client })
     }
 
-    /// The head of its chain.
-    ///
-    /// # Errors
-    /// As [`head()`].
+    /// The head of its chain. A node that is catching up or stands still gives an error.
     pub async fn head(&self) -> Result<Head, String> {
         match self.newest_block().await? {
             (head, None) => Ok(head),
@@ -93,9 +82,6 @@ impl CometNode {
     }
 
     /// The newest block of a node that has caught up. If the chain may be further, also the reason as text.
-    ///
-    /// # Errors
-    /// If the node does not answer, does not report its head, or is catching up. The error is text.
     pub async fn newest_block(&self) -> Result<(Head, Option<String>), String> {
         let body = self.get("/status").await?;
         let NodeStatus { head, catching_up } = status_of(&body)?;
@@ -105,28 +91,47 @@ impl CometNode {
         Ok((head, check_block_age(&body).err()))
     }
 
-    /// The status that the node reports.
-    ///
-    /// # Errors
-    /// If the node does not answer, or a field is missing. The error is text.
     pub async fn status(&self) -> Result<NodeStatus, String> {
         status_of(&self.get("/status").await?)
     }
 
     /// The commit of one height, as the node's JSON answer.
-    ///
-    /// # Errors
-    /// If the node does not answer. The error is text.
     pub async fn commit(&self, height: u64) -> Result<Value, String> {
         self.get(&format!("/commit?height={height}")).await
     }
 
     /// One page of the validators of a height, as the node's JSON answer. The first page is 1.
-    ///
-    /// # Errors
-    /// If the node does not answer. The error is text.
     pub async fn validators(&self, height: u64, page: u64) -> Result<Value, String> {
         self.get(&format!("/validators?height={height}&page={page}&per_page=100")).await
+    }
+
+    /// The voting power of one validator, and that of all. Without a height, it is the present one.
+    pub async fn voting_power(&self, height: Option<u64>, address: [u8; 20]) -> Result<(u64, u64), String> {
+        #[derive(Deserialize)]
+        struct Page {
+            validators: Vec<Validator>,
+            total: String,
+        }
+        #[derive(Deserialize)]
+        struct Validator {
+            address: String,
+            voting_power: String,
+        }
+        let number = |text: &str| text.parse::<u64>().map_err(|_| "its validators have an invalid number");
+        let (address, mut own, mut all, mut count) = (hex::encode_upper(address), 0, 0_u64, 0);
+        let height = height.map(|height| format!("height={height}&")).unwrap_or_default();
+        for page in 1..=PAGES_MAX {
+            let page: Page = self.result(&format!("/validators?{height}page={page}&per_page=100")).await?;
+            for validator in &page.validators {
+                let power = number(&validator.voting_power)?;
+                (all, count) = (all.saturating_add(power), count + 1);
+                own = if validator.address == address { power } else { own };
+            }
+            if count >= number(&page.total)? {
+                return Ok((own, all));
+            }
+        }
+        Err(format!("it has more than {PAGES_MAX} pages of validators"))
     }
 
     pub(crate) async fn get(&self, path: &str) -> Result<Value, String> {
@@ -164,17 +169,11 @@ pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
 }
 
 /// One field of an answer.
-///
-/// # Errors
-/// If the field is missing. The error is text.
 pub fn field<'a>(body: &'a Value, pointer: &str) -> Result<&'a Value, String> {
     body.pointer(pointer).ok_or_else(|| format!("its answer has no {pointer}"))
 }
 
 /// A height, which CometBFT writes as text.
-///
-/// # Errors
-/// If the height is missing, or is not a number. The error is text.
 pub fn height_at(body: &Value, pointer: &str) -> Result<u64, String> {
     let height = field(body, pointer)?.as_str().ok_or("its height is not a string")?;
     height.parse().map_err(|_| format!("its height {height:?} is not a number"))

@@ -9,7 +9,7 @@ use crate::output::{self, OutputFormat};
 use clap::{ArgGroup, Args};
 use interlock_core::PublicKey;
 use interlock_document as document;
-use interlock_signer::comet_rpc::{CometNode, Head, field, height_at};
+use interlock_signer::comet_rpc::{CometNode, Head};
 use interlock_signer::parse_public_key;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
@@ -76,8 +76,11 @@ pub(crate) async fn check_stopped(args: &KeyCheckStoppedArgs) -> Result<(), CliE
     let Head { chain_id, height: before } = status.head;
     output::note(&format!("{chain_id} is at height {before}; waiting for new blocks"));
     let wait = Duration::from_secs(args.wait);
-    if !wait_for_height(&node, before + IN_FLIGHT_BLOCKS + BLOCKS, wait).await.map_err(unclear)? {
-        let voting_power = voting_power(&node, before, address).await.map_err(unclear)?;
+    if !wait_for_height(&node, before.saturating_add(IN_FLIGHT_BLOCKS + BLOCKS), wait)
+        .await
+        .map_err(unclear)?
+    {
+        let voting_power = node.voting_power(Some(before), address.0).await.map_err(unclear)?;
         return Err(unclear(no_blocks_text(args.wait, voting_power)));
     }
     let absent = check_absent(&node, &chain_id, address, BLOCKS).await;
@@ -119,26 +122,6 @@ async fn wait_for_height(node: &CometNode, height: u64, wait: Duration) -> Resul
         tokio::time::sleep(LOOK_EVERY).await;
     }
     Ok(true)
-}
-
-/// The voting power of a validator, and that of all.
-async fn voting_power(node: &CometNode, height: u64, address: CometAddress) -> Result<(u64, u64), String> {
-    let (mut own, mut all, mut seen) = (0, 0, 0);
-    for page in 1.. {
-        let body = node.validators(height, page).await?;
-        let validators = field(&body, "/result/validators")?.as_array().ok_or("it lists no validators")?;
-        for validator in validators {
-            let power = height_at(validator, "/voting_power")?;
-            all += power;
-            let is_ours = field(validator, "/address")?.as_str() == Some(&address.to_string());
-            own += if is_ours { power } else { 0 };
-        }
-        seen += validators.len() as u64;
-        if validators.is_empty() || seen >= height_at(&body, "/result/total")? {
-            break;
-        }
-    }
-    Ok((own, all))
 }
 
 /// The text for a chain without new blocks. That is no proof: this node may be disconnected from its chain. Only an

@@ -22,7 +22,7 @@ const NIL: u64 = 3;
 
 /// A validator's address, as in blocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct CometAddress([u8; 20]);
+pub(crate) struct CometAddress(pub(crate) [u8; 20]);
 
 impl CometAddress {
     /// `None`: no CometBFT chain has such a key.
