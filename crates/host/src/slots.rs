@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -42,7 +42,7 @@ impl Slots {
     }
 }
 
-/// The connections that each address may have open.
+/// The connections that each address may have open. An IPv6 host can use a whole /64 network, so the network counts.
 #[derive(Debug)]
 pub struct AddressSlots {
     free: HashMap<IpAddr, Arc<Semaphore>>,
@@ -60,7 +60,11 @@ impl AddressSlots {
             // Before the table grows, forget the addresses without a slot.
             self.free.retain(|_, free| Arc::strong_count(free) > 1);
         }
-        let free = self.free.entry(from).or_insert_with(|| Arc::new(Semaphore::new(self.per_address_max)));
+        let host = match from.to_canonical() {
+            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX)).into(),
+            address => address,
+        };
+        let free = self.free.entry(host).or_insert_with(|| Arc::new(Semaphore::new(self.per_address_max)));
         Some(Slot { _taken: Arc::clone(free).try_acquire_owned().ok()? })
     }
 }
@@ -68,6 +72,20 @@ impl AddressSlots {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_addresses_of_one_host_count_together() {
+        for (first, second, is_same_host) in [
+            ("2001:db8:0:1::1", "2001:db8:0:1:ffff:ffff:ffff:ffff", true),
+            ("2001:db8:0:1::1", "2001:db8::1", false),
+            ("192.0.2.1", "::ffff:192.0.2.1", true),
+            ("::ffff:192.0.2.1", "::ffff:192.0.2.2", false),
+        ] {
+            let mut slots = AddressSlots::new(1);
+            let _taken = slots.take(first.parse().unwrap()).unwrap();
+            assert_eq!(slots.take(second.parse().unwrap()).is_none(), is_same_host, "{first} {second}");
+        }
+    }
 
     #[test]
     fn an_address_keeps_its_count_while_many_others_come_and_go() {

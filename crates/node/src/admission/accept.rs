@@ -5,7 +5,7 @@ use crate::config::Limits;
 use interlock_host::{AddressSlots, Listener, Slot, Stream};
 use interlock_tls::{Guarded, OwnerError, Speaks, TlsMaterial, Watch, Watched, owner_of};
 use std::io;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Context;
@@ -30,14 +30,6 @@ pub(crate) struct Port {
     pub(crate) accounts: Arc<Accounts>,
     listener: Listener,
     tls: TlsMaterial,
-}
-
-/// The address under which a host is counted. An IPv6 host can use a whole /64 network, so the network is counted.
-fn host_of(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX)).into(),
-        address => address,
-    }
 }
 
 impl Port {
@@ -81,7 +73,7 @@ impl Acceptor {
             tokio::select! {
                 accepted = listener.accept() => match accepted {
                     Ok((stream, from)) => {
-                        if let Some(slots) = by_host.take(host_of(from.ip())).zip(try_take(&of_all)) {
+                        if let Some(slots) = by_host.take(from.ip()).zip(try_take(&of_all)) {
                             handshakes.spawn(self.clone().handshake(stream, from, slots));
                         } else {
                             self.accounts.counts.connections.add_one();
