@@ -9,7 +9,7 @@ use crate::machine::{Input, Mode};
 use crate::message::{Plan, Target};
 use crate::timeline::Timeline;
 use crate::verify::verify_hooks;
-use crate::watchdog::{UnitError, state_of_unit};
+use crate::watchdog::{MANAGER_LIMIT, UnitError, state_of_unit};
 use interlock_client::{
     CallLimits, Channels, ChannelsError, GetKeyError, GuardClient, KeySelector, LOOK_EVERY, LeaderClient,
     Repeat, TlsError, TlsMaterial, get_key,
@@ -234,11 +234,11 @@ async fn find_key(
 /// Refuses a unit that starts automatically, because mode `run` must control every start.
 fn check_unit(config: &AgentConfig) -> Result<(), AgentError> {
     let Some(target) = config.unit_target() else { return Ok(()) };
-    let state = state_of_unit(&target, "LoadState")?;
+    let state = state_of_unit(&target, "LoadState", MANAGER_LIMIT)?;
     if state != "loaded" {
         return Err(AgentError::NoUnit { unit: target.unit, state });
     }
-    let enabled = state_of_unit(&target, "UnitFileState")?;
+    let enabled = state_of_unit(&target, "UnitFileState", MANAGER_LIMIT)?;
     if config.mode == Mode::Run && enabled.starts_with("enabled") {
         return Err(AgentError::UnitEnabled { unit: target.unit });
     }

@@ -9,13 +9,12 @@
 use crate::agent::AgentError;
 use crate::control::ControlError;
 use crate::message::{UnitTarget, line};
-use crate::watchdog::{UnitError, end_unit};
+use crate::watchdog::{MANAGER_LIMIT, UnitError, end_unit};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-const LIMIT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// What a fence without a record reads of `agent.toml`. Mistakes in other settings do not stop it.
@@ -53,10 +52,10 @@ pub fn fence(config: FenceConfig) -> Result<bool, AgentError> {
 }
 
 fn kill(target: &UnitTarget) -> Result<(), ControlError> {
-    let until = Instant::now() + LIMIT;
-    while !end_unit(target) {
+    let until = Instant::now() + MANAGER_LIMIT;
+    while !end_unit(target, until.saturating_duration_since(Instant::now())) {
         if Instant::now() >= until {
-            return Err(ControlError::NotGone { seconds: LIMIT.as_secs() });
+            return Err(ControlError::NotGone { seconds: MANAGER_LIMIT.as_secs() });
         }
         std::thread::sleep(PAUSE);
     }

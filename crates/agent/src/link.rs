@@ -7,7 +7,7 @@ use crate::control::Note;
 use crate::message::{Order, Plan, Report, Target, line};
 use crate::moment::Moment;
 use crate::processes;
-use crate::watchdog::{SELF, end_unit};
+use crate::watchdog::{MANAGER_LIMIT, SELF, end_unit};
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
 use rustix::io::Errno;
 use rustix::process::{Signal, WaitOptions, getpid, set_child_subreaper, wait};
@@ -86,7 +86,7 @@ impl Link {
             // SIGKILL also works on a stopped process. The kernel then kills its children.
             let _ended = self.child.kill();
             let unit_down = match &self.plan.target {
-                Target::Unit(target) => end_unit(target),
+                Target::Unit(target) => end_unit(target, MANAGER_LIMIT),
                 Target::Child { .. } => true,
             };
             // This also finds processes that left their group and session. Their orphaned children follow in the next

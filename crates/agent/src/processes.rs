@@ -1,7 +1,38 @@
-//! Finds the children of this process in `/proc`, and sends signals to them.
+//! Finds the children of this process in `/proc`, waits for them, and sends signals to them.
 
+use rustix::fs::{OFlags, fcntl_setfl};
 use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group};
-use std::io;
+use std::io::{self, Read};
+use std::os::fd::AsFd;
+use std::process::{Child, ExitStatus};
+use std::time::{Duration, Instant};
+
+const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// Longest output of a child that is read.
+const OUTPUT_BYTES_MAX: u64 = 4_096;
+
+/// Waits for the end of a child. `None`: it was killed after `limit`.
+pub(crate) fn wait_within(child: &mut Child, limit: Duration) -> io::Result<Option<ExitStatus>> {
+    let until = Instant::now() + limit;
+    loop {
+        if let Some(status) = child.try_wait()? {
+            return Ok(Some(status));
+        }
+        if Instant::now() >= until {
+            signal(i32::try_from(child.id()).map_err(io::Error::other)?, Signal::KILL);
+            return Ok(None);
+        }
+        std::thread::sleep(LOOK_EVERY);
+    }
+}
+
+/// What an ended child wrote to a pipe. A descendant may keep the pipe open, so this takes only what is there.
+pub(crate) fn output(pipe: impl Read + AsFd) -> io::Result<String> {
+    fcntl_setfl(&pipe, OFlags::NONBLOCK)?;
+    let mut bytes = Vec::new();
+    let _would_block = pipe.take(OUTPUT_BYTES_MAX).read_to_end(&mut bytes);
+    Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
+}
 
 /// The current children, including ended ones that were not collected yet. After an error, it is unknown which
 /// processes are alive.

@@ -4,16 +4,14 @@
 
 use crate::config::{AgentConfig, ConfigError, HookConfig};
 use crate::processes;
-use rustix::fs::{Access, OFlags, access, fcntl_setfl};
-use rustix::process::Signal;
+use rustix::fs::{Access, access};
 use std::io::{self, Read as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// Longest first line of a script, and longest message of `verify`, in bytes.
+/// Longest first line of a script, in bytes.
 const READ_BYTES: u64 = 4_096;
 const VERIFY: &str = "hooks.verify.command";
 
@@ -64,22 +62,10 @@ fn run(
     let mut command = Command::new(&words[0]);
     command.args(&words[1..]).env("INTERLOCK_KEY", config.key.to_string()).env("INTERLOCK_HOOK", "verify");
     command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer).process_group(0);
-    let mut child = command.spawn()?;
-    let until = Instant::now() + Duration::from_millis(*limit_ms);
-    let status = loop {
-        if let Some(status) = child.try_wait()? {
-            break status;
-        }
-        if Instant::now() >= until {
-            processes::signal(i32::try_from(child.id()).map_err(io::Error::other)?, Signal::KILL);
-            return Ok(Some(format!("no result after {limit_ms} ms: run it by hand, or increase limit_ms")));
-        }
-        std::thread::sleep(LOOK_EVERY);
+    let Some(status) = processes::wait_within(&mut command.spawn()?, Duration::from_millis(*limit_ms))?
+    else {
+        return Ok(Some(format!("no result after {limit_ms} ms: run it by hand, or increase limit_ms")));
     };
-    // A descendant may keep the pipe open, so take only what is there.
-    fcntl_setfl(&output, OFlags::NONBLOCK)?;
-    let mut message = Vec::new();
-    let _would_block = output.take(READ_BYTES).read_to_end(&mut message);
-    let message = String::from_utf8_lossy(&message).trim().replace('\n', "; ");
+    let message = processes::output(output)?.replace('\n', "; ");
     Ok((!status.success()).then(|| format!("{message} ({status})")))
 }

@@ -34,7 +34,7 @@ use unit::{Unit, UnitEvent};
 
 pub(crate) use spawn::SELF;
 pub use unit::UnitError;
-pub(crate) use unit::{end_unit, state_of_unit};
+pub(crate) use unit::{MANAGER_LIMIT, end_unit, state_of_unit};
 
 /// Longest wait in one turn. It also limits how late a deadline is noticed after the machine was suspended.
 const TURN_MAX: Duration = Duration::from_millis(50);

@@ -19,6 +19,8 @@ use std::time::Duration;
 const JOB_LIMIT: Duration = Duration::from_millis(1_000);
 /// `start` waits until the unit is up. After this time, the watchdog only checks its state.
 const START_LIMIT: Duration = Duration::from_millis(60_000);
+/// Longest wait for the service manager outside the watchdog. D-Bus itself gives up after 25 s.
+pub(crate) const MANAGER_LIMIT: Duration = Duration::from_secs(30);
 /// Pause between two checks of a unit in the right state.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 /// The same while the unit runs and has its link in [`RUN_LINKS`], which shows each change. `systemctl` is expensive.
@@ -301,27 +303,35 @@ pub enum UnitError {
     Answer { program: String, unit: String, answer: String },
 }
 
-/// Reads a property of a unit. It waits for the answer, so the watchdog must not call it.
-pub(crate) fn state_of_unit(target: &UnitTarget, property: &str) -> Result<String, UnitError> {
+/// Reads a property of a unit. It waits up to `limit`, so the watchdog must not call it.
+pub(crate) fn state_of_unit(
+    target: &UnitTarget,
+    property: &str,
+    limit: Duration,
+) -> Result<String, UnitError> {
     let program = target.systemctl.display().to_string();
-    let output = Command::new(&target.systemctl)
-        .args(["show", &format!("--property={property}"), "--value", &target.unit])
-        .stdin(Stdio::null())
-        .output()
-        .map_err(|source| UnitError::Start { program: program.clone(), source })?;
-    let answer = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-    if output.status.success() {
+    let failed = |source| UnitError::Start { program: program.clone(), source };
+    let (output, writer) = io::pipe().map_err(failed)?;
+    let mut show = Command::new(&target.systemctl);
+    show.args(["show", &format!("--property={property}"), "--value", &target.unit]);
+    let mut child = show.stdin(Stdio::null()).stdout(writer).stderr(Stdio::null()).spawn().map_err(failed)?;
+    let status = processes::wait_within(&mut child, limit).map_err(failed)?;
+    let status = status.ok_or_else(|| failed(io::Error::other(format!("no answer within {limit:?}"))))?;
+    let answer = processes::output(output).map_err(failed)?;
+    if status.success() {
         Ok(answer)
     } else {
         Err(UnitError::Answer { program, unit: target.unit.clone(), answer })
     }
 }
 
-/// Kills and stops a unit once, and returns whether it is down. It waits, so the watchdog must not call it.
-pub(crate) fn end_unit(target: &UnitTarget) -> bool {
+/// Kills and stops a unit once, and returns whether it is down. It waits up to `limit`, so the watchdog must not call
+/// it. Each run of `systemctl` gets a third of that time, so that one that hangs does not prevent the others.
+pub(crate) fn end_unit(target: &UnitTarget, limit: Duration) -> bool {
     for verb in [Verb::Kill, Verb::Stop] {
         // Only the state afterwards counts.
-        let _tried = command(target, verb).status();
+        let _tried =
+            command(target, verb).spawn().map(|mut child| processes::wait_within(&mut child, limit / 3));
     }
-    state_of_unit(target, "ActiveState").is_ok_and(|state| is_active(&state) == Some(false))
+    state_of_unit(target, "ActiveState", limit / 3).is_ok_and(|state| is_active(&state) == Some(false))
 }

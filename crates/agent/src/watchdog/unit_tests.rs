@@ -1,6 +1,6 @@
 //! A unit whose manager gives each answer when and as the test says.
 
-use super::unit::{Unit, UnitEvent, end_unit};
+use super::unit::{MANAGER_LIMIT, Unit, UnitEvent, end_unit};
 use super::{Ending, Watchdog};
 use crate::message::{Order, Plan, Target, UnitTarget};
 use crate::moment::Moment;
@@ -235,10 +235,19 @@ fn without_a_watchdog_a_unit_is_killed_then_stopped_and_only_its_state_counts() 
     for (answer, down) in answers.into_iter().chain([("echo inactive; exit 1".to_owned(), false)]) {
         let body = format!("echo \"$*\" >> calls\n[ $1 = show ] || exit 1\n{answer}");
         let (directory, target) = systemctl(&body, false);
-        assert_eq!(end_unit(&target), down, "{answer}");
+        assert_eq!(end_unit(&target, MANAGER_LIMIT), down, "{answer}");
         let calls = std::fs::read_to_string(directory.path().join("calls")).unwrap();
         assert_eq!(calls, format!("{KILL}\n{STOP}\nshow --property=ActiveState --value validator.service\n"));
     }
+}
+
+#[test]
+fn a_systemctl_that_hangs_is_given_up_and_its_unit_is_not_down() {
+    // Each call prints a good answer, and then hangs as long as its directory exists.
+    let (_directory, target) = systemctl("echo inactive\nwhile [ -e systemctl ]; do sleep 0.05; done", false);
+    let (done, ended) = std::sync::mpsc::channel();
+    std::thread::spawn(move || done.send(end_unit(&target, Duration::from_millis(300))));
+    assert_eq!(ended.recv_timeout(MANAGER_LIMIT), Ok(false));
 }
 
 fn watchdog(comes_up_passive: bool, until: Moment) -> (TempDir, Watchdog) {
