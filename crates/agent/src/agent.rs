@@ -120,7 +120,6 @@ impl Agent {
         Ok(Self { me, notes, ended, channels, _certificates: certificates, _lock: lock })
     }
 
-    /// This process as a lease holder.
     pub fn holder(&self) -> &Holder {
         &self.me
     }

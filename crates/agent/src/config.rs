@@ -371,7 +371,7 @@ mod tests {
         );
         assert!(matches!(
             refused("limit_ms = 3000", "limit_ms = 6000"),
-            ConfigError::Timeline(TimelineError::DemotionDoesNotFit { demotion_ms: 6_000, .. })
+            ConfigError::Timeline(error) if error.to_string().contains("may take 6000 ms")
         ));
         for (hooks, min) in [("", 4_000), ("check = { command = [\"check\"] }\n", 8_000)] {
             let hooks = format!("[hooks]\nunhealthy_after_ms = 7999\n{hooks}[hooks.on_gain]");
@@ -382,7 +382,7 @@ mod tests {
         let run = GOOD.replace("\"identity\"", "\"run\"").replace("15000", "11000");
         assert!(matches!(
             parse(&run).unwrap().check(),
-            Err(ConfigError::Timeline(TimelineError::DemotionDoesNotFit { demotion_ms: 5_000, .. }))
+            Err(ConfigError::Timeline(error)) if error.to_string().contains("may take 5000 ms")
         ));
     }
 }

@@ -19,7 +19,6 @@ const TURN_MAX: Duration = Duration::from_millis(50);
 /// If the agent must end but cannot confirm that all processes are gone, it gives up after this time.
 const NOT_GONE_MAX: Duration = Duration::from_secs(30);
 
-/// A message to this thread.
 #[derive(Debug)]
 pub(crate) enum Note {
     /// For the machine.

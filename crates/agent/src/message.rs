@@ -50,14 +50,24 @@ pub(crate) enum Order {
     Plan(Plan),
     /// Kill everything at this time.
     Until(Moment),
-    /// Start the validator.
-    Start { epoch: u64 },
+    Start {
+        epoch: u64,
+    },
     /// Run a hook, in place of a running one.
-    Hook { hook: Hook, limit_ms: u64, epoch: u64, why: Why },
+    Hook {
+        hook: Hook,
+        limit_ms: u64,
+        epoch: u64,
+        why: Why,
+    },
     /// Send SIGTERM, and SIGKILL after the limit.
-    Terminate { order: u64, limit_ms: u64 },
-    /// Kill everything now.
-    Kill { order: u64 },
+    Terminate {
+        order: u64,
+        limit_ms: u64,
+    },
+    Kill {
+        order: u64,
+    },
 }
 
 /// From the watchdog.
@@ -65,16 +75,23 @@ pub(crate) enum Order {
 pub(crate) enum Report {
     /// The deadline that the watchdog now uses.
     Holds(Moment),
-    /// The validator runs.
     Started,
     /// The validator is active, but the agent did not activate it.
     Unleased,
     /// A hook ended. It has worked only if all its descendants are gone.
-    Hook { hook: Hook, worked: bool, how: String },
+    Hook {
+        hook: Hook,
+        worked: bool,
+        how: String,
+    },
     /// No process is alive any more, without an order.
-    Ended { how: String },
+    Ended {
+        how: String,
+    },
     /// No process is alive any more, as ordered.
-    Gone { order: u64 },
+    Gone {
+        order: u64,
+    },
 }
 
 pub(crate) fn line(message: &impl Serialize) -> Vec<u8> {

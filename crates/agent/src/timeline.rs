@@ -43,29 +43,9 @@ fn clock_rate_error_ppm() -> u64 {
 }
 
 /// The times contradict each other. Each value is as configured, or derived from `ttl_ms`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum TimelineError {
-    #[error("lease.{field} is {value}: use {min} to {max}")]
-    Range { field: &'static str, value: u64, min: u64, max: u64 },
-    /// One lost renewal would cause a demotion.
-    #[error(
-        "lease.demote_after_ms is {demote_after_ms}: two renewals must fit before it, at renew_every_ms {renew_every_ms} each"
-    )]
-    DemotesTooEarly { demote_after_ms: u64, renew_every_ms: u64 },
-    /// The lease would end before the demotion is complete.
-    #[error(
-        "demotion begins at {demote_after_ms} ms and may take {demotion_ms} ms, but SIGKILL follows at {fence_after_ms} ms (ttl_ms {ttl_ms} minus \
-            kill_margin_ms {kill_margin_ms} and the clock error): increase lease_ttl_ms of the key, or shorten the hooks"
-    )]
-    DemotionDoesNotFit {
-        ttl_ms: u64,
-        fence_after_ms: u64,
-        kill_margin_ms: u64,
-        demote_after_ms: u64,
-        /// The limits of `on_lose` and of the normal stop together.
-        demotion_ms: u64,
-    },
-}
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct TimelineError(String);
 
 /// The times of a lease, after the checks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,21 +72,22 @@ impl LeaseConfig {
             in_range("kill_margin_ms", self.kill_margin_ms.unwrap_or(ttl_ms / 8), 100, ttl_ms / 2)?;
         let error_ppm =
             in_range("clock_rate_error_ppm", self.clock_rate_error_ppm, 1, CLOCK_RATE_ERROR_PPM_MAX)?;
+        // One lost renewal must not cause a demotion.
         if demote_after_ms < renew_every_ms.saturating_mul(2) {
-            return Err(TimelineError::DemotesTooEarly { demote_after_ms, renew_every_ms });
+            return Err(TimelineError(format!(
+                "lease.demote_after_ms is {demote_after_ms}: two renewals must fit before it, at renew_every_ms {renew_every_ms} each"
+            )));
         }
         // Rounded up, so that the assumed error is never too small.
         let clock_error_ms = (ttl_ms * error_ppm).div_ceil(1_000_000);
         let fence_after_ms = ttl_ms.saturating_sub(clock_error_ms).saturating_sub(kill_margin_ms);
         let demotion_ms = millis(demotion);
         if demote_after_ms.saturating_add(demotion_ms) > fence_after_ms {
-            return Err(TimelineError::DemotionDoesNotFit {
-                ttl_ms,
-                fence_after_ms,
-                kill_margin_ms,
-                demote_after_ms,
-                demotion_ms,
-            });
+            return Err(TimelineError(format!(
+                "demotion begins at {demote_after_ms} ms and may take {demotion_ms} ms, but SIGKILL follows at \
+                 {fence_after_ms} ms (ttl_ms {ttl_ms} minus kill_margin_ms {kill_margin_ms} and the clock error): \
+                 increase lease_ttl_ms of the key, or shorten the hooks"
+            )));
         }
         Ok(Timeline {
             renew_every: Duration::from_millis(renew_every_ms),
@@ -131,7 +112,8 @@ impl Timeline {
 }
 
 fn in_range(field: &'static str, value: u64, min: u64, max: u64) -> Result<u64, TimelineError> {
-    (min..=max).contains(&value).then_some(value).ok_or(TimelineError::Range { field, value, min, max })
+    let wrong = || TimelineError(format!("lease.{field} is {value}: use {min} to {max}"));
+    if (min..=max).contains(&value) { Ok(value) } else { Err(wrong()) }
 }
 
 #[cfg(test)]
@@ -165,29 +147,22 @@ mod tests {
 
     #[test]
     fn times_that_contradict_each_other_are_named() {
-        let refused = |config: LeaseConfig| config.timeline(FIVE_SECONDS).unwrap_err();
-        assert_eq!(
-            refused(LeaseConfig { ttl_ms: 999, ..PLAIN }),
-            TimelineError::Range { field: "ttl_ms", value: 999, min: 1_000, max: 600_000 }
-        );
-        assert!(matches!(
-            refused(LeaseConfig { clock_rate_error_ppm: 0, ..PLAIN }),
-            TimelineError::Range { field: "clock_rate_error_ppm", value: 0, .. }
-        ));
-        assert_eq!(
-            refused(LeaseConfig { renew_every_ms: Some(4_000), ..PLAIN }),
-            TimelineError::DemotesTooEarly { demote_after_ms: 7_500, renew_every_ms: 4_000 }
-        );
-        assert_eq!(
-            refused(LeaseConfig { demote_after_ms: Some(8_096), ..PLAIN }),
-            TimelineError::DemotionDoesNotFit {
-                ttl_ms: 15_000,
-                fence_after_ms: 13_095,
-                kill_margin_ms: 1_875,
-                demote_after_ms: 8_096,
-                demotion_ms: 5_000,
-            }
-        );
+        for (config, expected) in [
+            (LeaseConfig { ttl_ms: 999, ..PLAIN }, "lease.ttl_ms is 999: use 1000 to 600000"),
+            (LeaseConfig { clock_rate_error_ppm: 0, ..PLAIN }, "lease.clock_rate_error_ppm is 0: use"),
+            (
+                LeaseConfig { renew_every_ms: Some(4_000), ..PLAIN },
+                "lease.demote_after_ms is 7500: two renewals must fit before it, at renew_every_ms 4000 each",
+            ),
+            (
+                LeaseConfig { demote_after_ms: Some(8_096), ..PLAIN },
+                "demotion begins at 8096 ms and may take 5000 ms, but SIGKILL follows at 13095 ms (ttl_ms 15000 minus \
+                 kill_margin_ms 1875 and",
+            ),
+        ] {
+            let TimelineError(problem) = config.timeline(FIVE_SECONDS).unwrap_err();
+            assert!(problem.starts_with(expected), "{problem}");
+        }
         assert!(LeaseConfig { demote_after_ms: Some(8_095), ..PLAIN }.timeline(FIVE_SECONDS).is_ok());
     }
 }

@@ -28,7 +28,6 @@ const ROUND_MAX: u32 = i32::MAX as u32;
 pub enum StateForm {
     /// `priv_validator_state.json` of CometBFT.
     Cometbft,
-    /// The consensus state of tmkms.
     Tmkms,
 }
 

@@ -13,7 +13,6 @@ pub mod trail;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-/// Why a file gives no signing history.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {problem}", path.display())]
 pub struct FileError {

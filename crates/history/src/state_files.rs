@@ -16,7 +16,6 @@ use std::path::{Path, PathBuf};
 /// Far above any signer's state file.
 const STATE_FILE_BYTES_MAX: u64 = 1024 * 1024;
 
-/// The content of one file.
 pub struct StateFile {
     path: PathBuf,
     /// `None`: the operator named the form of the file.

@@ -18,7 +18,6 @@ impl BlockingClient {
         Ok(Self { client, runtime: Builder::new_current_thread().enable_all().build()? })
     }
 
-    /// Sends one request, like [`Client::send`].
     pub fn send(&self, request: Request) -> Result<Answer, HttpError> {
         self.runtime.block_on(self.client.send(request))
     }

@@ -29,7 +29,6 @@ const IDLE_MAX: Duration = Duration::from_secs(60);
 /// Why there is no answer, or only a part of it.
 #[derive(Debug, thiserror::Error)]
 pub enum HttpError {
-    /// No connection to the server.
     #[error("cannot connect: {}{}", .0, connect_remedy(.0))]
     Connect(io::Error),
     /// The server has a wrong certificate, or does not use TLS.
@@ -38,7 +37,6 @@ pub enum HttpError {
     /// The path is invalid. Nothing was sent.
     #[error("the path has characters that URLs cannot have")]
     Path,
-    /// The connection broke during the exchange.
     #[error("connection lost: {0}")]
     Broken(#[from] hyper::Error),
     #[error("no answer within {0:?}")]
@@ -112,9 +110,6 @@ impl Request {
 }
 
 /// A header value that is not shown in logs.
-///
-/// # Errors
-/// If the text cannot be a header value.
 pub fn secret_header(text: &str) -> Result<HeaderValue, TargetError> {
     let mut value = HeaderValue::try_from(text).map_err(|_| TargetError::Token)?;
     value.set_sensitive(true);
@@ -163,9 +158,6 @@ impl fmt::Debug for Client {
 
 impl Client {
     /// Creates a client. For https, reads the trusted CAs.
-    ///
-    /// # Errors
-    /// If the CAs or the client certificate cannot be used.
     pub fn new(target: Target, settings: &Settings<'_>) -> Result<Self, TargetError> {
         let tls = match target.is_secure {
             false => None,
@@ -187,10 +179,7 @@ impl Client {
         self
     }
 
-    /// Sends one request.
-    ///
-    /// # Errors
-    /// If no status came in time. The server may still have received the request.
+    /// Sends one request. After an error, the server may still have received it.
     pub async fn send(&self, request: Request) -> Result<Answer, HttpError> {
         let until = Instant::now() + self.timeout;
         let late = || HttpError::TimedOut(self.timeout);
@@ -211,9 +200,6 @@ impl Client {
     }
 
     /// Sends a request that changes the protocol of a new connection. The caller limits all that follows.
-    ///
-    /// # Errors
-    /// If the server does not agree in time.
     pub async fn upgrade(
         &self,
         request: Request,

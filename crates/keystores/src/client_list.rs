@@ -25,9 +25,7 @@ pub(super) struct Definition {
 }
 
 /// Reads the list in this folder. Empty: there is no list.
-///
-/// # Errors
-/// If the list is unreadable. Then it is unknown which validators are disabled, so no key of the folder may sign.
+/// After an error, it is unknown which validators are disabled, so no key of the folder may sign.
 pub(super) fn read(validators: &Path) -> io::Result<Vec<(PublicKey, Definition)>> {
     let file = validators.join(FILE);
     if !file.try_exists()? {

@@ -37,7 +37,6 @@ pub enum KeyFolder {
     Cloud(CloudSecrets),
 }
 
-/// Where the passwords of a folder of keystores are.
 #[derive(Debug, Clone)]
 pub enum Passwords {
     /// `NAME.txt` in this folder for each `NAME.json`.
@@ -46,7 +45,6 @@ pub enum Passwords {
     File(PathBuf),
 }
 
-/// The keys of a folder.
 #[derive(Default)]
 pub struct LoadedKeys {
     pub keys: BTreeMap<PublicKey, ValidatorKey>,
@@ -114,7 +112,6 @@ pub(super) struct Content {
     pub(super) disabled: BTreeSet<PublicKey>,
 }
 
-/// A file that gave no key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {reason}", file.display())]
 pub struct KeyFailure {
@@ -164,9 +161,6 @@ impl PasswordFile {
 impl KeyFolder {
     /// Loads the keys on all processors, but opens no keystore and reads no secret that `skipped` names. Blocks:
     /// opening a keystore can take a second and 256 MiB of memory.
-    ///
-    /// # Errors
-    /// If the folder itself cannot be read.
     pub fn load_except(&self, skipped: &BTreeSet<Origin>) -> io::Result<LoadedKeys> {
         Ok(self.content()?.load(skipped))
     }
@@ -273,7 +267,6 @@ impl LoadedKeys {
         self.keys.entry(key.public_key()).or_insert(key).origins.extend(origins);
     }
 
-    /// Adds the keys of another folder.
     pub fn append(&mut self, other: Self) {
         other.keys.into_values().for_each(|key| self.insert(key));
         self.failures.extend(other.failures);

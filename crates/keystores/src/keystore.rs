@@ -17,14 +17,12 @@ use std::collections::HashMap;
 use unicode_normalization::UnicodeNormalization as _;
 use zeroize::Zeroizing;
 
-/// The version that Interlock reads.
 const VERSION: u64 = 4;
 /// Most memory for deriving a key from the password, bytes. Common keystores need 256 MiB.
 const MEMORY_MAX: u64 = 1 << 30;
 /// Most rounds for deriving a key from the password. Common keystores have 262,144.
 const ROUNDS_MAX: u32 = 1 << 24;
 
-/// Why a keystore does not open.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeystoreError {
     /// Not a keystore, or it uses an algorithm that is not in EIP-2335.

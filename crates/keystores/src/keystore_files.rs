@@ -128,12 +128,8 @@ fn why_no_keystore(file: &Path) -> Option<String> {
         // A list, such as the deposit data of the launchpad's tool. Damaged JSON is another kind of error.
         Err(error) => error.is_data(),
     };
-    is_other.then(|| not_a_keystore(&text))
-}
-
-fn not_a_keystore(text: &str) -> String {
-    let found = document::what_is(text).map(|found| format!("; it looks like {found}"));
-    format!("it is no keystore{}", found.unwrap_or_default())
+    let found = || document::what_is(&text).map(|found| format!("; it looks like {found}"));
+    is_other.then(|| format!("it is no keystore{}", found().unwrap_or_default()))
 }
 
 /// Lists the files with one of these extensions, except hidden files.

@@ -27,7 +27,6 @@ mod parallel;
 mod pkcs11;
 mod pkcs8;
 mod place;
-mod program;
 mod repeat;
 mod server;
 mod share;
@@ -51,8 +50,7 @@ pub use named::{KeystoreFolder, NamedKeys};
 pub use octez::OctezKey;
 pub use open::StoredKey;
 pub use pkcs8::{EncryptedKey, encrypt_key_file, open_encrypted_key_file};
-pub use place::{KeyPlace, Token};
-pub use program::ProgramKey;
+pub use place::{KeyPlace, ProgramKey, Token};
 pub use share::ask::{TrialError, try_with};
 pub use share::cosigner::Cosigner;
 pub use share::deal::{Dealing, DealingError, NewShare, Wanted, deal};
@@ -93,7 +91,6 @@ pub(crate) enum Opened {
     Split(Arc<SplitKey>),
 }
 
-/// Why a key cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyError {
     #[error(transparent)]

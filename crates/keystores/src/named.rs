@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-/// The public keys of a folder.
 #[derive(Default)]
 pub struct NamedKeys {
     pub keys: BTreeSet<PublicKey>,
@@ -34,9 +33,6 @@ pub struct KeystoreFolder {
 impl KeystoreFolder {
     /// Reads a folder by the rules of a signer, without passwords: a folder of keystores, a data folder of Lighthouse
     /// or Nimbus, or its subfolder `validators`.
-    ///
-    /// # Errors
-    /// If the folder, or the list of a validator client in it, is unreadable.
     pub fn read(folder: &Path) -> io::Result<Self> {
         let of_client = folder.join("validators");
         let validators = if of_client.is_dir() { &of_client } else { folder };
@@ -67,9 +63,7 @@ impl KeystoreFolder {
 impl KeyFolder {
     /// Returns the public keys. If a keystore names the wrong public key, this is only found when the key is loaded to
     /// sign. Blocks: a keystore that names no key is decrypted.
-    ///
-    /// # Errors
-    /// If the folder itself, or a list of secrets, cannot be read, or if Vault or a cloud is unreachable.
+    /// Fails if the folder or a list of secrets cannot be read, or if Vault or a cloud is unreachable.
     pub fn public_keys(&self) -> io::Result<NamedKeys> {
         let mut keys = BTreeSet::new();
         let mut content = self.content()?;

@@ -4,7 +4,7 @@
 
 use super::file::KeyFile;
 use super::{KeyError, Opened};
-use interlock_gate::StoreError;
+use interlock_gate::{SchemeKey, StoreError};
 use serde::Deserialize;
 use std::fmt;
 use std::path::Path;
@@ -37,9 +37,27 @@ pub struct Token {
     pub look_again: Duration,
 }
 
+/// `public_key` of a `[[key]]`: a generic key. Its program keeps it, so there is nothing to open.
+#[derive(Debug, Clone)]
+pub struct ProgramKey(pub SchemeKey);
+
+impl fmt::Display for ProgramKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the key in your program")
+    }
+}
+
+impl StoreFields for ProgramKey {
+    fn resolve_paths(&mut self, _: &Path) {}
+
+    fn open(&self) -> Result<Opened, KeyError> {
+        let source = StoreError::Declined("only that program signs with it".to_owned());
+        Err(KeyError::Store { place: self.to_string(), source })
+    }
+}
+
 macro_rules! stores {
     ($($(#[$attribute:meta])* $kind:ident($fields:ty),)*) => {
-        /// Where a private key is.
         #[derive(Debug, Clone, Deserialize)]
         #[serde(tag = "kind", rename_all = "snake_case")]
         pub enum KeyPlace {
@@ -48,7 +66,7 @@ macro_rules! stores {
             File(KeyFile),
             /// `public_key`: a generic key, which its program keeps.
             #[serde(skip)]
-            Program(super::program::ProgramKey),
+            Program(ProgramKey),
             $($(#[$attribute])* $kind($fields),)*
         }
 

@@ -19,7 +19,6 @@ use crate::wal::{self, Owner, WalOptions, WalOptionsError};
 
 /// Version of the data directory as a whole.
 pub const FORMAT_VERSION: u32 = 1;
-/// Most founding members.
 pub const MEMBERS_MAX: usize = 64;
 const IDENTITY_BYTES_MAX: u64 = 64 * 1024;
 
@@ -163,7 +162,6 @@ pub fn format(
     format_with(disk, path, spec, options, None)
 }
 
-/// The first snapshot of a restored cluster.
 pub(crate) struct FirstSnapshot {
     pub(crate) last_log_id: LogId,
     pub(crate) encoded: Vec<u8>,

@@ -95,7 +95,6 @@ impl Shadow {
         self.send(Job::Apply(log_id, payload, room)).await
     }
 
-    /// Replaces the state with an installed snapshot.
     pub(crate) async fn replace(&self, meta: SnapshotMeta, state: State) -> Result<(), FatalError> {
         self.send(Job::Replace(Box::new(Applied { meta, state }))).await
     }
@@ -120,11 +119,8 @@ impl Shadow {
     }
 
     async fn send(&self, job: Job) -> Result<(), FatalError> {
-        let sent = match &self.sender {
-            Some(sender) => sender.send(job).await.is_ok(),
-            None => false,
-        };
-        if sent { Ok(()) } else { Err(self.gone()) }
+        let sender = self.sender.as_ref().ok_or_else(|| self.gone())?;
+        sender.send(job).await.map_err(|_| self.gone())
     }
 }
 

@@ -53,7 +53,6 @@ impl fmt::Display for Poster {
     }
 }
 
-/// Settings of a target.
 #[derive(Debug, Clone)]
 pub struct Options<'a> {
     /// PEM file with the CAs for the server's certificate. Default: the CAs that this machine trusts.
@@ -89,16 +88,12 @@ impl Poster {
         Ok(Self { client: Client::new(target, &settings)?, headers })
     }
 
-    /// Adds headers to each post.
     #[must_use]
     pub fn with_headers(self, headers: Vec<(HeaderName, HeaderValue)>) -> Self {
         Self { headers: [self.headers, headers].concat(), ..self }
     }
 
-    /// Posts JSON once.
-    ///
-    /// # Errors
-    /// If there was no success in time. The post may have arrived anyway.
+    /// Posts JSON once. After an error, the post may have arrived anyway.
     pub async fn post_json(&self, body: Vec<u8>) -> Result<(), PostError> {
         let mut request = Request::post("", body);
         for (name, value) in &self.headers {

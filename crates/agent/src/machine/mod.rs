@@ -132,10 +132,6 @@ impl Machine {
         self.state
     }
 
-    pub fn is_exposed(&self) -> bool {
-        self.exposed
-    }
-
     pub fn epoch(&self) -> Option<Epoch> {
         self.lease.map(|lease| lease.epoch)
     }

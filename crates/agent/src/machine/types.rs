@@ -89,7 +89,6 @@ impl fmt::Display for Hook {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Why {
-    /// The agent started.
     Started,
     /// No renewal was acknowledged for too long.
     Silence,
@@ -106,7 +105,6 @@ pub enum Why {
     WatchdogLost,
     /// An operator asked this host to step down.
     StepDown,
-    /// The agent must end.
     Stop,
     /// The lease was given back.
     Released,
@@ -146,31 +144,46 @@ pub struct Seen {
     pub silent_after: Duration,
 }
 
-/// Something that happened.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Input {
     /// Only time has passed.
     Tick,
     /// A renewal was acknowledged. `sent` is the time before its request was sent.
-    Renewed { call: u64, sent: Moment, seen: Seen },
+    Renewed {
+        call: u64,
+        sent: Moment,
+        seen: Seen,
+    },
     /// A renewal was not acknowledged, for any reason. It does not extend the lease.
-    NotRenewed { call: u64 },
-    /// The lease was granted.
-    Acquired { call: u64, epoch: Epoch },
+    NotRenewed {
+        call: u64,
+    },
+    Acquired {
+        call: u64,
+        epoch: Epoch,
+    },
     /// The lease was not granted, or the outcome is unknown.
-    NotAcquired { call: u64 },
+    NotAcquired {
+        call: u64,
+    },
     /// The call that gives the lease back has ended, with any outcome.
-    ReleaseEnded { call: u64 },
+    ReleaseEnded {
+        call: u64,
+    },
     /// A hook has `worked` if it ended with exit code 0 within its limit.
-    HookEnded { hook: Hook, worked: bool },
-    /// The validator runs.
+    HookEnded {
+        hook: Hook,
+        worked: bool,
+    },
     Started,
     /// The validator was seen active, but the agent did not activate it.
     Unleased,
     /// No process of the validator is alive any more, without an order.
     Ended,
     /// No process of the validator or the hooks is alive any more, as ordered.
-    Gone { order: u64 },
+    Gone {
+        order: u64,
+    },
     /// The watchdog process died or does not answer.
     WatchdogLost,
     /// Give the lease back so that another host can take it, and become a standby.
@@ -182,27 +195,47 @@ pub enum Input {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     /// Renew the lease, and report whether this host could take it.
-    Renew { call: u64, fit: bool },
+    Renew {
+        call: u64,
+        fit: bool,
+    },
     /// Take the lease, if it still has the epoch that the machine saw.
-    Acquire { call: u64, expected: Epoch },
+    Acquire {
+        call: u64,
+        expected: Epoch,
+    },
     /// Give the lease back.
-    Release { call: u64, epoch: Epoch, limit: Duration },
+    Release {
+        call: u64,
+        epoch: Epoch,
+        limit: Duration,
+    },
     /// The watchdog must kill everything at this time, without a further order.
     RunUntil(Moment),
     /// Start the validator under the lease of this epoch; zero without a lease.
-    Start { epoch: Epoch },
+    Start {
+        epoch: Epoch,
+    },
     /// Run a hook. If another one is running, it is killed first, with all its descendants. `epoch` is zero without a
     /// lease. The hook gets `why` as `INTERLOCK_REASON`.
-    RunHook { hook: Hook, limit: Duration, epoch: Epoch, why: Why },
+    RunHook {
+        hook: Hook,
+        limit: Duration,
+        epoch: Epoch,
+        why: Why,
+    },
     /// Stop everything: kill hooks immediately, and send the validator SIGTERM, then SIGKILL after the limit.
-    Terminate { order: u64, limit: Duration },
+    Terminate {
+        order: u64,
+        limit: Duration,
+    },
     /// Kill everything immediately, and confirm that it is gone.
-    Kill { order: u64 },
-    /// End the agent.
+    Kill {
+        order: u64,
+    },
     Finish,
 }
 
-/// The current step of a demotion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     /// `on_lose` runs.

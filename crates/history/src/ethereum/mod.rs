@@ -74,9 +74,6 @@ pub struct HistoryClaims {
 
 impl HistoryClaims {
     /// Reads a file of any length. Memory is needed only for the keys, not for the file.
-    ///
-    /// # Errors
-    /// If any part violates the format, or if the file ends early.
     pub fn read(mut source: impl Read) -> Result<Self, InterchangeError> {
         read::read(&mut source)
     }

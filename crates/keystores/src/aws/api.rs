@@ -85,7 +85,6 @@ pub(crate) fn explain(status: u16, kind: &str, remedy: Option<&str>) -> String {
     format!("{kind}: {remedy}")
 }
 
-/// The credentials of a profile in the text of the file `path`.
 pub(crate) fn of_profile(text: &str, path: &Path, profile: &str) -> Result<Credentials, String> {
     in_profile(text, profile)
         .ok_or_else(|| format!("{} has no profile {profile} with credentials", path.display()))

@@ -45,7 +45,6 @@ pub struct AwsKey {
     source: Source,
 }
 
-/// Where the credentials are.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Source {
     /// In the format of `~/.aws/credentials`.
@@ -91,7 +90,6 @@ impl TryFrom<Fields> for AwsKey {
     }
 }
 
-/// Returns the region of a key, and the endpoint there.
 fn region_and_endpoint(arn: &str) -> Result<(String, Option<String>), String> {
     let parts: Vec<&str> = arn.split(':').collect();
     match parts[..] {

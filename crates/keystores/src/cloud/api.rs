@@ -19,7 +19,6 @@ const PAGES_MAX: usize = 100_000;
 /// The names on one page of a list, and the cursor of the next page.
 pub(super) type Page = (Vec<String>, Option<String>);
 
-/// Why a cloud refused a request.
 pub(super) enum Refusal {
     /// The secret was deleted or disabled.
     Gone,

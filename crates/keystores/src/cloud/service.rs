@@ -16,7 +16,6 @@ use zeroize::Zeroizing;
 /// The usual settings. The longest answer is enough for a page of a list with long descriptions.
 pub(super) const READING: Settings<'static> =
     Settings { timeout: Duration::from_secs(10), answer_bytes_max: 8 * 1024 * 1024, ..SIGNING };
-/// Most attempts for one request.
 const ATTEMPTS: u32 = 8;
 /// Pause after the first attempt. Each further one is twice as long.
 const PAUSE: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 200 });

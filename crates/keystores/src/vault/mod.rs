@@ -144,7 +144,6 @@ pub(super) struct AuthAnswer<T> {
     pub(super) auth: T,
 }
 
-/// The answer about a key.
 #[derive(Deserialize)]
 struct TransitKey {
     #[serde(rename = "type")]

@@ -5,12 +5,10 @@ use super::containers as c;
 use super::signing_root::Purpose;
 use super::ssz::{Kind, Path};
 
-/// One type of request.
 #[derive(Debug)]
 pub(super) struct Form {
     /// Value of `type`.
     pub(super) name: &'static str,
-    /// The field with the message.
     pub(super) field: &'static str,
     pub(super) shape: Shape,
     pub(super) purpose: Purpose,
@@ -53,7 +51,6 @@ pub(super) enum Danger {
     Attestation,
 }
 
-/// The path of the source epoch in an attestation.
 pub(super) const SOURCE_EPOCH: Path = &["source", "epoch"];
 
 const fn harmless(

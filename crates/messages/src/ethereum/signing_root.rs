@@ -8,7 +8,6 @@ use super::ssz::{Chunk, hash};
 use interlock_core::Digest;
 use std::fmt;
 
-/// Version of a fork, as in domains.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ForkVersion(pub(super) [u8; 4]);
 
@@ -51,7 +50,6 @@ pub(super) fn domain(purpose: Purpose, version: ForkVersion, genesis_validators_
 }
 
 impl SigningRoot {
-    /// Computes the signing root of an object with this root.
     pub(super) fn new(object: &Chunk, domain: &Chunk) -> Self {
         Self(Digest(hash(object, domain)))
     }

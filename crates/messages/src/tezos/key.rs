@@ -22,50 +22,26 @@ pub enum Curve {
 /// The longest public key in binary form.
 const PUBLIC_KEY_BYTES_MAX: usize = 49;
 const ADDRESS_BYTES: usize = 20;
-const ECDSA_BYTES: usize = 64;
-const BLS_BYTES: usize = 96;
 /// `sig`: a signature of 64 bytes that does not name its curve.
 const ANY_SIGNATURE: &[u8] = &[4, 130, 43];
+
+// Each table has one entry for each curve, from tz1 to tz4.
+const POINT_BYTES: [usize; 4] = [32, 33, 33, 48];
+const SIGNATURE_BYTES: [usize; 4] = [64, 64, 64, 96];
+/// `edpk`, `sppk`, `p2pk`, `BLpk`.
+const PUBLIC_KEY_PREFIX: [&[u8]; 4] =
+    [&[13, 15, 37, 217], &[3, 254, 226, 86], &[3, 178, 139, 127], &[6, 149, 135, 204]];
+/// `tz1` to `tz4`.
+const ADDRESS_PREFIX: [&[u8]; 4] = [&[6, 161, 159], &[6, 161, 161], &[6, 161, 164], &[6, 161, 166]];
+/// `edsig`, `spsig1`, `p2sig`, `BLsig`.
+const SIGNATURE_PREFIX: [&[u8]; 4] =
+    [&[9, 245, 205, 134, 18], &[13, 115, 101, 19, 63], &[54, 240, 44, 52], &[40, 171, 64, 207]];
 
 impl Curve {
     pub(super) const ALL: [Self; 4] = [Self::Ed25519, Self::Secp256k1, Self::P256, Self::Bls12381];
 
     fn point_bytes(self) -> usize {
-        match self {
-            Self::Ed25519 => 32,
-            Self::Secp256k1 | Self::P256 => 33,
-            Self::Bls12381 => 48,
-        }
-    }
-
-    /// `edpk`, `sppk`, `p2pk`, `BLpk`.
-    fn public_key_prefix(self) -> &'static [u8] {
-        match self {
-            Self::Ed25519 => &[13, 15, 37, 217],
-            Self::Secp256k1 => &[3, 254, 226, 86],
-            Self::P256 => &[3, 178, 139, 127],
-            Self::Bls12381 => &[6, 149, 135, 204],
-        }
-    }
-
-    /// `tz1` to `tz4`.
-    fn address_prefix(self) -> &'static [u8] {
-        match self {
-            Self::Ed25519 => &[6, 161, 159],
-            Self::Secp256k1 => &[6, 161, 161],
-            Self::P256 => &[6, 161, 164],
-            Self::Bls12381 => &[6, 161, 166],
-        }
-    }
-
-    /// `edsig`, `spsig1`, `p2sig`, `BLsig`, and the length of the signature.
-    fn signature(self) -> (&'static [u8], usize) {
-        match self {
-            Self::Ed25519 => (&[9, 245, 205, 134, 18], ECDSA_BYTES),
-            Self::Secp256k1 => (&[13, 115, 101, 19, 63], ECDSA_BYTES),
-            Self::P256 => (&[54, 240, 44, 52], ECDSA_BYTES),
-            Self::Bls12381 => (&[40, 171, 64, 207], BLS_BYTES),
-        }
+        POINT_BYTES[self as usize]
     }
 
     fn of_number(number: u8) -> Option<Self> {
@@ -73,7 +49,6 @@ impl Curve {
     }
 }
 
-/// Why a text is not a public key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyTextError {
     /// The text never appears in an error.
@@ -132,7 +107,7 @@ impl PublicKey {
 
     /// The text form of a signature of this key.
     pub fn signature_text(&self, signature: &[u8]) -> String {
-        encode(self.curve.signature().0, signature)
+        encode(SIGNATURE_PREFIX[self.curve as usize], signature)
     }
 }
 
@@ -144,15 +119,16 @@ impl FromStr for PublicKey {
         if super::secret_key::is_secret(text) {
             return Err(KeyTextError::Private);
         }
-        let read =
-            |curve: Curve| Self::new(curve, &decode(curve.public_key_prefix(), text, curve.point_bytes())?);
+        let read = |curve: Curve| {
+            Self::new(curve, &decode(PUBLIC_KEY_PREFIX[curve as usize], text, curve.point_bytes())?)
+        };
         Curve::ALL.into_iter().find_map(read).ok_or(KeyTextError::Form)
     }
 }
 
 impl fmt::Display for PublicKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&encode(self.curve.public_key_prefix(), self.point()))
+        f.write_str(&encode(PUBLIC_KEY_PREFIX[self.curve as usize], self.point()))
     }
 }
 
@@ -180,7 +156,8 @@ impl FromStr for Address {
 
     fn from_str(text: &str) -> Result<Self, ()> {
         let read = |curve: Curve| {
-            let hash = decode(curve.address_prefix(), text, ADDRESS_BYTES)?.as_slice().try_into().ok()?;
+            let hash =
+                decode(ADDRESS_PREFIX[curve as usize], text, ADDRESS_BYTES)?.as_slice().try_into().ok()?;
             Some(Self { curve, hash })
         };
         Curve::ALL.into_iter().find_map(read).ok_or(())
@@ -189,7 +166,7 @@ impl FromStr for Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&encode(self.curve.address_prefix(), &self.hash))
+        f.write_str(&encode(ADDRESS_PREFIX[self.curve as usize], &self.hash))
     }
 }
 
@@ -201,8 +178,8 @@ impl fmt::Debug for Address {
 
 /// Parses a signature of any curve. `None`: it is not a signature.
 pub fn parse_signature(text: &str) -> Option<Vec<u8>> {
-    let of_curves = Curve::ALL.map(Curve::signature);
-    let mut forms = of_curves.into_iter().chain([(ANY_SIGNATURE, ECDSA_BYTES)]);
+    let of_curves = SIGNATURE_PREFIX.into_iter().zip(SIGNATURE_BYTES);
+    let mut forms = of_curves.chain([(ANY_SIGNATURE, 64)]);
     forms.find_map(|(prefix, length)| decode(prefix, text, length)).map(|bytes| bytes.to_vec())
 }
 
@@ -229,7 +206,7 @@ mod tests {
             assert_eq!(PublicKey::from_bytes(key.as_bytes()), Some(key));
             assert_eq!(key.address().to_string(), address);
             assert_eq!(address.parse(), Ok(key.address()));
-            let signature = vec![7; curve.signature().1];
+            let signature = vec![7; SIGNATURE_BYTES[curve as usize]];
             assert_eq!(parse_signature(&key.signature_text(&signature)), Some(signature));
         }
     }

@@ -12,6 +12,12 @@ const ENCRYPTED_BYTES: usize = 8 + 16 + SECRET_BYTES;
 /// `edsk` with 98 characters: the private key, and then the public key.
 const ED25519_PAIR: &[u8] = &[43, 246, 78, 7];
 
+// One entry for each curve, from tz1 to tz4.
+const PLAIN_PREFIX: [&[u8]; 4] =
+    [&[13, 15, 58, 7], &[17, 162, 224, 201], &[16, 81, 238, 189], &[3, 150, 192, 40]];
+const ENCRYPTED_PREFIX: [&[u8]; 4] =
+    [&[7, 90, 60, 179, 41], &[9, 237, 241, 174, 150], &[9, 48, 57, 115, 171], &[2, 5, 30, 53, 25]];
+
 /// How the texts of private keys begin.
 const BEGINNINGS: [&str; 8] = ["edsk", "spsk", "p2sk", "BLsk", "edesk", "spesk", "p2esk", "BLesk"];
 
@@ -46,24 +52,6 @@ pub(super) fn is_secret(text: &str) -> bool {
     BEGINNINGS.iter().any(|beginning| text.starts_with(beginning))
 }
 
-fn plain_prefix(curve: Curve) -> &'static [u8] {
-    match curve {
-        Curve::Ed25519 => &[13, 15, 58, 7],
-        Curve::Secp256k1 => &[17, 162, 224, 201],
-        Curve::P256 => &[16, 81, 238, 189],
-        Curve::Bls12381 => &[3, 150, 192, 40],
-    }
-}
-
-fn encrypted_prefix(curve: Curve) -> &'static [u8] {
-    match curve {
-        Curve::Ed25519 => &[7, 90, 60, 179, 41],
-        Curve::Secp256k1 => &[9, 237, 241, 174, 150],
-        Curve::P256 => &[9, 48, 57, 115, 171],
-        Curve::Bls12381 => &[2, 5, 30, 53, 25],
-    }
-}
-
 impl SecretKeyText {
     /// Parses `unencrypted:…` or `encrypted:…`, or the key without these words.
     pub fn parse(text: &str) -> Result<Self, SecretKeyError> {
@@ -76,9 +64,9 @@ impl SecretKeyText {
             None => text.trim(),
         };
         let read = |curve| {
-            let plain = decode(plain_prefix(curve), key, SECRET_BYTES);
+            let plain = decode(PLAIN_PREFIX[curve as usize], key, SECRET_BYTES);
             let plain = plain.map(|secret| Self::Plain { curve, secret });
-            let encrypted = || decode(encrypted_prefix(curve), key, ENCRYPTED_BYTES);
+            let encrypted = || decode(ENCRYPTED_PREFIX[curve as usize], key, ENCRYPTED_BYTES);
             plain.or_else(|| Some(Self::Encrypted { curve, bytes: encrypted()? }))
         };
         let pair = || {

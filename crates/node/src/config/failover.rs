@@ -1,9 +1,10 @@
 //! Settings of the failure detector. They decide when a lease moves, never what may be signed.
 
+use super::{ConfigError, refuse};
 use serde::Deserialize;
 use std::time::Duration;
 
-/// Shortest heartbeat timeout. Signers send a heartbeat every 100 ms.
+/// Shortest heartbeat timeout. Signers send one every 100 ms, and one lost heartbeat must not make them unreachable.
 const HEARTBEAT_TIMEOUT_MS_MIN: u64 = 150;
 pub(crate) const REGION_BYTES_MAX: usize = 64;
 
@@ -62,20 +63,6 @@ impl Default for Failover {
     }
 }
 
-/// Why the settings of the failure detector are rejected.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum FailoverError {
-    /// With a shorter timeout, one lost heartbeat would make a signer unreachable.
-    #[error("heartbeat_timeout_ms is {found}: use {HEARTBEAT_TIMEOUT_MS_MIN} or more")]
-    HeartbeatTimeout { found: u64 },
-    #[error(
-        "backoff_ms {first}, backoff_dead_max_ms {dead_max}, backoff_max_ms {max}: use increasing values up to {BACKOFF_MAX_MS} ms"
-    )]
-    Backoff { first: u64, dead_max: u64, max: u64 },
-    #[error("region_order: {region:?} is repeated, empty or longer than {REGION_BYTES_MAX} bytes")]
-    Region { region: String },
-}
-
 /// Longest allowed backoff. It ensures that every wait ends without an operator.
 const BACKOFF_MAX_MS: u64 = 300_000;
 
@@ -87,18 +74,23 @@ impl Failover {
     }
 
     /// Checks the settings against each other.
-    pub fn check(&self) -> Result<(), FailoverError> {
-        if self.heartbeat_timeout_ms < HEARTBEAT_TIMEOUT_MS_MIN {
-            return Err(FailoverError::HeartbeatTimeout { found: self.heartbeat_timeout_ms });
+    pub fn check(&self) -> Result<(), ConfigError> {
+        let found = self.heartbeat_timeout_ms;
+        if found < HEARTBEAT_TIMEOUT_MS_MIN {
+            return refuse(format!(
+                "failover: heartbeat_timeout_ms is {found}: use {HEARTBEAT_TIMEOUT_MS_MIN} or more"
+            ));
         }
         let (first, dead_max, max) = (self.backoff_ms, self.backoff_dead_max_ms, self.backoff_max_ms);
         if first > dead_max || dead_max > max || max > BACKOFF_MAX_MS {
-            return Err(FailoverError::Backoff { first, dead_max, max });
+            let found = format!("backoff_ms {first}, backoff_dead_max_ms {dead_max}, backoff_max_ms {max}");
+            return refuse(format!("failover: {found}: use increasing values up to {BACKOFF_MAX_MS} ms"));
         }
         for (place, region) in self.region_order.iter().enumerate() {
             let no_name = region.is_empty() || region.len() > REGION_BYTES_MAX;
             if no_name || self.region_order[..place].contains(region) {
-                return Err(FailoverError::Region { region: region.clone() });
+                let problem = format!("is repeated, empty or longer than {REGION_BYTES_MAX} bytes");
+                return refuse(format!("failover: region_order: {region:?} {problem}"));
             }
         }
         Ok(())
@@ -108,13 +100,14 @@ impl Failover {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::tests::assert_refused;
 
     #[test]
     fn settings_that_contradict_each_other_are_refused() {
         let good = Failover::default();
         assert_eq!(good.check(), Ok(()));
         let deaf = Failover { heartbeat_timeout_ms: 149, ..good.clone() };
-        assert_eq!(deaf.check(), Err(FailoverError::HeartbeatTimeout { found: 149 }));
+        assert_refused(deaf.check(), "heartbeat_timeout_ms is 149");
         for (first, dead_max, max) in [(10_001, 10_000, 300_000), (1, 9, 8), (1, 1, 300_001)] {
             let wrong = Failover {
                 backoff_ms: first,
@@ -122,12 +115,15 @@ mod tests {
                 backoff_max_ms: max,
                 ..good.clone()
             };
-            assert_eq!(wrong.check(), Err(FailoverError::Backoff { first, dead_max, max }));
+            assert_refused(
+                wrong.check(),
+                &format!("{first}, backoff_dead_max_ms {dead_max}, backoff_max_ms {max}:"),
+            );
         }
         for regions in [vec!["eu", "us", "eu"], vec![""]] {
             let region_order = regions.into_iter().map(str::to_owned).collect();
             let wrong = Failover { region_order, ..good.clone() };
-            assert!(matches!(wrong.check(), Err(FailoverError::Region { .. })));
+            assert_refused(wrong.check(), "failover: region_order:");
         }
         let off = Failover { backoff_ms: 0, backoff_dead_max_ms: 0, backoff_max_ms: 0, ..good };
         assert_eq!(off.check(), Ok(()));

@@ -1,6 +1,6 @@
 //! The region of a node, and how fast leadership follows the leases.
 
-use super::{ConfigError, REGION_BYTES_MAX};
+use super::{ConfigError, REGION_BYTES_MAX, refuse};
 use serde::Deserialize;
 
 /// How fast leadership follows the leases, in milliseconds.
@@ -26,7 +26,10 @@ impl LeaderFollows {
     pub(super) fn check(self) -> Result<(), ConfigError> {
         let Self { stable_ms, quiet_ms } = self;
         if stable_ms == 0 || quiet_ms < stable_ms {
-            return Err(ConfigError::LeaderFollows { stable_ms, quiet_ms });
+            let rule = "need 1 <= stable_ms <= quiet_ms";
+            return refuse(format!(
+                "leader_follows: stable_ms is {stable_ms}, quiet_ms is {quiet_ms}: {rule}"
+            ));
         }
         Ok(())
     }
@@ -36,7 +39,9 @@ pub(super) fn check_region(region: Option<&str>) -> Result<(), ConfigError> {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     let is_label = |text: &str| (1..=REGION_BYTES_MAX).contains(&text.len()) && text.chars().all(allowed);
     match region.filter(|region| !is_label(region)) {
-        Some(found) => Err(ConfigError::Region { found: found.to_owned() }),
+        Some(found) => {
+            refuse(format!("region {found:?}: use 1 to {REGION_BYTES_MAX} letters, digits, '-', '_' and '.'"))
+        }
         None => Ok(()),
     }
 }
@@ -44,6 +49,7 @@ pub(super) fn check_region(region: Option<&str>) -> Result<(), ConfigError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::tests::assert_refused;
 
     #[test]
     fn a_region_is_a_short_label() {
@@ -51,7 +57,7 @@ mod tests {
             assert_eq!(check_region(right), Ok(()));
         }
         for wrong in ["", "eu west", &"x".repeat(65)] {
-            assert_eq!(check_region(Some(wrong)), Err(ConfigError::Region { found: wrong.to_owned() }));
+            assert_refused(check_region(Some(wrong)), &format!("region {wrong:?}: use"));
         }
     }
 
@@ -60,7 +66,7 @@ mod tests {
         assert_eq!(LeaderFollows::default().check(), Ok(()));
         for (stable_ms, quiet_ms) in [(0, 1), (2, 1)] {
             let hasty = LeaderFollows { stable_ms, quiet_ms };
-            assert_eq!(hasty.check(), Err(ConfigError::LeaderFollows { stable_ms, quiet_ms }));
+            assert_refused(hasty.check(), &format!("stable_ms is {stable_ms}, quiet_ms is {quiet_ms}:"));
         }
     }
 }

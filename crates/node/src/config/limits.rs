@@ -14,7 +14,6 @@ pub(crate) const CLIENT_MESSAGE_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub struct Limits {
     /// Open connections of all callers on one port.
     pub connections_max: usize,
-    /// Open connections of one caller on one port.
     pub connections_per_caller_max: usize,
     /// Connections from all addresses that have not finished their handshake.
     pub handshakes_max: usize,
@@ -26,9 +25,7 @@ pub struct Limits {
     pub signer_requests_per_s: u32,
     /// Requests of one operator or viewer per second, with the same burst.
     pub operator_requests_per_s: u32,
-    /// Open requests of one signer.
     pub signer_requests_max: usize,
-    /// Open requests of one operator or viewer.
     pub operator_requests_max: usize,
     /// Open requests of one caller whose answers can be large: lists of keys, audit trail, backups.
     pub large_requests_per_caller_max: usize,

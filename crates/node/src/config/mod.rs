@@ -6,8 +6,8 @@ mod limits;
 mod peer_override;
 mod webhook;
 
+pub use failover::Failover;
 pub(crate) use failover::REGION_BYTES_MAX;
-pub use failover::{Failover, FailoverError};
 pub use interlock_tls::TlsFiles;
 pub use leader_follows::LeaderFollows;
 pub(crate) use limits::CLIENT_MESSAGE_BYTES_MAX;
@@ -18,6 +18,7 @@ pub use webhook::{ChatId, Format, SecretUrl, Webhook, WebhookError};
 
 use interlock_core::ClusterId;
 use interlock_store::FoundingMember;
+use interlock_telemetry::http::is_here;
 use interlock_tls::host_and_port;
 use serde::Deserialize;
 use std::net::SocketAddr;
@@ -89,19 +90,6 @@ pub struct Listen {
     pub https: Option<SocketAddr>,
 }
 
-impl Listen {
-    /// Rejects a plain HTTP address that other machines can reach, unless `plain_http` allows it.
-    fn check(&self) -> Result<(), ConfigError> {
-        match self.http {
-            Some(address) if !self.plain_http && !address.ip().to_canonical().is_loopback() => {
-                Err(ConfigError::PlainHttp { address })
-            }
-            _ => Ok(()),
-        }
-    }
-}
-
-/// One founding member.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Member {
@@ -173,66 +161,24 @@ impl Default for Metrics {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    #[error("node_id is 0: IDs start at 1")]
-    ZeroId,
-    #[error("cluster_id {0:?} is not 32 hex digits: copy the output of `node format`")]
-    ClusterId(String),
-    #[error("member ID {id} is repeated: each member needs its own ID")]
-    MemberTwice { id: u64 },
+    #[error("{0}")]
+    Setting(String),
     #[error("node_id {node_id} is not among the members {members:?}: add a [[member]] for it")]
     NotAMember { node_id: u64, members: Vec<u64> },
-    /// An even number of founding members tolerates no more failures than one member less.
-    #[error("{count} [[member]] sections: use 1, 3 or 5")]
-    MemberCount { count: usize },
     /// Addresses of members are stored permanently, and a wrong one makes the node unreachable.
     #[error("member {id}: address {address:?} is not host:port or [IPv6]:port")]
     MemberAddress { id: u64, address: String },
-    #[error("peer_override of node {id}: {address:?} is not host:port or [IPv6]:port")]
-    OverrideAddress { id: u64, address: String },
-    #[error("peer_override of node {id} is repeated with the same instead_of: remove one section")]
-    OverrideTwice { id: u64 },
-    /// A founding member cannot join. Without --join, it would found a second cluster with the same ID.
-    #[error(
-        "a node that joins gets the members from the cluster: remove all [[member]] sections, then format node {node_id} with --join again"
-    )]
-    FounderJoins { node_id: u64 },
-    /// The audit trail needs room for two segments.
-    #[error("storage: audit_retain_mib is {found}: use {AUDIT_RETAIN_MIB_MIN} or more")]
-    AuditRetention { found: u64 },
-    /// Prometheus keeps all series in memory.
-    #[error("metrics: keys_max is {found}: use {METRICS_KEYS_MAX} or less")]
-    MetricsKeys { found: usize },
-    /// Metrics and their token would cross the network without encryption.
-    #[error(
-        "listen.http is {address}, which other machines can reach without encryption: use listen.https with certificates, or set \
-            listen.plain_http = true"
-    )]
-    PlainHttp { address: SocketAddr },
-    /// Snapshots cannot be disabled.
     #[error("storage: snapshot_every_entries is 0: use 1 or more")]
     NoSnapshots,
-    #[error("region {found:?}: use 1 to {REGION_BYTES_MAX} letters, digits, '-', '_' and '.'")]
-    Region { found: String },
-    /// With these settings, leadership could move all the time.
-    #[error(
-        "leader_follows: stable_ms is {stable_ms}, quiet_ms is {quiet_ms}: need 1 <= stable_ms <= quiet_ms"
-    )]
-    LeaderFollows { stable_ms: u64, quiet_ms: u64 },
-    /// The election timeouts are in the wrong order or too close to the heartbeat.
-    #[error(
-        "timing: heartbeat {} ms, election {} to {} ms: need 3 heartbeats <= minimum < maximum",
-        .0.heartbeat_interval_ms, .0.election_timeout_min_ms, .0.election_timeout_max_ms
-    )]
-    Timing(Timing),
     #[error("limits: {field} is {found}: use {min} to {max}")]
     Limit { field: &'static str, found: u64, min: u64, max: u64 },
     /// The address of the webhook is not usable. The error does not repeat it, because it may contain a secret.
     #[error("webhook.url: {0}")]
     Webhook(#[from] interlock_telemetry::post::TargetError),
-    #[error("webhook: {0}")]
-    WebhookSettings(&'static str),
-    #[error("failover: {0}")]
-    Failover(#[from] FailoverError),
+}
+
+fn refuse<T>(problem: impl Into<String>) -> Result<T, ConfigError> {
+    Err(ConfigError::Setting(problem.into()))
 }
 
 impl Member {
@@ -251,32 +197,45 @@ impl NodeConfig {
     /// Checks all settings that can be checked without reading or writing other files.
     pub fn check(&self) -> Result<(), ConfigError> {
         if self.node_id == 0 || self.member.iter().any(|member| member.id == 0) {
-            return Err(ConfigError::ZeroId);
+            return refuse("node_id is 0: IDs start at 1");
         }
         self.expected_cluster()?;
-        self.listen.check()?;
+        // Metrics and their token would cross the network without encryption.
+        if let Some(address) =
+            self.listen.http.filter(|address| !self.listen.plain_http && !is_here(address.ip()))
+        {
+            return refuse(format!(
+                "listen.http is {address}, which other machines can reach without encryption: use listen.https with certificates, or set \
+                    listen.plain_http = true"
+            ));
+        }
         peer_override::check(&self.peer_override)?;
         if self.storage.snapshot_every_entries == 0 {
             return Err(ConfigError::NoSnapshots);
         }
-        if self.storage.audit_retain_mib < AUDIT_RETAIN_MIB_MIN {
-            return Err(ConfigError::AuditRetention { found: self.storage.audit_retain_mib });
+        let found = self.storage.audit_retain_mib;
+        if found < AUDIT_RETAIN_MIB_MIN {
+            return refuse(format!(
+                "storage: audit_retain_mib is {found}: use {AUDIT_RETAIN_MIB_MIN} or more"
+            ));
         }
         leader_follows::check_region(self.region.as_deref())?;
         self.leader_follows.check()?;
         self.failover.check()?;
         self.limits.check()?;
         self.webhook.as_ref().map_or(Ok(()), Webhook::check)?;
-        if self.metrics.keys_max > METRICS_KEYS_MAX {
-            return Err(ConfigError::MetricsKeys { found: self.metrics.keys_max });
+        let found = self.metrics.keys_max;
+        if found > METRICS_KEYS_MAX {
+            return refuse(format!("metrics: keys_max is {found}: use {METRICS_KEYS_MAX} or less"));
         }
-        let timing = self.timing;
-        let minimum = timing.heartbeat_interval_ms.saturating_mul(3);
-        if timing.heartbeat_interval_ms == 0
-            || timing.election_timeout_min_ms < minimum
-            || timing.election_timeout_max_ms <= timing.election_timeout_min_ms
-        {
-            return Err(ConfigError::Timing(timing));
+        let Timing {
+            heartbeat_interval_ms: heartbeat,
+            election_timeout_min_ms: min,
+            election_timeout_max_ms: max,
+        } = self.timing;
+        if heartbeat == 0 || min < heartbeat.saturating_mul(3) || max <= min {
+            let rule = "need 3 heartbeats <= minimum < maximum";
+            return refuse(format!("timing: heartbeat {heartbeat} ms, election {min} to {max} ms: {rule}"));
         }
         Ok(())
     }
@@ -287,7 +246,9 @@ impl NodeConfig {
         let digits = text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit());
         match u128::from_str_radix(text, 16) {
             Ok(id) if digits => Ok(Some(ClusterId(id.to_be_bytes()))),
-            _ => Err(ConfigError::ClusterId(text.clone())),
+            _ => {
+                refuse(format!("cluster_id {text:?} is not 32 hex digits: copy the output of `node format`"))
+            }
         }
     }
 
@@ -296,10 +257,11 @@ impl NodeConfig {
         let mut ids: Vec<u64> = self.member.iter().map(|member| member.id).collect();
         ids.sort_unstable();
         if let Some(pair) = ids.windows(2).find(|pair| pair[0] == pair[1]) {
-            return Err(ConfigError::MemberTwice { id: pair[0] });
+            return refuse(format!("member ID {} is repeated: each member needs its own ID", pair[0]));
         }
+        // An even number of founding members tolerates no more failures than one member less.
         if !matches!(ids.len(), 1 | 3 | 5) {
-            return Err(ConfigError::MemberCount { count: ids.len() });
+            return refuse(format!("{} [[member]] sections: use 1, 3 or 5", ids.len()));
         }
         if !ids.contains(&self.node_id) {
             return Err(ConfigError::NotAMember { node_id: self.node_id, members: ids });
@@ -309,8 +271,11 @@ impl NodeConfig {
 
     /// Checks the settings of a node that joins a running cluster.
     pub fn check_joins(&self) -> Result<(), ConfigError> {
-        if self.member.iter().any(|member| member.id == self.node_id) {
-            return Err(ConfigError::FounderJoins { node_id: self.node_id });
+        // A founding member cannot join. Without --join, it would found a second cluster with the same ID.
+        if let Some(Member { id, .. }) = self.member.iter().find(|member| member.id == self.node_id) {
+            return refuse(format!(
+                "a node that joins gets the members from the cluster: remove all [[member]] sections, then format node {id} with --join again"
+            ));
         }
         Ok(())
     }
@@ -347,11 +312,17 @@ mod tests {
         }
     }
 
+    #[track_caller]
+    pub(super) fn assert_refused(checked: Result<(), ConfigError>, part: &str) {
+        let problem = checked.unwrap_err().to_string();
+        assert!(problem.contains(part), "{problem}");
+    }
+
     #[test]
     fn founding_members_are_checked() {
         assert_eq!(config(&[1, 2, 3]).check_members(), Ok(()));
-        assert_eq!(config(&[1, 2, 2]).check_members(), Err(ConfigError::MemberTwice { id: 2 }));
-        assert_eq!(config(&[1, 2]).check_members(), Err(ConfigError::MemberCount { count: 2 }));
+        assert_refused(config(&[1, 2, 2]).check_members(), "member ID 2 is repeated");
+        assert_refused(config(&[1, 2]).check_members(), "2 [[member]] sections");
         assert_eq!(
             config(&[2, 3, 4]).check_members(),
             Err(ConfigError::NotAMember { node_id: 1, members: vec![2, 3, 4] })
@@ -367,7 +338,7 @@ mod tests {
     #[test]
     fn a_founder_does_not_join() {
         assert_eq!(config(&[2, 3, 4]).check_joins(), Ok(()));
-        assert_eq!(config(&[1, 2, 3]).check_joins(), Err(ConfigError::FounderJoins { node_id: 1 }));
+        assert_refused(config(&[1, 2, 3]).check_joins(), "format node 1 with --join");
     }
 
     #[test]
@@ -375,20 +346,17 @@ mod tests {
         let mut config = config(&[1]);
         assert_eq!(config.check(), Ok(()));
         config.timing.election_timeout_min_ms = 100;
-        assert!(matches!(
-            config.check(),
-            Err(ConfigError::Timing(Timing { election_timeout_min_ms: 100, .. }))
-        ));
+        assert_refused(config.check(), "timing: heartbeat 50 ms, election 100 to 250 ms");
         config.storage.audit_retain_mib = 31;
         config.timing = Timing::default();
-        assert_eq!(config.check(), Err(ConfigError::AuditRetention { found: 31 }));
+        assert_refused(config.check(), "audit_retain_mib is 31");
         config.storage.audit_retain_mib = 32;
         config.metrics.keys_max = 10_001;
-        assert_eq!(config.check(), Err(ConfigError::MetricsKeys { found: 10_001 }));
+        assert_refused(config.check(), "keys_max is 10001");
         config.storage.snapshot_every_entries = 0;
         assert_eq!(config.check(), Err(ConfigError::NoSnapshots));
         config.node_id = 0;
-        assert_eq!(config.check(), Err(ConfigError::ZeroId));
+        assert_refused(config.check(), "node_id is 0");
     }
 
     #[test]
@@ -402,7 +370,7 @@ mod tests {
             let address = elsewhere.parse().unwrap();
             config.listen.http = Some(address);
             config.listen.plain_http = false;
-            assert_eq!(config.check(), Err(ConfigError::PlainHttp { address }), "{elsewhere}");
+            assert_refused(config.check(), &format!("listen.http is {address}, which other machines"));
             config.listen.plain_http = true;
             assert_eq!(config.check(), Ok(()), "{elsewhere}");
         }
@@ -415,7 +383,7 @@ mod tests {
         assert_eq!(config.expected_cluster(), Ok(Some(ClusterId([0xa5; 16]))));
         for wrong in ["", "a5", "+5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5", "x5a5a5a5a5a5a5a5a5a5a5a5a5a5a5a5"] {
             config.cluster_id = Some(wrong.to_owned());
-            assert_eq!(config.check(), Err(ConfigError::ClusterId(wrong.to_owned())));
+            assert_refused(config.check(), &format!("cluster_id {wrong:?} is not"));
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! An override only chooses where this node connects. Certificate, cluster and data of the peer are checked as always.
 
-use super::ConfigError;
+use super::{ConfigError, refuse};
 use interlock_tls::host_and_port;
 use serde::Deserialize;
 
@@ -21,10 +21,12 @@ pub struct PeerOverride {
 pub(super) fn check(overrides: &[PeerOverride]) -> Result<(), ConfigError> {
     for (index, PeerOverride { id, instead_of, address }) in overrides.iter().enumerate() {
         if let Some(wrong) = [instead_of, address].into_iter().find(|text| host_and_port(text).is_none()) {
-            return Err(ConfigError::OverrideAddress { id: *id, address: wrong.clone() });
+            return refuse(format!("peer_override of node {id}: {wrong:?} is not host:port or [IPv6]:port"));
         }
         if overrides[..index].iter().any(|other| other.id == *id && other.instead_of == *instead_of) {
-            return Err(ConfigError::OverrideTwice { id: *id });
+            return refuse(format!(
+                "peer_override of node {id} is repeated with the same instead_of: remove one section"
+            ));
         }
     }
     Ok(())
@@ -33,6 +35,7 @@ pub(super) fn check(overrides: &[PeerOverride]) -> Result<(), ConfigError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::tests::assert_refused;
 
     #[test]
     fn an_override_has_two_addresses_and_is_not_repeated() {
@@ -43,11 +46,8 @@ mod tests {
         };
         assert_eq!(check(&[of(2, "a:1", "b:1"), of(3, "a:1", "c:1"), of(2, "d:1", "b:1")]), Ok(()));
         for wrong in [of(2, "a", "b:1"), of(2, "b:1", "a")] {
-            assert_eq!(check(&[wrong]), Err(ConfigError::OverrideAddress { id: 2, address: "a".to_owned() }));
+            assert_refused(check(&[wrong]), "node 2: \"a\" is not host:port");
         }
-        assert_eq!(
-            check(&[of(2, "a:1", "b:1"), of(2, "a:1", "c:1")]),
-            Err(ConfigError::OverrideTwice { id: 2 })
-        );
+        assert_refused(check(&[of(2, "a:1", "b:1"), of(2, "a:1", "c:1")]), "node 2 is repeated");
     }
 }

@@ -1,6 +1,6 @@
 //! Settings for posting alarms. The address can contain a secret, so it is never printed.
 
-use crate::config::ConfigError;
+use crate::config::{ConfigError, refuse};
 use interlock_telemetry::http::{Token, TokenError};
 use interlock_telemetry::post::{Options, Poster, TargetError, check};
 use serde::{Deserialize, Serialize};
@@ -25,14 +25,12 @@ impl fmt::Debug for SecretUrl {
     }
 }
 
-/// The format of the posts.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Format {
     /// The JSON of Interlock, for other programs.
     #[default]
     Json,
-    /// For an incoming webhook of Slack.
     Slack,
     /// For PagerDuty's Events API v2.
     PagerDuty,
@@ -119,7 +117,7 @@ impl Webhook {
     /// Checks all settings that can be checked without reading other files.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         if let Some(problem) = self.contradiction() {
-            return Err(ConfigError::WebhookSettings(problem));
+            return refuse(format!("webhook: {problem}"));
         }
         if let Some(url) = &self.url {
             check(&url.0, self.allow_http)?;

@@ -21,7 +21,6 @@ use interlock_history::cometbft::StateForm;
 use serde::Serialize;
 use std::path::PathBuf;
 
-/// How serious a finding is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(into = "&str")]
 pub enum Severity {

@@ -2,7 +2,9 @@
 
 use super::keys::{Keys, LoadedKey};
 use super::manager::Manager;
-use super::web3signer::{Answer, Check, CheckData, DeleteRequest, ImportRequest, Route, route};
+use super::web3signer::answer::{self, Check};
+use super::web3signer::key_manager::{self, ImportRequest};
+use super::web3signer::{Route, route};
 use super::witness::Witness;
 use crate::config::EthereumConfig;
 use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
@@ -17,6 +19,7 @@ use interlock_messages::ethereum::{
     REQUEST_MAX_BYTES, SignRequest, SlashableMessage, exact_message, parse_identifier,
 };
 use interlock_telemetry::metrics::Counter;
+use serde_json::json;
 use std::fmt::Display;
 use std::sync::Arc;
 use time::OffsetDateTime;
@@ -51,51 +54,46 @@ pub(crate) struct Api {
 impl Handler for Api {
     const BODY_BYTES_MAX: usize = REQUEST_MAX_BYTES;
 
-    async fn answer(&self, http_request: HttpRequest) -> Reply {
-        self.respond(http_request).await.into()
-    }
-
     fn reject(&self, why: Rejected) -> Reply {
         match why {
-            Rejected::Host => Answer::other_host(),
-            Rejected::Origin => Answer::other_origin(),
-            Rejected::Body { status, cause } => Answer::error(status, &cause),
+            Rejected::Host => answer::other_host(),
+            Rejected::Origin => answer::other_origin(),
+            Rejected::Body { status, cause } => answer::error(status, &cause),
         }
-        .into()
     }
-}
 
-impl Api {
-    async fn respond(&self, http_request: HttpRequest) -> Answer {
+    async fn answer(&self, http_request: HttpRequest) -> Reply {
         let route = match route(&http_request.method, &http_request.path) {
             Ok(route) => route,
-            Err(status) => return Answer::error(status, "this API has no such path and method"),
+            Err(status) => return answer::error(status, "this API has no such path and method"),
         };
         match (route, &self.manager) {
             (Route::Sign { identifier }, _) => self.sign(identifier, &http_request).await,
-            (Route::PublicKeys, _) => Answer::public_keys(self.keys.key_map().keys()),
-            (Route::Upcheck, _) => Answer::upcheck(),
-            (Route::Healthcheck, _) => Answer::health(&self.checks()),
-            (Route::Reload, _) => Answer::reload(self.keys.reload().await),
+            (Route::PublicKeys, _) => answer::public_keys(self.keys.key_map().keys()),
+            (Route::Upcheck, _) => answer::upcheck(),
+            (Route::Healthcheck, _) => answer::health(&self.checks()),
+            (Route::Reload, _) => answer::reload(self.keys.reload().await),
             (Route::ReloadStatus, _) => {
                 let reload = self.keys.reload_state();
                 let ended = reload.ended_at.and_then(utc);
-                Answer::reload_status(reload.status, ended.as_deref(), reload.error.as_deref())
+                answer::reload_status(reload.status, ended.as_deref(), reload.error.as_deref())
             }
-            (Route::HighWatermark, _) => Answer::high_watermark(),
-            (_, None) => Answer::error(StatusCode::NOT_FOUND, "the key manager API is off: set key_manager"),
-            (Route::ListKeystores, Some(manager)) => Answer::listed(&manager.listed()),
+            (Route::HighWatermark, _) => answer::high_watermark(),
+            (_, None) => answer::error(StatusCode::NOT_FOUND, "the key manager API is off: set key_manager"),
+            (Route::ListKeystores, Some(manager)) => key_manager::listed(&manager.listed()),
             (Route::ImportKeystores, Some(manager)) => match ImportRequest::parse(&http_request.body) {
                 Ok(request) => run_to_end(Arc::clone(manager).import(request)).await,
                 Err(answer) => answer,
             },
-            (Route::DeleteKeystores, Some(manager)) => match DeleteRequest::parse(&http_request.body) {
+            (Route::DeleteKeystores, Some(manager)) => match key_manager::parse(&http_request.body) {
                 Ok(request) => run_to_end(Arc::clone(manager).delete(request)).await,
                 Err(answer) => answer,
             },
         }
     }
+}
 
+impl Api {
     pub(super) fn new(
         keys: Arc<Keys>,
         disk: Arc<dyn Disk>,
@@ -109,16 +107,16 @@ impl Api {
     }
 
     /// The checks have the same order as in Web3Signer: the body comes before the key.
-    async fn sign(&self, identifier: &str, http_request: &HttpRequest) -> Answer {
+    async fn sign(&self, identifier: &str, http_request: &HttpRequest) -> Reply {
         let since = Instant::now();
         let signer = &self.keys.shared_signer;
         let request = match SignRequest::parse(&http_request.body, &signer.network) {
             Ok(request) => request,
             Err(error) => {
                 self.counts.malformed.add_one();
-                self.keys.shared_signer.metrics.malformed();
+                signer.metrics.malformed();
                 tracing::warn!("sign request refused: {error}");
-                return Answer::from(&error);
+                return answer::malformed(&error);
             }
         };
         if matches!(request, SignRequest::Unslashable(message) if FINAL_TYPES.contains(&message.type_name()))
@@ -130,7 +128,7 @@ impl Api {
         // The key can be removed during the wait.
         let Some(key) = self.key(identifier) else {
             self.counts.missing_key.add_one();
-            return Answer::error(StatusCode::NOT_FOUND, "this signer does not have the key");
+            return answer::error(StatusCode::NOT_FOUND, "this signer does not have the key");
         };
         let signed = match request {
             SignRequest::Slashable(message) => {
@@ -157,12 +155,12 @@ impl Api {
                 Err(Refused::Denied(Refusal { rule: rule.number(), message }))
             }
         };
-        self.keys.shared_signer.metrics.decided(&signed, since.elapsed());
+        signer.metrics.decided(&signed, since.elapsed());
         match signed {
-            Ok(signature) => Answer::signature(&signature, http_request.accept.as_deref()),
+            Ok(signature) => answer::signature(&signature, http_request.accept.as_deref()),
             Err(refused) => {
                 tracing::warn!(key = identifier, "sign request refused: {refused}");
-                Answer::from(&refused)
+                answer::refused(&refused)
             }
         }
     }
@@ -225,9 +223,10 @@ impl Api {
 
     /// For `/healthcheck`. As in Web3Signer, one key that is not loaded makes it `DOWN`.
     fn checks(&self) -> Vec<Check> {
-        let (loaded, missing) =
-            (CheckData::Loaded(self.keys.count()), CheckData::Missing(self.keys.missing()));
-        let checks = self.probe().into_iter().zip([CheckData::Nothing, CheckData::Nothing, loaded, missing]);
+        let loaded = json!(self.keys.count());
+        // Web3Signer has no such check.
+        let missing = json!({ "keys-missing": self.keys.missing() });
+        let checks = self.probe().into_iter().zip([None, None, Some(loaded), Some(missing)]);
         checks
             .map(|(check, data)| Check { id: check.name, is_up: check.found == Found::Passed, data })
             .collect()
@@ -236,9 +235,9 @@ impl Api {
 
 /// Runs a change in its own task, so that it completes even if the client hangs up. Otherwise, files could remain of a
 /// key that does not sign.
-async fn run_to_end(change: impl Future<Output = Answer> + Send + 'static) -> Answer {
+async fn run_to_end(change: impl Future<Output = Reply> + Send + 'static) -> Reply {
     let ended = tokio::spawn(change).await;
-    ended.unwrap_or_else(|error| Answer::error(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()))
+    ended.unwrap_or_else(|error| answer::error(StatusCode::INTERNAL_SERVER_ERROR, &error.to_string()))
 }
 
 /// Formats seconds since 1970, as in `2026-12-22T06:00:00Z`.

@@ -15,7 +15,6 @@ use interlock_gate::watermark::validators::{Journal, KeyNotes, Marks, Opened, Ow
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The result of an enrollment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EnrolledKeys {
     /// The cluster that this signer trusts from now on.
@@ -33,7 +32,6 @@ pub struct EnrolledKeys {
     pub refused: Vec<RefusedKey>,
 }
 
-/// A key that was not enrolled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedKey {
     pub public_key: PublicKey,
@@ -42,10 +40,7 @@ pub struct RefusedKey {
 
 /// Creates the local watermarks of all keys that have none. With `repin`, this signer trusts the cluster that answers
 /// now. It keeps its local watermarks, and they still count. If this cluster does not know a key, or knows less of it
-/// than this signer, the key is left out and does not sign.
-///
-/// # Errors
-/// See [`EthereumError`]. Then nothing was changed.
+/// than this signer, the key is left out and does not sign. After an error, nothing was changed.
 pub async fn enroll_ethereum(config: &SignerConfig, repin: bool) -> Result<EnrolledKeys, EthereumError> {
     enroll_ethereum_on(Arc::new(RealDisk), config, repin).await
 }
@@ -173,9 +168,7 @@ fn check_known(known: Option<&EthereumRecord>, guarded: Guarded) -> Result<Guard
 
 /// Reads keys that were removed and added again from the guard cluster, and replaces their local watermarks. If a
 /// request was ever marked for a key, its watermark stays: a signer keeps what it signed or may have signed (S7).
-///
-/// # Errors
-/// See [`EthereumError`]. It is also an error if there is no such key.
+/// Fails if there is no such key.
 pub async fn enroll_ethereum_again(config: &SignerConfig) -> Result<EnrolledKeys, EthereumError> {
     let Enrolling { signer, genesis_validators_root, keys, failures, leader, disk, lock } =
         Enrolling::begin(Arc::new(RealDisk), config).await?;

@@ -9,8 +9,9 @@
 use super::absent::{self, Absent};
 use super::guarded::{Guarded, NotGuarded, read};
 use super::load::{LoadedFolder, load_all};
-use super::web3signer::{LoadedCount, ReloadStatus};
+use super::web3signer::answer::{LoadedCount, ReloadStatus};
 use super::{EthereumError, Standing};
+use crate::run::Process;
 use crate::sign::{SharedKey, SharedSigner};
 use interlock_client::LeaderClient;
 use interlock_core::ethereum::EthereumRecord;
@@ -39,7 +40,6 @@ pub(crate) struct LoadedKey {
 
 pub(crate) type KeyMap = BTreeMap<PublicKey, Arc<LoadedKey>>;
 
-/// The result of the newest reload.
 #[derive(Debug, Clone)]
 pub(crate) struct Reload {
     pub(crate) status: ReloadStatus,
@@ -47,7 +47,6 @@ pub(crate) struct Reload {
     pub(crate) error: Option<String>,
 }
 
-/// All keys.
 #[derive(Debug)]
 pub(crate) struct Keys {
     pub(crate) shared_signer: Arc<SharedSigner>,
@@ -78,32 +77,24 @@ pub(crate) struct Change {
     _held: OwnedMutexGuard<()>,
 }
 
-/// What all keys share.
-pub(crate) struct SharedParts {
-    pub(crate) shared_signer: Arc<SharedSigner>,
-    pub(crate) chain: ChainIdentity,
-    pub(crate) folders: Vec<KeyFolder>,
-    pub(crate) signer: SignerId,
-    pub(crate) cluster: ClusterId,
-    pub(crate) leader: LeaderClient,
-    pub(crate) standing: Standing,
-}
-
 impl Keys {
     /// The keys at a start: those in the folders that have marks.
     pub(crate) fn new(
-        shared_parts: SharedParts,
+        process: &Process,
+        shared_signer: Arc<SharedSigner>,
+        folders: Vec<KeyFolder>,
+        standing: Standing,
         given_up: BTreeSet<KeyId>,
         (loaded, loaded_folders): (LoadedKeys, Vec<LoadedFolder>),
     ) -> Self {
-        let SharedParts { shared_signer, chain, folders, signer, cluster, leader, standing } = shared_parts;
+        let genesis_validators_root = shared_signer.network.genesis_validators_root();
         let keys = Self {
             shared_signer,
-            chain,
+            chain: ChainIdentity::Ethereum { genesis_validators_root },
             folders,
-            signer,
-            cluster,
-            leader,
+            signer: process.me.signer.clone(),
+            cluster: process.guard.cluster(),
+            leader: process.leader.clone(),
             standing,
             key_map: RwLock::default(),
             disabled: Lock::default(),

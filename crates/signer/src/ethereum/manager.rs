@@ -2,7 +2,11 @@
 
 use super::guarded::Guarded;
 use super::keys::{Change, Keys, LoadedKey};
-use super::web3signer::{Answer, DeleteRequest, DeleteResult, ImportRequest, ImportResult, ListedKey};
+use super::web3signer::answer;
+use super::web3signer::key_manager::{
+    self, DeleteRequest, DeleteResult, ImportRequest, ImportResult, ListedKey,
+};
+use crate::http_server::Reply;
 use axum::http::StatusCode;
 use interlock_core::PublicKey;
 use interlock_core::ethereum::{EthereumClaim, EthereumRecord};
@@ -45,12 +49,12 @@ impl Manager {
         held.keystore.as_deref().is_some_and(|keystore| is_managed(&self.folder, key, keystore))
     }
 
-    pub(crate) async fn import(self: Arc<Self>, request: ImportRequest) -> Answer {
+    pub(crate) async fn import(self: Arc<Self>, request: ImportRequest) -> Reply {
         let root = self.keys.shared_signer.network.genesis_validators_root();
         let claims = |text: &str| HistoryClaims::read(text.as_bytes())?.of_network(root);
         let history = match request.slashing_protection.as_deref().map(claims).transpose() {
             Ok(history) => history.unwrap_or_default(),
-            Err(error) => return Answer::error(StatusCode::BAD_REQUEST, &error.to_string()),
+            Err(error) => return answer::error(StatusCode::BAD_REQUEST, &error.to_string()),
         };
         let change = self.keys.change().await;
         let mut results = Vec::with_capacity(request.keystores.len());
@@ -58,7 +62,7 @@ impl Manager {
             let imported = self.import_one(&change, keystore, password, &history).await;
             results.push(imported.unwrap_or_else(ImportResult::Error));
         }
-        Answer::imported(&results)
+        key_manager::imported(&results)
     }
 
     async fn import_one(
@@ -113,7 +117,7 @@ impl Manager {
     }
 
     /// After this answer, another signer may use the key. So no signer of the guard cluster may sign with it any more.
-    pub(crate) async fn delete(self: Arc<Self>, request: DeleteRequest) -> Answer {
+    pub(crate) async fn delete(self: Arc<Self>, request: DeleteRequest) -> Reply {
         let change = self.keys.change().await;
         let (mut results, mut records) = (Vec::with_capacity(request.pubkeys.len()), Vec::new());
         for text in &request.pubkeys {
@@ -131,7 +135,7 @@ impl Manager {
         }
         let root = self.keys.shared_signer.network.genesis_validators_root();
         let history = Interchange::of_records(root, records.iter().map(|(key, newest)| (key, newest)));
-        Answer::deleted(&results, &history.to_json())
+        key_manager::deleted(&results, &history.to_json())
     }
 
     async fn delete_one(

@@ -6,7 +6,6 @@ mod absent;
 mod api;
 mod enroll;
 pub(crate) mod guarded;
-mod inspect;
 mod keys;
 mod load;
 mod manager;
@@ -17,21 +16,21 @@ mod witness;
 
 pub use enroll::{EnrolledKeys, RefusedKey, enroll_ethereum, enroll_ethereum_again, enroll_ethereum_on};
 pub use guarded::{Newest, NotGuarded};
-pub use inspect::read_validator_marks;
+pub use interlock_gate::watermark::validators::read as read_validator_marks;
 
-use crate::config::{ConfigError, SignerConfig};
+use crate::config::{ConfigError, EthereumConfig, SignerConfig};
 use crate::http_server::{Hosts, HttpsError, Origins, Server};
 use crate::open::{StartError, StateDirError, check_process};
 use crate::run::{LocalState, Process};
 use crate::sign::{Bulk, SharedSigner, SignMetrics, SignatureLogError, Times};
 use api::Api;
 use interlock_client::{Channels, ChannelsError};
-use interlock_core::{ChainIdentity, ClusterId, Digest, Holder, SignerId};
+use interlock_core::{ClusterId, Digest, Holder, SignerId};
 use interlock_disk::{DirectoryLock, Disk, DiskError, RealDisk};
 use interlock_gate::watermark::JournalError;
 use interlock_gate::watermark::validators::{Journal, MarksError, Opened, Owner, write_together};
 use interlock_host::{Listener, Worker, disk_takes_time};
-use keys::{Keys, SharedParts};
+use keys::Keys;
 use load::load_all;
 use page::SharedKeys;
 use standing::Standing;
@@ -41,6 +40,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio_rustls::TlsAcceptor;
 use witness::Witness;
 
 /// Why a signer of Ethereum validators is not enrolled, does not start, or has stopped.
@@ -122,10 +122,12 @@ pub struct EthereumSigner {
 pub fn check_start_ethereum(config: &SignerConfig) -> Result<(), EthereumError> {
     let ethereum = config.check_ethereum()?;
     check_process(config)?;
-    if let Some(https) = &ethereum.https {
-        https.files()?.load()?;
-    }
-    Ok(())
+    load_https(ethereum).map(drop)
+}
+
+fn load_https(ethereum: &EthereumConfig) -> Result<Option<TlsAcceptor>, EthereumError> {
+    let Some(https) = &ethereum.https else { return Ok(None) };
+    Ok(Some(https.files()?.load()?))
 }
 
 /// Opens the journal of local watermarks, and starts the thread that writes it.
@@ -162,11 +164,7 @@ impl EthereumSigner {
     ) -> Result<Self, EthereumError> {
         let ethereum = config.check_ethereum()?;
         let local = LocalState::open(&*disk, config)?;
-        let https = ethereum
-            .https
-            .as_ref()
-            .map(|https| Ok::<_, EthereumError>(https.files()?.load()?))
-            .transpose()?;
+        let https = load_https(ethereum)?;
         let network = ethereum.network()?;
         let mut opened = open_journal(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&local.lock))?;
         check_owner(&opened.owner, &local.signer, network.genesis_validators_root())?;
@@ -186,12 +184,8 @@ impl EthereumSigner {
             times: Times::default(),
             network: network.clone(),
         });
-        let leader = process.leader.clone();
-        let standing = Standing::new(Arc::clone(&disk), config, &leader, cluster, process.me.incarnation);
-        let chain = ChainIdentity::Ethereum { genesis_validators_root: network.genesis_validators_root() };
-        let signer = process.me.signer.clone();
-        let shared_parts = SharedParts { shared_signer, chain, folders, signer, cluster, leader, standing };
-        let keys = Arc::new(Keys::new(shared_parts, given_up, loaded));
+        let standing = Standing::new(Arc::clone(&disk), config, &process);
+        let keys = Arc::new(Keys::new(&process, shared_signer, folders, standing, given_up, loaded));
         let witness = ethereum.witness.clone().map(|it| Witness::start(&keys, it, &mut process.background));
         let witness = witness.transpose().map_err(|problem| ConfigError::Ethereum { problem })?;
         let api =
@@ -225,7 +219,6 @@ impl EthereumSigner {
         self.address
     }
 
-    /// Number of keys that sign.
     pub fn key_count(&self) -> usize {
         self.keys.key_map().len()
     }
@@ -246,7 +239,6 @@ impl EthereumSigner {
     }
 }
 
-/// Checks that the journal belongs to this signer and this network.
 fn check_owner(found: &Owner, signer: &SignerId, network: Digest) -> Result<(), EthereumError> {
     let other = |what, found: String, ours: String| Err(EthereumError::OtherOwner { what, found, ours });
     if found.signer != *signer {

@@ -3,11 +3,12 @@
 
 use crate::config::SignerConfig;
 use crate::health::{Connected, KeyBoard, Probe, Reporter, boards};
-use crate::run::session_settings;
+use crate::run::Process;
 use interlock_client::{GuardSessions, LeaderClient, SessionIdentity, SessionSettings, Sessions};
-use interlock_core::{ClusterId, Incarnation, KeyId};
+use interlock_core::KeyId;
 use interlock_disk::Disk;
 use interlock_host::Mutex;
+use interlock_lease::start::session_settings;
 use interlock_proto::SESSION_KEYS_MAX;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -47,20 +48,16 @@ struct OpenSessions {
 }
 
 impl Standing {
-    pub(crate) fn new(
-        disk: Arc<dyn Disk>,
-        config: &SignerConfig,
-        leader: &LeaderClient,
-        cluster: ClusterId,
-        incarnation: Incarnation,
-    ) -> Self {
+    pub(crate) fn new(disk: Arc<dyn Disk>, config: &SignerConfig, process: &Process) -> Self {
+        let cluster = process.guard.cluster();
+        let incarnation = process.me.incarnation;
         let region = config.region.clone().unwrap_or_default();
         Self {
             disk,
             state_dir: config.state_dir.clone(),
-            leader: leader.clone(),
+            leader: process.leader.clone(),
             identity: SessionIdentity { cluster, incarnation, keys: Vec::new(), region },
-            settings: session_settings(config),
+            settings: session_settings(&config.timing),
             probe: (config.timing.probe_interval(), config.timing.probe_timeout()),
             reporter: Reporter::default(),
             running: Mutex::new(None),

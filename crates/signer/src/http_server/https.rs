@@ -18,7 +18,6 @@ use tokio_rustls::rustls::{
 };
 use zeroize::Zeroizing;
 
-/// A file that cannot be used for HTTPS.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {reason}", file.display())]
 pub struct HttpsError {

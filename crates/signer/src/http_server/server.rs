@@ -26,7 +26,6 @@ use tokio_rustls::TlsAcceptor;
 /// Most open connections. Further ones wait in the backlog of the operating system. Some clients open one for each
 /// request.
 const CONNECTIONS_MAX: usize = 4096;
-/// Longest TLS handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// On shutdown, running requests get this long.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,15 +48,15 @@ pub(crate) struct Reply {
     pub(crate) body: String,
 }
 
-/// Why a request is not handled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Rejected {
-    /// The `Host` is not allowed.
     Host,
-    /// The `Origin` is not allowed.
     Origin,
     /// The body is too long, cut short or late.
-    Body { status: StatusCode, cause: String },
+    Body {
+        status: StatusCode,
+        cause: String,
+    },
 }
 
 /// A signing protocol over HTTP.
@@ -116,17 +115,9 @@ impl Origins {
 
 /// Replaces repeated slashes by one. Some clients join a URL that ends in a slash with a path.
 fn with_single_slashes(path: &str) -> String {
-    let mut single = String::with_capacity(path.len());
-    single.extend(
-        path.chars()
-            .scan(' ', |last, next| {
-                let is_repeated = *last == '/' && next == '/';
-                *last = next;
-                Some(Some(next).filter(|_| !is_repeated))
-            })
-            .flatten(),
-    );
-    single
+    let mut characters: Vec<char> = path.chars().collect();
+    characters.dedup_by(|next, last| *next == '/' && *last == '/');
+    characters.into_iter().collect()
 }
 
 /// A TCP port, or a Unix socket.
@@ -179,7 +170,7 @@ impl<L: Accept> Server<L> {
     ) {
         let Self { listener, https, hosts, origins, idle } = self;
         let slots = Slots::new(connections_max, "cannot accept connections of validator clients");
-        let (hosts, origins) = (Arc::new(hosts), Arc::new(origins));
+        let site = Arc::new(Site { handler, https, hosts, origins, idle });
         let mut connections = JoinSet::new();
         loop {
             let (stream, slot) = tokio::select! {
@@ -187,16 +178,11 @@ impl<L: Accept> Server<L> {
                 Some(_) = connections.join_next() => continue,
                 accepted = slots.accept(|| listener.next()) => accepted,
             };
-            let connection = Connection {
-                handler: Arc::clone(&handler),
-                hosts: Arc::clone(&hosts),
-                origins: Arc::clone(&origins),
-                idle,
-            };
-            let (https, stop) = (https.clone(), stop.clone());
+            let site = Arc::clone(&site);
+            let stop = stop.clone();
             connections.spawn(async move {
                 let _slot = slot;
-                connection.open(stream, https, stop).await;
+                site.open(stream, stop).await;
             });
         }
         let _cut_off =
@@ -209,21 +195,18 @@ async fn stopped(stop: &mut watch::Receiver<bool>) {
     let _ended = stop.wait_for(|stop| *stop).await.is_err();
 }
 
-struct Connection<H> {
+/// What all connections of a server share.
+struct Site<H> {
     handler: Arc<H>,
-    hosts: Arc<Hosts>,
-    origins: Arc<Origins>,
+    https: Option<TlsAcceptor>,
+    hosts: Hosts,
+    origins: Origins,
     idle: Duration,
 }
 
-impl<H: Handler> Connection<H> {
-    async fn open<S: AsyncRead + AsyncWrite + Unpin + Send>(
-        self,
-        stream: S,
-        https: Option<TlsAcceptor>,
-        stop: watch::Receiver<bool>,
-    ) {
-        let Some(https) = https else { return self.serve(stream, stop).await };
+impl<H: Handler> Site<H> {
+    async fn open<S: AsyncRead + AsyncWrite + Unpin + Send>(&self, stream: S, stop: watch::Receiver<bool>) {
+        let Some(https) = &self.https else { return self.serve(stream, stop).await };
         match timeout(HANDSHAKE_TIMEOUT, https.accept(stream)).await {
             Ok(Ok(stream)) => self.serve(stream, stop).await,
             Ok(Err(error)) => tracing::warn!("validator client rejected: {error}"),
@@ -231,14 +214,12 @@ impl<H: Handler> Connection<H> {
         }
     }
 
-    async fn serve<S: AsyncRead + AsyncWrite + Unpin + Send>(
-        self,
-        stream: S,
+    async fn serve(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send,
         mut stop: watch::Receiver<bool>,
     ) {
-        let this = &self;
-        let service =
-            service_fn(move |request| async move { Ok::<_, Infallible>(this.respond(request).await) });
+        let service = service_fn(|request| self.respond(request));
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(self.idle);
         let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
@@ -254,12 +235,12 @@ impl<H: Handler> Connection<H> {
         }
     }
 
-    async fn respond(&self, request: Request<Incoming>) -> Response<Full<Bytes>> {
+    async fn respond(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
         let answer = self.answer(request).await;
         let mut response = Response::new(Full::new(Bytes::from(answer.body)));
         *response.status_mut() = answer.status;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(answer.content_type));
-        response
+        Ok(response)
     }
 
     async fn answer(&self, request: Request<Incoming>) -> Reply {
@@ -285,15 +266,9 @@ impl<H: Handler> Connection<H> {
         let accept = head.headers.get_all(ACCEPT).iter().filter_map(|accept| accept.to_str().ok());
         let accept = accept.collect::<Vec<_>>().join(",");
         let accept = (!accept.is_empty()).then_some(accept);
-        self.handler
-            .answer(HttpRequest {
-                method: head.method,
-                path: with_single_slashes(head.uri.path()),
-                query: head.uri.query().map(str::to_owned),
-                accept,
-                body,
-            })
-            .await
+        let path = with_single_slashes(head.uri.path());
+        let query = head.uri.query().map(str::to_owned);
+        self.handler.answer(HttpRequest { method: head.method, path, query, accept, body }).await
     }
 }
 

@@ -143,7 +143,6 @@ impl Index {
         Ok(entries)
     }
 
-    /// Removes all segments before this one from the index.
     pub(super) fn forget_before(&self, first: u64) -> Result<(), IndexError> {
         let mut trees = self.trees.lock();
         let kept = trees.split_off(&first);

@@ -57,10 +57,6 @@ pub(super) struct IndexPlace {
 }
 
 impl IndexPlace {
-    fn manifest_path(&self) -> PathBuf {
-        self.directory.join(MANIFEST_FILE)
-    }
-
     fn index_path(&self) -> PathBuf {
         self.directory.join(INDEX_DIRECTORY)
     }
@@ -68,15 +64,16 @@ impl IndexPlace {
     /// Opens the index if its files match the last clean close and it ends where the trail ends. Otherwise returns the
     /// reason for a rebuild.
     pub(super) fn open_clean(&self, last: Option<LogPosition>) -> Result<Result<Index, String>, IndexError> {
-        let manifest = match read_checked(self.disk.as_ref(), &self.manifest_path(), MANIFEST_BYTES_MAX) {
-            Ok(bytes) => bytes,
-            Err(ReadFileError::Missing { .. }) => {
-                let was_there = self.index_path().exists();
-                let reason = if was_there { "it was not closed cleanly" } else { "there was none" };
-                return Ok(Err(reason.to_owned()));
-            }
-            Err(error) => return Ok(Err(error.to_string())),
-        };
+        let manifest =
+            match read_checked(self.disk.as_ref(), &self.directory.join(MANIFEST_FILE), MANIFEST_BYTES_MAX) {
+                Ok(bytes) => bytes,
+                Err(ReadFileError::Missing { .. }) => {
+                    let was_there = self.index_path().exists();
+                    let reason = if was_there { "it was not closed cleanly" } else { "there was none" };
+                    return Ok(Err(reason.to_owned()));
+                }
+                Err(error) => return Ok(Err(error.to_string())),
+            };
         // The index changes from here on. An old manifest would confirm files that no longer exist.
         self.remove_manifest()?;
         let manifest: Manifest = match minicbor::decode(&manifest) {
@@ -112,7 +109,7 @@ impl IndexPlace {
     }
 
     fn remove_manifest(&self) -> Result<(), IndexError> {
-        match self.disk.remove(&self.manifest_path()) {
+        match self.disk.remove(&self.directory.join(MANIFEST_FILE)) {
             Ok(()) => Ok(self.disk.sync_dir(&self.directory)?),
             Err(error) if error.is_not_found() => Ok(()),
             Err(error) => Err(error.into()),
@@ -125,14 +122,13 @@ impl IndexPlace {
         wait_until_released(&self.index_path())
     }
 
-    /// Closes the index and writes its manifest.
     pub(super) fn close(&self, index: Index, last: Option<LogPosition>) -> Result<(), IndexError> {
         index.flush()?;
         self.abandon(index)?;
         let files = list_files(&self.index_path())?;
         let manifest = Manifest { last, files, layout: Some(LAYOUT) };
         let bytes = minicbor::to_vec(&manifest).expect("a list of names and numbers encodes into memory");
-        replace_file(self.disk.as_ref(), &self.manifest_path(), &checksummed(bytes))?;
+        replace_file(self.disk.as_ref(), &self.directory.join(MANIFEST_FILE), &checksummed(bytes))?;
         Ok(())
     }
 }

@@ -95,8 +95,6 @@ pub struct AuditOptionsError {
 }
 
 impl AuditOptions {
-    /// # Errors
-    /// If a segment is too small for a record, or the trail too small for two segments.
     pub fn check(&self) -> Result<(), AuditOptionsError> {
         let (segment_bytes, retain_bytes) = (self.segment_bytes, self.retain_bytes);
         if segment_bytes < SEGMENT_BYTES_MIN || retain_bytes / 2 < segment_bytes {
@@ -227,11 +225,8 @@ impl AuditTrail {
     }
 
     async fn send(&self, job: Job) -> Result<(), FatalError> {
-        let sent = match &self.sender {
-            Some(sender) => sender.send(job).await.is_ok(),
-            None => false,
-        };
-        if sent { Ok(()) } else { Err(self.gone()) }
+        let sender = self.sender.as_ref().ok_or_else(|| self.gone())?;
+        sender.send(job).await.map_err(|_| self.gone())
     }
 
     fn gone(&self) -> FatalError {

@@ -34,7 +34,6 @@ pub struct AuditPage {
     pub damage: Vec<String>,
 }
 
-/// A page that is not complete yet.
 struct PartialPage {
     from: LogPosition,
     count: usize,

@@ -91,7 +91,6 @@ impl AuditRecord {
         buffer[start + 4..body].copy_from_slice(&checksum.to_le_bytes());
     }
 
-    /// The record that starts at the first byte.
     pub(super) fn decode(bytes: &[u8]) -> Decoded {
         let Some(header) = bytes.first_chunk::<RECORD_HEADER_BYTES>() else { return Decoded::Short };
         let length = u32::from_le_bytes([header[0], header[1], header[2], header[3]]) as usize;
@@ -112,7 +111,6 @@ impl AuditRecord {
         minicbor::to_vec(self).expect("a command and a verdict that were applied encode into memory")
     }
 
-    /// Decodes the bytes from [`AuditRecord::to_bytes`].
     pub fn from_bytes(bytes: &[u8]) -> Result<AuditRecord, String> {
         minicbor::decode(bytes).map_err(|error| error.to_string())
     }

@@ -58,7 +58,6 @@ pub(super) struct ScanEnd {
     pub(super) damaged: bool,
 }
 
-/// The segment files of a directory.
 #[derive(Debug, Clone)]
 pub(super) struct SegmentReader {
     pub(super) disk: Arc<dyn Disk>,

@@ -14,7 +14,6 @@ use interlock_host::Mutex;
 use super::{SnapshotError, decode};
 use crate::types::SnapshotMeta;
 
-/// Bytes of the checksum that ends a snapshot.
 const CHECKSUM_BYTES: u64 = 4;
 
 /// An encoded snapshot: opaque, checksummed bytes. Cheap to clone.
@@ -77,7 +76,6 @@ impl SnapshotData {
         SnapshotData { source, size }
     }
 
-    /// Size in bytes.
     pub fn size(&self) -> u64 {
         self.size
     }

@@ -54,26 +54,20 @@ struct Partial {
 /// Receives snapshots. Clones share it. All methods write files, so do not call them on a runtime thread.
 #[derive(Debug, Clone)]
 pub struct SnapshotInbox {
-    inner: Arc<Inner>,
-}
-
-#[derive(Debug)]
-struct Inner {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
-    partial: Mutex<Option<Partial>>,
-    count: AtomicU64,
+    partial: Arc<Mutex<Option<Partial>>>,
+    count: Arc<AtomicU64>,
 }
 
 impl SnapshotInbox {
     pub(crate) fn new(disk: Arc<dyn Disk>, directory: PathBuf) -> SnapshotInbox {
-        let inner = Inner { disk, directory, partial: Mutex::new(None), count: AtomicU64::new(0) };
-        SnapshotInbox { inner: Arc::new(inner) }
+        SnapshotInbox { disk, directory, partial: Arc::default(), count: Arc::default() }
     }
 
     /// Number of received bytes of this transfer. Changes nothing.
     pub fn received(&self, id: &TransferId) -> u64 {
-        let partial = self.inner.partial.lock();
+        let partial = self.partial.lock();
         partial.as_ref().filter(|partial| partial.id == *id).map_or(0, |partial| partial.received)
     }
 
@@ -84,23 +78,23 @@ impl SnapshotInbox {
             let (bytes, limit) = (id.total_bytes, SNAPSHOT_BYTES_MAX);
             return Err(TransferError::TooLarge { bytes, limit });
         }
-        let mut partial = self.inner.partial.lock();
+        let mut partial = self.partial.lock();
         if let Some(partial) = partial.as_ref().filter(|partial| partial.id == *id) {
             return Ok(partial.received);
         }
         if let Some(old) = partial.take() {
-            self.inner.disk.remove(&old.path)?;
+            self.disk.remove(&old.path)?;
         }
-        let number = self.inner.count.fetch_add(1, Ordering::Relaxed);
-        let path = self.inner.directory.join(format!("incoming-{number}{TEMPORARY_SUFFIX}"));
-        let file = self.inner.disk.create(&path)?;
+        let number = self.count.fetch_add(1, Ordering::Relaxed);
+        let path = self.directory.join(format!("incoming-{number}{TEMPORARY_SUFFIX}"));
+        let file = self.disk.create(&path)?;
         *partial = Some(Partial { id: id.clone(), file, path, received: 0 });
         Ok(0)
     }
 
     /// Appends the next bytes. They are synced when this returns, so the sender is never far ahead of the disk.
     pub fn append(&self, id: &TransferId, offset: u64, bytes: &[u8]) -> Result<(), TransferError> {
-        let mut partial = self.inner.partial.lock();
+        let mut partial = self.partial.lock();
         let partial = partial.as_mut().filter(|partial| partial.id == *id).ok_or(TransferError::Replaced)?;
         if partial.received != offset {
             return Err(TransferError::NotNext { received: partial.received, offset });
@@ -117,11 +111,11 @@ impl SnapshotInbox {
 
     /// Returns the complete snapshot. It is not verified.
     pub fn finish(&self, id: &TransferId) -> Result<SnapshotData, TransferError> {
-        let mut partial = self.inner.partial.lock();
+        let mut partial = self.partial.lock();
         let total = id.total_bytes;
         let bytes =
             partial.as_ref().filter(|partial| partial.id == *id).ok_or(TransferError::Replaced)?.received;
         let whole = partial.take_if(|_| bytes == total).ok_or(TransferError::WrongSize { bytes, total })?;
-        Ok(SnapshotData::received(Arc::clone(&self.inner.disk), whole.file, whole.path, total))
+        Ok(SnapshotData::received(Arc::clone(&self.disk), whole.file, whole.path, total))
     }
 }

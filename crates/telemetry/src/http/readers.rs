@@ -14,10 +14,7 @@ pub fn is_here(address: IpAddr) -> bool {
     address.to_canonical().is_loopback()
 }
 
-/// Whether a client with this address and these headers may read.
-///
-/// # Errors
-/// One line for the client.
+/// Whether a client with this address and these headers may read. The error is one line for the client.
 pub fn may_read(from: IpAddr, headers: &HeaderMap, token: Option<&Token>) -> Result<(), &'static str> {
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
     if is_here(from) && text(HOST).is_some_and(names_this_machine) {

@@ -42,10 +42,7 @@ impl Token {
         Self::parse(&text).map_err(|found| TokenError::Unsound { path: name.into(), found })
     }
 
-    /// Parses one line.
-    ///
-    /// # Errors
-    /// The length of the line, if it is not a valid token.
+    /// Parses one line. The error is its length.
     pub fn parse(text: &str) -> Result<Self, usize> {
         let line = text.trim_end_matches(['\r', '\n']);
         let sound = (TOKEN_BYTES_MIN..=TOKEN_BYTES_MAX).contains(&line.len())

@@ -8,5 +8,4 @@ pub use instrument::{Counter, Histogram, Level, Reading};
 pub use process::show as show_process;
 pub use text::{Kind, Label, Page};
 
-/// The content type of the metrics page.
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";

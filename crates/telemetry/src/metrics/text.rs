@@ -3,22 +3,11 @@
 use crate::metrics::Histogram;
 use std::fmt::{Display, Write as _};
 
-/// The type of a metric family.
 #[derive(Debug, Clone, Copy)]
 pub enum Kind {
     Counter,
     Gauge,
     Histogram,
-}
-
-impl Kind {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Counter => "counter",
-            Self::Gauge => "gauge",
-            Self::Histogram => "histogram",
-        }
-    }
 }
 
 /// Name and value of a label.
@@ -33,9 +22,14 @@ pub struct Page {
 
 impl Page {
     pub fn family(&mut self, name: &'static str, kind: Kind, help: &str) {
+        let kind = match kind {
+            Kind::Counter => "counter",
+            Kind::Gauge => "gauge",
+            Kind::Histogram => "histogram",
+        };
         self.family = name;
         self.line(format_args!("# HELP {name} {help}"));
-        self.line(format_args!("# TYPE {name} {}", kind.name()));
+        self.line(format_args!("# TYPE {name} {kind}"));
     }
 
     pub fn sample(&mut self, labels: &[Label<'_>], value: impl Display) {

@@ -23,14 +23,8 @@ const EVENTS_MAX: usize = 8;
 
 #[derive(Debug)]
 pub struct SpanLayer {
-    spans: mpsc::Sender<SpanData>,
-    rate: SampleRate,
-}
-
-impl SpanLayer {
-    pub(super) fn new(spans: mpsc::Sender<SpanData>, rate: SampleRate) -> Self {
-        Self { spans, rate }
-    }
+    pub(super) spans: mpsc::Sender<SpanData>,
+    pub(super) rate: SampleRate,
 }
 
 /// Whether this process exports spans of this request. Check it before creating spans that are only needed for the
@@ -42,7 +36,6 @@ pub fn is_exported(request_id: u64) -> bool {
     LevelFilter::current() >= LevelFilter::DEBUG && dispatcher::get_default(takes)
 }
 
-/// The fields of a span or an event.
 #[derive(Default)]
 struct Fields {
     /// For a span: which requests are not exported.
@@ -166,7 +159,7 @@ mod tests {
 
     fn exported_at(rate: &str, inside: impl FnOnce()) -> Vec<SpanData> {
         let (spans, mut waiting) = mpsc::channel(2);
-        let layer = SpanLayer::new(spans, rate.parse().unwrap());
+        let layer = SpanLayer { spans, rate: rate.parse().unwrap() };
         tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), inside);
         std::iter::from_fn(|| waiting.try_recv().ok()).collect()
     }

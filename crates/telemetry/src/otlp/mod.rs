@@ -8,7 +8,6 @@
 
 mod encode;
 mod export;
-mod headers;
 mod layer;
 mod sample_rate;
 
@@ -16,6 +15,10 @@ pub use layer::{SpanLayer, is_exported};
 pub use sample_rate::{SampleRate, SampleRateError};
 
 use crate::post::{Options, Poster, TargetError};
+use interlock_http::header::{HeaderName, HeaderValue};
+use interlock_http::secret_header;
+use percent_encoding::percent_decode_str;
+use std::env;
 use std::time::{Duration, SystemTime};
 use tokio::sync::mpsc;
 
@@ -25,8 +28,9 @@ const SPANS_WAITING_MAX: usize = 8_192;
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Where collectors take traces.
 const PATH: &str = "/v1/traces";
+/// OpenTelemetry defines them for headers, such as a token. The first one that is set counts.
+const HEADER_VARIABLES: [&str; 2] = ["OTEL_EXPORTER_OTLP_TRACES_HEADERS", "OTEL_EXPORTER_OTLP_HEADERS"];
 
-/// Why spans cannot be exported.
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
     #[error(transparent)]
@@ -35,7 +39,6 @@ pub enum ExportError {
     Headers,
 }
 
-/// What is exported of one span.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct SpanData {
     name: &'static str,
@@ -61,9 +64,39 @@ pub fn start(
 ) -> Result<SpanLayer, ExportError> {
     let options = Options { authorities: None, token: None, allow_http: false, timeout: TIMEOUT };
     let poster = Poster::new(&format!("{}{PATH}", endpoint.trim_end_matches('/')), &options)?;
-    let poster = poster.with_headers(headers::from_environment()?);
+    let headers =
+        HEADER_VARIABLES.iter().find_map(|name| env::var(name).ok().filter(|text| !text.is_empty()));
+    let poster = poster.with_headers(parse_headers(&headers.unwrap_or_default())?);
     let (spans, waiting) = mpsc::channel(SPANS_WAITING_MAX);
     let resource = encode::Resource { service: service.to_owned(), instance: instance.to_owned() };
     tokio::spawn(export::run(poster, resource, waiting));
-    Ok(SpanLayer::new(spans, rate))
+    Ok(SpanLayer { spans, rate })
+}
+
+/// Reads `name=value,name=value`. Values are percent-encoded.
+fn parse_headers(text: &str) -> Result<Vec<(HeaderName, HeaderValue)>, ExportError> {
+    let header = |entry: &str| {
+        let (name, value) = entry.split_once('=').ok_or(ExportError::Headers)?;
+        let value = percent_decode_str(value.trim()).decode_utf8().map_err(|_| ExportError::Headers)?;
+        let name = HeaderName::try_from(name.trim()).map_err(|_| ExportError::Headers)?;
+        Ok((name, secret_header(&value).map_err(|_| ExportError::Headers)?))
+    };
+    text.split(',').filter(|entry| !entry.trim().is_empty()).map(header).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn headers_have_the_form_of_opentelemetry() {
+        let found = parse_headers("Authorization=Basic%20dTpw==, api-key = a%2Cb ,").unwrap();
+        let found: Vec<_> =
+            found.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();
+        assert_eq!(found, [("authorization", "Basic dTpw=="), ("api-key", "a,b")]);
+        for wrong in ["sEcReT", "a b=sEcReT", "a=sEcReT%0A", "a=%FF"] {
+            let error = parse_headers(wrong).unwrap_err().to_string();
+            assert!(error.contains("OTEL_EXPORTER_OTLP_HEADERS") && !error.contains("sEcReT"), "{error}");
+        }
+    }
 }

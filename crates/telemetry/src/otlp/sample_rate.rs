@@ -24,12 +24,10 @@ impl FromStr for SampleRate {
 }
 
 impl SampleRate {
-    /// Whether nothing is exported.
     pub fn is_off(self) -> bool {
         self.0 <= 0.0
     }
 
-    /// Whether this request is exported.
     pub(super) fn takes(self, request_id: u64) -> bool {
         let all = (1_u64 << BITS) as f64;
         ((request_id >> (u64::BITS - BITS)) as f64) < self.0 * all

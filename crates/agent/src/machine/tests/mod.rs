@@ -13,6 +13,12 @@ use proptest::prelude::*;
 pub(crate) use world::settings;
 use world::{Plan, World};
 
+impl super::Machine {
+    pub(crate) fn is_exposed(&self) -> bool {
+        self.exposed
+    }
+}
+
 fn plans() -> impl Strategy<Value = Plan> {
     let mode = prop_oneof![Just(super::Mode::Run), Just(super::Mode::Identity)];
     let owner = prop_oneof![Just(super::Owner::Child), Just(super::Owner::Unit)];

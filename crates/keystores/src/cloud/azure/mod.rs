@@ -22,7 +22,6 @@ const PERMISSIONS: &str =
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AzureSecrets {
-    /// Name of the vault.
     pub vault: String,
     /// Tags that a secret must have, with these values.
     pub tags: BTreeMap<String, String>,

@@ -76,7 +76,6 @@ struct ConfigFile {
 }
 
 impl Network {
-    /// Names of the networks that need no file.
     pub fn built_in_names() -> impl Iterator<Item = &'static str> {
         BUILT_IN.iter().map(|network| network.name.as_ref())
     }

@@ -89,7 +89,6 @@ impl Fork {
 }
 
 impl SignRequest {
-    /// Parses the body of a request to a signer of this network.
     pub fn parse(body: &[u8], network: &Network) -> Result<Self, RequestError> {
         let header = Header::read(body)?;
         let request = Message::new(body, network, &header)?.read()?;
@@ -139,9 +138,7 @@ impl UnslashableMessage {
 }
 
 /// Parses the public key in a path, in any case, with or without `0x`.
-///
-/// # Errors
-/// If it is not a public key. As in Web3Signer, the answer is the same as for an unknown key.
+/// As in Web3Signer, any other text gets the same answer as an unknown key.
 pub fn parse_identifier(identifier: &str) -> Result<PublicKey, RequestError> {
     let digits = identifier.strip_prefix("0x").unwrap_or(identifier);
     let bytes = hex::decode(digits).ok().filter(|bytes| bytes.len() == PUBLIC_KEY_BYTES);
@@ -164,7 +161,6 @@ struct Message<'a> {
     fork_info: Option<&'a ForkInfo>,
 }
 
-/// A message whose content was hashed.
 struct MessageHash {
     root: Chunk,
     /// The value that determines the fork: a slot, an epoch or a version.

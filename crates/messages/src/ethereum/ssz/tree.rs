@@ -26,7 +26,6 @@ pub(in crate::ethereum) fn hash(left: &Chunk, right: &Chunk) -> Chunk {
     Sha256::new().chain_update(left).chain_update(right).finalize().into()
 }
 
-/// A number as a leaf.
 pub(in crate::ethereum) fn number(number: u64) -> Chunk {
     let mut chunk = [0; 32];
     chunk[..8].copy_from_slice(&number.to_le_bytes());

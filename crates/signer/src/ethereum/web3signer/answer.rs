@@ -8,14 +8,6 @@ use interlock_messages::ethereum::RequestError;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// An answer without its connection.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Answer {
-    pub(crate) status: StatusCode,
-    pub(crate) content_type: &'static str,
-    pub(crate) body: String,
-}
-
 const JSON: &str = "application/json; charset=utf-8";
 const TEXT: &str = "text/plain; charset=utf-8";
 
@@ -24,16 +16,8 @@ const TEXT: &str = "text/plain; charset=utf-8";
 pub(crate) struct Check {
     pub(crate) id: &'static str,
     pub(crate) is_up: bool,
-    pub(crate) data: CheckData,
-}
-
-/// What a check counted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CheckData {
-    Nothing,
-    Loaded(LoadedCount),
-    /// Number of enrolled keys that should sign here, but have no private key. Web3Signer has no such check.
-    Missing(usize),
+    /// What it counted.
+    pub(crate) data: Option<Value>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -43,7 +27,6 @@ pub(crate) struct LoadedCount {
     pub(crate) error_count: usize,
 }
 
-/// The status of the newest reload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum ReloadStatus {
@@ -54,112 +37,96 @@ pub(crate) enum ReloadStatus {
     Failed,
 }
 
-impl Answer {
-    pub(super) fn json(status: StatusCode, body: &Value) -> Self {
-        Self { status, content_type: JSON, body: body.to_string() }
-    }
+pub(super) fn json(status: StatusCode, body: &Value) -> Reply {
+    Reply { status, content_type: JSON, body: body.to_string() }
+}
 
-    fn text(body: String) -> Self {
-        Self { status: StatusCode::OK, content_type: TEXT, body }
-    }
+fn text(body: String) -> Reply {
+    Reply { status: StatusCode::OK, content_type: TEXT, body }
+}
 
-    /// A signature. Clients that read only JSON say so in `Accept`. Other clients get the signature as plain text.
-    pub(crate) fn signature(signature: &[u8], accept: Option<&str>) -> Self {
-        let signature = format!("0x{}", hex::encode(signature));
-        if wants_json(accept.unwrap_or_default()) {
-            Self::json(StatusCode::OK, &json!({ "signature": signature }))
-        } else {
-            Self::text(signature)
+/// A signature. Clients that read only JSON say so in `Accept`. Other clients get the signature as plain text.
+pub(crate) fn signature(signature: &[u8], accept: Option<&str>) -> Reply {
+    let signature = prefixed(signature);
+    if wants_json(accept.unwrap_or_default()) {
+        json(StatusCode::OK, &json!({ "signature": signature }))
+    } else {
+        text(signature)
+    }
+}
+
+/// An error. Clients read `code` and `message`; Nimbus shows `error`.
+pub(crate) fn error(status: StatusCode, cause: &str) -> Reply {
+    let message = status.canonical_reason().unwrap_or_default();
+    json(status, &json!({ "code": status.as_u16(), "message": message, "error": cause }))
+}
+
+pub(crate) fn other_host() -> Reply {
+    json(StatusCode::FORBIDDEN, &json!({ "message": "Host not authorized." }))
+}
+
+pub(crate) fn other_origin() -> Reply {
+    let cause = "this Origin has no access: add it to allowed_origins, or to --http-cors-origins";
+    error(StatusCode::FORBIDDEN, cause)
+}
+
+/// Every public key that this signer signs for.
+pub(crate) fn public_keys<'k>(keys: impl IntoIterator<Item = &'k PublicKey>) -> Reply {
+    let keys: Vec<String> = keys.into_iter().map(|key| prefixed(key.as_bytes())).collect();
+    json(StatusCode::OK, &json!(keys))
+}
+
+pub(crate) fn upcheck() -> Reply {
+    text("OK".to_owned())
+}
+
+/// Healthy if every check is. Clients look at `status` and `outcome`.
+pub(crate) fn health(checks: &[Check]) -> Reply {
+    let word = |is_up| if is_up { "UP" } else { "DOWN" };
+    let is_up = checks.iter().all(|check| check.is_up);
+    let line = |check: &Check| {
+        let mut line = json!({ "id": check.id, "status": word(check.is_up) });
+        if let Some(data) = &check.data {
+            line["data"] = data.clone();
         }
-    }
+        line
+    };
+    let checks: Vec<Value> = checks.iter().map(line).collect();
+    let status = if is_up { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
+    json(status, &json!({ "status": word(is_up), "checks": checks, "outcome": word(is_up) }))
+}
 
-    /// An error. Clients read `code` and `message`; Nimbus shows `error`.
-    pub(crate) fn error(status: StatusCode, cause: &str) -> Self {
-        let message = status.canonical_reason().unwrap_or_default();
-        Self::json(status, &json!({ "code": status.as_u16(), "message": message, "error": cause }))
-    }
-
-    pub(crate) fn other_host() -> Self {
-        Self::json(StatusCode::FORBIDDEN, &json!({ "message": "Host not authorized." }))
-    }
-
-    pub(crate) fn other_origin() -> Self {
-        let cause = "this Origin has no access: add it to allowed_origins, or to --http-cors-origins";
-        Self::error(StatusCode::FORBIDDEN, cause)
-    }
-
-    /// Every public key that this signer signs for.
-    pub(crate) fn public_keys<'k>(keys: impl IntoIterator<Item = &'k PublicKey>) -> Self {
-        let keys: Vec<String> = keys.into_iter().map(prefixed).collect();
-        Self::json(StatusCode::OK, &json!(keys))
-    }
-
-    pub(crate) fn upcheck() -> Self {
-        Self::text("OK".to_owned())
-    }
-
-    /// Healthy if every check is. Clients look at `status` and `outcome`.
-    pub(crate) fn health(checks: &[Check]) -> Self {
-        let word = |is_up| if is_up { "UP" } else { "DOWN" };
-        let is_up = checks.iter().all(|check| check.is_up);
-        let line = |check: &Check| {
-            let mut line = json!({ "id": check.id, "status": word(check.is_up) });
-            match check.data {
-                CheckData::Nothing => {}
-                CheckData::Loaded(keys) => line["data"] = json!(keys),
-                CheckData::Missing(keys) => line["data"] = json!({ "keys-missing": keys }),
-            }
-            line
-        };
-        let checks: Vec<Value> = checks.iter().map(line).collect();
-        let status = if is_up { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-        Self::json(status, &json!({ "status": word(is_up), "checks": checks, "outcome": word(is_up) }))
-    }
-
-    /// The answer to a reload request. If `is_started` is false, a reload was already running.
-    pub(crate) fn reload(is_started: bool) -> Self {
-        if is_started {
-            let message = "The keys are loaded again in the background";
-            Self::json(StatusCode::ACCEPTED, &json!({ "code": 202, "message": message }))
-        } else {
-            Self::error(StatusCode::CONFLICT, "a reload is already running")
-        }
-    }
-
-    pub(crate) fn reload_status(status: ReloadStatus, ended: Option<&str>, error: Option<&str>) -> Self {
-        let body = json!({ "status": status, "lastOperationTime": ended, "lastError": error });
-        Self::json(StatusCode::OK, &body)
-    }
-
-    /// Slots and epochs have no upper limit.
-    pub(crate) fn high_watermark() -> Self {
-        Self::json(StatusCode::OK, &json!({}))
+/// The answer to a reload request. If `is_started` is false, a reload was already running.
+pub(crate) fn reload(is_started: bool) -> Reply {
+    if is_started {
+        let message = "The keys are loaded again in the background";
+        json(StatusCode::ACCEPTED, &json!({ "code": 202, "message": message }))
+    } else {
+        error(StatusCode::CONFLICT, "a reload is already running")
     }
 }
 
-impl From<Answer> for Reply {
-    fn from(Answer { status, content_type, body }: Answer) -> Self {
-        Self { status, content_type, body }
-    }
+pub(crate) fn reload_status(status: ReloadStatus, ended: Option<&str>, error: Option<&str>) -> Reply {
+    let body = json!({ "status": status, "lastOperationTime": ended, "lastError": error });
+    json(StatusCode::OK, &body)
 }
 
-impl From<&RequestError> for Answer {
-    fn from(error: &RequestError) -> Self {
-        let status = StatusCode::from_u16(error.status()).unwrap_or(StatusCode::BAD_REQUEST);
-        Self::error(status, &error.to_string())
-    }
+/// Slots and epochs have no upper limit.
+pub(crate) fn high_watermark() -> Reply {
+    json(StatusCode::OK, &json!({}))
 }
 
-impl From<&Refused> for Answer {
-    /// Status 412 means that slashing protection refused the message. A failure that may pass has status 500, because
-    /// Nimbus repeats the request after a 500, but not after a 503.
-    fn from(refused: &Refused) -> Self {
-        let has_decided =
-            matches!(refused, Refused::Denied(_) | Refused::Local(_)) && !refused.is_undecided();
-        let status =
-            if has_decided { StatusCode::PRECONDITION_FAILED } else { StatusCode::INTERNAL_SERVER_ERROR };
-        Self::error(status, &refused.to_string())
-    }
+pub(crate) fn malformed(problem: &RequestError) -> Reply {
+    error(StatusCode::from_u16(problem.status()).unwrap_or(StatusCode::BAD_REQUEST), &problem.to_string())
+}
+
+/// Status 412 means that slashing protection refused the message. A failure that may pass has status 500, because
+/// Nimbus repeats the request after a 500, but not after a 503.
+pub(crate) fn refused(refused: &Refused) -> Reply {
+    let has_decided = matches!(refused, Refused::Denied(_) | Refused::Local(_)) && !refused.is_undecided();
+    let status =
+        if has_decided { StatusCode::PRECONDITION_FAILED } else { StatusCode::INTERNAL_SERVER_ERROR };
+    error(status, &refused.to_string())
 }
 
 /// Ignores weights. Without this header, a client gets text.
@@ -169,8 +136,8 @@ fn wants_json(accept: &str) -> bool {
     types.any(|kind| kind == "application/json" || kind == "*/*")
 }
 
-pub(super) fn prefixed(key: &PublicKey) -> String {
-    format!("0x{}", hex::encode(key.as_bytes()))
+pub(crate) fn prefixed(bytes: &[u8]) -> String {
+    format!("0x{}", hex::encode(bytes))
 }
 
 #[cfg(test)]
@@ -180,8 +147,8 @@ mod tests {
 
     #[test]
     fn each_client_gets_a_signature_that_it_reads() {
-        let json = Answer::json(StatusCode::OK, &json!({"signature": "0xab01"}));
-        let text = Answer::text("0xab01".to_owned());
+        let json = json(StatusCode::OK, &json!({"signature": "0xab01"}));
+        let text = text("0xab01".to_owned());
         for (accept, expected) in [
             (None, &text),
             (Some("text/plain"), &text),
@@ -190,7 +157,7 @@ mod tests {
             (Some("*/*"), &json),
             (Some("text/plain, Application/JSON;q=0.1"), &json),
         ] {
-            assert_eq!(&Answer::signature(&[0xab, 1], accept), expected, "{accept:?}");
+            assert_eq!(&signature(&[0xab, 1], accept), expected, "{accept:?}");
         }
         assert_eq!((json.content_type, text.content_type), (JSON, TEXT));
     }
@@ -205,7 +172,7 @@ mod tests {
             Refused::Internal("bug".to_owned()),
             Refused::Local(lost()),
         ] {
-            let answer = Answer::from(&refused);
+            let answer = super::refused(&refused);
             assert_eq!(answer.status, StatusCode::INTERNAL_SERVER_ERROR, "{refused}");
             let body: Value = serde_json::from_str(&answer.body).unwrap();
             assert_eq!(body["code"], 500);
@@ -214,8 +181,8 @@ mod tests {
         }
         let rule = interlock_core::Rule::NoConflict.number();
         let refusal = interlock_client::Refusal { rule, message: "double vote".to_owned() };
-        assert_eq!(Answer::from(&Refused::Denied(refusal)).status, StatusCode::PRECONDITION_FAILED);
-        assert_eq!(Answer::from(&RequestError::NoPublicKey).status, StatusCode::NOT_FOUND);
+        assert_eq!(super::refused(&Refused::Denied(refusal)).status, StatusCode::PRECONDITION_FAILED);
+        assert_eq!(malformed(&RequestError::NoPublicKey).status, StatusCode::NOT_FOUND);
     }
 
     #[test]
@@ -223,11 +190,11 @@ mod tests {
         let check = |id, is_up, data| Check { id, is_up, data };
         let counts = LoadedCount { keys_loaded: 3, error_count: 1 };
         let checks = [
-            check("default-check", true, CheckData::Nothing),
-            check("keys-check/enrolled-keys", true, CheckData::Missing(0)),
-            check("keys-check/config-files-loading", false, CheckData::Loaded(counts)),
+            check("default-check", true, None),
+            check("keys-check/enrolled-keys", true, Some(json!({"keys-missing": 0}))),
+            check("keys-check/config-files-loading", false, Some(json!(counts))),
         ];
-        let answer = Answer::health(&checks);
+        let answer = health(&checks);
         assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
         let expected = json!({"status": "DOWN", "outcome": "DOWN", "checks": [
             {"id": "default-check", "status": "UP"},
@@ -235,6 +202,6 @@ mod tests {
             {"id": "keys-check/config-files-loading", "status": "DOWN", "data": {"keys-loaded": 3, "error-count": 1}},
         ]});
         assert_eq!(serde_json::from_str::<Value>(&answer.body).unwrap(), expected);
-        assert_eq!(Answer::health(&checks[..1]).status, StatusCode::OK);
+        assert_eq!(health(&checks[..1]).status, StatusCode::OK);
     }
 }

@@ -2,7 +2,8 @@
 //!
 //! Each answer has one status for each key, in the order of the request. So one bad keystore does not stop the others.
 
-use super::answer::{Answer, prefixed};
+use super::answer::{error, json, prefixed};
+use crate::http_server::Reply;
 use axum::http::StatusCode;
 use interlock_core::PublicKey;
 use interlock_keystores::Hidden;
@@ -29,7 +30,6 @@ pub(crate) struct DeleteRequest {
     pub(crate) pubkeys: Vec<String>,
 }
 
-/// The result for a keystore to add.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "status", content = "message", rename_all = "snake_case")]
 pub(crate) enum ImportResult {
@@ -38,7 +38,6 @@ pub(crate) enum ImportResult {
     Error(String),
 }
 
-/// The result for a key to remove.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(tag = "status", content = "message", rename_all = "snake_case")]
 pub(crate) enum DeleteResult {
@@ -58,12 +57,12 @@ struct ImportBody {
 
 impl ImportRequest {
     /// Parses a body. If this fails, the error is the answer, and nothing may be added.
-    pub(crate) fn parse(body: &[u8]) -> Result<Self, Answer> {
-        let ImportBody { keystores, passwords, slashing_protection } = read(body)?;
+    pub(crate) fn parse(body: &[u8]) -> Result<Self, Reply> {
+        let ImportBody { keystores, passwords, slashing_protection } = parse(body)?;
         if keystores.len() != passwords.len() {
             let cause =
                 format!("{} keystores need as many passwords, not {}", keystores.len(), passwords.len());
-            return Err(Answer::error(StatusCode::BAD_REQUEST, &cause));
+            return Err(error(StatusCode::BAD_REQUEST, &cause));
         }
         // Scripts and forms send all fields, even if they are empty.
         let is_given = |text: &String| !keystores.is_empty() && !text.trim().is_empty();
@@ -72,42 +71,33 @@ impl ImportRequest {
     }
 }
 
-impl DeleteRequest {
-    /// Parses a body. If this fails, the error is the answer.
-    pub(crate) fn parse(body: &[u8]) -> Result<Self, Answer> {
-        read(body)
-    }
-}
-
-/// Does not show the parser's error: it could quote a password.
-fn read<'de, T: Deserialize<'de>>(body: &'de [u8]) -> Result<T, Answer> {
-    serde_json::from_slice(body).map_err(|error| {
-        let cause = format!("wrong JSON at line {} column {}", error.line(), error.column());
-        Answer::error(StatusCode::BAD_REQUEST, &cause)
+/// Parses a body. The error is the answer. It does not show the parser's error, which could quote a password.
+pub(crate) fn parse<'de, T: Deserialize<'de>>(body: &'de [u8]) -> Result<T, Reply> {
+    serde_json::from_slice(body).map_err(|wrong| {
+        let cause = format!("wrong JSON at line {} column {}", wrong.line(), wrong.column());
+        error(StatusCode::BAD_REQUEST, &cause)
     })
 }
 
-impl Answer {
-    pub(crate) fn listed(keys: &[ListedKey]) -> Self {
-        let key = |key: &ListedKey| {
-            json!({
-                "validating_pubkey": prefixed(&key.public_key),
-                "derivation_path": "",
-                "readonly": key.is_read_only,
-            })
-        };
-        Self::json(StatusCode::OK, &json!({ "data": keys.iter().map(key).collect::<Vec<Value>>() }))
-    }
+pub(crate) fn listed(keys: &[ListedKey]) -> Reply {
+    let key = |key: &ListedKey| {
+        json!({
+            "validating_pubkey": prefixed(key.public_key.as_bytes()),
+            "derivation_path": "",
+            "readonly": key.is_read_only,
+        })
+    };
+    json(StatusCode::OK, &json!({ "data": keys.iter().map(key).collect::<Vec<Value>>() }))
+}
 
-    pub(crate) fn imported(keystores: &[ImportResult]) -> Self {
-        Self::json(StatusCode::OK, &json!({ "data": keystores }))
-    }
+pub(crate) fn imported(keystores: &[ImportResult]) -> Reply {
+    json(StatusCode::OK, &json!({ "data": keystores }))
+}
 
-    /// `slashing_protection` is an EIP-3076 file with the history of the removed keys.
-    pub(crate) fn deleted(keys: &[DeleteResult], slashing_protection: &str) -> Self {
-        let body = json!({ "data": keys, "slashing_protection": slashing_protection });
-        Self::json(StatusCode::OK, &body)
-    }
+/// `slashing_protection` is an EIP-3076 file with the history of the removed keys.
+pub(crate) fn deleted(keys: &[DeleteResult], slashing_protection: &str) -> Reply {
+    let body = json!({ "data": keys, "slashing_protection": slashing_protection });
+    json(StatusCode::OK, &body)
 }
 
 #[cfg(test)]
@@ -142,7 +132,7 @@ mod tests {
 
     #[test]
     fn each_key_has_its_own_status() {
-        let read = |answer: Answer| serde_json::from_str::<Value>(&answer.body).unwrap();
+        let read = |answer: Reply| serde_json::from_str::<Value>(&answer.body).unwrap();
         let imported = [
             ImportResult::Imported,
             ImportResult::Duplicate,
@@ -151,15 +141,15 @@ mod tests {
         let expected = json!({"data": [
             {"status": "imported"}, {"status": "duplicate"}, {"status": "error", "message": "wrong password"},
         ]});
-        assert_eq!(read(Answer::imported(&imported)), expected);
+        assert_eq!(read(super::imported(&imported)), expected);
         let deleted = [DeleteResult::Deleted, DeleteResult::NotActive, DeleteResult::NotFound];
         let expected = json!({"slashing_protection": "{}", "data": [
             {"status": "deleted"}, {"status": "not_active"}, {"status": "not_found"},
         ]});
-        assert_eq!(read(Answer::deleted(&deleted, "{}")), expected);
+        assert_eq!(read(super::deleted(&deleted, "{}")), expected);
         let listed = ListedKey { public_key: PublicKey::new(&[0xab; 2]).unwrap(), is_read_only: true };
         let expected =
             json!({"data": [{"validating_pubkey": "0xabab", "derivation_path": "", "readonly": true}]});
-        assert_eq!(read(Answer::listed(&[listed])), expected);
+        assert_eq!(read(super::listed(&[listed])), expected);
     }
 }

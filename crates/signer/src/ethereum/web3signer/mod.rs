@@ -1,13 +1,11 @@
 //! The API of Web3Signer for Ethereum validator clients, from a request to its answer.
 //!
 //! [`route()`] finds what a request wants. [`interlock_messages::ethereum::SignRequest`] reads the message to sign.
-//! [`Answer`] renders the result. Its status codes, content types and bodies are those of Web3Signer 26.10, because
+//! [`answer`] renders the result. Its status codes, content types and bodies are those of Web3Signer 26.10, because
 //! clients use them to decide whether to retry. [`crate::http_server`] handles connections.
 
-mod answer;
-mod key_manager;
+pub(crate) mod answer;
+pub(crate) mod key_manager;
 mod route;
 
-pub(crate) use answer::{Answer, Check, CheckData, LoadedCount, ReloadStatus};
-pub(crate) use key_manager::{DeleteRequest, DeleteResult, ImportRequest, ImportResult, ListedKey};
 pub(crate) use route::{Route, route};

@@ -2,7 +2,6 @@
 
 use axum::http::{Method, StatusCode};
 
-/// What a request wants.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Route<'p> {
     Sign { identifier: &'p str },

@@ -4,6 +4,7 @@
 //! before the previous one. Prysm knows the rewards of an epoch only after the next one has ended.
 
 use super::streaks::Liveness;
+use crate::ethereum::web3signer::answer::prefixed;
 use interlock_core::{KeyId, PublicKey};
 use interlock_http::header::{CONTENT_TYPE, HeaderValue};
 use interlock_http::{Client, Request, Settings};
@@ -123,10 +124,6 @@ impl Beacon {
         let reward = |key| number(&rows.get(self.indices.get(key)?)?["target"]);
         Ok(keys.iter().filter(|key| reward(key).is_some_and(|gwei| gwei > 0)).copied().collect())
     }
-}
-
-fn prefixed(bytes: &[u8]) -> String {
-    format!("0x{}", hex::encode(bytes))
 }
 
 /// `None` also for a negative number.
