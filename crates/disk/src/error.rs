@@ -49,7 +49,6 @@ impl fmt::Display for Operation {
 #[error("cannot {operation} {}: {source}", path.display())]
 pub struct DiskError {
     pub operation: Operation,
-    /// The file or directory.
     pub path: PathBuf,
     pub source: io::Error,
 }

@@ -29,19 +29,13 @@ const ZERO_CHUNK_BYTES: usize = 256 * 1024;
 
 /// Stores files. Directories are created with mode 0700 and files with mode 0600.
 pub trait Disk: fmt::Debug + Send + Sync {
-    /// Creates one directory. Durable once its parent is synced.
-    ///
-    /// # Errors
-    /// If it exists, or its parent does not.
+    /// Creates one directory. Durable once its parent is synced. Fails if it exists.
     fn create_dir(&self, path: &Path) -> Result<(), DiskError>;
 
     /// Names in a directory, sorted.
     fn list(&self, path: &Path) -> Result<Vec<String>, DiskError>;
 
-    /// Creates an empty file. Durable once its directory is synced.
-    ///
-    /// # Errors
-    /// If the name exists, or the directory does not.
+    /// Creates an empty file. Durable once its directory is synced. Fails if it exists.
     fn create(&self, path: &Path) -> Result<Box<dyn DiskFile>, DiskError>;
 
     /// Like [`Disk::create`], but first removes the file that an interrupted attempt may have left.
@@ -62,21 +56,12 @@ pub trait Disk: fmt::Debug + Send + Sync {
     }
 
     /// Renames within one directory, replacing the target. Durable once the directory is synced.
-    ///
-    /// # Errors
-    /// If the source does not exist.
     fn rename(&self, from: &Path, to: &Path) -> Result<(), DiskError>;
 
-    /// Removes a file. Durable once its directory is synced.
-    ///
-    /// # Errors
-    /// If it does not exist.
+    /// Removes a file. Durable once its directory is synced. Fails if it does not exist.
     fn remove(&self, path: &Path) -> Result<(), DiskError>;
 
-    /// Makes creations, renames and removals in this directory durable.
-    ///
-    /// # Errors
-    /// If the device fails. It is then unknown what is durable.
+    /// Makes creations, renames and removals in this directory durable. After an error, it is unknown what is durable.
     fn sync_dir(&self, path: &Path) -> Result<(), DiskError>;
 
     /// Locks the file at `path` for this process, and creates it if necessary. Dropping the result releases the lock.
@@ -92,9 +77,7 @@ pub trait DiskFile: fmt::Debug + Send + Sync {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> Result<usize, DiskError>;
 
     /// Writes all of `bytes`, and grows the file if necessary. Not durable.
-    ///
-    /// # Errors
-    /// If the device fails or is full. A part of the bytes may have been written.
+    /// After an error, a part of the bytes may have been written.
     fn write_at(&self, offset: u64, bytes: &[u8]) -> Result<(), DiskError>;
 
     /// Size in bytes.

@@ -71,9 +71,6 @@ struct RecordCopy {
 
 impl RecordFile {
     /// Creates the file with its first content. The file always has space for `bytes_max` bytes.
-    ///
-    /// # Errors
-    /// [`RecordError::Exists`] if the file exists; [`RecordError::TooLarge`]; device errors.
     pub fn create(
         disk: &dyn Disk,
         path: &Path,
@@ -112,10 +109,7 @@ impl RecordFile {
     /// Opens the file and reads its newest content. A dead process may have left this content only in memory. So it is
     /// written again and synced before this returns. It is first written to its own slot, because the other slot may
     /// have the only record on the disk, and then to the other slot. `known_version` is the newest content version that
-    /// the caller can read.
-    ///
-    /// # Errors
-    /// A missing, empty, damaged or newer file. Each has its own error, and there is no default.
+    /// the caller can read. A missing, empty, damaged or newer file has its own error.
     pub fn open(disk: &dyn Disk, path: &Path, known_version: u32) -> Result<RecordFile, RecordError> {
         let (file, copy_bytes, newest) = load(path, disk.open(path), known_version)?;
         disk.sync_dir(crate::directory_of(path))?;
@@ -135,8 +129,6 @@ impl RecordFile {
     }
 
     /// Replaces the content. Durable when it returns.
-    ///
-    /// # Errors
     /// [`RecordError::TooLarge`] changes nothing. After a device error, the file is poisoned.
     pub fn update(&mut self, content: &[u8]) -> Result<(), RecordError> {
         if self.poisoned {

@@ -8,7 +8,6 @@ use thiserror::Error;
 
 use crate::{Disk, DiskError, directory_of, read_all};
 
-/// Bytes of the checksum that ends a checked file.
 const CHECKSUM_BYTES: usize = 4;
 /// Suffix of an incomplete file. After opening a directory, a process may remove such files.
 pub const TEMPORARY_SUFFIX: &str = "tmp";
@@ -27,9 +26,7 @@ pub enum ReadFileError {
 }
 
 /// Replaces `path` with `bytes`: temporary file, sync, rename, sync of the directory. It is durable when this returns.
-///
-/// # Errors
-/// If any step fails. The file then has either the old or the new content.
+/// After an error, the file has either the old or the new content.
 pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<(), DiskError> {
     // Append the suffix to the full name, because two files may differ only in their extension.
     let temporary = path.with_added_extension(TEMPORARY_SUFFIX);
@@ -47,10 +44,7 @@ pub fn checksummed(mut body: Vec<u8>) -> Vec<u8> {
     body
 }
 
-/// The body of bytes from [`checksummed`].
-///
-/// # Errors
-/// A text that says what does not match.
+/// The body of bytes from [`checksummed`]. The error says what does not match.
 pub fn verify_checksum(bytes: &[u8]) -> Result<&[u8], String> {
     let Some((body, checksum)) = bytes.split_last_chunk::<CHECKSUM_BYTES>() else {
         return Err(format!("{} bytes are too few to hold a checksum", bytes.len()));
@@ -62,10 +56,7 @@ pub fn verify_checksum(bytes: &[u8]) -> Result<&[u8], String> {
     Ok(body)
 }
 
-/// Reads a file in the format of [`checksummed`], and checks it.
-///
-/// # Errors
-/// A missing, empty or damaged file. Each has its own error.
+/// Reads a file in the format of [`checksummed`], and checks it. A missing, empty or damaged file has its own error.
 pub fn read_checked(disk: &dyn Disk, path: &Path, bytes_max: u64) -> Result<Vec<u8>, ReadFileError> {
     let bytes = match read_all(disk, path, bytes_max) {
         Ok(bytes) => bytes,

@@ -16,7 +16,6 @@ use thiserror::Error;
 use crate::roster::Roster;
 use crate::snapshot::SNAPSHOT_BYTES_MAX;
 
-/// First bytes of a backup.
 const MAGIC: [u8; 8] = *b"INTLKBKP";
 const FORMAT_VERSION: u32 = 1;
 
@@ -27,7 +26,6 @@ pub struct BackupLabel {
     /// The newest applied command in the state; `None` if there is none.
     #[n(1)]
     pub applied: Option<LogPosition>,
-    /// The rule version in force.
     #[n(2)]
     pub rules: u32,
     #[n(3)]
@@ -121,7 +119,6 @@ impl Backup {
         checksummed(bytes)
     }
 
-    /// Decodes and verifies the bytes from [`Backup::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Backup, BackupError> {
         let cut_short = || BackupError::Damaged("it is cut short".to_owned());
         let Some(rest) = bytes.strip_prefix(&MAGIC) else { return Err(BackupError::NotABackup) };
@@ -158,7 +155,6 @@ impl Backup {
         }
     }
 
-    /// Reads and verifies a file.
     pub fn read(disk: &dyn Disk, path: &Path) -> Result<Backup, BackupError> {
         Backup::decode(&read_all(disk, path, SNAPSHOT_BYTES_MAX)?)
     }

@@ -175,7 +175,6 @@ pub fn encode_stored_membership(stored: &StoredMembership) -> Vec<u8> {
     })
 }
 
-/// Decodes the bytes from [`encode_stored_membership`].
 pub fn decode_stored_membership(bytes: &[u8]) -> Result<StoredMembership, String> {
     whole(bytes, |decoder| {
         array(decoder, 2)?;
@@ -205,7 +204,6 @@ pub fn encode_snapshot_meta(meta: &SnapshotMeta) -> Vec<u8> {
     })
 }
 
-/// Decodes the bytes from [`encode_snapshot_meta`].
 pub fn decode_snapshot_meta(bytes: &[u8]) -> Result<SnapshotMeta, String> {
     whole(bytes, |decoder| {
         array(decoder, 3)?;
@@ -240,7 +238,6 @@ pub fn encode_entry(entry: &Entry) -> Vec<u8> {
     bytes
 }
 
-/// Decodes the bytes from [`encode_entry`].
 pub fn decode_entry(bytes: &[u8]) -> Result<Entry, String> {
     let mut decoder = Decoder::new(bytes);
     let log_id = get_log_id(&mut decoder).map_err(|error| error.to_string())?;

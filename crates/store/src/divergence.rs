@@ -71,9 +71,7 @@ impl DivergenceMark {
 
     /// Stops this node: it no longer applies, appends or acknowledges anything, and its directory never opens again.
     /// The finding is durable when this returns.
-    ///
-    /// # Errors
-    /// If the finding could not be written. The node has stopped anyway, but only until its next start.
+    /// After an error, the node has stopped anyway, but only until its next start.
     pub fn stop(&self, finding: &str) -> Result<(), DiskError> {
         self.stop_and_write(DIVERGED_FILE, finding)
     }

@@ -120,7 +120,6 @@ impl Fatal {
         let _ = self.raised.set(error);
     }
 
-    /// Returns an error if the store is poisoned.
     pub(crate) fn check(&self) -> Result<(), FatalError> {
         self.raised.get().map_or(Ok(()), |error| Err(error.clone()))
     }

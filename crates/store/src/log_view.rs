@@ -82,13 +82,8 @@ impl LogView {
         }
         self.check_follows(log_id.index())?;
         let ticket = self.take_ticket();
-        self.push_entry(StoredEntry {
-            log_id,
-            ticket,
-            location: Some(record.location),
-            entry: None,
-            bytes: 0,
-        });
+        let location = Some(record.location);
+        self.push_entry(StoredEntry { log_id, ticket, location, entry: None, bytes: 0 });
         self.cached_from = self.end_index();
         Ok(())
     }
@@ -148,13 +143,8 @@ impl LogView {
         }
         let ticket = self.take_ticket();
         let bytes = bytes + ENTRY_OVERHEAD_BYTES;
-        self.push_entry(StoredEntry {
-            log_id: entry.log_id,
-            ticket,
-            location: None,
-            entry: Some(entry),
-            bytes,
-        });
+        let log_id = entry.log_id;
+        self.push_entry(StoredEntry { log_id, ticket, location: None, entry: Some(entry), bytes });
         Ok(ticket)
     }
 
@@ -252,10 +242,7 @@ impl LogView {
         let mut found = Vec::with_capacity(end - start);
         let mut bytes = 0;
         for stored in self.entries.range(start..end) {
-            bytes += match stored.location {
-                Some(location) => location.bytes(),
-                None => stored.bytes,
-            };
+            bytes += stored.location.map_or(stored.bytes, |location| location.bytes());
             if bytes > bytes_max && !found.is_empty() {
                 break;
             }

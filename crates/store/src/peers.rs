@@ -117,10 +117,7 @@ impl PeerBook {
 
     /// Accepts a message from a peer if it has the data that first used its ID, and its disk is not older than before.
     /// A new ID is durable when this returns. That happens once per peer, so callers that should not block may call
-    /// this too.
-    ///
-    /// # Errors
-    /// If its data is different or older, or the list could not be written. Such a peer must not count for anything.
+    /// this too. After an error, the peer must not count for anything.
     pub fn hear(&self, node_id: u64, presence: &Presence) -> Result<(), PeerRefused> {
         let mut book = self.book();
         if let Some(peer) = book.known.get_mut(&node_id) {
@@ -151,9 +148,7 @@ impl PeerBook {
     }
 
     /// Writes the marks, if they have risen since the last call. Blocks for two syncs of the disk.
-    ///
-    /// # Errors
-    /// If the disk fails. The marks stay in memory, and the next call writes them.
+    /// After an error, the marks stay in memory, and the next call writes them.
     pub fn save(&self) -> Result<(), DiskError> {
         let _writing = self.writing.lock();
         let bytes = {

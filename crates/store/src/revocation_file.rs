@@ -25,7 +25,6 @@ pub enum RevocationFileError {
     Disk(#[from] DiskError),
 }
 
-/// The file of one data directory.
 #[derive(Debug)]
 pub struct RevocationFile {
     disk: Arc<dyn Disk>,
@@ -53,9 +52,7 @@ impl RevocationFile {
     }
 
     /// Adds these lists to the file. It is durable when this returns. Only one task may call this.
-    ///
-    /// # Errors
-    /// If the device fails. The file then has its old or its new content.
+    /// After an error, the file has its old or its new content.
     pub fn record(&self, loaded: &Revocations) -> Result<(), DiskError> {
         let before = self.stored();
         let after = before.clone().unwrap_or_default().after_loading(loaded);

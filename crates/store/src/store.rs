@@ -30,7 +30,6 @@ pub struct StoreOptions {
 }
 
 impl StoreOptions {
-    /// The defaults, with this hook.
     pub fn new(on_fatal: FatalHook) -> StoreOptions {
         StoreOptions { wal: WalOptions::default(), audit: AuditOptions::default(), on_fatal }
     }

@@ -56,7 +56,6 @@ pub type Raft = openraft::Raft<TypeConfig, crate::StateMachine>;
 /// Identity of a log entry: leader (term and node) and index.
 pub type LogId = openraft::type_config::alias::LogIdOf<TypeConfig>;
 
-/// A log position for operators.
 pub(crate) fn reach_text(last: Option<&LogId>) -> String {
     last.map_or_else(|| "no entry".to_owned(), |last| format!("the log up to index {}", last.index))
 }
@@ -69,7 +68,6 @@ pub type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
 pub type Payload = openraft::type_config::alias::PayloadOf<TypeConfig>;
 /// Voters, learners and their addresses.
 pub type Membership = openraft::Membership<u64, GuardNode>;
-/// A membership with the log id that stored it.
 pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 /// What a snapshot covers.
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;

@@ -1,8 +1,25 @@
 //! Creates and reads data directories without a running node.
 
 mod format;
-mod offline;
 
 pub(crate) use format::random;
 pub use format::{FormatError, format, format_on, format_to_join, format_to_join_on};
-pub use offline::{OpenAuditError, open_audit};
+
+use interlock_disk::{DiskError, RealDisk};
+use interlock_store::{AuditReader, IdentityError, identity};
+use std::path::Path;
+use std::sync::Arc;
+
+#[derive(Debug, thiserror::Error)]
+pub enum OpenAuditError {
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    #[error(transparent)]
+    Disk(#[from] DiskError),
+}
+
+/// Opens the audit trail of a data directory. It locks and changes nothing, so a node may run on the directory.
+pub fn open_audit(data: &Path) -> Result<AuditReader, OpenAuditError> {
+    identity::read(&RealDisk, data)?;
+    Ok(AuditReader::of_directory(Arc::new(RealDisk), data)?)
+}

@@ -41,7 +41,7 @@ pub(super) async fn page(
     })
 }
 
-async fn read<T: Send + 'static>(
+pub(super) async fn read<T: Send + 'static>(
     reader: &AuditReader,
     ask: impl FnOnce(&AuditReader) -> Result<T, DiskError> + Send + 'static,
 ) -> Result<T, Status> {

@@ -40,12 +40,9 @@ pub(super) async fn save(shared: &Shared, who: &Identity) -> Result<BackupStream
 }
 
 fn pieces(bytes: Vec<u8>) -> impl Iterator<Item = Result<v1::BackupChunk, Status>> + Send {
-    let mut offset = 0;
-    std::iter::from_fn(move || {
-        let end = bytes.len().min(offset + CHUNK_BYTES);
-        let data = bytes[offset..end].to_vec();
-        offset = end;
-        (!data.is_empty()).then_some(Ok(v1::BackupChunk { data }))
+    (0..bytes.len()).step_by(CHUNK_BYTES).map(move |start| {
+        let end = bytes.len().min(start + CHUNK_BYTES);
+        Ok(v1::BackupChunk { data: bytes[start..end].to_vec() })
     })
 }
 

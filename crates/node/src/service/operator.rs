@@ -22,7 +22,6 @@ const AUDIT_RECORDS_MAX: u32 = 1000;
 const CHANGE: &[Role] = &[Role::Operator];
 const READ: &[Role] = &[Role::Operator, Role::Viewer];
 
-/// Serves operators.
 pub(crate) struct OperatorService {
     shared: Arc<Shared>,
     /// Has a permit for each stream of events that may be open.

@@ -11,17 +11,14 @@ use tonic::Status;
 /// How long a reader with a full buffer may read nothing.
 const UNREAD_MAX: Duration = Duration::from_secs(10);
 
-/// The receiving end.
 pub(super) type Events<T> = ReceiverStream<Result<T, Status>>;
 
-/// The sending end.
 pub(super) struct EventSender<T> {
     events: mpsc::Sender<Result<T, Status>>,
     /// Reserved for the reason why the stream ends, even if the buffer is full.
     last: Option<OwnedPermit<Result<T, Status>>>,
 }
 
-/// The reader has gone.
 pub(super) struct Gone;
 
 impl<T: Send + 'static> EventSender<T> {

@@ -3,12 +3,11 @@
 
 use crate::config::SignerConfig;
 use crate::health::{Connected, KeyBoard, Probe, Reporter, boards};
-use crate::run::Process;
+use crate::run::{Process, session_settings};
 use interlock_client::{GuardSessions, LeaderClient, SessionIdentity, SessionSettings, Sessions};
 use interlock_core::KeyId;
 use interlock_disk::Disk;
 use interlock_host::Mutex;
-use interlock_lease::start::session_settings;
 use interlock_proto::SESSION_KEYS_MAX;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -57,7 +56,7 @@ impl Standing {
             state_dir: config.state_dir.clone(),
             leader: process.leader.clone(),
             identity: SessionIdentity { cluster, incarnation, keys: Vec::new(), region },
-            settings: session_settings(&config.timing),
+            settings: session_settings(config),
             probe: (config.timing.probe_interval(), config.timing.probe_timeout()),
             reporter: Reporter::default(),
             running: Mutex::new(None),

@@ -16,7 +16,6 @@ use tokio::task::JoinSet;
 /// A connection without a request is closed after this time.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The open port for bakers.
 pub(super) struct BakerPort {
     server: Server,
     address: SocketAddr,

@@ -7,19 +7,18 @@
 
 use crate::sign::SignMetrics;
 use axum::Router;
-use axum::extract::connect_info::Connected;
 use axum::extract::{ConnectInfo, RawQuery, State};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
-use axum::serve::IncomingStream;
-use interlock_client::{Expiry, Of, TlsMaterial, unix_seconds};
+use axum::serve::ListenerExt as _;
+use interlock_client::{Of, TlsMaterial, unix_seconds};
 use interlock_core::{ClusterId, SignerId};
 use interlock_health::{Check, render};
 use interlock_telemetry::http::{Bounded, Token, is_verbose, may_read, ready};
 use interlock_telemetry::metrics::{self, Kind, Page, show_process};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::time::sleep;
@@ -52,16 +51,6 @@ pub(crate) struct Site<K> {
     pub(crate) started_at: SystemTime,
 }
 
-/// The IP address of the client.
-#[derive(Debug, Clone)]
-struct ClientIp(IpAddr);
-
-impl Connected<IncomingStream<'_, Bounded>> for ClientIp {
-    fn connect_info(stream: IncomingStream<'_, Bounded>) -> Self {
-        Self(stream.remote_addr().ip())
-    }
-}
-
 /// Serves until its task is aborted.
 pub(crate) async fn serve(address: SocketAddr, site: Site<impl KeysPage>) {
     let router = Router::new()
@@ -69,13 +58,14 @@ pub(crate) async fn serve(address: SocketAddr, site: Site<impl KeysPage>) {
         .route("/readyz", get(readyz))
         .route("/metrics", get(show_metrics))
         .with_state(Arc::new(site))
-        .into_make_service_with_connect_info::<ClientIp>();
+        .into_make_service_with_connect_info::<SocketAddr>();
     let mut has_logged = false;
     loop {
         match interlock_host::listen(address) {
             Ok(listener) => {
                 tracing::info!(%address, "serving health and metrics");
-                let ended = axum::serve(Bounded::new(listener), router.clone()).await;
+                // axum gives handlers the address of a client only through `tap_io`.
+                let ended = axum::serve(Bounded::new(listener).tap_io(|_| ()), router.clone()).await;
                 tracing::error!(%address, ?ended, "stopped serving health and metrics");
             }
             Err(error) if has_logged => tracing::debug!(%address, "listen.http: {error}"),
@@ -97,10 +87,10 @@ async fn readyz<K: KeysPage>(
 
 async fn show_metrics<K: KeysPage>(
     State(site): State<Arc<Site<K>>>,
-    ConnectInfo(ClientIp(from)): ConnectInfo<ClientIp>,
+    ConnectInfo(from): ConnectInfo<SocketAddr>,
     headers: HeaderMap,
 ) -> Response {
-    match may_read(from, &headers, site.token.as_ref()) {
+    match may_read(from.ip(), &headers, site.token.as_ref()) {
         Err(why) if !site.keys.is_open_to(&headers) => {
             (StatusCode::FORBIDDEN, format!("{why}\n")).into_response()
         }
@@ -149,13 +139,8 @@ fn show_requests(page: &mut Page, counted: &SignMetrics) {
 /// The time until the certificates of this signer expire.
 fn show_certificates(page: &mut Page, signer: &SignerId, tls: &TlsMaterial) {
     let (status, now) = (tls.status(), unix_seconds(SystemTime::now()));
-    let ends = |of| {
-        status
-            .expiries
-            .iter()
-            .find(move |expiry: &&Expiry| expiry.of == of)
-            .map(|expiry| expiry.at_unix_seconds.saturating_sub(now))
-    };
+    let ends =
+        |of| Some(status.expiries.iter().find(|expiry| expiry.of == of)?.at_unix_seconds.saturating_sub(now));
     let help = "Seconds until a signer's certificate expires; negative afterwards.";
     page.family("interlock_signer_certificate_expires_in_seconds", Kind::Gauge, help);
     ends(Of::Own).into_iter().for_each(|left| page.sample(&[("signer", signer.as_str())], left));

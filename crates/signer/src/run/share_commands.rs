@@ -24,7 +24,6 @@ const ASK_AGAIN: Duration = Duration::from_millis(500);
 /// After its own checks, `check-shares` answers the others until none has asked for this long.
 const LINGER: Duration = Duration::from_secs(3);
 
-/// Why a command for a split key failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SplitKeyError {
     #[error(transparent)]
@@ -69,9 +68,6 @@ impl<'a> Settings<'a> {
 
 /// Makes a trial signature with each set that has this signer. Waits for the others until `patience` is over. Meanwhile
 /// it gives the share of this signer only for trial signatures, which no chain can use.
-///
-/// # Errors
-/// If nothing was checked.
 pub async fn check_shares(
     config: &SignerConfig,
     key: &KeyName,

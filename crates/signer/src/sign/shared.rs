@@ -18,8 +18,7 @@ use interlock_messages::Unslashable;
 use interlock_messages::ethereum::{AHEAD_MAX_S, Network, SlashableMessage, UnslashableMessage};
 use interlock_telemetry::metrics::Histogram;
 use std::io;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
@@ -78,7 +77,7 @@ impl SharedSigner {
         message: SlashableMessage,
     ) -> Result<Vec<u8>, Refused> {
         let deadline = Instant::now() + ANSWER_TIMEOUT;
-        let _urgent = self.bulk.urgent();
+        let _urgent = Arc::clone(&self.bulk.urgent);
         finish_by(deadline, Arc::clone(self).decide(Arc::clone(key), message, deadline - ANSWER_MARGIN)).await
     }
 
@@ -210,21 +209,11 @@ impl Record for Asking<'_> {
     }
 }
 
-/// The threads for bulk requests.
 #[derive(Debug)]
 pub(crate) struct Bulk {
     requests: mpsc::Sender<BulkRequest>,
-    /// Number of running urgent requests. These threads pause for them.
-    urgent: Arc<AtomicUsize>,
-}
-
-/// An urgent request. Bulk requests pause while this value exists.
-struct Urgent(Arc<AtomicUsize>);
-
-impl Drop for Urgent {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
+    /// Each running urgent request has a clone. These threads pause while there is one.
+    urgent: Arc<()>,
 }
 
 #[derive(Debug)]
@@ -239,16 +228,11 @@ impl Bulk {
     pub(crate) fn start() -> io::Result<Self> {
         let (requests, received) = mpsc::channel(BULK_MAX);
         let received = Arc::new(Mutex::new(received));
-        let urgent = Arc::new(AtomicUsize::new(0));
+        let urgent = Arc::new(());
         for _ in 0..processors() {
-            Worker::start("bulk-signer", sign_bulk(Arc::clone(&received), Arc::clone(&urgent)))?;
+            Worker::start("bulk-signer", sign_bulk(Arc::clone(&received), Arc::downgrade(&urgent)))?;
         }
         Ok(Self { requests, urgent })
-    }
-
-    fn urgent(&self) -> Urgent {
-        self.urgent.fetch_add(1, Ordering::Relaxed);
-        Urgent(Arc::clone(&self.urgent))
     }
 
     async fn sign(&self, key: Arc<Key>, message: Unslashable) -> Result<Vec<u8>, Refused> {
@@ -259,7 +243,7 @@ impl Bulk {
     }
 }
 
-async fn sign_bulk(received: Arc<Mutex<mpsc::Receiver<BulkRequest>>>, urgent: Arc<AtomicUsize>) {
+async fn sign_bulk(received: Arc<Mutex<mpsc::Receiver<BulkRequest>>>, urgent: Weak<()>) {
     yield_to_others();
     let mut no_pause_until = Instant::now();
     loop {
@@ -267,7 +251,7 @@ async fn sign_bulk(received: Arc<Mutex<mpsc::Receiver<BulkRequest>>>, urgent: Ar
         let Some(BulkRequest { key, message, answer }) = request else { return };
         // A low priority is not enough: the system lets such a thread run for milliseconds while others are ready.
         let began = Instant::now();
-        while urgent.load(Ordering::Relaxed) > 0 && Instant::now() >= no_pause_until {
+        while urgent.strong_count() > 1 && Instant::now() >= no_pause_until {
             if began.elapsed() >= BULK_PAUSE {
                 no_pause_until = Instant::now() + BULK_PAUSE;
             }
@@ -333,14 +317,14 @@ mod tests {
         let chain = ChainIdentity::Ethereum { genesis_validators_root: root };
         let key = Key::in_memory(secret, &chain);
         let (bulk, key) = (Bulk::start().unwrap(), Arc::new(key));
-        let urgent = bulk.urgent();
+        let urgent = Arc::clone(&bulk.urgent);
         let since = Instant::now();
         let signing = bulk.sign(Arc::clone(&key), Unslashable::Ethereum(message));
         let signed = timeout_at(since + 20 * BULK_PAUSE, signing).await.expect("it goes on");
         assert_eq!(signed.unwrap().len(), 96);
         assert!(since.elapsed() >= BULK_PAUSE, "it rests, for as long as it may");
         drop(urgent);
-        assert_eq!(bulk.urgent.load(Ordering::Relaxed), 0);
+        assert_eq!(Arc::strong_count(&bulk.urgent), 1);
 
         // Clients that hang up end no thread.
         for _ in 0..4 * processors() {

@@ -126,7 +126,6 @@ impl Batch {
         Ok(Batch::of_parts(commands, encoded))
     }
 
-    /// Decodes the bytes from [`Batch::encoded`].
     pub fn decode(bytes: &[u8]) -> Result<Batch, BatchError> {
         if bytes.len() > BATCH_BYTES_MAX {
             return Err(BatchError::TooLarge { bytes: bytes.len(), limit: BATCH_BYTES_MAX });

@@ -9,14 +9,14 @@ mod event;
 mod thread;
 
 use crate::failover::AlarmNews;
-use crate::service::Shared;
 use crate::service::outlet::{EventSender, Events, Gone};
+use crate::service::{Shared, audit};
 use crate::stopping::stopped;
 use crate::wall_clock::unix_ms;
 use event::gap;
 use interlock_core::{AuditChain, KeyId, LogPosition};
 use interlock_proto::{key_id, v1};
-use interlock_store::{Applied as State, AuditPage, AuditReader, DiskError, StoredRecord};
+use interlock_store::{Applied as State, AuditPage, StoredRecord};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,7 +31,6 @@ pub(super) const STREAMS_MAX: usize = 64;
 const WAITING_MAX: usize = 256;
 /// If the reader gives no start, this many records of the audit trail are searched.
 const NEWEST_RECORDS: usize = 1000;
-/// Number of records in one read.
 const PAGE_RECORDS: usize = 500;
 /// The audit trail is written shortly after the state changes. This is the longest wait for that.
 const TRAIL_PATIENCE: Duration = Duration::from_secs(2);
@@ -181,11 +180,12 @@ impl EventStreamer {
         let is_written = self.written_up_to(start.commands_up_to).await;
         let mut from = match since {
             Some(since) => LogPosition { log_index: since, item: 0 },
-            None => self.newest().await?,
+            None => self.newest().await.map_err(StreamEnd::Failed)?,
         };
         let has_start = since.is_some_and(|since| since > 0);
         while from.log_index <= start.log_index {
-            let page = self.read(move |reader| reader.page(from, PAGE_RECORDS, None)).await?;
+            let page = audit::read(&self.shared.audit, move |reader| reader.page(from, PAGE_RECORDS, None));
+            let page = page.await.map_err(StreamEnd::Failed)?;
             let first = page.records.first();
             if self.thread.chain.is_none()
                 && has_start
@@ -223,9 +223,9 @@ impl EventStreamer {
     }
 
     /// The position where the newest records start.
-    async fn newest(&self) -> Result<LogPosition, StreamEnd> {
+    async fn newest(&self) -> Result<LogPosition, Status> {
         let key = self.thread.key;
-        let records = self.read(move |reader| match key {
+        let records = audit::read(&self.shared.audit, move |reader| match key {
             Some(key) => reader.of_key(key, NEWEST_RECORDS),
             None => reader.tail(NEWEST_RECORDS),
         });
@@ -272,16 +272,6 @@ impl EventStreamer {
 
     async fn send_one(&mut self, event: v1::Event) -> Result<(), StreamEnd> {
         self.events.send(event).await.map_err(|Gone| StreamEnd::Gone)
-    }
-
-    /// Reads the audit trail. This needs files, so it never runs on a thread of the runtime.
-    async fn read<T: Send + 'static>(
-        &self,
-        ask: impl FnOnce(&AuditReader) -> Result<T, DiskError> + Send + 'static,
-    ) -> Result<T, StreamEnd> {
-        let reader = self.shared.audit.clone();
-        let answered = interlock_host::try_blocking(move || ask(&reader)).await;
-        answered.map_err(|error| StreamEnd::Failed(Status::internal(error)))
     }
 }
 
