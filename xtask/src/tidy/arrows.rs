@@ -82,7 +82,7 @@ const ARROWS: [Arrow; 38] = [
     arrow(TELEMETRY, &[HOST, HTTP], &[TESTKIT]),
     arrow(TLS, &[HOST, PROTO], &[TESTKIT]),
     arrow(NODE, &[CORE, DISK, HEALTH, HOST, PROTO, STORE, TELEMETRY, TLS], &[AGENT, CLIENT, TESTKIT]),
-    arrow(CLIENT, &[CORE, HEALTH, PERMIT, PROTO, TLS], &[NODE, DISK, STORE, TESTKIT]),
+    arrow(CLIENT, &[CORE, DISK, HEALTH, HOST, PERMIT, PROTO, TLS], &[NODE, STORE, TESTKIT]),
     arrow(GATE, &[CORE, DISK, MESSAGES, PERMIT, SHARES], &[HOST, PRIVVAL]),
     arrow(
         KEYSTORES,
@@ -143,7 +143,7 @@ const ARROWS: [Arrow; 38] = [
 const HOMES: [(&str, &[&str]); 10] = [
     ("openraft", &[STORE, NODE]),
     ("sled", &[STORE]),
-    ("prost", &[PROTO, PRIVVAL, WITNESS, COMPARE, FUZZ]),
+    ("prost", &[PROTO, CLIENT, PRIVVAL, WITNESS, COMPARE, FUZZ]),
     ("tonic-prost", &[PROTO, COMPARE]),
     ("tonic-prost-build", &[PROTO]),
     ("protox", &[PROTO, NODE]),

@@ -17,6 +17,7 @@ pub(crate) use webhook::Receiver;
 pub use webhook::{ChatId, Format, SecretUrl, Webhook, WebhookError};
 
 use interlock_core::ClusterId;
+use interlock_core::book::RULES_NEWEST;
 use interlock_store::FoundingMember;
 use interlock_telemetry::http::is_here;
 use interlock_tls::host_and_port;
@@ -47,6 +48,8 @@ pub struct NodeConfig {
     /// Replacements for wrong peer addresses, while there is no quorum to correct them.
     #[serde(default)]
     pub peer_override: Vec<PeerOverride>,
+    /// As the leader, this node raises the rule version up to this one, when every voter knows it.
+    pub raise_rules_to: Option<u32>,
     #[serde(default)]
     pub timing: Timing,
     #[serde(default)]
@@ -199,6 +202,10 @@ impl NodeConfig {
         if self.node_id == 0 || self.member.iter().any(|member| member.id == 0) {
             return refuse("node_id is 0: IDs start at 1");
         }
+        if let Some(rules) = self.raise_rules_to.filter(|rules| !(1..=RULES_NEWEST).contains(rules)) {
+            let known = format!("this release knows the rule versions 1 to {RULES_NEWEST}");
+            return refuse(format!("raise_rules_to is {rules}, but {known}"));
+        }
         self.expected_cluster()?;
         // Metrics and their token would cross the network without encryption.
         if let Some(address) =
@@ -300,6 +307,7 @@ mod tests {
             listen: Listen { peers: loopback, clients: loopback, http: None, plain_http: false, https: None },
             member: ids.iter().map(member).collect(),
             peer_override: Vec::new(),
+            raise_rules_to: None,
             timing: Timing::default(),
             failover: Failover::default(),
             storage: Storage::default(),

@@ -22,7 +22,9 @@ pub use listen::{Listen, Metrics};
 pub use tezos::TezosConfig;
 pub use witness::{OnForeign, WitnessConfig};
 
-use interlock_client::{GuardEndpoint, TlsFiles};
+use interlock_client::{
+    Channels, ChannelsError, GuardEndpoint, LeaderClient, MemberFile, TlsFiles, TlsMaterial,
+};
 use interlock_core::{ChainId, ChainIdentity, KeyName, NodeName};
 use interlock_keystores::{KeyFile, KeyPlace, OctezKey, ProgramKey};
 use interlock_lease::open::GenericKey;
@@ -83,6 +85,8 @@ pub struct KeyConfig {
     /// Its name in the guard cluster.
     pub name: KeyName,
     pub chain_id: ChainId,
+    /// Only for a test network that restarts under its old chain ID.
+    pub testnet_run: Option<std::num::NonZeroU32>,
     pub protocol: KeyProtocol,
     /// Where its private key is.
     pub place: KeyPlace,
@@ -101,6 +105,7 @@ struct KeyFields {
     name: KeyName,
     #[serde(deserialize_with = "parsed")]
     chain_id: ChainId,
+    testnet_run: Option<std::num::NonZeroU32>,
     #[serde(default)]
     protocol: KeyProtocol,
     key_file: Option<PathBuf>,
@@ -130,8 +135,8 @@ impl TryFrom<KeyFields> for KeyConfig {
     type Error = String;
 
     fn try_from(fields: KeyFields) -> Result<Self, String> {
-        let KeyFields { name, chain_id, protocol, key_file, store, public_key, undecided, nodes, witness } =
-            fields;
+        let KeyFields { name, chain_id, testnet_run, protocol, undecided, nodes, witness, .. } = fields;
+        let KeyFields { key_file, store, public_key, .. } = fields;
         let is_generic = protocol == KeyProtocol::Generic;
         if is_generic != public_key.is_some() {
             return Err(format!("key {name}: give `public_key` together with protocol = \"generic\""));
@@ -154,16 +159,25 @@ impl TryFrom<KeyFields> for KeyConfig {
                 return Err(format!("key {name} has both `key_file` and [key.store]: remove one of them"));
             }
         };
-        Ok(Self { name, chain_id, protocol, place, undecided, nodes, witness })
+        let key = Self { name, chain_id, testnet_run, protocol, place, undecided, nodes, witness };
+        if testnet_run.is_some() && (protocol != KeyProtocol::Cometbft || cosigners::is_split(&key)) {
+            return Err(format!(
+                "key {}: `testnet_run` is only for CometBFT keys that are not split",
+                key.name
+            ));
+        }
+        Ok(key)
     }
 }
 
 impl KeyConfig {
     pub(crate) fn chain(&self) -> ChainIdentity {
-        match self.protocol {
-            KeyProtocol::Cometbft => ChainIdentity::Cometbft(self.chain_id.clone()),
-            KeyProtocol::Tezos => ChainIdentity::Tezos(self.chain_id.clone()),
-            KeyProtocol::Generic => ChainIdentity::Generic(self.chain_id.clone()),
+        let chain_id = self.chain_id.clone();
+        match (self.protocol, self.testnet_run) {
+            (KeyProtocol::Cometbft, None) => ChainIdentity::Cometbft(chain_id),
+            (KeyProtocol::Cometbft, Some(run)) => ChainIdentity::Testnet { chain_id, run },
+            (KeyProtocol::Tezos, _) => ChainIdentity::Tezos(chain_id),
+            (KeyProtocol::Generic, _) => ChainIdentity::Generic(chain_id),
         }
     }
 
@@ -246,6 +260,12 @@ pub enum ConfigError {
 }
 
 impl SignerConfig {
+    /// Finds the guard cluster for a command that pins it, or checks the pin.
+    pub(crate) fn find_guards(&self, tls: &TlsMaterial) -> Result<LeaderClient, ChannelsError> {
+        let members = MemberFile::read_only(&self.state_dir);
+        Ok(LeaderClient::new(Channels::new(&self.guards, tls)?.following(None, Some(members))))
+    }
+
     /// Resolves relative paths from `directory`, the directory of the configuration file.
     pub fn resolve_paths(&mut self, directory: &Path) {
         self.state_dir = directory.join(&self.state_dir);
