@@ -18,7 +18,7 @@ use tracing::{Event, Level, Metadata, Subscriber};
 const INSTALLED: &str = "a snapshot of another node is installed";
 /// Signers log here each part of a signature that they make with a share, and its nonces.
 const PARTS: &str = "interlock::parts";
-/// Followers log here each commit that they conclude, and signers each answer of a follower.
+/// Followers log here each commit that they conclude, and signers each answer of a follower that gave permits.
 const FOLLOWER: &str = "interlock::follower";
 /// Longest value of a field in a line, characters.
 const VALUE_CHARS_MAX: usize = 160;
@@ -188,7 +188,7 @@ impl Subscriber for Collector {
             trace.installed += u64::from(!fields.of_network && fields.message == INSTALLED);
             if event.metadata().target() == FOLLOWER {
                 trace.follower_commits += u64::from(fields.message == "commit concluded");
-                trace.follower_approvals += u64::from(!["", " permits=0"].contains(&fields.rest.as_str()));
+                trace.follower_approvals += u64::from(fields.message == "follower answered");
             }
             trace.line_of_host(format_args!("{}{}", fields.message, fields.rest));
         });

@@ -8,9 +8,8 @@ use crate::approve::{ApproveOutcome, BatchItem};
 use crate::guard::GuardClient;
 use interlock_proto::v1;
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
-use std::collections::BTreeMap;
-use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -28,11 +27,8 @@ const MARGIN: Duration = Duration::from_millis(4);
 const MISSES_MAX: u32 = 3;
 
 /// What one client knows about the followers.
-#[derive(Default)]
-pub(crate) struct NearFollower(Mutex<Known>);
-
-#[derive(Default)]
-struct Known {
+#[derive(Debug, Default)]
+pub(crate) struct Followers {
     round_trips: BTreeMap<u64, Duration>,
     measured_at: Option<Instant>,
     misses: u32,
@@ -40,37 +36,33 @@ struct Known {
     newest_index: u64,
 }
 
-impl NearFollower {
-    fn known(&self) -> MutexGuard<'_, Known> {
+impl GuardClient {
+    fn followers(&self) -> MutexGuard<'_, Followers> {
         // Each statement leaves it consistent, so it can be used after a panic.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.together.followers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn record_approval(&self, log_index: u64) {
-        let mut known = self.known();
+        let mut known = self.followers();
         known.newest_index = known.newest_index.max(log_index);
     }
-}
 
-impl Known {
-    fn nearer_than(&self, leader: u64) -> Option<u64> {
-        let (nearest, took) = self.round_trips.iter().min_by_key(|(_, took)| **took)?;
-        (self.misses < MISSES_MAX && *took * 2 + MARGIN <= *self.round_trips.get(&leader)?)
-            .then_some(*nearest)
-    }
-}
-
-impl GuardClient {
     /// The follower to ask together with the leader.
     pub(crate) fn near_follower(&self) -> Option<Channel> {
-        let (leader, channels) = (self.leader.leader()?, self.leader.channels());
-        let follower = self.together.follower.known().nearer_than(leader)?;
-        channels.channel(follower).filter(|_| channels.is_usable(follower))
+        let leader = self.leader.leader()?;
+        let known = self.followers();
+        let (nearest, took) = known.round_trips.iter().min_by_key(|(_, took)| **took)?;
+        let is_near = *took * 2 + MARGIN <= *known.round_trips.get(&leader)?;
+        (is_near && known.misses < MISSES_MAX).then(|| self.usable_channel(*nearest))?
+    }
+
+    fn usable_channel(&self, node_id: u64) -> Option<Channel> {
+        self.leader.channels().channel(node_id).filter(|_| self.leader.channels().is_usable(node_id))
     }
 
     /// Measures in the background, if a call took long. A node of an older release gets no round trip.
     pub(crate) fn measure_if_slow(&self, took: Duration) {
-        let mut known = self.together.follower.known();
+        let mut known = self.followers();
         if took < SLOW || known.measured_at.is_some_and(|at| at.elapsed() < MEASURE_EVERY) {
             return;
         }
@@ -82,7 +74,7 @@ impl GuardClient {
                 // The first call may have to connect.
                 client.round_trip(node_id).await;
                 let took = client.round_trip(node_id).await;
-                let round_trips = &mut client.together.follower.known().round_trips;
+                let round_trips = &mut client.followers().round_trips;
                 round_trips.remove(&node_id);
                 round_trips.extend(took.map(|took| (node_id, took)));
             });
@@ -90,8 +82,7 @@ impl GuardClient {
     }
 
     async fn round_trip(&self, node_id: u64) -> Option<Duration> {
-        let channels = self.leader.channels();
-        let mut rpc = Rpc::new(channels.channel(node_id).filter(|_| channels.is_usable(node_id))?);
+        let mut rpc = Rpc::new(self.usable_channel(node_id)?);
         let began = Instant::now();
         let answer = timeout(self.attempt_timeout, rpc.await_approvals(v1::ApproveBatchRequest::default()));
         answer.await.ok()?.ok().map(|_| began.elapsed())
@@ -105,7 +96,6 @@ impl GuardClient {
         deadline: Instant,
         mut report: impl FnMut(usize, ApproveOutcome) + Send,
     ) {
-        let mut from_follower = pin!(self.permits(follower, items));
         // It gets one message for each item.
         let (outcomes, mut from_leader) = mpsc::unbounded_channel();
         let (client, asked) = (self.clone(), items.to_vec());
@@ -115,40 +105,34 @@ impl GuardClient {
             client.ask_leader(&asked, deadline, || !outcomes.is_closed(), report).await;
         };
         tokio::spawn(asking.in_current_span());
-        let mut is_open = vec![true; items.len()];
-        let mut open = items.len();
-        let mut has_permits = None;
-        while open > 0 {
-            let decided = tokio::select! {
-                biased;
-                outcome = from_leader.recv() => match outcome {
-                    Some(outcome) => vec![outcome],
-                    None => return,
-                },
-                permits = &mut from_follower, if has_permits.is_none() => {
-                    tracing::trace!(target: "interlock::follower", permits = permits.len(), "follower answered");
-                    has_permits = Some(!permits.is_empty());
-                    permits
-                }
-            };
-            for (index, outcome) in decided {
-                if std::mem::take(&mut is_open[index]) {
-                    open -= 1;
-                    report(index, outcome);
-                }
+        let mut first = tokio::select! {
+            biased;
+            outcome = from_leader.recv() => {
+                self.followers().misses += 1;
+                Vec::from_iter(outcome)
+            }
+            Some(permits) = self.permits(follower, items) => {
+                tracing::trace!(target: "interlock::follower", permits = permits.len(), "follower answered");
+                self.followers().misses = 0;
+                permits
+            }
+        };
+        let mut reported = BTreeSet::new();
+        while reported.len() < items.len() {
+            let next = if first.is_empty() { from_leader.recv().await } else { first.pop() };
+            let Some((index, outcome)) = next else { return };
+            if reported.insert(index) {
+                report(index, outcome);
             }
         }
-        let mut known = self.together.follower.known();
-        known.misses = if has_permits == Some(true) { 0 } else { known.misses + 1 };
     }
 
-    /// The permits that a follower gives, each with the index of its item.
-    async fn permits(&self, follower: Channel, items: &[BatchItem]) -> Vec<(usize, ApproveOutcome)> {
+    /// The permits that a follower gives, each with the index of its item. `None`: it gives none.
+    async fn permits(&self, follower: Channel, items: &[BatchItem]) -> Option<Vec<(usize, ApproveOutcome)>> {
         // A follower that is behind can still apply an earlier call with the same items.
-        let known_index = self.together.follower.known().newest_index;
-        let answer = Rpc::new(follower).await_approvals(self.request(items.iter())).await;
-        let answered = answer.map(|answer| answer.into_inner().outcomes).ok();
-        let answered = answered.filter(|answered| answered.len() == items.len()).unwrap_or_default();
+        let known_index = self.followers().newest_index;
+        let answer = Rpc::new(follower).await_approvals(self.request(items.iter())).await.ok()?;
+        let answered = Some(answer.into_inner().outcomes).filter(|answered| answered.len() == items.len())?;
         let mut whole = None;
         let outcomes =
             items.iter().zip(answered).map(|(item, it)| self.outcome(item, it.outcome, &mut whole));
@@ -156,6 +140,6 @@ impl GuardClient {
             ApproveOutcome::Permitted(permit) => permit.approved_at().log_index > known_index,
             _ => false,
         };
-        outcomes.enumerate().filter(is_new_permit).collect()
+        Some(outcomes.enumerate().filter(is_new_permit).collect::<Vec<_>>()).filter(|all| !all.is_empty())
     }
 }

@@ -9,7 +9,7 @@
 //! even if one of its callers is gone. A caller without an answer before its deadline gets an unknown outcome.
 
 use crate::approve::{ApproveOutcome, BatchItem, unknown};
-use crate::follower::NearFollower;
+use crate::follower::Followers;
 use crate::guard::{GuardClient, UnknownCause};
 use interlock_proto::APPROVE_BATCH_MAX;
 use std::collections::VecDeque;
@@ -23,13 +23,14 @@ use tokio::time::Instant;
 const GATHER: Duration = Duration::from_micros(500);
 
 /// A payload that waits for the next combined call.
+#[derive(Debug)]
 struct QueuedRequest {
     item: BatchItem,
     deadline: Instant,
     answer: oneshot::Sender<ApproveOutcome>,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Queue {
     waiting: VecDeque<QueuedRequest>,
     /// A caller is collecting requests, and will send all that wait.
@@ -37,17 +38,11 @@ struct Queue {
 }
 
 /// The calls of one [`GuardClient`] and its clones.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub(crate) struct SharedCalls {
     running: AtomicUsize,
     queue: Mutex<Queue>,
-    pub(crate) follower: NearFollower,
-}
-
-impl std::fmt::Debug for SharedCalls {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("SharedCalls").field("running", &self.running).finish_non_exhaustive()
-    }
+    pub(crate) followers: Mutex<Followers>,
 }
 
 /// A running call, until this is dropped.

@@ -19,12 +19,13 @@ use interlock_host::Mutex;
 use interlock_proto::millis;
 use interlock_store::{Raft, TypeConfig, Vote};
 use openraft::async_runtime::WatchReceiver;
+use openraft::metrics::WaitError;
 use openraft::raft::VoteRequest;
 use openraft::{RaftMetrics, ServerState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::Instant;
 use tracing::{info, warn};
 
 /// A voter that lacks more entries than this does not get the leadership, because no proposal is possible while it
@@ -198,28 +199,18 @@ async fn give(raft: &Raft, to: u64, vote: Vote, bound: Duration) -> Result<u64, 
     }
     info!(to, "moving the leadership");
     raft.trigger().transfer_leader(to).await.map_err(|error| TransferError::Stopped(error.to_string()))?;
-    if let Some(leader) = other_leader(raft, own, Instant::now() + bound).await? {
+    let other = |metrics: &RaftMetrics<TypeConfig>| metrics.current_leader.filter(|leader| *leader != own);
+    let waited = raft.wait(Some(bound)).metrics(|metrics| other(metrics).is_some(), "a new leader").await;
+    if let Some(leader) = waited.as_ref().ok().and_then(other) {
         info!(leader, "leadership moved");
         return Ok(leader);
+    }
+    if let Err(WaitError::ShuttingDown) = waited {
+        return Err(TransferError::Stopped("its task has ended".to_owned()));
     }
     warn!(to, ?bound, "no other leader known; stepping down");
     step_down(raft, to, vote).await?;
     Err(TransferError::NotTaken { to, waited_ms: millis(bound) })
-}
-
-/// Waits until another node is the leader. Returns `None` at the deadline.
-async fn other_leader(raft: &Raft, own: u64, deadline: Instant) -> Result<Option<u64>, TransferError> {
-    let mut metrics = raft.metrics();
-    loop {
-        if let Some(leader) = metrics.borrow_watched().current_leader.filter(|leader| *leader != own) {
-            return Ok(Some(leader));
-        }
-        match timeout_at(deadline, metrics.changed()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return Err(TransferError::Stopped("its task has ended".to_owned())),
-            Err(_) => return Ok(None),
-        }
-    }
 }
 
 /// Ends the leadership of this `vote`, if it still lasts, by granting the vote of the next term to `to`.

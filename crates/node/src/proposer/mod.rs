@@ -19,6 +19,7 @@ use crate::metrics::ProposalMetrics;
 use crate::proposer::own_disk::OwnDisk;
 use crate::proposer::reply::{PendingVerdict, VerdictSender};
 use crate::proposer::trace::ApprovalTrace;
+use futures::future::join_all;
 use interlock_core::book::{NotUnderstood, RULES_NEWEST, RULES_WITH_SHARED};
 use interlock_core::identity::Move;
 use interlock_core::{Action, Command, Denial, Epoch, State, Verdict};
@@ -178,8 +179,8 @@ impl Proposer {
                 Err(denial) => return Err(not_proposed(denial)),
             }
         }
-        let (answer, verdict) = reply::open(&self.metrics, &command);
-        let verdict = verdict.with_trace(ApprovalTrace::begin(id, &command));
+        let (answer, mut verdict) = reply::open(&self.metrics, &command);
+        verdict.trace = ApprovalTrace::begin(id, &command);
         if self.queue.try_send(Waiting { command, answer }).is_err() {
             return Err(not_proposed(format!(
                 "overloaded: {QUEUE_COMMANDS_MAX} commands are waiting; retry"
@@ -217,28 +218,22 @@ impl Proposer {
         if let Err(error) = understood {
             return commands.iter().map(|_| Err(error.clone())).collect();
         }
-        let mut verdicts = Vec::with_capacity(commands.len());
-        let waiting = commands.into_iter().map(|command| {
+        let open = |command| {
             let (answer, verdict) = reply::open(&self.metrics, &command);
-            verdicts.push(verdict);
-            Waiting { command, answer }
-        });
-        let mut waiting: Vec<Waiting> = waiting.collect();
+            (Waiting { command, answer }, verdict)
+        };
+        let (mut waiting, verdicts): (Vec<_>, Vec<_>) = commands.into_iter().map(open).unzip();
         let appender = self.appender.clone();
         // The task continues after a timeout here. So the admitted moves are settled when their result is known,
         // however late.
-        let sent = tokio::spawn(async move {
+        tokio::spawn(async move {
             while !waiting.is_empty() {
                 let rest = waiting.split_off(waiting.len().min(BATCH_COMMANDS_MAX));
                 send_all(appender.clone(), std::mem::replace(&mut waiting, rest), &mut None).await;
             }
         });
-        let in_time = tokio::time::timeout(VERDICT_TIMEOUT, sent).await.is_ok();
-        let missing = |_| match in_time {
-            true => Err(ProposeError::Unknown("the node is shutting down".into())),
-            false => Err(ProposeError::Unknown(format!("no decision within {VERDICT_TIMEOUT:?}"))),
-        };
-        verdicts.into_iter().map(|mut verdict| verdict.try_recv().unwrap_or_else(missing)).collect()
+        let deadline = Instant::now() + VERDICT_TIMEOUT;
+        join_all(verdicts.into_iter().map(|verdict| decided(verdict, deadline))).await
     }
 }
 
@@ -338,8 +333,15 @@ async fn send_all(
         let outcome = match batch {
             Ok(batch) => {
                 let held = if sent.is_empty() { unsynced.take() } else { None };
-                let on_disk = free_slot_once_on_disk(batch.clone(), held);
-                let written = run_alongside(on_disk, write(&raft, batch.clone(), in_term)).await;
+                let mut writing = pin!(write(&raft, batch.clone(), in_term));
+                let written = tokio::select! {
+                    biased;
+                    written = &mut writing => written,
+                    () = batch.on_disk() => {
+                        drop(held);
+                        writing.await
+                    }
+                };
                 if written.is_ok() {
                     own_disk.committed(batch);
                 }
@@ -349,21 +351,6 @@ async fn send_all(
         };
         settle_all(&identity, &these, &outcome);
         answer_all(these.into_iter().map(|item| item.answer).collect(), outcome);
-    }
-}
-
-async fn free_slot_once_on_disk(batch: Batch, slot: Option<OwnedSemaphorePermit>) {
-    batch.on_disk().await;
-    drop(slot);
-}
-
-/// Returns the result of `main`. Runs `side` at the same time, but does not wait for it.
-async fn run_alongside<T>(side: impl Future<Output = ()>, main: impl Future<Output = T>) -> T {
-    tokio::pin!(side, main);
-    tokio::select! {
-        biased;
-        outcome = &mut main => outcome,
-        () = &mut side => main.await,
     }
 }
 

@@ -98,28 +98,13 @@ pub(super) struct PendingVerdict {
     since: Instant,
     counted: bool,
     /// Set if the stages of this approval are logged or exported.
-    trace: Option<Box<ApprovalTrace>>,
+    pub(super) trace: Option<Box<ApprovalTrace>>,
 }
 
 impl PendingVerdict {
-    /// Adds the trace that logs or exports the stages.
-    pub(super) fn with_trace(mut self, trace: Option<Box<ApprovalTrace>>) -> Self {
-        self.trace = trace;
-        self
-    }
-
+    /// Waits for the result, and records it in the metrics and the trace.
     pub(super) async fn wait(mut self) -> Result<Outcome, oneshot::error::RecvError> {
-        let received = (&mut self.receiver).await;
-        received.map(|received| self.record(received))
-    }
-
-    /// Returns the result, if it has arrived.
-    pub(super) fn try_recv(&mut self) -> Result<Outcome, oneshot::error::TryRecvError> {
-        self.receiver.try_recv().map(|received| self.record(received))
-    }
-
-    /// Records the result in the metrics and the trace, and returns it.
-    fn record(&mut self, Delivery { outcome, taken, at }: Delivery) -> Outcome {
+        let Delivery { outcome, taken, at } = (&mut self.receiver).await?;
         self.counted = true;
         self.metrics.ended(self.is_approval, ending(&outcome));
         if self.is_approval && outcome.is_ok() {
@@ -129,7 +114,7 @@ impl PendingVerdict {
         if let Some(trace) = &self.trace {
             trace.answered(&outcome, &Stages { queued: self.since, taken, decided: at });
         }
-        outcome
+        Ok(outcome)
     }
 }
 

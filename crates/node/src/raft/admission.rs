@@ -95,14 +95,9 @@ impl Admission {
     /// Waits until a peer reports members that were committed after those at `known`.
     pub(crate) async fn newer_members(&self, known: Option<LogId>) -> StoredMembership {
         let mut reported_members = self.reported_members.subscribe();
-        loop {
-            let newest = reported_members.borrow_and_update().clone();
-            if *newest.log_id() > known {
-                return newest;
-            }
-            // This cannot fail: the sender lives in `self`.
-            let _ = reported_members.changed().await;
-        }
+        let newer = reported_members.wait_for(|members| *members.log_id() > known).await;
+        // This cannot fail: the sender lives in `self`.
+        newer.map(|members| members.clone()).unwrap_or_default()
     }
 
     /// Waits until a peer refuses this node. Returns the reason.

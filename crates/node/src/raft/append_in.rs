@@ -4,15 +4,16 @@
 //! stream ends after the answers to the earlier requests. An answer says how far the log is on disk, and is sent only
 //! when that is true.
 
-use crate::raft::conclude::Concluder;
+use crate::raft::conclude::{self, Syncs};
 use crate::raft::peers::Peers;
 use crate::raft::wire;
 use futures::{Stream, StreamExt as _, stream};
 use interlock_proto::raft as proto;
-use interlock_store::{Raft, TypeConfig};
+use interlock_store::{LogId, Raft, TypeConfig};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tonic::{Status, Streaming};
 
@@ -27,7 +28,8 @@ struct Requests {
     owner: u64,
     messages: Streaming<proto::AppendRequest>,
     failure: Failure,
-    concluder: Concluder,
+    /// The sync that the newest request has announced, and when it arrived.
+    announced: watch::Sender<Option<(LogId, Instant)>>,
 }
 
 /// Passes the requests of node `owner` to openraft, and returns its answers.
@@ -39,28 +41,30 @@ pub(crate) fn serve(
     messages: Streaming<proto::AppendRequest>,
 ) -> Answers {
     let failure = Failure::default();
-    let concluder = Concluder::start(raft.clone(), Arc::clone(&peers));
+    let (announced, notices) = watch::channel(None);
     let requests = Requests {
         peers: Arc::clone(&peers),
         stopping,
         owner,
         messages,
         failure: failure.clone(),
-        concluder: concluder.clone(),
+        announced,
     };
     let requests = stream::unfold(requests, |mut requests| async {
         let request = requests.next().await?;
         Some((request, requests))
     });
-    let answers = raft.stream_append(requests).map(move |result| match result {
-        Ok(result) => {
-            if let Ok(Some(reached)) = result {
-                concluder.record_own_sync(reached);
-            }
-            let answer = wire::append_response_to_wire(peers.presence(), &to_response(result));
-            Ok(proto::AppendResponse { concludes: concluder.can_conclude(owner), ..answer })
+    let heartbeat = Duration::from_millis(raft.config().heartbeat_interval);
+    let answers = raft.stream_append(requests).map(move |result| {
+        let result = result.map_err(|fatal| Status::internal(format!("consensus stopped: {fatal}")))?;
+        // A concluded commit restarts the election timer. After a slow sync, that could hide a dead leader.
+        let notice = notices.borrow().filter(|(_, at)| at.elapsed() <= heartbeat);
+        if let (Some((synced, _)), Ok(reached)) = (notice, &result) {
+            let syncs = Syncs { leader: Some(synced), follower: *reached };
+            tokio::spawn(conclude::commit(raft.clone(), Arc::clone(&peers), syncs));
         }
-        Err(fatal) => Err(Status::internal(format!("consensus stopped: {fatal}"))),
+        let answer = wire::append_response_to_wire(peers.presence(), &to_response(result));
+        Ok(proto::AppendResponse { concludes: conclude::can_conclude(&raft, owner), ..answer })
     });
     // This is read after all answers were sent. By then the requests have ended.
     let last = stream::once(async move { failure.get().cloned().map(Err) });
@@ -95,9 +99,7 @@ impl Requests {
     fn accept(&self, message: proto::AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
         let synced = message.synced.map(wire::log_id_from_wire);
         let request = accept(&self.peers, self.owner, message)?;
-        if let Some(synced) = synced {
-            self.concluder.record_leader_sync(synced);
-        }
+        self.announced.send_replace(synced.map(|synced| (synced, Instant::now())));
         Ok(request)
     }
 }

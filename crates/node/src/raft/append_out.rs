@@ -117,14 +117,8 @@ impl Peer {
             Err(_) => return Err(Status::deadline_exceeded("no stream of appends in time")),
         };
         let (peers, appends) = (Arc::clone(&self.peers), Arc::clone(&self.appends));
-        Ok(Answers {
-            answers,
-            peers,
-            target: self.target,
-            address: self.address.clone(),
-            outstanding,
-            appends,
-        })
+        let address = self.address.clone();
+        Ok(Answers { answers, peers, target: self.target, address, outstanding, appends })
     }
 
     /// Sends a heartbeat, which openraft passes as a stream of one request. They all use one stream of the peer. A new
