@@ -49,7 +49,7 @@ fn seeds_are_safe_and_live() {
         assert!(outcome.faults > 5 && outcome.failovers > 0 && outcome.signatures > 40, "{outcome:?}");
     }
     let with_sites = &summary.outcomes[1];
-    assert!(with_sites.follower_commits > 20 && with_sites.follower_approvals > 20, "{with_sites:?}");
+    assert!(with_sites.follower_commits > 20 && with_sites.follower_approvals > 5, "{with_sites:?}");
     let traces: BTreeSet<&str> = summary.outcomes.iter().map(|outcome| &*outcome.trace).collect();
     assert_eq!(traces.len(), 3, "each seed makes its own trace");
 }

@@ -255,14 +255,11 @@ async fn ask(
     let v1::ApproveItem { key_id, epoch, intent, .. } = item;
     let alone = v1::ApproveRequest { cluster_id, key_id, incarnation, epoch, intent };
     let answer = rpc.approve(alone).await?;
-    Ok(answer.map(|answer| vec![answer.outcome.map(to_item_outcome)]))
-}
-
-fn to_item_outcome(outcome: approve_response::Outcome) -> Outcome {
-    match outcome {
+    let to_item_outcome = |outcome| match outcome {
         approve_response::Outcome::Approved(approved) => Outcome::Approved(approved),
         approve_response::Outcome::Denied(denied) => Outcome::Denied(denied),
-    }
+    };
+    Ok(answer.map(|answer| vec![answer.outcome.map(to_item_outcome)]))
 }
 
 pub(crate) fn unknown(message: String) -> ApproveOutcome {

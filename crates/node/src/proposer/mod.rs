@@ -130,11 +130,10 @@ impl Proposer {
         id: Option<RequestId>,
         command: Command,
     ) -> Result<Verdict, ProposeError> {
-        let verdict = match self.submit(id, command)? {
-            Submitted::Refused(denial) => return Ok(Verdict::Denied(denial)),
-            Submitted::Waits(verdict) => verdict,
-        };
-        decided(verdict, Instant::now() + VERDICT_TIMEOUT).await
+        match self.submit(id, command)? {
+            Submitted::Refused(denial) => Ok(Verdict::Denied(denial)),
+            Submitted::Waits(verdict) => decided(verdict, Instant::now() + VERDICT_TIMEOUT).await,
+        }
     }
 
     /// Proposes many commands in this order and waits for the result of each. They use the same queue and the same

@@ -42,14 +42,8 @@ pub(crate) fn serve(
 ) -> Answers {
     let failure = Failure::default();
     let (announced, notices) = watch::channel(None);
-    let requests = Requests {
-        peers: Arc::clone(&peers),
-        stopping,
-        owner,
-        messages,
-        failure: failure.clone(),
-        announced,
-    };
+    let requests = Requests { peers: Arc::clone(&peers), stopping, owner, messages, failure, announced };
+    let failure = Arc::clone(&requests.failure);
     let requests = stream::unfold(requests, |mut requests| async {
         let request = requests.next().await?;
         Some((request, requests))
