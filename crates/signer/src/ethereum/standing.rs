@@ -3,9 +3,9 @@
 
 use crate::config::SignerConfig;
 use crate::health::{Connected, KeyBoard, Probe, Reporter, boards};
-use crate::run::session_settings;
+use crate::run::{Process, session_settings};
 use interlock_client::{GuardSessions, LeaderClient, SessionIdentity, SessionSettings, Sessions};
-use interlock_core::{ClusterId, Incarnation, KeyId};
+use interlock_core::KeyId;
 use interlock_disk::Disk;
 use interlock_host::Mutex;
 use interlock_proto::SESSION_KEYS_MAX;
@@ -47,18 +47,14 @@ struct OpenSessions {
 }
 
 impl Standing {
-    pub(crate) fn new(
-        disk: Arc<dyn Disk>,
-        config: &SignerConfig,
-        leader: &LeaderClient,
-        cluster: ClusterId,
-        incarnation: Incarnation,
-    ) -> Self {
+    pub(crate) fn new(disk: Arc<dyn Disk>, config: &SignerConfig, process: &Process) -> Self {
+        let cluster = process.guard.cluster();
+        let incarnation = process.me.incarnation;
         let region = config.region.clone().unwrap_or_default();
         Self {
             disk,
             state_dir: config.state_dir.clone(),
-            leader: leader.clone(),
+            leader: process.leader.clone(),
             identity: SessionIdentity { cluster, incarnation, keys: Vec::new(), region },
             settings: session_settings(config),
             probe: (config.timing.probe_interval(), config.timing.probe_timeout()),
