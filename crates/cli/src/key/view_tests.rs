@@ -36,7 +36,7 @@ fn wire() -> v1::Key {
 fn the_json_keeps_its_names() {
     let json = serde_json::to_value(KeyView::read(&wire()).unwrap()).unwrap();
     let expected = serde_json::json!({
-        "name": "val", "key_name": "val", "key_id": "01".repeat(32), "chain_id": "demo-1",
+        "name": "val", "key_name": "val", "key_id": "01".repeat(32), "chain_id": "demo-1", "testnet_run": null,
         "public_key": BASE64.encode([2; 32]), "state": "active", "signers": ["alpha", "beta"],
         "holder": "alpha", "holder_signer": "alpha", "incarnation": "03".repeat(16), "epoch": 4,
         "approved": {"height": 7, "round": 1, "step": "prevote"}, "floor_height": 6, "version": 5,

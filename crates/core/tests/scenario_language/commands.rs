@@ -7,8 +7,8 @@ use super::names;
 use super::world::World;
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::{
-    Action, ClusterId, Command, Digest, Epoch, Grounds, HeldShare, KeyId, KeyName, Policy, Reason, SignerId,
-    Watermark,
+    Action, ChainIdentity, ClusterId, Command, Digest, Epoch, Grounds, HeldShare, KeyId, KeyName, Policy,
+    Reason, SignerId, Watermark,
 };
 
 impl World {
@@ -63,6 +63,10 @@ impl World {
     fn add_key(&mut self, cluster: ClusterId, line: &mut Line) -> Command {
         let name = line.word("the key's name");
         let chain = names::chain(&line.option("chain").unwrap_or_else(|| "demo-1".into()));
+        let chain = line.option("run").map_or(chain.clone(), |run| ChainIdentity::Testnet {
+            chain_id: chain.name().parse().unwrap(),
+            run: run.parse().unwrap(),
+        });
         let public_key = names::public_key(&line.option("pubkey").unwrap_or_else(|| name.clone()));
         let key = self.names.describe_key(&name, &chain, &public_key);
         let named = line.option("id-of").map_or(key, |other| self.names.key_called(&other));

@@ -4,7 +4,7 @@
 //! starts at genesis.
 //!
 //! ```text
-//! add-key NAME [chain=PROTOCOL:C] [pubkey=P] [signers=alpha,beta] [CLAIM] [POLICY] [id-of=NAME]
+//! add-key NAME [chain=PROTOCOL:C] [run=N] [pubkey=P] [signers=alpha,beta] [CLAIM] [POLICY] [id-of=NAME]
 //! acquire|handover HOLDER epoch=E
 //! release HOLDER epoch=E [give-back=window | give-back=record-of-NAME]
 //! approve HOLDER epoch=E MESSAGE    reserve HOLDER epoch=E height=H up-to=H [answer=NAME]
