@@ -105,14 +105,11 @@ pub(crate) fn read_file(path: &Path) -> Result<String, PkiError> {
     std::fs::read_to_string(path).map_err(|source| PkiError::Read { path: path.to_owned(), source })
 }
 
-fn write_pair(directory: &Path, stem: &str, certificate: &str, key: &str) -> Result<PathBuf, PkiError> {
-    let certificate_path = directory.join(format!("{stem}.pem"));
-    let key = NewFile { path: directory.join(format!("{stem}.key")), mode: 0o600, text: key };
-    create_all(
-        directory,
-        &[key, NewFile { path: certificate_path.clone(), mode: 0o644, text: certificate }],
-    )?;
-    Ok(certificate_path)
+pub(super) fn write_pair(dir: &Path, stem: &str, pem: &str, key: &str) -> Result<PathBuf, PkiError> {
+    let path = dir.join(format!("{stem}.pem"));
+    let key = NewFile { path: dir.join(format!("{stem}.key")), mode: 0o600, text: key };
+    create_all(dir, &[key, NewFile { path: path.clone(), mode: 0o644, text: pem }])?;
+    Ok(path)
 }
 
 #[cfg(test)]

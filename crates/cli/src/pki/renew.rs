@@ -7,11 +7,11 @@ use crate::error::CliError;
 use crate::new_files::{NewFile, NewFileError, create_all, replace_all};
 use crate::output;
 use crate::pki::args::{PkiRenewArgs, PkiRevokeArgs};
-use crate::pki::authority::{make_certificate, read_authority, read_file};
+use crate::pki::authority::{make_certificate, read_authority, read_file, write_pair};
 use crate::pki::show::{all_of, certificates_of, revoked_of};
 use crate::pki::{DAY_SECONDS, MadeView, PkiError, file_stem, parse_identity};
 use interlock_proto::{Identity, Role};
-use interlock_tls::{CertificateFacts, RevokedSerial, certificates_in, facts_of, is_issued_by, revoked_in};
+use interlock_tls::{CertificateFacts, RevokedSerial, facts_of, is_issued_by, revoked_in};
 use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, SerialNumber};
 use serde::Serialize;
 use std::collections::BTreeSet;
@@ -122,26 +122,18 @@ fn is_revoked(directory: &Path, serial: &str) -> Result<bool, CliError> {
 
 /// Issues a certificate into the directory of its owner. The CA keeps no key: fewer copies are harder to steal.
 /// It records the certificate first, so that each one can be revoked.
-pub(crate) fn issue_to(
-    directory: &Path,
-    owner: &Identity,
-    valid_days: u32,
-    home: &Path,
-) -> Result<(), CliError> {
-    let (certificate, key) = make_certificate(directory, owner, valid_days)?;
-    let at = |directory: &Path, end: &str| directory.join(format!("{}.{end}", file_stem(owner)));
-    let file = |path, mode, text| NewFile { path, mode, text };
-    let current = at(directory, "pem");
-    if current.exists() {
-        let kept = at(directory, &format!("{}.pem", first_facts(&current)?.serial));
-        std::fs::rename(&current, &kept)
-            .map_err(|source| PkiError::from(NewFileError::Write { path: kept, source }))?;
+pub(crate) fn issue_to(dir: &Path, owner: &Identity, days: u32, home: &Path) -> Result<(), PkiError> {
+    let (certificate, key) = make_certificate(dir, owner, days)?;
+    let stem = file_stem(owner);
+    let path = dir.join(format!("{stem}.pem"));
+    if path.exists() {
+        let kept = dir.join(format!("{stem}.{}.pem", first_facts(&path)?.serial));
+        std::fs::rename(&path, &kept).map_err(|source| NewFileError::Write { path: kept, source })?;
         // Only a renewal leaves a key here. It belongs to the old certificate.
-        let _if_any = std::fs::remove_file(at(directory, "key"));
+        let _if_any = std::fs::remove_file(path.with_extension("key"));
     }
-    create_all(directory, &[file(current, 0o644, &certificate)]).map_err(PkiError::from)?;
-    let files = [file(at(home, "pem"), 0o644, &certificate), file(at(home, "key"), 0o600, &key)];
-    Ok(create_all(home, &files).map_err(PkiError::from)?)
+    create_all(dir, &[NewFile { path, mode: 0o644, text: &certificate }])?;
+    write_pair(home, &stem, &certificate, &key).map(drop)
 }
 
 /// The owner of each certificate of this CA, and its serial number unless it is revoked.
@@ -167,10 +159,9 @@ pub(crate) fn revoke(args: &PkiRevokeArgs) -> Result<(), CliError> {
 pub(crate) fn revoke_serials(directory: &Path, serials: &BTreeSet<String>) -> Result<RevokedView, CliError> {
     let path = directory.join("ca.pem");
     let bundle = read_file(&path)?;
-    let authorities =
-        certificates_in(bundle.as_bytes()).map_err(|error| PkiError::unreadable(&path, error))?;
-    if authorities.len() != 1 {
-        return Err(PkiError::ManyAuthorities { path, count: authorities.len() }.into());
+    let count = certificates_of(&path)?.len();
+    if count != 1 {
+        return Err(PkiError::ManyAuthorities { path, count }.into());
     }
     let (mut revoked, number) =
         revoked_in(bundle.as_bytes()).map_err(|error| PkiError::unreadable(&path, error))?;
@@ -209,10 +200,9 @@ fn serials_to_revoke(args: &PkiRevokeArgs) -> Result<BTreeSet<String>, PkiError>
     }
     let (role, name) = (args.role.as_deref().unwrap_or_default(), args.name.as_deref().unwrap_or_default());
     let identity = parse_identity(role, name)?;
-    let all = all_in(&args.dir)?;
-    let theirs =
-        all.into_iter().filter(|(_, facts)| facts.owner.as_ref().is_ok_and(|owner| *owner == identity));
-    let serials: BTreeSet<String> = theirs.map(|(_, facts)| facts.serial).collect();
+    let all = all_in(&args.dir)?.into_iter().map(|(_, facts)| facts);
+    let theirs = all.filter(|facts| facts.owner.as_ref().is_ok_and(|owner| *owner == identity));
+    let serials: BTreeSet<String> = theirs.map(|facts| facts.serial).collect();
     if serials.is_empty() {
         let what = format!("of {identity}");
         return Err(PkiError::NoSuchCertificate { directory: args.dir.clone(), what });
@@ -243,10 +233,8 @@ pub(super) fn first_facts(path: &Path) -> Result<CertificateFacts, PkiError> {
 /// Every certificate in the `*.pem` files of a directory, ordered by file name.
 pub(crate) fn all_in(directory: &Path) -> Result<Vec<(PathBuf, CertificateFacts)>, PkiError> {
     let failed = |source| PkiError::Read { path: directory.to_owned(), source };
-    let mut paths: Vec<PathBuf> = std::fs::read_dir(directory)
-        .map_err(failed)?
-        .map(|entry| entry.map(|entry| entry.path()).map_err(failed))
-        .collect::<Result<_, _>>()?;
+    let entries = std::fs::read_dir(directory).and_then(|all| all.map(|entry| Ok(entry?.path())).collect());
+    let mut paths: Vec<PathBuf> = entries.map_err(failed)?;
     paths.retain(|path| path.extension().is_some_and(|extension| extension == "pem"));
     paths.sort();
     let mut all = Vec::new();
@@ -276,8 +264,7 @@ fn sign_list(
         revoked_certs: revoked.iter().map(entry).collect(),
         key_identifier_method: KeyIdMethod::Sha256,
     };
-    let signed = list.signed_by(&read_authority(directory)?)?;
-    Ok(signed.pem()?)
+    Ok(list.signed_by(&read_authority(directory)?)?.pem()?)
 }
 
 fn without_lists(text: &str) -> String {

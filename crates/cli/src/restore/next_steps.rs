@@ -54,15 +54,10 @@ pub(crate) fn next_steps(
 /// Signers and operators find the new cluster if its first node has the ID and the address of an old one.
 fn name_first_node(config: &NodeConfig, old: &Roster) -> Option<Step> {
     let me = config.member.iter().find(|member| member.id == config.node_id)?;
-    let is_known =
-        old.members.iter().flatten().any(|it| it.id == me.id && it.client_address == me.client_address);
-    let lines = vec![
-        "[[guard]]".to_owned(),
-        format!("id = {}", me.id),
-        format!("address = \"{}\"", me.client_address),
-    ];
-    let text =
-        "In each operator.toml, signer.toml and agent.toml, replace all [[guard]] sections with this one.";
+    let address = &me.client_address;
+    let is_known = old.members.iter().flatten().any(|it| it.id == me.id && it.client_address == *address);
+    let lines = vec!["[[guard]]".to_owned(), format!("id = {}", me.id), format!("address = \"{address}\"")];
+    let text = "In each operator.toml, signer.toml and agent.toml, keep only this [[guard]] section.";
     (!is_known).then(|| step(text, lines))
 }
 

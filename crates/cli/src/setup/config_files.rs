@@ -2,13 +2,12 @@
 //!
 //! All values are checked arguments or quoted, so none can end a TOML string early.
 
-use crate::setup::args::{GuardArg, KeyArg, SignerArg};
+use crate::setup::args::{GuardArg, KeyArg, SetupArgs, SignerArg};
 use crate::setup::nodes::Row;
 use crate::setup::other_signer::quoted;
 use interlock_core::ClusterId;
 use interlock_core::book::RULES_NEWEST;
 use std::net::Ipv4Addr;
-use std::path::Path;
 
 const PEER_PORT: u16 = 7400;
 const CLIENT_PORT: u16 = 7401;
@@ -22,16 +21,12 @@ const DEFAULT_SIGNER_TIMING_RTT_MS: u64 = 100;
 pub(super) const NO_KEY: &str = "\n# Add one [[key]] for each key, as in docs/operating/cometbft.md.\n";
 
 /// `node.toml` of one guard node.
-pub(super) fn node(
-    own: &GuardArg,
-    guards: &[GuardArg],
-    cluster: ClusterId,
-    data_dir: &Path,
-    longest_rtt_ms: u64,
-) -> String {
+pub(super) fn node(own: &GuardArg, guards: &[GuardArg], cluster: ClusterId, args: &SetupArgs) -> String {
     let id = own.id;
-    let mut text =
-        format!("node_id = {id}\ncluster_id = \"{cluster}\"\ndata_dir = \"{}/node\"\n", data_dir.display());
+    let mut text = format!(
+        "node_id = {id}\ncluster_id = \"{cluster}\"\ndata_dir = \"{}/node\"\n",
+        args.data_dir.display()
+    );
     text += &format!("raise_rules_to = {RULES_NEWEST}    # a new cluster allows all features\n");
     text += &region(own.region.as_deref());
     text += &tls(&format!("node-{id}"));
@@ -48,7 +43,7 @@ pub(super) fn node(
                  \"{host}:{CLIENT_PORT}\"\n"
         );
     }
-    text + &timing(longest_rtt_ms)
+    text + &timing(args.longest_rtt_ms)
 }
 
 /// The listen address for all interfaces of a machine. The one of IPv6 also accepts IPv4. It is used for host names
@@ -74,16 +69,16 @@ pub(super) fn signer(
     guards: &[GuardArg],
     cosigners: &str,
     keys: &str,
-    data_dir: &Path,
-    longest_rtt_ms: u64,
+    args: &SetupArgs,
 ) -> String {
-    let mut text = format!("state_dir = \"{}/signer\"\nchain_dir = \"{CHAIN_DIR}\"\n", data_dir.display());
+    let mut text =
+        format!("state_dir = \"{}/signer\"\nchain_dir = \"{CHAIN_DIR}\"\n", args.data_dir.display());
     text += &region(own.region.as_deref());
     text += &tls(&format!("signer-{}", own.name));
     text += "\n[listen]\nhttp = \"127.0.0.1:7404\"    # health and metrics, for this machine\n";
     text += cosigners;
     text += &guard_list(guards);
-    text + keys + &signer_timing(longest_rtt_ms)
+    text + keys + &signer_timing(args.longest_rtt_ms)
 }
 
 /// The place of a split key.

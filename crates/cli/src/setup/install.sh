@@ -1,5 +1,7 @@
 # Installs this directory on its machine. Run it on your own machine, beside interlock.deb. It is safe to repeat.
 # Usage: sh install [--new-shares] [FILE...]    FILE: a key, share or token that the settings name
+# `interlock setup --like` writes the variables above.
+# shellcheck shell=sh disable=SC2029,SC2086,SC2154
 set -efu
 here=$(dirname "$0")
 etc=/etc/interlock
@@ -51,7 +53,6 @@ if [ -n "$data_dir" ] && ! on "$host" "test -e $data_dir/identity"; then
     on "$host" "$service node format --join --config $etc/node.toml"
 fi
 [ -z "$data_dir" ] || on "$host" "chown -R interlock: $data_dir && systemctl enable --now interlock-node"
-# shellcheck disable=SC2086
 [ -z "$join" ] || interlock cluster $join --config "$operator"
 
 for other in ${old_address:+$cosigners}; do

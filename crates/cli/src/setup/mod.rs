@@ -26,7 +26,7 @@ use interlock_proto::{Identity, Role};
 use interlock_signer::SignerConfig;
 use keys::Keys;
 use nodes::Row;
-use serde::Serialize;
+use serde_json::json;
 use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::DirBuilderExt as _;
@@ -56,54 +56,23 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
     require_new(&args.dir)?;
     create_directory(&args.dir, |draft| make(draft, &shares, args.valid_days))?;
     report_created(args, &shares, &signers, &keys);
-    output::show(args.output, &SetupView::of(args, cluster, &shares, keys.nodes), SetupView::table)
+    let path = |name: &str| args.dir.join(name).display().to_string();
+    // Programs rely on the JSON names.
+    let share = |Share { identity, directory, file, .. }: &Share| json!({ "owner": identity.dns_name(), "directory": path(directory), "configuration": file });
+    let shares: Vec<_> = shares.iter().map(share).collect();
+    let cluster_id = cluster.to_string();
+    let view = json!({ "cluster_id": cluster_id, "authority": path(AUTHORITY), "shares": shares, "nodes": keys.nodes });
+    output::show(args.output, &view, |_| table(&keys.nodes))
 }
 
-/// The created files. Programs rely on the JSON names.
-#[derive(Debug, Serialize)]
-struct SetupView {
-    cluster_id: String,
-    /// Directory of the CA. Keep it offline.
-    authority: String,
-    shares: Vec<ShareView>,
-    /// Which signer got which validator node.
-    nodes: Vec<Row>,
-}
-
-#[derive(Debug, Serialize)]
-struct ShareView {
-    /// `<name>.<role>.interlock`.
-    owner: String,
-    /// Directory to copy to the owner's machine.
-    directory: String,
-    /// Name of the configuration file in it.
-    configuration: &'static str,
-}
-
-impl SetupView {
-    fn of(args: &SetupArgs, cluster: ClusterId, shares: &[Share], nodes: Vec<Row>) -> Self {
-        let path = |name: &str| args.dir.join(name).display().to_string();
-        let share = |share: &Share| ShareView {
-            owner: share.identity.dns_name(),
-            directory: path(&share.directory),
-            configuration: share.file,
-        };
-        Self {
-            cluster_id: cluster.to_string(),
-            authority: path(AUTHORITY),
-            shares: shares.iter().map(share).collect(),
-            nodes,
-        }
-    }
-
-    fn table(&self) -> String {
-        let row = |Row { chain_id, signer, address, note }: &Row| {
-            let cells = [chain_id.as_deref(), signer.as_deref(), address.as_deref(), *note];
-            cells.map(|cell| cell.unwrap_or("-").escape_debug().to_string())
-        };
-        let table = output::table(["CHAIN", "SIGNER", "VALIDATOR NODE", "NOTE"], self.nodes.iter().map(row));
-        if self.nodes.is_empty() { String::new() } else { table }
-    }
+/// Which signer got which validator node.
+fn table(nodes: &[Row]) -> String {
+    let row = |Row { chain_id, signer, address, note }: &Row| {
+        let cells = [chain_id.as_deref(), signer.as_deref(), address.as_deref(), *note];
+        cells.map(|cell| cell.unwrap_or("-").escape_debug().to_string())
+    };
+    let table = output::table(["CHAIN", "SIGNER", "VALIDATOR NODE", "NOTE"], nodes.iter().map(row));
+    if nodes.is_empty() { String::new() } else { table }
 }
 
 /// The files of all owners, or an error about the arguments.
@@ -120,12 +89,11 @@ fn shares(
     let homes: Vec<String> = args.machines.iter().map(machines::directory).collect();
     let mut shares = Vec::new();
     for (place, guard) in guards.iter().enumerate() {
-        let text = config_files::node(guard, guards, cluster, &args.data_dir, args.longest_rtt_ms);
         shares.push(Share {
             directory: homes.get(place).cloned().unwrap_or_else(|| format!("guard-{}", guard.id)),
             identity: identity(&guard.id.to_string(), Role::Node)?,
             file: "node.toml",
-            text,
+            text: config_files::node(guard, guards, cluster, args),
         });
     }
     for (place, (signer, sections)) in signers.iter().zip(&keys.sections).enumerate() {
@@ -134,14 +102,7 @@ fn shares(
             directory: homes.get(place).cloned().unwrap_or_else(|| format!("signer-{}", signer.name)),
             identity: identity(&signer.name, Role::Signer)?,
             file: "signer.toml",
-            text: config_files::signer(
-                signer,
-                guards,
-                &cosigners,
-                sections,
-                &args.data_dir,
-                args.longest_rtt_ms,
-            ),
+            text: config_files::signer(signer, guards, &cosigners, sections, args),
         });
     }
     // A machine can read the state of the guard cluster, and change nothing.
@@ -200,20 +161,15 @@ fn argument(argument: &'static str, problem: &str) -> CliError {
 }
 
 fn require_new(path: &Path) -> Result<(), PkiError> {
-    if path.symlink_metadata().is_ok() {
-        Err(NewFileError::Exists { path: path.to_owned() }.into())
-    } else {
-        Ok(())
-    }
+    path.symlink_metadata().map_or(Ok(()), |_| Err(NewFileError::Exists { path: path.to_owned() }.into()))
 }
 
 /// Creates a directory with all that `fill` writes into it, or nothing.
 fn create_directory(path: &Path, fill: impl FnOnce(&Path) -> Result<(), CliError>) -> Result<(), CliError> {
     let draft = crate::new_files::draft_of(path);
+    let rename = |()| fs::rename(&draft, path).map_err(|source| write_error(path, source));
     let filled = make_directory(&draft).and_then(|()| fill(&draft)).and_then(|()| sync(&draft));
-    if let Err(error) =
-        filled.and_then(|()| fs::rename(&draft, path).map_err(|source| write_error(path, source)))
-    {
+    if let Err(error) = filled.and_then(rename) {
         // If this fails, the draft remains. Its name shows what it is, and the next attempt uses another name.
         let _best_effort = fs::remove_dir_all(&draft);
         return Err(error);

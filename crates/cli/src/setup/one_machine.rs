@@ -15,7 +15,8 @@ use std::path::Path;
 use toml::{Table, toml};
 
 /// What the guard cluster, the CA and the operator know.
-pub(super) struct Present {
+pub(super) struct Present<'a> {
+    pub(super) args: &'a SetupArgs,
     /// `None`: the cluster is down, and a restore gives it a new ID.
     pub(super) cluster: Option<ClusterId>,
     pub(super) members: Vec<RosterMember>,
@@ -27,6 +28,8 @@ pub(super) struct Present {
     /// The keys file.
     pub(super) wanted: Option<Vec<WantedKey>>,
     pub(super) like: Files,
+    /// Variables of the script: paths on the operator's machine.
+    pub(super) local: Vec<(&'a str, Option<&'a Path>)>,
 }
 
 #[derive(Default)]
@@ -43,54 +46,49 @@ pub(super) struct Plan {
     variables: BTreeMap<&'static str, String>,
 }
 
+impl Present<'_> {
+    fn is_lost(&self, name: &impl ToString) -> bool {
+        self.args.one.lost.contains(&name.to_string())
+    }
+}
+
 impl Plan {
-    /// `local` are more variables: paths on the operator's machine.
-    pub(super) fn new(
-        args: &SetupArgs,
-        now: &Present,
-        local: &[(&str, Option<&Path>)],
-    ) -> Result<Self, String> {
+    pub(super) fn new(now: &Present<'_>) -> Result<Self, String> {
         let mut plan = Self::default();
-        if now.cluster.is_some() && now.members.is_empty() {
-            return Err(
-                "the leader runs an older release, which does not name its members: upgrade it".into()
-            );
+        let (args, runs) = (now.args, now.cluster.is_some());
+        if runs && now.members.is_empty() {
+            return Err("the leader runs an older release, which names no members: upgrade it".into());
         }
-        let stays =
-            |old: &&RosterMember| now.cluster.is_some() && !args.one.lost.contains(&old.id.to_string());
-        let mut guards: Vec<_> =
-            now.members.iter().filter(stays).map(|it| (it.id, it.client_address.clone())).collect();
-        plan.set("guards", guards.iter().map(|(_, address)| host_of(address)));
-        let next_id =
-            now.issued.iter().filter_map(|(owner, _)| owner.node_id()).max().unwrap_or_default() + 1;
+        let staying = now.members.iter().filter(|old| runs && !now.is_lost(&old.id));
+        let mut guards: Vec<_> = staying.map(|it| guard_section(it.id, &it.client_address)).collect();
+        plan.set("guards", guards.iter().map(|it| host_of(text(it, "address"))));
+        let next_id = now.issued.iter().filter_map(|(owner, _)| owner.node_id()).fold(0, u64::max) + 1;
         match (&args.machines[..], &args.guards[..], &args.signers[..]) {
             ([own], [], []) => {
                 // The others find a restored cluster at an ID and an address that they know.
                 let old = now.members.iter().find(|old| host_of(&old.client_address) == own.host());
-                let id = old.filter(|_| now.cluster.is_none()).map_or(next_id, |old| old.id);
+                let id = old.filter(|_| !runs).map_or(next_id, |old| old.id);
                 let guard = GuardArg { id, host: own.host().into(), region: own.region.clone() };
-                guards.push((id, plan.add_guard(&guard, args, now)?));
-                plan.add_signer(own, args, now, guards)?;
+                guards.push(plan.add_guard(&guard, now)?);
+                plan.add_signer(own, now, guards)?;
             }
-            ([], [own], []) if own.id < next_id && now.cluster.is_some() => {
+            ([], [own], []) if runs && own.id < next_id => {
                 return Err(format!("the ID {} was used before: give --guard {next_id}=HOST", own.id));
             }
-            ([], [own], []) => drop(plan.add_guard(own, args, now)?),
-            ([], [], [own]) if own.host.is_some() && now.cluster.is_some() => {
-                plan.add_signer(own, args, now, guards)?
-            }
+            ([], [own], []) => drop(plan.add_guard(own, now)?),
+            ([], [], [own]) if runs && own.host.is_some() => plan.add_signer(own, now, guards)?,
             _ => return Err("add one --machine, --guard or, without --backup, --signer NAME=HOST".into()),
         }
-        plan.revoke(&args.one.lost, now)?;
+        plan.revoke(now)?;
         plan.set("files", plan.needs.clone());
-        plan.add_script(local)?;
+        plan.add_script(now)?;
         Ok(plan)
     }
 
     /// One name never belongs to two machines, and no machine that works is revoked.
-    fn revoke(&mut self, lost: &[String], now: &Present) -> Result<(), String> {
+    fn revoke(&mut self, now: &Present<'_>) -> Result<(), String> {
         let of_machines = || now.issued.iter().filter(|(owner, _)| owner.role != Role::Operator);
-        for name in lost {
+        for name in &now.args.one.lost {
             if now.running.contains(name) {
                 return Err(format!("{name} still answers: stop it, or correct --lost"));
             } else if !of_machines().any(|(owner, _)| owner.name == *name) {
@@ -98,7 +96,7 @@ impl Plan {
             }
         }
         for (owner, serial) in of_machines() {
-            if lost.contains(&owner.name) {
+            if now.is_lost(&owner.name) {
                 self.revoked.extend(serial.clone());
             } else if serial.is_some() && self.owners.contains(owner) {
                 return Err(format!("{owner} has a valid certificate: add {} to --lost", owner.name));
@@ -107,18 +105,19 @@ impl Plan {
         Ok(())
     }
 
-    /// Returns the client address of the node.
-    fn add_guard(&mut self, own: &GuardArg, args: &SetupArgs, now: &Present) -> Result<String, String> {
+    /// Returns the `[[guard]]` section of the node.
+    fn add_guard(&mut self, own: &GuardArg, now: &Present<'_>) -> Result<Table, String> {
         let GuardArg { id, host, region } = own;
         let mut config = now.like.get("node.toml").ok_or("it has no node.toml")?.clone();
-        self.adopt(&mut config, Role::Node, &id.to_string(), host, region.as_ref())?;
+        let machine = SignerArg { name: id.to_string(), host: Some(host.clone()), region: region.clone() };
+        self.adopt(&mut config, Role::Node, &machine)?;
         config.retain(|name, _| !["cluster_id", "member", "peer_override", "raise_rules_to"].contains(&name));
         config.insert("node_id".to_owned(), id.cast_signed().into());
         let peers = like::address(&config, "listen.peers", host);
         let clients = like::address(&config, "listen.clients", host);
         if let Some(cluster) = now.cluster {
             config.insert("cluster_id".to_owned(), cluster.to_string().into());
-            let old = now.members.iter().find(|old| args.one.lost.contains(&old.id.to_string()));
+            let old = now.members.iter().find(|old| now.is_lost(&old.id));
             let change = old.map_or_else(|| "add".to_owned(), |old| format!("replace {}", old.id));
             self.variables
                 .insert("join", format!("{change} {id} --peer-address {peers} --client-address {clients}"));
@@ -128,27 +127,20 @@ impl Plan {
         }
         self.set("data_dir", [on_machine(text(&config, "data_dir"))]);
         self.add_file("node.toml", config.to_string(), config);
-        Ok(clients)
+        Ok(guard_section(*id, &clients))
     }
 
-    fn add_signer(
-        &mut self,
-        own: &SignerArg,
-        args: &SetupArgs,
-        now: &Present,
-        guards: Vec<(u64, String)>,
-    ) -> Result<(), String> {
+    fn add_signer(&mut self, own: &SignerArg, now: &Present<'_>, guards: Vec<Table>) -> Result<(), String> {
         let name = &own.name;
-        let section = |(id, address): (u64, String)| toml! { id = (id.cast_signed()) address = address };
-        let mut viewer = toml! { guard = (guards.into_iter().map(section).collect::<Vec<_>>()) };
+        let mut viewer = toml! { guard = guards };
         let mut config = now.like.get("signer.toml").ok_or("it has no signer.toml")?.clone();
         let certificate = text(&config, "tls.cert").rsplit('/').next().unwrap_or_default();
         let model = certificate.trim_start_matches("signer-").trim_end_matches(".pem").to_owned();
         config.extend(viewer.clone());
         config.extend(toml! { chain_dir = CHAIN_DIR });
         config.remove("key");
-        self.adopt(&mut viewer, Role::Viewer, name, own.host(), None)?;
-        self.adopt(&mut config, Role::Signer, name, own.host(), own.region.as_ref())?;
+        self.adopt(&mut viewer, Role::Viewer, &SignerArg { region: None, ..own.clone() })?;
+        self.adopt(&mut config, Role::Signer, own)?;
         let is_used =
             |key: &&v1::Key| key.signers.contains(name) && KeyState::from(*key) != KeyState::Retired;
         let mut keys: Vec<_> = now.keys.iter().filter(is_used).collect();
@@ -162,7 +154,7 @@ impl Plan {
         for key in keys {
             let content = match applied.as_ref().and_then(|files| files.get(&key.name)) {
                 Some(content) => content.clone(),
-                None => like::chain_file(key, &now.like, (&model, name), &args.nodes)?.to_string(),
+                None => like::chain_file(key, &now.like, (&model, name), &now.args.nodes)?.to_string(),
             };
             let file: Table = content.parse().map_err(|_| "a chain file is not TOML")?;
             if let Some(share) = like::share_file(&file, key)? {
@@ -173,7 +165,7 @@ impl Plan {
         }
         self.set("shares", shares.keys());
         self.set("split_keys", shares.values());
-        self.set_cosigners(&mut config, own, args, &cosigners)?;
+        self.set_cosigners(&mut config, own, now, &cosigners)?;
         self.add_file("operator.toml", viewer.to_string(), viewer);
         self.add_file("signer.toml", config.to_string(), config);
         Ok(())
@@ -183,14 +175,14 @@ impl Plan {
         &mut self,
         config: &mut Table,
         own: &SignerArg,
-        args: &SetupArgs,
+        now: &Present<'_>,
         names: &BTreeSet<&String>,
     ) -> Result<(), String> {
         let listed =
             sections(config, "cosigner").map(|it| (text(it, "name").into(), text(it, "address").into()));
-        let given =
-            args.one.cosigners.iter().map(|it| (it.name.clone(), format!("{}:{COSIGNER_PORT}", it.host())));
-        let known: BTreeMap<String, String> = listed.chain(given).collect();
+        let given = |it: &SignerArg| (it.name.clone(), format!("{}:{COSIGNER_PORT}", it.host()));
+        let known: BTreeMap<String, String> =
+            listed.chain(now.args.one.cosigners.iter().map(given)).collect();
         let mut all = Vec::new();
         for name in names {
             let address =
@@ -203,10 +195,7 @@ impl Plan {
             config.get_mut("listen").and_then(|listen| listen.as_table_mut()?.remove("cosigners"));
         } else if !known.contains_key(&own.name) {
             self.notes.push(format!("each other signer needs the [[cosigner]] address {address}"));
-        } else if known[&own.name] != address
-            && args.one.backup.is_none()
-            && args.one.lost.contains(&own.name)
-        {
+        } else if known[&own.name] != address && now.cluster.is_some() && now.is_lost(&own.name) {
             self.set("old_address", [&known[&own.name]]);
             self.set("new_address", [address]);
         }
@@ -215,18 +204,11 @@ impl Plan {
     }
 
     /// Gives a configuration to its new owner.
-    fn adopt(
-        &mut self,
-        config: &mut Table,
-        role: Role,
-        name: &str,
-        host: &str,
-        region: Option<&String>,
-    ) -> Result<(), String> {
-        let owner = Identity::new(name, role).map_err(|error| error.to_string())?;
-        like::move_to(config, &file_stem(&owner), host, region);
+    fn adopt(&mut self, config: &mut Table, role: Role, on: &SignerArg) -> Result<(), String> {
+        let owner = Identity::new(&on.name, role).map_err(|error| error.to_string())?;
+        like::move_to(config, &file_stem(&owner), on.host(), on.region.as_ref());
         self.owners.push(owner);
-        self.set("host", [host]);
+        self.set("host", [on.host()]);
         Ok(())
     }
 
@@ -247,7 +229,7 @@ impl Plan {
     }
 
     /// Other machines chose most variables, and shells read them. So they must be plain words.
-    fn add_script(&mut self, local: &[(&str, Option<&Path>)]) -> Result<(), String> {
+    fn add_script(&mut self, now: &Present<'_>) -> Result<(), String> {
         let mut script =
             "#!/bin/sh\ndata_dir= join= shares= split_keys= cosigners= old_address=\n".to_owned();
         for (name, words) in &self.variables {
@@ -256,13 +238,17 @@ impl Plan {
             }
             script += &format!("{name}='{words}'\n");
         }
-        for (name, path) in local {
+        for (name, path) in &now.local {
             let path = path.and_then(|path| std::path::absolute(path).ok());
             script += &format!("{name}={}\n", path.map_or_else(String::new, |path| word(path.display())));
         }
         self.files.insert("install".to_owned(), script + include_str!("install.sh"));
         Ok(())
     }
+}
+
+fn guard_section(id: u64, address: &str) -> Table {
+    toml! { id = (id.cast_signed()) address = address }
 }
 
 fn host_of(address: &str) -> &str {

@@ -47,6 +47,7 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
         output::note(&checked.to_string());
     }
     let present = Present {
+        args,
         cluster: backup.is_none().then_some(label.cluster),
         members: label.roster.members.unwrap_or_default(),
         keys: state.keys().map(|(id, record)| interlock_proto::key_to_wire(id, record)).collect(),
@@ -54,9 +55,13 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
         issued: pki::issued(authority)?,
         wanted: keys_file.as_deref().map(keys_file::read).transpose()?,
         like: read_settings(like)?,
+        local: vec![
+            ("ca", Some(&ca)),
+            ("operator", operator.config.as_deref()),
+            ("backup", backup.as_deref()),
+        ],
     };
-    let local = [("ca", Some(&*ca)), ("operator", operator.config.as_deref()), ("backup", backup.as_deref())];
-    let plan = Plan::new(args, &present, &local).map_err(|problem| argument("--like", &problem))?;
+    let plan = Plan::new(&present).map_err(|problem| argument("--like", &problem))?;
     plan.notes.iter().for_each(|note| output::note(note));
 
     pki::revoke_serials(authority, &plan.revoked)?;
@@ -65,7 +70,10 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
         make_directory(&draft.join(CHAIN_DIR))?;
         write(&draft.join("ca.pem"), &read_file(&ca)?)?;
         plan.files.iter().try_for_each(|(name, text)| write(&draft.join(name), text))?;
-        plan.owners.iter().try_for_each(|owner| pki::issue_to(authority, owner, args.valid_days, draft))
+        Ok(plan
+            .owners
+            .iter()
+            .try_for_each(|owner| pki::issue_to(authority, owner, args.valid_days, draft))?)
     })?;
     let (directory, count) = (word(args.dir.display()), plan.revoked.len());
     let needs: String = plan.needs.iter().map(|file| format!("\n    with your copy of {file}")).collect();

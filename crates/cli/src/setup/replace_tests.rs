@@ -27,7 +27,7 @@ fn alpha(options: &str, changes: &[(&str, &str)]) -> Files {
 }
 
 /// Node 2 was replaced by node 5 since the first day.
-fn present(thresholds: &[u32]) -> Present {
+fn present(thresholds: &[u32]) -> Present<'static> {
     let member = |id| RosterMember {
         id,
         peer_address: format!("10.0.0.{id}:7400"),
@@ -45,6 +45,8 @@ fn present(thresholds: &[u32]) -> Present {
     let nodes = ["1", "2", "3", "5"].map(|id| (id, Role::Node));
     let owners = nodes.into_iter().chain([("alpha", Role::Signer), ("gamma", Role::Signer)]);
     Present {
+        args: Box::leak(Box::new(parse(GAMMA))),
+        local: Vec::new(),
         cluster: Some(ClusterId([2; 16])),
         members: [1, 3, 5].map(member).into(),
         keys: vec![v1::Key { name: "gone".into(), state: "retired".into(), ..key.clone() }, key],
@@ -59,8 +61,8 @@ const GAMMA: &str = "--like a --lost 3,gamma --machine gamma=10.0.0.9,par";
 const WHOLE: &str = "--key val=x-1";
 const SPLIT: &str = "--key val=x-1 --split";
 
-fn replace(options: &str, present: Present, like: &Files) -> Result<Plan, String> {
-    Plan::new(&parse(options), &Present { like: like.clone(), ..present }, &[])
+fn replace(options: &str, present: Present<'_>, like: &Files) -> Result<Plan, String> {
+    Plan::new(&Present { args: &parse(options), like: like.clone(), ..present })
 }
 
 fn file(plan: &Plan, name: &str) -> Table {
