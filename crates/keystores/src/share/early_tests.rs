@@ -136,6 +136,7 @@ async fn other_bytes_or_a_slow_approval_ask_again_with_new_nonces_and_blame_no_c
         spin_until("both parts", || three.cosigners().iter().all(|it| counted(it) == ["signed"])).await;
         assert_eq!(three.asked(), [2, 2]);
         three.assert_no_nonces_repeat();
+        tokio::time::resume();
     }
 }
 
