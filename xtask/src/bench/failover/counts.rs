@@ -8,8 +8,10 @@ use super::sites::{Plan, Product, Sites, with_sites};
 use crate::Outcome;
 
 /// So long that the fastest vote works for less than one trip, also on a busy machine.
-const RTT_MS: u64 = 100;
+const RTT_MS: u64 = 80;
 const TIME: Duration = Duration::from_secs(6);
+/// On a busy machine, a vote can time out, and the leader can change.
+const ATTEMPTS: usize = 4;
 
 /// Each count by its name.
 pub(in crate::bench) fn of_votes(program: &Path) -> Outcome<BTreeMap<String, f64>> {
@@ -20,23 +22,25 @@ pub(in crate::bench) fn of_votes(program: &Path) -> Outcome<BTreeMap<String, f64
     let mut counts = BTreeMap::new();
     let idle = with_sites(&whole, near, |sites| sites.idle_calls(TIME))?;
     counts.insert("messages_per_idle_second".to_owned(), idle.messages);
-    with_sites(&whole, far, |sites| {
-        sites.lead_from(1)?;
-        count(sites, "vote_beside_follower", &mut counts)
-    })?;
+    with_sites(&whole, far, |sites| count(sites, 1, "vote_beside_follower", &mut counts))?;
     with_sites(&split, far, |sites| {
-        count(sites, "split_vote", &mut counts)?;
-        sites.lead_from(1)?;
-        count(sites, "split_vote_beside_follower", &mut counts)
+        count(sites, 0, "split_vote", &mut counts)?;
+        count(sites, 1, "split_vote_beside_follower", &mut counts)
     })?;
     Ok(counts)
 }
 
 /// What the processes also do without votes is subtracted.
-fn count(sites: &mut Sites, name: &str, counts: &mut BTreeMap<String, f64>) -> Outcome<()> {
-    let before = sites.calls()?;
-    let votes = sites.votes(TIME)?;
-    let after = sites.calls()?;
+fn count(sites: &mut Sites, leader: usize, name: &str, counts: &mut BTreeMap<String, f64>) -> Outcome<()> {
+    let mut attempt = || -> Outcome<_> {
+        sites.lead_from(leader)?;
+        let (before, votes, after) = (sites.calls()?, sites.votes(TIME)?, sites.calls()?);
+        sites.check_leader(leader)?;
+        Ok((before, votes, after))
+    };
+    let repeated =
+        (1..ATTEMPTS).find_map(|_| attempt().inspect_err(|error| eprintln!("again: {error}")).ok());
+    let (before, votes, after) = repeated.map_or_else(attempt, Ok)?;
     let idle = sites.idle_calls(TIME / 2)?;
     let per_vote = |grown: f64, idle: f64| (grown - idle * votes.within.as_secs_f64()) / votes.count as f64;
     counts.insert(format!("syncs_per_{name}"), per_vote(after.syncs - before.syncs, idle.syncs));

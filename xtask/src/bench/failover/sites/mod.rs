@@ -128,8 +128,12 @@ impl Sites {
     /// Like [`Self::votes`]. It is an error if the leader has left this site afterwards.
     pub(super) fn votes_led_from(&mut self, site: usize, time: Duration) -> Outcome<Votes> {
         let votes = self.votes(time)?;
+        self.check_leader(site).map(|()| votes)
+    }
+
+    pub(super) fn check_leader(&self, site: usize) -> Outcome<()> {
         let leader = self.installed.leader(&self.lab)?;
-        if leader == site { Ok(votes) } else { Err(format!("the leader moved to {}", SITES[leader]).into()) }
+        if leader == site { Ok(()) } else { Err(format!("the leader moved to {}", SITES[leader]).into()) }
     }
 
     /// Measures the votes for this time. A refusal is an error.
