@@ -137,6 +137,7 @@ impl Life {
             std::fs::write(node.home.join("data/priv_validator_state.json"), NOTHING_SIGNED)?;
         }
         self.require_no_run(&self.key, 2, "missing or not retired")?;
+        self.guard.insist("key freeze val-run-1 --reason restart")?;
         self.guard.insist("key retire val-run-1 --reason restart --yes")?;
         (self.key.name, self.key.testnet_run) = ("val", Some(2));
         self.add_last_key(&[&self.key], "--never-signed")?;
