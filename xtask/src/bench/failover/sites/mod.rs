@@ -51,7 +51,9 @@ pub(super) struct Votes {
     pub(super) prevotes: Times,
     /// With their extensions.
     pub(super) precommits: Times,
+    /// With the refused ones.
     pub(super) count: usize,
+    pub(super) refusals: Vec<String>,
     /// Processor time of all processes.
     pub(super) processor: Duration,
     pub(super) within: Duration,
@@ -138,6 +140,15 @@ impl Sites {
 
     /// Measures the votes for this time. A refusal is an error.
     pub(super) fn votes(&mut self, time: Duration) -> Outcome<Votes> {
+        let votes = self.votes_and_refusals(time)?;
+        match votes.refusals.first() {
+            Some(refusal) => Err(format!("a vote was refused: {refusal}").into()),
+            None => Ok(votes),
+        }
+    }
+
+    /// The times are those of the signed votes.
+    pub(super) fn votes_and_refusals(&mut self, time: Duration) -> Outcome<Votes> {
         let (since, counters) = (Instant::now(), self.counters()?);
         sleep(time);
         let processor = counters.iter().map(|(_, counters)| counters.since().processor).sum();
@@ -146,12 +157,13 @@ impl Sites {
             Votes { count: answers.len(), processor, within: since.elapsed(), ..Votes::default() };
         for Answer { position, asked_at, heard_at, refusal, .. } in &answers {
             if let Some(refusal) = refusal {
-                return Err(format!("a vote was refused: {refusal}").into());
+                votes.refusals.push(refusal.clone());
+                continue;
             }
             let times = if position.is_precommit { &mut votes.precommits } else { &mut votes.prevotes };
             times.add(*heard_at - *asked_at);
         }
-        if answers.is_empty() { Err("no vote was answered".into()) } else { Ok(votes) }
+        if votes.refusals.len() == votes.count { Err("no vote was signed".into()) } else { Ok(votes) }
     }
 
     /// The same, while the last process hangs. With a split key, that is a cosigner.
