@@ -142,8 +142,9 @@ impl Life {
         (self.key.name, self.key.testnet_run) = ("val", Some(2));
         self.add_last_key(&[&self.key], "--never-signed")?;
         self.signers.iter_mut().try_for_each(Process::hang_up)?;
+        self.key.nodes.iter_mut().try_for_each(Node::start)?;
         wait("a holder of the new run", || require(!self.show_key()?["holder"].is_null(), "no holder"))?;
-        self.nodes().try_for_each(Node::start)?;
+        self.nodes().filter(|node| node.process.is_none()).try_for_each(Node::start)?;
         let missed = self.blocks_until_vote(1)?;
         require(missed < FEW_BLOCKS, "the key signed no height of the first run again")?;
         Ok(missed)
