@@ -60,7 +60,7 @@ pub struct Channels {
     /// `None`: in clear.
     pub(crate) tls: Option<TlsMaterial>,
     /// The task of [`Self::following`]. It ends with the last clone.
-    pub(crate) follower: Option<Arc<JoinSet<()>>>,
+    pub(crate) watcher: Option<Arc<JoinSet<()>>>,
 }
 
 impl Channels {
@@ -71,7 +71,7 @@ impl Channels {
 
     fn build(endpoints: &[GuardEndpoint], tls: Option<TlsMaterial>) -> Result<Self, ChannelsError> {
         let members = watch::Sender::new(Members::new(parse(endpoints)?));
-        let channels = Self { nodes: watch::Sender::default(), members, tls, follower: None };
+        let channels = Self { nodes: watch::Sender::default(), members, tls, watcher: None };
         let nodes = endpoints.iter().map(|guard| Ok((guard.id, channels.dial(guard.id, &guard.address)?)));
         channels.nodes.send_replace(nodes.collect::<Result<_, _>>()?);
         Ok(channels)

@@ -10,7 +10,6 @@ mod clock;
 mod config;
 #[cfg(feature = "fake-guard")]
 pub mod fake_guard;
-mod follow;
 mod follower;
 mod guard;
 mod guard_sessions;
@@ -30,6 +29,7 @@ mod reserve;
 mod session;
 mod together;
 mod view;
+mod watch_members;
 mod witness;
 
 pub use approve::{ApproveOutcome, BatchItem};

@@ -1,7 +1,7 @@
 //! The file in which a client remembers the members. It is a hint: a problem with it is reported, and stops nothing.
 
-use crate::follow::check_list;
 use crate::members::Members;
+use crate::watch_members::check_list;
 use interlock_disk::{Disk, ReadFileError, RealDisk, checksummed, read_checked, replace_file};
 use interlock_proto::v1::MemberList;
 use prost::Message;

@@ -34,7 +34,7 @@ impl Channels {
     /// Makes these channels follow the members of `cluster`. Without a cluster, they follow the one that answers.
     #[must_use]
     pub fn following(mut self, cluster: Option<ClusterId>, mut file: Option<MemberFile>) -> Self {
-        if self.follower.is_some() || self.tls.is_none() {
+        if self.watcher.is_some() || self.tls.is_none() {
             return self;
         }
         self.update(|members| {
@@ -45,7 +45,7 @@ impl Channels {
         });
         let mut tasks = JoinSet::from_iter([keep_watching(self.clone(), file)]);
         tasks.spawn(end_search(self.clone()));
-        self.follower = Some(Arc::new(tasks));
+        self.watcher = Some(Arc::new(tasks));
         self
     }
 
