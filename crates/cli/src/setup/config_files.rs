@@ -6,6 +6,7 @@ use crate::setup::args::{GuardArg, KeyArg, SignerArg};
 use crate::setup::nodes::Row;
 use crate::setup::other_signer::quoted;
 use interlock_core::ClusterId;
+use interlock_core::book::RULES_NEWEST;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
@@ -31,6 +32,7 @@ pub(super) fn node(
     let id = own.id;
     let mut text =
         format!("node_id = {id}\ncluster_id = \"{cluster}\"\ndata_dir = \"{}/node\"\n", data_dir.display());
+    text += &format!("raise_rules_to = {RULES_NEWEST}    # a new cluster has all features\n");
     text += &region(own.region.as_deref());
     text += &tls(&format!("node-{id}"));
     let any = any_address(&own.host);
