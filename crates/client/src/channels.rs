@@ -28,16 +28,12 @@ pub const GUARD_NODES_MAX: usize = 15;
 /// Why the `[[guard]]` sections of a configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ChannelsError {
-    /// There are no guard nodes, or too many.
     #[error("{count} guard nodes are configured: give 1 to {GUARD_NODES_MAX} [[guard]] sections")]
     Count { count: usize },
-    /// A node has two sections.
     #[error("guard node {id} is configured twice: give each node one [[guard]] section")]
     Duplicate { id: u64 },
-    /// Not `host:port`.
     #[error("guard node {id}: {address:?} is not host:port or [IPv6]:port")]
     Address { id: u64, address: String },
-    /// Unencrypted connections are only allowed on this machine.
     #[error("guard node {id}: {address:?} is not on this machine: unencrypted connections are local only")]
     InClear { id: u64, address: String },
 }
@@ -78,10 +74,7 @@ impl Channels {
     }
 
     /// Applies a changed configuration. If the address of a node changed, the next connection uses the new address.
-    /// Open connections to remaining nodes stay open. Unencrypted channels do not change.
-    ///
-    /// # Errors
-    /// See [`ChannelsError`]. Then nothing changed.
+    /// Open connections to remaining nodes stay open. Unencrypted channels do not change. An error changes nothing.
     pub fn set_endpoints(&self, endpoints: &[GuardEndpoint]) -> Result<(), ChannelsError> {
         if self.tls.is_some() {
             let configured = parse(endpoints)?;
@@ -121,9 +114,6 @@ impl Channels {
     }
 
     /// The earlier name of [`Self::set_endpoints`].
-    ///
-    /// # Errors
-    /// Like [`Self::set_endpoints`].
     pub fn follow(&self, endpoints: &[GuardEndpoint]) -> Result<(), ChannelsError> {
         self.set_endpoints(endpoints)
     }

@@ -11,7 +11,6 @@ use interlock_proto::v1::membership_client::MembershipClient;
 use interlock_proto::v1::operator_client::OperatorClient as Rpc;
 use interlock_proto::v1::{self, change_response};
 use std::time::Duration;
-use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tonic::{Code, Status};
 
@@ -201,9 +200,17 @@ impl OperatorClient {
     pub async fn node_status_with(&self, request: v1::NodeStatusRequest) -> Vec<NodeReport> {
         let channels = self.leader.channels();
         channels.all_tried().await;
-        let reports = channels.node_ids().map(|node_id| async move {
-            let address = channels.address(node_id).unwrap_or_default();
-            NodeReport { node_id, address, status: status_of(channels, node_id, request).await }
+        let reports = channels.node_ids().filter_map(|node_id| {
+            let mut rpc = Rpc::new(channels.channel(node_id)?).max_decoding_message_size(STATUS_BYTES_MAX);
+            let address = channels.address(node_id)?;
+            Some(async move {
+                let status = within(STATUS_TIMEOUT, rpc.node_status(request)).await;
+                NodeReport {
+                    node_id,
+                    address,
+                    status: status.map_err(|status| read_failure(node_id, &status)),
+                }
+            })
         });
         let reports = futures::future::join_all(reports).await;
         let answers = reports.iter().filter_map(|report| report.status.as_ref().ok());
@@ -213,27 +220,9 @@ impl OperatorClient {
         reports
     }
 
-    /// Connects to all nodes at the same time, and uses the first answer about the leader as a hint. Without this, a
-    /// call to the wrong node costs one round trip, and the new connection to the leader two more.
+    /// Waits for the first connections. Each call does this too, and then begins at a node that has answered.
     pub async fn seek_leader(&self) {
         self.leader.channels().ready().await;
-        let (sender, mut hints) = mpsc::channel(1);
-        for node_id in self.leader.channels().node_ids() {
-            let (channels, sender) = (self.leader.channels().clone(), sender.clone());
-            tokio::spawn(async move {
-                let request = v1::NodeStatusRequest { brief: true, with_health: false };
-                let leader =
-                    status_of(&channels, node_id, request).await.ok().and_then(|status| status.leader);
-                if let Some(leader) = leader {
-                    // One hint is enough. The other tasks only open their connections.
-                    let _enough = sender.try_send(leader);
-                }
-            });
-        }
-        drop(sender);
-        if let Some(leader) = hints.recv().await {
-            self.leader.remember(leader);
-        }
     }
 
     pub(crate) fn members_limits(&self) -> CallLimits {
@@ -258,18 +247,6 @@ pub(crate) async fn within<T>(
         Ok(result) => result.map(tonic::Response::into_inner),
         Err(_) => Err(Status::deadline_exceeded("timeout")),
     }
-}
-
-async fn status_of(
-    channels: &Channels,
-    node_id: u64,
-    request: v1::NodeStatusRequest,
-) -> Result<v1::NodeStatusResponse, OperatorError> {
-    let channel = channels
-        .channel(node_id)
-        .ok_or_else(|| OperatorError::Invalid { message: format!("node {node_id} is no longer a member") })?;
-    let mut rpc = Rpc::new(channel).max_decoding_message_size(STATUS_BYTES_MAX);
-    within(STATUS_TIMEOUT, rpc.node_status(request)).await.map_err(|status| read_failure(node_id, &status))
 }
 
 /// The error of a failed read. A read never changes anything, so its outcome is certain.

@@ -271,13 +271,12 @@ async fn events_name_their_node_and_a_broken_stream_is_not_their_end() {
 }
 
 #[tokio::test]
-async fn the_search_for_the_leader_follows_any_node_that_knows_it_and_ends_without_one() {
+async fn the_first_call_goes_to_a_node_that_has_answered_and_the_search_ends_without_one() {
     let nodes = Nodes::start(4).await;
-    for (known, expected) in [(Some(4), 4), (None, 1)] {
+    for (answering, expected) in [(Some(3), 3), (None, 1)] {
         let asked = nodes.in_turn::<v1::FreezeKeyRequest, _>("FreezeKey", vec![Ok(changed())]);
-        nodes.on("NodeStatus", move |node, _: &v1::NodeStatusRequest| match node {
-            1 => Err(lost()),
-            _ => Ok(v1::NodeStatusResponse { leader: known.filter(|_| node == 3), ..Default::default() }),
+        nodes.on("WatchMembers", move |node, _: &v1::WatchMembersRequest| {
+            (Some(node) == answering).then(v1::MemberList::default).ok_or_else(lost)
         });
         let client = nodes.operator();
         tokio::time::timeout(PATIENCE, client.seek_leader()).await.expect("the search does not end");

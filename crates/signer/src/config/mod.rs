@@ -214,10 +214,8 @@ pub struct NodeConfig {
 /// Why a configuration is refused although each field is well formed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    /// No key, or too many.
     #[error("{count} keys are configured: give 1 to {KEYS_MAX} [[key]] sections")]
     KeyCount { count: usize },
-    /// No node, or too many.
     #[error("key {key} has {count} nodes: give 1 to {NODES_PER_KEY_MAX} [[key.node]] sections")]
     NodeCount { key: KeyName, count: usize },
     #[error("key {key} is configured twice")]
@@ -228,13 +226,11 @@ pub enum ConfigError {
     /// Two keys have the same node. A node assumes that any signer that connects has the key of its validator.
     #[error("keys {key} and {other} both have a node at {address}: a validator node has only one key")]
     SharedNode { key: KeyName, other: KeyName, address: Address },
-    /// The name of the region is not a short label.
     #[error("region {found:?}: use 1 to {REGION_BYTES_MAX} letters, digits, '-', '_' and '.'")]
     Region { found: String },
     /// The RPC address of a node is invalid. It is not shown, because its path or query can have a secret.
     #[error("key {key}, node {node}: rpc_address: {problem}")]
     RpcAddress { key: KeyName, node: NodeName, problem: String },
-    /// The settings of split keys do not fit together.
     #[error("split keys: {problem}")]
     Split { problem: String },
     /// Metrics and their token would cross the network without encryption.
