@@ -179,7 +179,8 @@ fn known(channels: &Channels) -> BTreeMap<u64, String> {
 
 #[tokio::test]
 async fn clients_use_the_present_members_of_their_own_cluster_after_any_history() {
-    for seed in 0..6 {
+    // Most of the time of a history is waiting.
+    futures::future::join_all((0..6).map(|seed| async move {
         let (mut world, mut random) = (World::start(STRANGER).await, SplitMix::new(seed));
         let mut signer = world.signer();
         let mut earlier = vec![world.present.clone()];
@@ -205,7 +206,8 @@ async fn clients_use_the_present_members_of_their_own_cluster_after_any_history(
             eventually(&format!("the operator, {at}"), async || world.status(|_| {}).await == expected).await;
             assert_eq!(known(&signer), expected, "{at}");
         }
-    }
+    }))
+    .await;
 }
 
 #[tokio::test]
