@@ -13,6 +13,7 @@ pub mod fake_guard;
 mod follower;
 mod guard;
 mod guard_sessions;
+mod heartbeats;
 mod key_health;
 mod key_state;
 mod leader;
