@@ -201,6 +201,15 @@ fn a_learner_that_was_away_between_two_commands_begins_again() {
     assert_votes_after_three_seconds(&guard, &add, started);
 }
 
+/// Long timeouts: on a busy machine, a new node would never answer steadily enough to become a voter.
+fn start_patient_node(guard: &Guard, id: u64) -> Running {
+    let name = format!("node-{id}.toml");
+    let config = std::fs::read_to_string(guard.scratch.path(&name)).unwrap();
+    let timing = "[timing]\nheartbeat_interval_ms = 200\nelection_timeout_min_ms = 1000\nelection_timeout_max_ms = 2000\n";
+    guard.scratch.write(&name, &(config + timing));
+    Running::start(&guard.scratch, &format!("node start --config {name}"), &format!("node-{id}.log"))
+}
+
 /// Registers `val` for the signer alpha and `identity` for the agent gamma, and writes their configurations.
 fn add_signer_and_agent(guard: &Guard, guards: &str, validator: &Validator) {
     let scratch = &guard.scratch;
@@ -229,6 +238,8 @@ fn add_signer_and_agent(guard: &Guard, guards: &str, validator: &Validator) {
 fn signer_agent_and_operator_outlive_all_configured_nodes_without_an_edit() {
     let (guard, mut nodes, guards) = three_nodes();
     let (scratch, mut validator) = (&guard.scratch, Validator::bind());
+    nodes.clear();
+    nodes.extend([1, 2, 3].map(|id| (id, start_patient_node(&guard, id))));
     add_signer_and_agent(&guard, &guards, &validator);
     let start = || {
         [("signer", "alpha"), ("agent", "gamma")].map(|(kind, name)| {
@@ -246,10 +257,10 @@ fn signer_agent_and_operator_outlive_all_configured_nodes_without_an_edit() {
     for (old, new) in [(1, 4), (2, 5), (3, 6)] {
         assert_eq!(scratch.run(&format!("pki issue --dir pki --role node --name {new}")).code, 0);
         let node = member(new);
-        write_member(scratch, "new", &node, &format!("data-{new}"), &[]);
-        let format = format!("node format --join --cluster-id {} --config new.toml", guard.cluster_id);
+        write_member(scratch, &format!("node-{new}"), &node, &format!("data-{new}"), &[]);
+        let format = format!("node format --join --cluster-id {} --config node-{new}.toml", guard.cluster_id);
         assert_eq!(scratch.run(&format).code, 0);
-        nodes.insert(new, Running::start(scratch, "node start --config new.toml", "new.log"));
+        nodes.insert(new, start_patient_node(&guard, new));
         let addresses = format!("--peer-address {} --client-address {}", node.peers, node.clients);
         until(&guard, &format!("cluster replace {old} {new} {addresses}"), |ended, _| ended.code == 0);
         // Node 1 keeps running, with its old list.
