@@ -58,7 +58,10 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
     report_created(args, &shares, &signers, &keys);
     let path = |name: &str| args.dir.join(name).display().to_string();
     // Programs rely on the JSON names.
-    let share = |Share { identity, directory, file, .. }: &Share| json!({ "owner": identity.dns_name(), "directory": path(directory), "configuration": file });
+    let share = |Share { identity, directory, file, .. }: &Share| {
+        let owner = identity.dns_name();
+        json!({ "owner": owner, "directory": path(directory), "configuration": file })
+    };
     let shares: Vec<_> = shares.iter().map(share).collect();
     let cluster_id = cluster.to_string();
     let view = json!({ "cluster_id": cluster_id, "authority": path(AUTHORITY), "shares": shares, "nodes": keys.nodes });
