@@ -28,16 +28,12 @@ pub const GUARD_NODES_MAX: usize = 15;
 /// Why the `[[guard]]` sections of a configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ChannelsError {
-    /// There are no guard nodes, or too many.
     #[error("{count} guard nodes are configured: give 1 to {GUARD_NODES_MAX} [[guard]] sections")]
     Count { count: usize },
-    /// A node has two sections.
     #[error("guard node {id} is configured twice: give each node one [[guard]] section")]
     Duplicate { id: u64 },
-    /// Not `host:port`.
     #[error("guard node {id}: {address:?} is not host:port or [IPv6]:port")]
     Address { id: u64, address: String },
-    /// Unencrypted connections are only allowed on this machine.
     #[error("guard node {id}: {address:?} is not on this machine: unencrypted connections are local only")]
     InClear { id: u64, address: String },
 }
@@ -60,7 +56,7 @@ pub struct Channels {
     /// `None`: in clear.
     pub(crate) tls: Option<TlsMaterial>,
     /// The task of [`Self::following`]. It ends with the last clone.
-    pub(crate) follower: Option<Arc<JoinSet<()>>>,
+    pub(crate) watcher: Option<Arc<JoinSet<()>>>,
 }
 
 impl Channels {
@@ -71,17 +67,14 @@ impl Channels {
 
     fn build(endpoints: &[GuardEndpoint], tls: Option<TlsMaterial>) -> Result<Self, ChannelsError> {
         let members = watch::Sender::new(Members::new(parse(endpoints)?));
-        let channels = Self { nodes: watch::Sender::default(), members, tls, follower: None };
+        let channels = Self { nodes: watch::Sender::default(), members, tls, watcher: None };
         let nodes = endpoints.iter().map(|guard| Ok((guard.id, channels.dial(guard.id, &guard.address)?)));
         channels.nodes.send_replace(nodes.collect::<Result<_, _>>()?);
         Ok(channels)
     }
 
     /// Applies a changed configuration. If the address of a node changed, the next connection uses the new address.
-    /// Open connections to remaining nodes stay open. Unencrypted channels do not change.
-    ///
-    /// # Errors
-    /// See [`ChannelsError`]. Then nothing changed.
+    /// Open connections to remaining nodes stay open. Unencrypted channels do not change. An error changes nothing.
     pub fn set_endpoints(&self, endpoints: &[GuardEndpoint]) -> Result<(), ChannelsError> {
         if self.tls.is_some() {
             let configured = parse(endpoints)?;
@@ -121,9 +114,6 @@ impl Channels {
     }
 
     /// The earlier name of [`Self::set_endpoints`].
-    ///
-    /// # Errors
-    /// Like [`Self::set_endpoints`].
     pub fn follow(&self, endpoints: &[GuardEndpoint]) -> Result<(), ChannelsError> {
         self.set_endpoints(endpoints)
     }
