@@ -144,9 +144,12 @@ impl Life {
         self.signers.iter_mut().try_for_each(Process::hang_up)?;
         self.key.nodes.iter_mut().try_for_each(Node::start)?;
         wait("a holder of the new run", || require(!self.show_key()?["holder"].is_null(), "no holder"))?;
-        self.nodes().filter(|node| node.process.is_none()).try_for_each(Node::start)?;
+        // Without the plain validator, no block comes before the key votes.
+        self.chain.relays.iter_mut().try_for_each(Node::start)?;
         let missed = self.blocks_until_vote(1)?;
-        require(missed < FEW_BLOCKS, "the key signed no height of the first run again")?;
+        require(missed == 0, "the key did not sign height 1 again")?;
+        self.plain.start()?;
+        wait_until_current(self.plain.rpc, self.relay())?;
         Ok(missed)
     }
 
