@@ -21,6 +21,8 @@ const REST_MAX: Duration = Duration::from_millis(500);
 
 /// What one session has sent, and what it has still to send.
 pub(crate) struct Heartbeats {
+    /// Shows when there may be urgent news.
+    pub(crate) changes: watch::Receiver<Vec<KeyHealth>>,
     health: watch::Receiver<Vec<KeyHealth>>,
     report: watch::Receiver<SignerReport>,
     sequence: u64,
@@ -43,6 +45,7 @@ impl Heartbeats {
     ) -> Self {
         let now = Instant::now();
         Self {
+            changes: health.clone(),
             health,
             report,
             sequence: 0,
@@ -55,10 +58,11 @@ impl Heartbeats {
         }
     }
 
-    /// Returns whether the rest has changed. Then news that could wait may be urgent.
-    pub(crate) fn set_rest(&mut self, rest_ms: u64) -> bool {
-        let rest = Duration::from_millis(rest_ms).min(REST_MAX);
-        std::mem::replace(&mut self.rest, rest) != rest
+    pub(crate) fn set_rest(&mut self, rest_ms: u64) {
+        if rest_ms == 0 && !self.rest.is_zero() {
+            self.changes.mark_changed();
+        }
+        self.rest = Duration::from_millis(rest_ms).min(REST_MAX);
     }
 
     /// Whether the next heartbeat can wait for this long.

@@ -196,18 +196,16 @@ async fn keep_session(
     let mut pause = Duration::ZERO;
     let mut was_logged = false;
     loop {
-        let mut session = Session::new(&shared, node_id, health.clone());
-        session.older = older.take();
+        let heartbeats = Heartbeats::new(health.clone(), shared.report.subscribe());
+        let mut session = Session { shared: &shared, node_id, heartbeats, welcomed: false, last_ack: None };
         let began = Instant::now();
-        let Err(end) = session.run().await;
-        session.older = None;
+        let Err(end) = session.run(older.take()).await;
         shared.open.set(node_id, false);
-        let channels = shared.leader.channels();
         was_logged &= !session.welcomed;
         match &end {
             SessionEnd::ShuttingDown => return,
             SessionEnd::WrongCluster { .. } | SessionEnd::WrongNode { .. } | SessionEnd::Refused(_) => {
-                channels.set_barred(node_id, true);
+                shared.leader.channels().set_barred(node_id, true);
                 if !was_logged {
                     tracing::error!(node = node_id, "guard node not used: {end}");
                 }
@@ -246,22 +244,15 @@ fn redial_pause(before: Duration, end: &SessionEnd, lasted: Option<Duration>) ->
 struct Session<'a> {
     shared: &'a Shared,
     node_id: u64,
-    health: watch::Receiver<Vec<KeyHealth>>,
     heartbeats: Heartbeats,
-    older: Option<JoinSet<()>>,
     /// Whether the node has accepted this session.
     welcomed: bool,
     /// `None`: no heartbeat was acknowledged yet.
     last_ack: Option<Instant>,
 }
 
-impl<'a> Session<'a> {
-    fn new(shared: &'a Shared, node_id: u64, health: watch::Receiver<Vec<KeyHealth>>) -> Self {
-        let heartbeats = Heartbeats::new(health.clone(), shared.report.subscribe());
-        Self { shared, node_id, health, heartbeats, older: None, welcomed: false, last_ack: None }
-    }
-
-    async fn run(&mut self) -> Result<Infallible, SessionEnd> {
+impl Session<'_> {
+    async fn run(&mut self, older: Option<JoinSet<()>>) -> Result<Infallible, SessionEnd> {
         let patience = self.shared.settings.stall_timeout;
         let stalled = |_| SessionEnd::Stalled { silent_ms: patience.as_millis() };
         let (outbox, outgoing) = mpsc::channel(OUTBOX_MESSAGES);
@@ -271,6 +262,7 @@ impl<'a> Session<'a> {
         let opened = timeout(patience, rpc.session(ReceiverStream::new(outgoing))).await.map_err(stalled)?;
         let mut events = opened.map_err(|status| ended_by(&status))?.into_inner();
         timeout(patience, self.welcome(&mut events)).await.map_err(stalled)??;
+        drop(older);
         self.exchange(&outbox, &mut events).await
     }
 
@@ -317,7 +309,6 @@ impl<'a> Session<'a> {
         self.shared.leader.channels().set_barred(self.node_id, false);
         self.shared.open.set(self.node_id, true);
         self.welcomed = true;
-        self.older = None;
         tracing::info!(node = self.node_id, "session with guard node started");
         Ok(())
     }
@@ -340,7 +331,7 @@ impl<'a> Session<'a> {
                     false
                 }
                 _ = ticks.tick() => !self.heartbeats.can_wait(heartbeat_interval),
-                changed = self.health.changed(), if !must_look => {
+                changed = self.heartbeats.changes.changed(), if !must_look => {
                     changed.map_err(|_| SessionEnd::ShuttingDown)?;
                     must_look = true;
                     false
@@ -365,9 +356,7 @@ impl<'a> Session<'a> {
         match event {
             Some(session_event::Kind::HeartbeatAck(ack)) => {
                 self.last_ack = Some(Instant::now());
-                if self.heartbeats.set_rest(ack.rest_ms) {
-                    self.health.mark_changed();
-                }
+                self.heartbeats.set_rest(ack.rest_ms);
                 // Only the leader's own message counts, because followers may repeat an old state.
                 if ack.leader == Some(self.node_id) {
                     self.shared.leader.remember(self.node_id);

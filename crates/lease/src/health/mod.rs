@@ -20,7 +20,7 @@ use interlock_core::{Epoch, KeyId, KeyName};
 use interlock_health::{Fault, Shares};
 use interlock_proto::HolderSignature;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicIsize, Ordering};
 use tokio::sync::watch;
 
 /// Reports the health of one key, in the list that all sessions send.
@@ -30,7 +30,7 @@ pub struct KeyBoard {
     index: usize,
     key: KeyId,
     pub reporter: Reporter,
-    connections: Arc<AtomicUsize>,
+    connections: Arc<AtomicIsize>,
     faults: Arc<Faults>,
 }
 
@@ -149,12 +149,6 @@ impl KeyBoard {
         self.set_fault(&self.faults.key_store, true);
     }
 
-    /// Whether the disk works, whatever is wrong with the key.
-    #[cfg(test)]
-    pub(crate) fn is_disk_fit(&self) -> bool {
-        !self.faults.disk.load(Ordering::Acquire)
-    }
-
     /// Whether the watermark fault is set, so this process cannot use the key any more.
     pub fn is_lost(&self) -> bool {
         self.faults.watermark.load(Ordering::Acquire)
@@ -247,9 +241,15 @@ impl KeyBoard {
 
     /// Reports a connected validator node, until the returned value is dropped.
     pub fn connected(&self) -> Connected {
-        self.connections.fetch_add(1, Ordering::AcqRel);
-        self.change(|health| health.node_connected = true);
+        self.count_connections(1);
         Connected { board: self.clone() }
+    }
+
+    fn count_connections(&self, more: isize) {
+        // Count inside the change, because only one change runs at a time.
+        self.change(|health| {
+            health.node_connected = self.connections.fetch_add(more, Ordering::AcqRel) + more > 0
+        });
     }
 }
 
@@ -275,11 +275,7 @@ pub struct Connected {
 
 impl Drop for Connected {
     fn drop(&mut self) {
-        self.board.connections.fetch_sub(1, Ordering::AcqRel);
-        // Read inside the change, because only one change runs at a time. So the last value written is never out of
-        // date.
-        let connections = Arc::clone(&self.board.connections);
-        self.board.change(|health| health.node_connected = connections.load(Ordering::Acquire) > 0);
+        self.board.count_connections(-1);
     }
 }
 

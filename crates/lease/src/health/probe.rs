@@ -11,7 +11,7 @@
 
 use super::KeyBoard;
 use interlock_disk::{Disk, DiskError, DiskFile};
-use interlock_host::{Mutex, blocking};
+use interlock_host::{Mutex, try_blocking};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,7 +63,7 @@ impl Probe {
     async fn probe_once(&mut self) {
         self.written += 1;
         let (file, number) = (Arc::clone(&self.file), self.written);
-        let mut writing = Box::pin(blocking(move || {
+        let mut writing = Box::pin(try_blocking(move || {
             file.write_at(0, &number.to_le_bytes())?;
             file.sync_data()
         }));
@@ -74,11 +74,7 @@ impl Probe {
                 writing.await
             }
         };
-        match written {
-            Ok(Ok(())) => self.report_result(Ok(())),
-            Ok(Err(error)) => self.report_result(Err(error.to_string())),
-            Err(error) => self.report_result(Err(error.to_string())),
-        }
+        self.report_result(written);
     }
 
     fn report_result(&mut self, works: Result<(), String>) {

@@ -9,6 +9,13 @@ use std::path::Path;
 use std::time::Duration;
 use tokio::time::timeout;
 
+impl KeyBoard {
+    /// Whether the disk works, whatever is wrong with the key.
+    fn is_disk_fit(&self) -> bool {
+        !self.faults.disk.load(Ordering::Acquire)
+    }
+}
+
 const KEYS: [KeyId; 3] = [KeyId([1; 32]), KeyId([2; 32]), KeyId([3; 32])];
 
 fn at(height: u64) -> Position {

@@ -166,10 +166,8 @@ impl Session {
                 },
                 drain = self.asked.recv() => match drain {
                     Ok(drain) => self.pass_on(&drain).await?,
-                    // The signer does not get this request for a drain, so it does not answer. The failover continues
-                    // without it.
-                    Err(broadcast::error::RecvError::Lagged(lost)) => debug!(holder = %self.holder, lost, "drain requests lost"),
-                    Err(broadcast::error::RecvError::Closed) => return Err("the node stops".to_owned()),
+                    // The signer does not get this request, so it does not answer. The failover continues without it.
+                    Err(error) => debug!(holder = %self.holder, %error, "drain requests lost"),
                 },
                 () = stopped(&mut stopping) => return Err("the node stops".to_owned()),
                 request = requests.message() => match request {
@@ -190,12 +188,8 @@ impl Session {
                     let keys: Vec<_> = std::iter::from_fn(|| self.backlog.pop_first()).take(UPDATES_AT_ONCE).collect();
                     self.update(&keys).await?;
                 }
-                signed = signatures.recv() => match signed {
-                    Ok(key) => self.update(&[key]).await?,
-                    // Standbys then learn a little later that the holder has signed.
-                    Err(broadcast::error::RecvError::Lagged(_)) => {}
-                    Err(broadcast::error::RecvError::Closed) => return Err("the node stops".to_owned()),
-                },
+                // If some were missed, standbys learn a little later that the holder has signed.
+                signed = signatures.recv() => self.update(signed.ok().as_slice()).await?,
             }
         }
     }
@@ -218,15 +212,6 @@ impl Session {
         self.send(v1::session_event::Kind::Drain(drain)).await
     }
 
-    /// Passes on that the signer has finished its height, as a drain requested.
-    fn note_drained(&self, keys: &[v1::KeyHealth]) {
-        for health in keys {
-            if let (Some(epoch), Ok(key)) = (health.drained_epoch, key_id(&health.key_id)) {
-                self.shared.drains.finished(&self.holder, key, Epoch(epoch));
-            }
-        }
-    }
-
     /// Stores new signatures for the sessions of standbys. Call this before the new position is stored, because that
     /// wakes those sessions. Only signatures of the holder count, so another process cannot displace them.
     fn note_signatures(&self, key: KeyId, signatures: &[v1::HolderSignature]) {
@@ -238,7 +223,7 @@ impl Session {
         }
     }
 
-    /// Stores one part of a heartbeat.
+    /// Stores one part of a heartbeat, and passes on which drains the signer has finished.
     fn note_health(&self, keys: &[v1::KeyHealth]) -> Result<(), ConversionError> {
         let mut reports = Vec::with_capacity(keys.len());
         for health in keys {
@@ -249,6 +234,9 @@ impl Session {
             }
         }
         self.shared.sessions.heard(&self.holder, self.stream, &reports, Instant::now());
+        for (key, epoch) in reports.iter().filter_map(|report| Some((report.key, report.drained_epoch?))) {
+            self.shared.drains.finished(&self.holder, key, epoch);
+        }
         Ok(())
     }
 
@@ -270,7 +258,6 @@ impl Session {
             let report = signer_report_from_wire(report).map_err(|error| error.to_string())?;
             self.shared.sessions.report(&self.holder, report);
         }
-        self.note_drained(&heartbeat.keys);
         if heartbeat.needs_no_ack || self.unanswered.is_some() {
             self.unanswered = Some(heartbeat.sequence);
         }

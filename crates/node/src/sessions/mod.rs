@@ -171,14 +171,6 @@ struct Inner {
     news: HashSet<KeyId>,
 }
 
-impl Inner {
-    fn mark_keys_changed(&mut self, holder: &Holder) {
-        if let Some(session) = self.table.get(holder) {
-            self.news.extend(session.keys.keys());
-        }
-    }
-}
-
 impl Sessions {
     /// Lock the sessions before the state, never while reading it: the failure detector reads the state under this
     /// lock.
@@ -186,6 +178,12 @@ impl Sessions {
         interlock_store::assert_no_state_is_read();
         // The table is consistent after each statement, so a panic elsewhere cannot leave an incomplete change.
         self.inner.lock()
+    }
+
+    /// Tells the failure detector that the session of a process was opened or closed.
+    fn announce(&self, inner: &mut Inner, holder: &Holder) {
+        inner.news.extend(inner.table[holder].keys.keys());
+        self.changed.notify_one();
     }
 
     /// Reserves room for the keys of a new stream, until the stream ends.
@@ -241,9 +239,7 @@ impl Sessions {
             streams,
         };
         inner.table.insert(holder.clone(), session);
-        inner.mark_keys_changed(holder);
-        drop(inner);
-        self.changed.notify_one();
+        self.announce(&mut inner, holder);
         Ok(())
     }
 
@@ -254,26 +250,18 @@ impl Sessions {
         let Some(session) = table.get_mut(holder).filter(|session| session.has(stream)) else { return };
         // A late renewal can arrive after a newer heartbeat. It must not set the time back.
         session.heard_at = session.heard_at.max(now);
-        let (before, mut signed) = (news.len(), Vec::new());
         for report in reports {
             let known = session.keys.get(&report.key);
             if report.signed > known.and_then(|health| health.signed) {
-                signed.push(report.key);
+                // Sending fails if no session listens. That is normal.
+                let _nobody_listens = self.signed.send(report.key);
             }
             let health = report.after(known, now);
             if known != Some(&health) {
                 session.keys.insert(report.key, health);
                 news.insert(report.key);
+                self.changed.notify_one();
             }
-        }
-        let any = news.len() > before;
-        drop(inner);
-        if any {
-            self.changed.notify_one();
-        }
-        for key in signed {
-            // Sending fails if no session listens. That is normal.
-            let _nobody_listens = self.signed.send(key);
         }
     }
 
@@ -335,14 +323,12 @@ impl Sessions {
 
     /// Stores signatures that the holder of a key's lease has made.
     pub(crate) fn note_signatures(&self, key: KeyId, made: &[v1::HolderSignature]) {
-        let mut signatures = self.signatures.lock();
-        signatures.entry(key).or_default().add_from_wire(made);
+        self.signatures.lock().entry(key).or_default().add_from_wire(made);
     }
 
     /// The newest signatures of a key, by any holder.
     pub(crate) fn signatures_of(&self, key: KeyId) -> HolderSignatures {
-        let signatures = self.signatures.lock();
-        signatures.get(&key).cloned().unwrap_or_default()
+        self.signatures.lock().get(&key).cloned().unwrap_or_default()
     }
 
     /// The newest position that a process reports as signed.
@@ -392,9 +378,7 @@ impl Sessions {
         }
         session.streams.clear();
         session.closed_at = Some(now);
-        inner.mark_keys_changed(holder);
-        drop(inner);
-        self.changed.notify_one();
+        self.announce(&mut inner, holder);
         true
     }
 
