@@ -25,6 +25,9 @@ const MARGIN: Duration = Duration::from_millis(4);
 /// After this many calls in a row without a permit from it, no follower is asked until the next measurement. It may be
 /// slow, or one of five voters.
 const MISSES_MAX: u32 = 3;
+/// A leader with so many items in one log entry is busy. Its queue looks like distance, and more calls would only add
+/// load.
+const CROWDED_ITEMS: u32 = 32;
 
 /// What one client knows about the followers.
 #[derive(Debug, Default)]
@@ -42,9 +45,13 @@ impl GuardClient {
         self.together.followers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn record_approval(&self, log_index: u64) {
+    pub(crate) fn record_approval(&self, at: interlock_core::LogPosition) {
         let mut known = self.followers();
-        known.newest_index = known.newest_index.max(log_index);
+        known.newest_index = known.newest_index.max(at.log_index);
+        if at.item >= CROWDED_ITEMS {
+            known.round_trips.clear();
+            known.measured_at = Some(Instant::now());
+        }
     }
 
     /// The follower to ask together with the leader.

@@ -25,7 +25,7 @@ pub(crate) enum Bench {
     /// and root for the rows with distances
     Compare {
         /// --shipped, --quick, --output json|table, --plot FILE, --clients N,N, --fsync-extra-ms N,N,
-        /// --rtt-ms N,N|none, --rounds N
+        /// --rtt-ms N,N|none, --rounds N, --other-interlock PROGRAM
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
