@@ -19,7 +19,9 @@ fn kusama_2020_descriptors_run_out() {
     world.wait_until_healthy(other(&holder));
     let before = world.cluster.signer_process(&holder).unwrap().limit_open_files(NOTHING_MORE).unwrap();
     let successor = world.takeover_from(&holder, |world| {
-        world.runtime.block_on(world.chain().drop_connection(node_of(&holder))).unwrap();
+        // The validator node restarts, so the signer needs a new connection.
+        world.runtime.block_on(world.chain().stop_node(node_of(&holder))).unwrap();
+        world.runtime.block_on(world.chain().start_node(node_of(&holder))).unwrap();
     });
     assert_eq!(successor, other(&holder));
     let signed = world.tap(&holder).len();
