@@ -4,7 +4,8 @@ use interlock_core::cometbft::{Position, Step};
 use interlock_proto::{ConversionError, v1};
 use serde::Serialize;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, derive_more::Display)]
+#[display("{}/{}/{}", self.height, self.round, self.step)]
 pub struct PositionView {
     pub height: u64,
     pub round: u32,
@@ -25,11 +26,5 @@ impl From<Position> for PositionView {
             Step::Precommit => "precommit",
         };
         Self { height, round, step }
-    }
-}
-
-impl std::fmt::Display for PositionView {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}/{}/{}", self.height, self.round, self.step)
     }
 }

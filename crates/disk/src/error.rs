@@ -1,48 +1,40 @@
 //! The error of a disk operation: which operation failed, on which path, and why.
 
-use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
 /// A disk operation, as named in errors and in injected faults.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum Operation {
+    #[display("create directory")]
     CreateDir,
+    #[display("list directory")]
     List,
+    #[display("create")]
     Create,
+    #[display("open")]
     Open,
+    #[display("read")]
     Read,
+    #[display("write")]
     Write,
     /// Cut or grow.
+    #[display("resize")]
     SetSize,
     /// fdatasync.
+    #[display("sync")]
     SyncData,
+    #[display("rename")]
     Rename,
+    #[display("remove")]
     Remove,
     /// fsync of a directory.
+    #[display("sync directory")]
     SyncDir,
+    #[display("lock")]
     Lock,
-}
-
-impl fmt::Display for Operation {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Operation::CreateDir => "create directory",
-            Operation::List => "list directory",
-            Operation::Create => "create",
-            Operation::Open => "open",
-            Operation::Read => "read",
-            Operation::Write => "write",
-            Operation::SetSize => "resize",
-            Operation::SyncData => "sync",
-            Operation::Rename => "rename",
-            Operation::Remove => "remove",
-            Operation::SyncDir => "sync directory",
-            Operation::Lock => "lock",
-        })
-    }
 }
 
 #[derive(Debug, Error)]

@@ -19,7 +19,6 @@ use interlock_privval::{decode_canonical_proposal, decode_canonical_vote};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
-use std::fmt;
 
 /// Highest round in both formats.
 const ROUND_MAX: u32 = i32::MAX as u32;
@@ -31,12 +30,15 @@ pub enum StateForm {
     Tmkms,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 pub enum StateWriter {
     /// CometBFT, or cosmos/kms, which writes the same file.
+    #[display("CometBFT or cosmos/kms")]
     Cometbft,
     /// Horcrux: the state of a validator or of one cosigner.
+    #[display("Horcrux")]
     Horcrux,
+    #[display("tmkms")]
     Tmkms,
 }
 
@@ -60,16 +62,6 @@ impl StateWriter {
             Self::Cometbft | Self::Horcrux => StateForm::Cometbft,
             Self::Tmkms => StateForm::Tmkms,
         }
-    }
-}
-
-impl fmt::Display for StateWriter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Cometbft => "CometBFT or cosmos/kms",
-            Self::Horcrux => "Horcrux",
-            Self::Tmkms => "tmkms",
-        })
     }
 }
 

@@ -11,7 +11,6 @@ use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
 use interlock_host::{Mutex, Stream};
 use std::error::Error;
-use std::fmt;
 use std::io;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -125,6 +124,9 @@ pub struct Answer {
 }
 
 /// A client for one server. Its text form is that of its [`Target`].
+#[derive(derive_more::Display, derive_more::Debug)]
+#[display("{}", self.target)]
+#[debug("Client({})", self.target)]
 pub struct Client {
     target: Target,
     host: HeaderValue,
@@ -142,18 +144,6 @@ struct Connection {
     /// The task that drives the connection. It ends when this value is dropped, even if no caller waits for an answer
     /// any more.
     _exchange: JoinSet<()>,
-}
-
-impl fmt::Display for Client {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.target.fmt(f)
-    }
-}
-
-impl fmt::Debug for Client {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Client({})", self.target)
-    }
 }
 
 impl Client {

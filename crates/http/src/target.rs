@@ -28,7 +28,8 @@ pub enum TargetError {
 }
 
 /// The address of a server. Its text form has only scheme, host and port, because a path may be a secret.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("{self}")]
 pub struct Target {
     pub(crate) is_secure: bool,
     pub(crate) host: String,
@@ -127,12 +128,6 @@ impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = if self.is_secure { "https" } else { "http" };
         write!(f, "{scheme}://{}{}", self.authority(), if self.has_path() { "/..." } else { "" })
-    }
-}
-
-impl fmt::Debug for Target {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 

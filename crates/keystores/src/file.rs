@@ -17,7 +17,6 @@ use interlock_shares::{Share, WholeKey};
 use k256::ecdsa;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
-use std::fmt;
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::unix::fs::PermissionsExt as _;
@@ -59,14 +58,9 @@ pub enum KeyFileError {
 }
 
 /// `key_file`.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, derive_more::Display)]
+#[display("the key file {}", self.0.display())]
 pub struct KeyFile(pub PathBuf);
-
-impl fmt::Display for KeyFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the key file {}", self.0.display())
-    }
-}
 
 impl StoreFields for KeyFile {
     fn resolve_paths(&mut self, directory: &Path) {

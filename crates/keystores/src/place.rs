@@ -38,14 +38,9 @@ pub struct Token {
 }
 
 /// `public_key` of a `[[key]]`: a generic key. Its program keeps it, so there is nothing to open.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, derive_more::Display)]
+#[display("the key in your program")]
 pub struct ProgramKey(pub SchemeKey);
-
-impl fmt::Display for ProgramKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the key in your program")
-    }
-}
 
 impl StoreFields for ProgramKey {
     fn resolve_paths(&mut self, _: &Path) {}

@@ -6,7 +6,6 @@ use blst::min_pk as bls;
 use interlock_document::explain_yaml;
 use interlock_gate::SecretKey;
 use serde::Deserialize;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use zeroize::{ZeroizeOnDrop, Zeroizing};
 
@@ -28,8 +27,9 @@ pub(super) enum Entry {
 }
 
 /// A secret text: wiped when it is dropped, and never printed.
-#[derive(Clone, PartialEq, Eq, Deserialize, ZeroizeOnDrop)]
+#[derive(Clone, PartialEq, Eq, Deserialize, ZeroizeOnDrop, derive_more::Debug)]
 #[serde(transparent)]
+#[debug("(hidden)")]
 pub struct Hidden(String);
 
 impl Hidden {
@@ -47,12 +47,6 @@ impl From<&str> for Hidden {
 impl From<String> for Hidden {
     fn from(text: String) -> Self {
         Self(text)
-    }
-}
-
-impl fmt::Debug for Hidden {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("(hidden)")
     }
 }
 

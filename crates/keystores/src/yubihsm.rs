@@ -7,7 +7,6 @@ use interlock_gate::{SchemeKey, StoreError};
 use interlock_host::credentials;
 use k256::ecdsa::Signature;
 use serde::Deserialize;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use yubihsm::asymmetric::Algorithm;
@@ -23,8 +22,9 @@ const SESSION_ENDS_AFTER: Duration = Duration::from_secs(30);
 const SESSIONS_MAX: usize = 5;
 
 /// `kind = "yubihsm"`. `adapter`, `auth`, `key` and `serial_number` are the fields of tmkms.
-#[derive(Debug, Clone, Deserialize)]
+#[derive(Debug, Clone, Deserialize, derive_more::Display)]
 #[serde(deny_unknown_fields)]
+#[display("the key store yubihsm, key {}", self.key)]
 pub struct YubihsmKey {
     adapter: Adapter,
     auth: Auth,
@@ -76,12 +76,6 @@ impl TryFrom<String> for ConnectorAddress {
             Some((host, port)) => Ok(Self { host: host.to_owned(), port }),
             None => Err(format!("adapter.addr {text:?}: give http://HOST:PORT of yubihsm-connector")),
         }
-    }
-}
-
-impl fmt::Display for YubihsmKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the key store yubihsm, key {}", self.key)
     }
 }
 

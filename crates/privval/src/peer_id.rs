@@ -2,14 +2,15 @@
 
 use ed25519_dalek::VerifyingKey;
 use sha2::{Digest, Sha256};
-use std::fmt;
 use std::str::FromStr;
 
 /// Length of a peer id, in bytes.
 const PEER_ID_LEN: usize = 20;
 
 /// The identity of a SecretConnection peer.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, derive_more::Display, derive_more::Debug)]
+#[display("{}", hex::encode(self.0))]
+#[debug("PeerId({self})")]
 pub struct PeerId([u8; PEER_ID_LEN]);
 
 impl PeerId {
@@ -23,18 +24,6 @@ impl PeerId {
     /// The 20 bytes. The address of a validator is calculated from its consensus key in the same way.
     pub fn as_bytes(&self) -> &[u8; PEER_ID_LEN] {
         &self.0
-    }
-}
-
-impl fmt::Display for PeerId {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&hex::encode(self.0))
-    }
-}
-
-impl fmt::Debug for PeerId {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "PeerId({self})")
     }
 }
 

@@ -2,13 +2,13 @@
 //!
 //! It is a DNS name, not a private extension. So TLS itself checks that a server is the intended node, at any address.
 
-use std::fmt;
 use std::str::FromStr;
 
 const SUFFIX: &str = "interlock";
 
 /// What a certificate's owner may do.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{}", self.as_str())]
 pub enum Role {
     /// Takes part in consensus.
     Node,
@@ -34,12 +34,6 @@ impl Role {
     }
 }
 
-impl fmt::Display for Role {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.as_str())
-    }
-}
-
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     #[error("{0:?} is not a role: use node, signer, operator or viewer")]
@@ -61,7 +55,8 @@ impl FromStr for Role {
 }
 
 /// The owner of a certificate.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display)]
+#[display("{} {}", self.role, self.name)]
 pub struct Identity {
     /// Signer name, operator name, or a node ID in decimal.
     pub name: String,
@@ -99,12 +94,6 @@ impl Identity {
             return Err(form());
         };
         Self::new(name, role.parse().map_err(|_| form())?)
-    }
-}
-
-impl fmt::Display for Identity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.role, self.name)
     }
 }
 

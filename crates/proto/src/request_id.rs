@@ -6,7 +6,6 @@ use crate::v1;
 use interlock_core::{Incarnation, KeyId};
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
-use std::fmt;
 use std::str::FromStr;
 use tonic::metadata::MetadataMap;
 
@@ -14,18 +13,13 @@ const KEY: &str = "interlock-request-id";
 const DIGITS: usize = 16;
 
 /// 16 hex digits.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, derive_more::Display)]
+#[display("{:016x}", self.0)]
 pub struct RequestId(pub u64);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a request id has {DIGITS} lower-case hex digits")]
 pub struct RequestIdError;
-
-impl fmt::Display for RequestId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:016x}", self.0)
-    }
-}
 
 impl FromStr for RequestId {
     type Err = RequestIdError;

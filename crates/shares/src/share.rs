@@ -2,7 +2,6 @@
 
 use frost_ed25519::keys::{KeyPackage, SigningShare, VerifyingShare};
 use frost_ed25519::{Identifier, VerifyingKey};
-use std::fmt;
 use zeroize::Zeroizing;
 
 /// Fewest signers of a set. No share works alone, whatever the configuration says.
@@ -20,16 +19,12 @@ pub enum ShareError {
 }
 
 /// A share: a point of a secret polynomial, whose value at 0 is the private key.
+#[derive(derive_more::Debug)]
+#[debug("Share({})", self.signer)]
 pub struct Share {
     signer: u16,
     public_key: [u8; 32],
     pub(crate) package: KeyPackage,
-}
-
-impl fmt::Debug for Share {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Share({})", self.signer)
-    }
 }
 
 impl Share {

@@ -62,13 +62,9 @@ impl Commitment {
 }
 
 /// The secret half of a [`Commitment`]. It works once, and is wiped from memory.
+#[derive(derive_more::Debug)]
+#[debug("Nonces")]
 pub struct Nonces(SigningNonces);
-
-impl std::fmt::Debug for Nonces {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Nonces")
-    }
-}
 
 /// One signer's part of a signature. It is not secret, but useless without the others.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -4,20 +4,15 @@
 use crate::sign::NonceSource;
 use curve25519_dalek::Scalar;
 use frost_ed25519::{SigningKey, VerifyingKey};
-use std::fmt;
 use zeroize::Zeroizing;
 
 /// A key that was joined from its shares.
+#[derive(derive_more::Debug)]
+#[debug("WholeKey")]
 pub struct WholeKey {
     key: SigningKey,
     public_key: [u8; 32],
     prefix: Zeroizing<[u8; 32]>,
-}
-
-impl fmt::Debug for WholeKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("WholeKey")
-    }
 }
 
 impl WholeKey {

@@ -4,7 +4,6 @@
 //! kernel has already dropped the pages. So nothing is retried, and nothing is acknowledged afterwards (S5).
 
 use std::error::Error as StdError;
-use std::fmt;
 use std::io::{self, Write as _};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
@@ -55,7 +54,8 @@ impl From<FatalError> for io::Error {
 }
 
 /// Called for a [`FatalError`]. In a real process, it exits; in a test, it records the error.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("FatalHook")]
 pub struct FatalHook(Arc<dyn Fn(&FatalError) + Send + Sync>);
 
 impl FatalHook {
@@ -77,12 +77,6 @@ impl FatalHook {
             let _ = printer.map(|_| written.recv_timeout(LAST_WORDS_LIMIT));
             std::process::exit(error.exit_code());
         })
-    }
-}
-
-impl fmt::Debug for FatalHook {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("FatalHook")
     }
 }
 

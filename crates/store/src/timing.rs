@@ -1,6 +1,5 @@
 //! Reports how long the store's own work takes. No decision depends on it.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,7 +11,8 @@ pub trait Timing: Send + Sync {
     fn applied(&self, took: Duration);
 }
 
-#[derive(Clone, Default)]
+#[derive(Clone, Default, derive_more::Debug)]
+#[debug("{}", if self.0.is_some() { "TimingHook(set)" } else { "TimingHook(unset)" })]
 pub struct TimingHook(Option<Arc<dyn Timing>>);
 
 impl TimingHook {
@@ -30,11 +30,5 @@ impl TimingHook {
         if let Some(listener) = &self.0 {
             listener.applied(took);
         }
-    }
-}
-
-impl fmt::Debug for TimingHook {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(if self.0.is_some() { "TimingHook(set)" } else { "TimingHook(unset)" })
     }
 }

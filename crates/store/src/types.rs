@@ -3,8 +3,6 @@
 //! Invariant: nothing here defines a byte on disk or between nodes. `codec` has the disk encodings, and changes of
 //! openraft's own serde code do not affect them.
 
-use std::fmt;
-
 use interlock_core::Verdict;
 
 use crate::batch::Batch;
@@ -24,7 +22,8 @@ openraft::declare_raft_types!(
 );
 
 /// The record of a member: its addresses, and which IDs were used. Addresses are `host:port`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, derive_more::Display)]
+#[display("peers {} clients {}", self.peer_address, self.client_address)]
 pub struct GuardNode {
     /// The address for other guard nodes (Raft).
     pub peer_address: String,
@@ -35,22 +34,11 @@ pub struct GuardNode {
     pub ids_used_to: u64,
 }
 
-impl fmt::Display for GuardNode {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "peers {} clients {}", self.peer_address, self.client_address)
-    }
-}
-
 /// The result of applying one log entry: one verdict for each command of its batch, in order. Empty for an entry
 /// without commands (a blank entry or a membership change).
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, derive_more::Display)]
+#[display("{} verdicts", self.0.len())]
 pub struct Verdicts(pub Vec<Verdict>);
-
-impl fmt::Display for Verdicts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} verdicts", self.0.len())
-    }
-}
 
 pub type Raft = openraft::Raft<TypeConfig, crate::StateMachine>;
 /// Identity of a log entry: leader (term and node) and index.

@@ -3,7 +3,6 @@
 
 use interlock_http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderName, HeaderValue};
 use interlock_http::{Client, HttpError, Request, Settings, StatusCode, Target, secret_header};
-use std::fmt;
 use std::path::Path;
 use std::time::Duration;
 
@@ -41,16 +40,11 @@ impl PostError {
 }
 
 /// The target of posts. Only scheme, host and port are shown, because webhook paths are secret.
-#[derive(Debug)]
+#[derive(Debug, derive_more::Display)]
+#[display("{}", self.client)]
 pub struct Poster {
     client: Client,
     headers: Vec<(HeaderName, HeaderValue)>,
-}
-
-impl fmt::Display for Poster {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.client.fmt(f)
-    }
 }
 
 #[derive(Debug, Clone)]

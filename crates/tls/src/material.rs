@@ -16,7 +16,6 @@ use crate::trust::{AuthorityList, Trust};
 use interlock_host::Mutex;
 use interlock_proto::Identity;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -78,7 +77,8 @@ struct Inner {
 }
 
 /// The current certificates, and our identity in them. Cheap to clone. Clones share the certificates.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("TlsMaterial({:?})", self.inner.identity)]
 pub struct TlsMaterial {
     inner: Arc<Inner>,
 }
@@ -112,12 +112,6 @@ pub struct TlsStatus {
     pub problem: Option<String>,
     /// When unusable files were first found, in seconds since 1970.
     pub problem_since: Option<i64>,
-}
-
-impl fmt::Debug for TlsMaterial {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TlsMaterial").field("identity", &self.inner.identity).finish_non_exhaustive()
-    }
 }
 
 impl TlsMaterial {

@@ -1,23 +1,14 @@
 //! The events of the chain, for a live display and for tests.
 
-use std::fmt;
-
 /// A step of a round that a validator signs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, derive_more::Display)]
 pub enum Step {
+    #[display("proposal")]
     Proposal,
+    #[display("prevote")]
     Prevote,
+    #[display("precommit")]
     Precommit,
-}
-
-impl fmt::Display for Step {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Proposal => "proposal",
-            Self::Prevote => "prevote",
-            Self::Precommit => "precommit",
-        })
-    }
 }
 
 /// One event. `node` is the index of the node in the configuration.

@@ -45,15 +45,10 @@ pub async fn head(url: &str) -> Result<Head, String> {
 }
 
 /// A client for one node. Its text form omits the path of the address, which may be a secret of the RPC provider.
-#[derive(Debug)]
+#[derive(Debug, derive_more::Display)]
+#[display("{}", self.client)]
 pub struct CometNode {
     pub(crate) client: Client,
-}
-
-impl std::fmt::Display for CometNode {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.client.fmt(f)
-    }
 }
 
 impl CometNode {

@@ -1,7 +1,5 @@
 //! The error codes. Each has one page in `docs/errors/`, one exit code and one hint. Never reuse a number.
 
-use std::fmt;
-
 /// The exit code of the process. Programs rely on these numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
@@ -37,17 +35,12 @@ impl Exit {
 }
 
 /// A kind of error. At the start of a service, `start.rs` may decide on another exit code.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, derive_more::Display)]
+#[display("IL-{:04}", self.number)]
 pub struct Code {
     number: u16,
     pub exit: Exit,
     pub hint: &'static str,
-}
-
-impl fmt::Display for Code {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "IL-{:04}", self.number)
-    }
 }
 
 macro_rules! codes {

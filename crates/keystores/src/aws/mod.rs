@@ -21,7 +21,6 @@ use k256::ecdsa;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use signature::{Credentials, Endpoint};
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 /// The longest message that the service signs.
@@ -36,8 +35,9 @@ const ONE_SOURCE: &str = "use either credentials_file (and profile), or access_k
                           (and session_token_env)";
 
 /// `kind = "aws_kms"`.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, derive_more::Display)]
 #[serde(try_from = "Fields")]
+#[display("the key store aws_kms at {}, key {}", self.endpoint, self.arn)]
 pub struct AwsKey {
     arn: String,
     region: String,
@@ -104,12 +104,6 @@ fn region_and_endpoint(arn: &str) -> Result<(String, Option<String>), String> {
                 .to_owned())
         }
         _ => Err("key_arn: use arn:aws:kms:REGION:ACCOUNT:key/ID".to_owned()),
-    }
-}
-
-impl fmt::Display for AwsKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the key store aws_kms at {}, key {}", self.endpoint, self.arn)
     }
 }
 

@@ -19,7 +19,6 @@ use pkcs8::{
     SecretDocument,
 };
 use serde::Deserialize;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
@@ -41,17 +40,12 @@ const ED25519: AlgorithmIdentifierRef<'_> =
 const OCTET_STRING_32: [u8; 2] = [0x04, 32];
 
 /// `kind = "pkcs8"`.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, derive_more::Display)]
 #[serde(deny_unknown_fields)]
+#[display("the encrypted key file {}", self.file.display())]
 pub struct Pkcs8Key {
     file: PathBuf,
     passphrase_file: PathBuf,
-}
-
-impl fmt::Display for Pkcs8Key {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the encrypted key file {}", self.file.display())
-    }
 }
 
 impl StoreFields for Pkcs8Key {

@@ -13,13 +13,14 @@ use interlock_gate::cosign::{
 };
 use interlock_gate::watermark::{LocalRefusal, Watermark};
 use interlock_shares::{Commitment, Description, Nonces, Share};
-use std::fmt;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 /// The share of this signer, and what decides about its use.
+#[derive(derive_more::Debug)]
+#[debug("SplitKey({:?})", self.share)]
 pub struct SplitKey {
     pub(super) share: Arc<KeyShare>,
     /// How many signers sign together, with this one. The configuration ensures at least 2.
@@ -34,12 +35,6 @@ pub struct SplitKey {
     pub(super) description: watch::Sender<Option<Description>>,
     /// Set when the signer runs. Without it, the share is not used.
     link: OnceLock<Link>,
-}
-
-impl fmt::Debug for SplitKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SplitKey({:?})", self.share)
-    }
 }
 
 /// What a running signer adds to its share.

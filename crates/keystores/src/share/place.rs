@@ -6,23 +6,17 @@ use crate::place::StoreFields;
 use crate::{KeyError, Opened};
 use interlock_host::credentials;
 use serde::Deserialize;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 /// A share file, in the format of Horcrux.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, derive_more::Display)]
 #[serde(deny_unknown_fields)]
+#[display("the share file {}", self.file.display())]
 pub struct ShareFile {
     pub file: PathBuf,
     /// How many signers sign together. The file does not say it.
     pub threshold: u16,
-}
-
-impl fmt::Display for ShareFile {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the share file {}", self.file.display())
-    }
 }
 
 impl StoreFields for ShareFile {

@@ -3,16 +3,19 @@
 use core::fmt;
 
 /// The bytes of a vote or a proposal. Signing them needs an approval.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("SignBytes({} bytes)", self.0.len())]
 pub struct SignBytes(Vec<u8>);
 
 /// The bytes of a vote extension. They cannot cause slashing, and need no separate approval.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("ExtensionSignBytes({} bytes)", self.0.len())]
 pub struct ExtensionSignBytes(Vec<u8>);
 
 /// Raw bytes of a Celestia node with their prefix. They cannot be a vote, a proposal or an extension, and need no
 /// approval.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, derive_more::Debug)]
+#[debug("RawSignBytes({} bytes)", self.0.len())]
 pub struct RawSignBytes(Vec<u8>);
 
 impl SignBytes {
@@ -42,23 +45,5 @@ impl RawSignBytes {
 
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
-    }
-}
-
-impl fmt::Debug for SignBytes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "SignBytes({} bytes)", self.0.len())
-    }
-}
-
-impl fmt::Debug for ExtensionSignBytes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ExtensionSignBytes({} bytes)", self.0.len())
-    }
-}
-
-impl fmt::Debug for RawSignBytes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RawSignBytes({} bytes)", self.0.len())
     }
 }

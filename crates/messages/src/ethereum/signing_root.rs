@@ -6,13 +6,13 @@
 
 use super::ssz::{Chunk, hash};
 use interlock_core::Digest;
-use std::fmt;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct ForkVersion(pub(super) [u8; 4]);
 
 /// The 32 bytes that a validator key signs. Only a parsed request has one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, derive_more::Display)]
+#[display("0x{}", self.0)]
 pub struct SigningRoot(Digest);
 
 /// The purpose of a signature, as the first bytes of its domain. A signature for one purpose is not valid for another.
@@ -61,11 +61,5 @@ impl SigningRoot {
 
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0.0
-    }
-}
-
-impl fmt::Display for SigningRoot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "0x{}", self.0)
     }
 }

@@ -3,7 +3,6 @@
 use super::base58::{decode, encode};
 use blake2::digest::consts::U20;
 use blake2::{Blake2b, Digest as _};
-use std::fmt;
 use std::str::FromStr;
 
 /// The type of a key. Its number is the first byte of keys and addresses in binary form.
@@ -64,7 +63,9 @@ pub enum KeyTextError {
 }
 
 /// A public key. Equal to its binary form: the number of its type, then the point.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display, derive_more::Debug)]
+#[display("{}", encode(PUBLIC_KEY_PREFIX[self.curve as usize], self.point()))]
+#[debug("{self}")]
 pub struct PublicKey {
     curve: Curve,
     bytes: [u8; PUBLIC_KEY_BYTES_MAX],
@@ -126,20 +127,10 @@ impl FromStr for PublicKey {
     }
 }
 
-impl fmt::Display for PublicKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&encode(PUBLIC_KEY_PREFIX[self.curve as usize], self.point()))
-    }
-}
-
-impl fmt::Debug for PublicKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
-}
-
 /// The hash of a public key, by which bakers name it: `tz1…` to `tz4…`.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, derive_more::Display, derive_more::Debug)]
+#[display("{}", encode(ADDRESS_PREFIX[self.curve as usize], &self.hash))]
+#[debug("{self}")]
 pub struct Address {
     curve: Curve,
     hash: [u8; ADDRESS_BYTES],
@@ -161,18 +152,6 @@ impl FromStr for Address {
             Some(Self { curve, hash })
         };
         Curve::ALL.into_iter().find_map(read).ok_or(())
-    }
-}
-
-impl fmt::Display for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&encode(ADDRESS_PREFIX[self.curve as usize], &self.hash))
-    }
-}
-
-impl fmt::Debug for Address {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
     }
 }
 

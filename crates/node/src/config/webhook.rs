@@ -4,7 +4,6 @@ use crate::config::{ConfigError, refuse};
 use interlock_telemetry::http::{Token, TokenError};
 use interlock_telemetry::post::{Options, Poster, TargetError, check};
 use serde::{Deserialize, Serialize};
-use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -15,15 +14,10 @@ const PAGERDUTY: &str = "https://events.pagerduty.com/v2/enqueue";
 const TELEGRAM: &str = "https://api.telegram.org";
 
 /// An address that may contain a secret.
-#[derive(Clone, PartialEq, Eq, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Deserialize, derive_more::Debug)]
 #[serde(transparent)]
+#[debug("SecretUrl(..)")]
 pub struct SecretUrl(String);
-
-impl fmt::Debug for SecretUrl {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SecretUrl(..)")
-    }
-}
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]

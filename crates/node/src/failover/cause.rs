@@ -1,19 +1,25 @@
 //! Why a lease moves.
 
-use std::fmt;
-
 /// Why the holder must be replaced.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub(crate) enum Cause {
+    #[display("no signer holds the lease")]
     NoHolder,
     /// The holder's process closed its session and did not reconnect.
+    #[display("session closed")]
     SessionClosed,
+    #[display("heartbeats missed")]
     HeartbeatsMissed,
+    #[display("signer not healthy")]
     Unfit,
+    #[display("validator node disconnected")]
     NodeGone,
+    #[display("validator node catching up")]
     CatchingUp,
     /// A standby's own validator node requested a position that the holder does not sign.
+    #[display("holder stalled")]
     Stalled,
+    #[display("no signer of the shared key is ready")]
     NoSigner,
 }
 
@@ -72,20 +78,5 @@ impl Cause {
     /// The leader itself may be disconnected, and not the holder.
     pub(crate) fn may_be_leader_fault(self) -> bool {
         matches!(self, Self::SessionClosed | Self::HeartbeatsMissed | Self::NoSigner)
-    }
-}
-
-impl fmt::Display for Cause {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::NoHolder => "no signer holds the lease",
-            Self::SessionClosed => "session closed",
-            Self::HeartbeatsMissed => "heartbeats missed",
-            Self::Unfit => "signer not healthy",
-            Self::NodeGone => "validator node disconnected",
-            Self::CatchingUp => "validator node catching up",
-            Self::Stalled => "holder stalled",
-            Self::NoSigner => "no signer of the shared key is ready",
-        })
     }
 }

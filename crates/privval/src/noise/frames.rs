@@ -2,7 +2,6 @@
 
 use bytes::{Buf as _, BytesMut};
 use snow::TransportState;
-use std::fmt;
 use std::io;
 use tokio_util::codec::{Decoder, Encoder};
 
@@ -14,14 +13,10 @@ const DATA_MAX: usize = SEALED_MAX - TAG_LEN;
 
 /// Both directions. After an error, the connection is unusable: if a message cannot be decrypted, its counter does not
 /// advance, so later messages fail too.
+#[derive(derive_more::Debug)]
+// Shows no keys.
+#[debug("Frames")]
 pub struct Frames(pub(super) TransportState);
-
-impl fmt::Debug for Frames {
-    /// Shows no keys.
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("Frames")
-    }
-}
 
 /// Appends one frame to `bytes`. `fill` writes the message into a buffer of the maximum length, and returns its real
 /// length.

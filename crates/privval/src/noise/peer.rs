@@ -10,7 +10,8 @@ const KEY_PREFIX: [u8; 4] = [0x08, 0x01, 0x12, 0x20];
 const IDENTITY_PREFIX: [u8; 2] = [0x00, 0x24];
 
 /// The identity of a peer over `noise://`, as printed by `cometbft show-node-id --libp2p`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, derive_more::Debug)]
+#[debug("NoiseId({self})")]
 pub struct NoiseId(pub(super) [u8; 32]);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -36,12 +37,6 @@ impl fmt::Display for NoiseId {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let bytes = [&IDENTITY_PREFIX[..], &self.encoded_key()].concat();
         formatter.write_str(&bs58::encode(bytes).into_string())
-    }
-}
-
-impl fmt::Debug for NoiseId {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "NoiseId({self})")
     }
 }
 

@@ -9,7 +9,6 @@ use interlock_core::{ClusterId, KeyId, SignerId};
 use interlock_proto::v1::guard_client::GuardClient;
 use interlock_proto::{cluster_id, ethereum_record_from_wire, v1};
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -62,7 +61,8 @@ impl NotGuarded {
 }
 
 /// The newest block and attestation of a key, in the form of command arguments.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("slot {} and epochs {}", self.slot(), self.epochs())]
 pub struct Newest(pub EthereumClaim);
 
 impl Newest {
@@ -86,12 +86,6 @@ impl Newest {
             block: self.0.slot.map(|slot| BlockMark { slot, signing_root: None }),
             attestation: self.0.epochs.map(attestation),
         }
-    }
-}
-
-impl fmt::Display for Newest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "slot {} and epochs {}", self.slot(), self.epochs())
     }
 }
 

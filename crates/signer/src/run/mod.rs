@@ -45,6 +45,8 @@ const LOOK_FOR_END_EVERY: Duration = Duration::from_secs(1);
 
 /// A running signer. Dropping it stops everything immediately, like a crash. [`Signer::shutdown`] finishes requests and
 /// returns leases.
+#[derive(derive_more::Debug)]
+#[debug("Signer({:?})", self.process)]
 pub struct Signer {
     disk: Arc<dyn Disk>,
     /// As it was at the start. `keys` has the present sections.
@@ -58,12 +60,6 @@ pub struct Signer {
     connection_key: Arc<SigningKey>,
     baker_address: Option<SocketAddr>,
     process: Process,
-}
-
-impl std::fmt::Debug for Signer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Signer").field("process", &self.process).finish_non_exhaustive()
-    }
 }
 
 struct RunningKey {

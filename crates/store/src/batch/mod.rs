@@ -28,7 +28,8 @@ const BATCH_VERSION: u8 = 1;
 const HEAD_BYTES_MAX: usize = 4;
 
 /// Commands that are committed together, then applied one by one in order. Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Display)]
+#[display("{} commands, {} bytes", self.commands().len(), self.encoded().len())]
 pub struct Batch {
     content: Arc<Content>,
 }
@@ -201,12 +202,6 @@ impl Eq for Batch {}
 impl fmt::Debug for Batch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.commands()).finish()
-    }
-}
-
-impl fmt::Display for Batch {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} commands, {} bytes", self.commands().len(), self.encoded().len())
     }
 }
 

@@ -3,7 +3,6 @@
 //! If a file is replaced, open handles can still read the old one. So a running transfer ends with the data it started
 //! with.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -17,7 +16,8 @@ use crate::types::SnapshotMeta;
 const CHECKSUM_BYTES: u64 = 4;
 
 /// An encoded snapshot: opaque, checksummed bytes. Cheap to clone.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("snapshot of {} bytes", self.size)]
 pub struct SnapshotData {
     source: Source,
     size: u64,
@@ -134,11 +134,5 @@ impl SnapshotFile {
     /// Marks the file as installed under its final name.
     pub(super) fn kept(&self) {
         *self.temporary.lock() = None;
-    }
-}
-
-impl fmt::Debug for SnapshotData {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "snapshot of {} bytes", self.size)
     }
 }

@@ -9,7 +9,6 @@ mod recover;
 mod segment;
 mod writer;
 
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -133,6 +132,8 @@ pub(crate) struct Submission {
 }
 
 /// An open log. Dropping it writes the queue and ends the thread.
+#[derive(derive_more::Debug)]
+#[debug("Wal({:?})", self.files)]
 pub(crate) struct Wal {
     sender: Mutex<Option<Sender<Submission>>>,
     worker: Option<Worker>,
@@ -141,12 +142,6 @@ pub(crate) struct Wal {
     fatal: Fatal,
     record_bytes_max: usize,
     first_segment_at_open: u64,
-}
-
-impl fmt::Debug for Wal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Wal").field("segments", &self.files).finish_non_exhaustive()
-    }
 }
 
 #[derive(Debug, Error, PartialEq, Eq)]

@@ -1,6 +1,5 @@
 //! The secret with which other machines can read the metrics.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 
 /// Shorter tokens could be guessed.
@@ -21,14 +20,9 @@ pub enum TokenError {
 }
 
 /// The secret. Never printed.
-#[derive(Clone)]
+#[derive(Clone, derive_more::Debug)]
+#[debug("Token(..)")]
 pub struct Token(String);
-
-impl fmt::Debug for Token {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Token(..)")
-    }
-}
 
 impl Token {
     pub fn load(path: &Path) -> Result<Self, TokenError> {

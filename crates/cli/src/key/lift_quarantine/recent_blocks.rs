@@ -21,19 +21,14 @@ const COMMIT: u64 = 2;
 const NIL: u64 = 3;
 
 /// A validator's address, as in blocks.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
+#[display("{}", hex::encode_upper(self.0))]
 pub(crate) struct CometAddress(pub(crate) [u8; 20]);
 
 impl CometAddress {
     /// `None`: no CometBFT chain has such a key.
     pub(crate) fn of(public_key: &[u8]) -> Option<Self> {
         comet_address(public_key).map(Self)
-    }
-}
-
-impl std::fmt::Display for CometAddress {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&hex::encode_upper(self.0))
     }
 }
 
