@@ -5,6 +5,11 @@
 //! (`chaos-tests/turmoil`). With the feature `simulation`, the module of that name replaces these items. Release
 //! binaries are built without it.
 
+#![cfg_attr(
+    feature = "simulation",
+    allow(unreachable_pub, reason = "without the feature, they are exported")
+)]
+
 mod blocking;
 pub mod credentials;
 mod hangup;

@@ -1,7 +1,5 @@
 //! Bytes to sign. Only this crate creates these types, so a chain adapter cannot pass on raw bytes.
 
-use core::fmt;
-
 /// The bytes of a vote or a proposal. Signing them needs an approval.
 #[derive(Clone, PartialEq, Eq, derive_more::Debug)]
 #[debug("SignBytes({} bytes)", self.0.len())]
