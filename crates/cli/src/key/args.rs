@@ -11,7 +11,6 @@ use crate::output::OutputFormat;
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
 use interlock_core::ClusterId;
 use serde::{Deserialize, Serialize};
-use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 #[derive(Debug, Subcommand)]
@@ -176,7 +175,7 @@ pub(crate) struct KeyAddArgs {
     /// Only for a CometBFT test network that restarts under its old chain ID: 1, and one more after each restart.
     /// You cannot set it later
     #[arg(long, value_name = "NUMBER", conflicts_with = "from")]
-    pub(crate) testnet_run: Option<NonZeroU32>,
+    pub(crate) testnet_run: Option<std::num::NonZeroU32>,
     /// Genesis validators root of the Ethereum network, 64 hex digits
     #[arg(long, value_name = "HEX", conflicts_with = "chain_id")]
     pub(crate) genesis_validators_root: Option<String>,
