@@ -35,6 +35,8 @@ const SITES: [&str; 3] = ["site-1", "site-2", "site-3"];
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Time after a start or a fault, in which leaders move and caches fill.
 const SETTLE: Duration = Duration::from_secs(4);
+/// A signer of Interlock looks for a near follower at most every 10 s.
+const SETTLE_BESIDE_FOLLOWER: Duration = Duration::from_secs(12);
 /// A product works again if it signs this many new positions.
 const SIGNED_MIN: usize = 5;
 
@@ -123,7 +125,8 @@ impl Sites {
     pub(super) fn lead_from(&mut self, site: usize) -> Outcome<()> {
         self.installed.lead_from(&self.lab, site)?;
         self.new_signatures(Instant::now())?;
-        sleep(SETTLE);
+        let is_any_elsewhere = site > 0 || self.askers.len() > 2;
+        sleep(if is_any_elsewhere { SETTLE_BESIDE_FOLLOWER } else { SETTLE });
         Ok(())
     }
 
