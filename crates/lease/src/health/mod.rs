@@ -226,6 +226,11 @@ impl KeyBoard {
         self.change(|health| health.asked = Some(position));
     }
 
+    /// Like [`Self::asked`], when the returned value is dropped.
+    pub(crate) fn asked_later(&self, position: Position) -> AskedLater {
+        AskedLater { board: self.clone(), position }
+    }
+
     /// Reports a signature that left this signer.
     pub fn signed(&self, made: HolderSignature) {
         let mut is_new_height = false;
@@ -264,6 +269,19 @@ impl Drop for Waiting {
     fn drop(&mut self) {
         // Meanwhile, another node may wait for another position. Then the report of that newer wait stays.
         self.board.change(|health| health.waiting = health.waiting.filter(|at| *at != self.position));
+    }
+}
+
+/// Reports a request when it is dropped, so also if the request fails or is canceled.
+#[derive(Debug)]
+pub(crate) struct AskedLater {
+    board: KeyBoard,
+    position: Position,
+}
+
+impl Drop for AskedLater {
+    fn drop(&mut self) {
+        self.board.asked(self.position);
     }
 }
 
