@@ -8,7 +8,7 @@ use super::signature_log::{SignatureLog, kind_of};
 use super::signing_state::{Asking, SigningState};
 use super::window::{Extending, HeldLease};
 use super::{ANSWER_MARGIN, Refused, finish_by, is_about_the_lease};
-use crate::health::{KeyBoard, WatermarkLost};
+use crate::health::{AskedLater, KeyBoard, WatermarkLost};
 use crate::timing::{Timing, Undecided};
 use interlock_client::{GuardClient, KeyView, Permit};
 use interlock_core::cometbft::Position;
@@ -75,13 +75,13 @@ pub(crate) struct SignatureFound {
 
 /// What this signer reports to the guard cluster about an answer. The answer is sent first, because the report wakes
 /// sessions that would delay it.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct SignedReport {
     asked: Position,
     /// The signature, if this process made one.
     made: Option<HolderSignature>,
-    /// The request itself is not reported yet.
-    is_unreported: bool,
+    /// The request itself, if it is not reported yet.
+    unreported: Option<AskedLater>,
 }
 
 impl SignedReport {
@@ -103,26 +103,19 @@ impl LeasedSigner {
         let position = mark.position;
         let asked = intent.position();
         let request = SignRequest { intent, mark, message };
-        let (found, is_unreported) = match self.sign_at_once(&request).await {
-            Some(found) => (found, true),
+        // A heartbeat would delay the approval. So a holder reports the request with its answer, others do it now.
+        let unreported = Some(self.health.asked_later(position)).filter(|_| self.may_sign());
+        let found = match self.sign_at_once(&request).await {
+            Some(found) => found,
             None => {
-                // A heartbeat would delay the approval. So a holder reports the request with its signature.
-                let is_holder = self.may_sign();
-                if !is_holder {
-                    self.health.asked(position);
-                }
                 let deadline = self.deadline();
-                let deciding = Arc::clone(self).decide(request, deadline - ANSWER_MARGIN);
-                (finish_by(deadline, deciding).await, is_holder)
+                finish_by(deadline, Arc::clone(self).decide(request, deadline - ANSWER_MARGIN)).await
             }
         };
-        if found.is_err() && is_unreported {
-            self.health.asked(position);
-        }
         self.metrics.decided(position, &found, since.elapsed());
         self.report_refusal(asked, &found);
         let made = found.as_ref().ok().filter(|found| found.is_own).map(|found| found.signature.clone());
-        (found.map(|found| found.signature), SignedReport { asked: position, made, is_unreported })
+        (found.map(|found| found.signature), SignedReport { asked: position, made, unreported })
     }
 
     fn report_refusal(&self, asked: interlock_core::Position, found: &Result<SignatureFound, Refused>) {
@@ -171,9 +164,7 @@ impl LeasedSigner {
 
     /// Reports an answer to the guard cluster.
     pub fn report_signed(&self, report: SignedReport) {
-        if report.is_unreported {
-            self.health.asked(report.asked);
-        }
+        drop(report.unreported);
         tracing::debug!(key = %self.name, asked = %report.asked, signed = report.made.is_some(), "answered");
         if let Some(made) = report.made {
             self.health.signed(made);
