@@ -107,9 +107,10 @@ impl Life {
 
     fn play(mut self) -> Outcome<()> {
         type Event = fn(&mut Life) -> Outcome<u64>;
-        let events: [(&str, Event); 7] = [
+        let events: [(&str, Event); 8] = [
             ("testnet-restart", Self::restart_testnet),
             ("upgrade", Self::upgrade),
+            ("upgrade-like-cosmovisor", Self::upgrade_like_cosmovisor),
             ("rollback-of-a-node", Self::roll_back_node),
             ("rollback-of-the-chain", Self::roll_back_chain),
             ("rotation", Self::rotate_to_ed25519),
@@ -165,28 +166,57 @@ impl Life {
         })
     }
 
-    /// All nodes stop with a panic at one height, and start again. The signers are left alone.
-    fn upgrade(&mut self) -> Outcome<u64> {
+    /// Restarts all nodes, so that they halt with a panic in a few blocks. Returns that height.
+    fn plan_halt(&mut self) -> Outcome<u64> {
         let halt_height = self.height()? + FEW_BLOCKS;
         self.nodes().for_each(|node| node.process = None);
         for node in self.nodes() {
             let halting = node.spec.clone().argument("--halt-height").argument(halt_height.to_string());
             node.process = Some(halting.start()?);
         }
-        for node in self.nodes() {
-            let log = || std::fs::read_to_string(&node.spec.log);
-            wait("the halt", || require(log()?.contains("halt per configuration"), "the node runs on"))?;
-        }
+        Ok(halt_height)
+    }
+
+    /// All nodes halt, and start again together. The signers are left alone.
+    fn upgrade(&mut self) -> Outcome<u64> {
+        let halt_height = self.plan_halt()?;
+        self.nodes().try_for_each(|node| wait_for_halt(node, halt_height))?;
         self.nodes().for_each(|node| node.process = None);
         self.nodes().try_for_each(Node::start)?;
         self.blocks_until_vote(halt_height + 1)
     }
 
-    /// The node of the holder executes its last blocks again.
-    fn roll_back_node(&mut self) -> Outcome<u64> {
+    /// Stands in for Cosmovisor. By `Run` in its `process.go`, it kills its node at the halt, makes a backup of the
+    /// data, and starts the node again. It waits for no other node. Here the backup of the holder's node is slow.
+    fn upgrade_like_cosmovisor(&mut self) -> Outcome<u64> {
+        let halt_height = self.plan_halt()?;
+        self.key.nodes.iter().try_for_each(|node| wait_for_halt(node, halt_height))?;
+        let holder = self.holder()?;
+        let slow = self.key.nodes[holder].home.clone();
+        for node in self.nodes() {
+            wait_for_halt(node, halt_height)?;
+            node.process = None;
+            if node.home != slow {
+                node.start()?;
+            }
+        }
+        let missed = self.blocks_until_vote(halt_height + 1)?;
+        require(self.holder()? != holder, "a signer without a node has the lease")?;
+        self.key.nodes[holder].start()?;
+        wait_until_current(self.key.nodes[holder].rpc, self.relay())?;
+        Ok(missed)
+    }
+
+    /// Its index in [`SIGNERS`].
+    fn holder(&self) -> Outcome<usize> {
         let shown = self.show_key()?;
         let holder = json::text(&shown, "/holder_signer")?;
-        let holder = SIGNERS.iter().position(|name| *name == holder).ok_or("the key has another holder")?;
+        Ok(SIGNERS.iter().position(|name| *name == holder).ok_or("the key has another holder")?)
+    }
+
+    /// The node of the holder executes its last blocks again.
+    fn roll_back_node(&mut self) -> Outcome<u64> {
+        let holder = self.holder()?;
         let height = self.height()?;
         roll_back(&self.program, &mut self.key.nodes[holder], height - ROLLED_BACK_BLOCKS)?;
         wait("the other signer as the holder", || {
@@ -410,6 +440,11 @@ impl GuardedKey {
         }
         Ok(text)
     }
+}
+
+fn wait_for_halt(node: &Node, height: u64) -> Outcome<()> {
+    let (halted, log) = (format!("halt per configuration height {height} "), &node.spec.log);
+    wait("the halt", || require(std::fs::read_to_string(log)?.contains(&halted), "the node runs on"))
 }
 
 /// A validator can change its key once in each unbonding time, and only to a type that the chain lists.
