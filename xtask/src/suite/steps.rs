@@ -88,7 +88,7 @@ fn full() -> Vec<Step> {
         cuts("power-cuts", "--layers simulated,kills"),
         cuts("power-cuts-ext4", "--layers ext4 --file-system-cuts 40"),
         cuts("power-cuts-xfs", "--layers xfs --file-system-cuts 40"),
-        step("bench-gate", task("bench gate")).needing(&["strace", "valgrind"]),
+        step("bench-gate", Work::Alone("bench gate".to_owned())).needing(&["strace", "valgrind"]),
         step("planted-bugs", background("mutation")),
         step("simulation", background(&format!("simulate --seeds 1..{FIRST_NEW_SEED} --jobs 2"))),
         step("solana", Work::Alone("solana".to_owned())),
