@@ -5,7 +5,9 @@
 //! refuses another node at the same address.
 
 use crate::config::{GuardEndpoint, TlsMaterial, host_and_port};
+use crate::follower::Followers;
 use crate::members::Members;
+use interlock_host::Mutex;
 use interlock_proto::Identity;
 use interlock_tls::{DialAddress, Of};
 use std::collections::BTreeMap;
@@ -57,6 +59,7 @@ pub struct Channels {
     pub(crate) tls: Option<TlsMaterial>,
     /// The task of [`Self::following`]. It ends with the last clone.
     pub(crate) watcher: Option<Arc<JoinSet<()>>>,
+    pub(crate) followers: Arc<Mutex<Followers>>,
 }
 
 impl Channels {
@@ -67,7 +70,8 @@ impl Channels {
 
     fn build(endpoints: &[GuardEndpoint], tls: Option<TlsMaterial>) -> Result<Self, ChannelsError> {
         let members = watch::Sender::new(Members::new(parse(endpoints)?));
-        let channels = Self { nodes: watch::Sender::default(), members, tls, watcher: None };
+        let channels =
+            Self { nodes: watch::Sender::default(), members, tls, watcher: None, followers: Arc::default() };
         let nodes = endpoints.iter().map(|guard| Ok((guard.id, channels.dial(guard.id, &guard.address)?)));
         channels.nodes.send_replace(nodes.collect::<Result<_, _>>()?);
         Ok(channels)

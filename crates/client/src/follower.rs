@@ -9,7 +9,7 @@ use crate::guard::GuardClient;
 use interlock_proto::v1;
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -29,7 +29,7 @@ const MISSES_MAX: u32 = 3;
 /// load.
 const CROWDED_ITEMS: u32 = 32;
 
-/// What one client knows about the followers.
+/// What the clients of one set of channels know about the followers. So a thousand clients measure only once.
 #[derive(Debug, Default)]
 pub(crate) struct Followers {
     round_trips: BTreeMap<u64, Duration>,
@@ -41,8 +41,7 @@ pub(crate) struct Followers {
 
 impl GuardClient {
     fn followers(&self) -> MutexGuard<'_, Followers> {
-        // Each statement leaves it consistent, so it can be used after a panic.
-        self.together.followers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.leader.channels().followers.lock()
     }
 
     pub(crate) fn record_approval(&self, at: interlock_core::LogPosition) {

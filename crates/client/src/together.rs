@@ -9,7 +9,6 @@
 //! even if one of its callers is gone. A caller without an answer before its deadline gets an unknown outcome.
 
 use crate::approve::{ApproveOutcome, BatchItem, unknown};
-use crate::follower::Followers;
 use crate::guard::{GuardClient, UnknownCause};
 use interlock_proto::APPROVE_BATCH_MAX;
 use std::collections::VecDeque;
@@ -42,7 +41,6 @@ struct Queue {
 pub(crate) struct SharedCalls {
     running: AtomicUsize,
     queue: Mutex<Queue>,
-    pub(crate) followers: Mutex<Followers>,
 }
 
 /// A running call, until this is dropped.
