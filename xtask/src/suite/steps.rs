@@ -147,6 +147,7 @@ impl Step {
         vec![Job::new(self.name.to_owned(), command, limit)]
     }
 
+    /// This package must have no folder `tests`: the build of such tests would replace the running program.
     fn xtask(&self, niceness: &str) -> Command {
         let mut command = Command::new("nice");
         command.args(["-n", niceness]).args(std::env::current_exe());

@@ -207,3 +207,25 @@ fn table(columns: &[Column]) -> String {
     }
     text
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::Parser;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        options: Options,
+    }
+
+    /// A run takes minutes, and the other products come last.
+    #[test]
+    fn a_missing_program_is_named_before_anything_is_built_or_measured() {
+        for option in ["--interlock", "--other-interlock", "--cosmosigner", "--horcrux"] {
+            let Line { options } = Line::parse_from(["rivals", "--faults", "0", option, "/no/such/program"]);
+            let error = run(&options).unwrap_err().to_string();
+            assert!(error.starts_with("/no/such/program"), "{option}: {error}");
+        }
+    }
+}
