@@ -439,7 +439,7 @@ async fn a_near_follower_gives_only_permits_for_this_call_and_the_leader_decides
     assert!(calls.load(Ordering::Relaxed) <= 6, "a follower that never helps is no longer asked");
 }
 
-/// Bug: each of 1,000 clients measured the distances itself, took the queue of the leader for one, and asked a follower.
+/// Bug: each of 1,000 clients measured the distances itself, took the queue of the leader for one, and asked two nodes.
 #[tokio::test]
 async fn clients_of_the_same_channels_share_their_follower_and_leave_it_while_the_leader_is_busy() {
     let nodes = Nodes::start(2).await;
