@@ -228,7 +228,7 @@ impl GuardClient {
             Ok(approved) => whole.insert(approved).clone(),
             Err(error) => return ApproveOutcome::Unknown(UnknownCause::Malformed(error)),
         };
-        self.record_approval(approved.at);
+        self.record_approval(approved.at.log_index);
         match ExpectedApproval::new(self.cluster, item.key, item.epoch, &item.intent).permit(approved) {
             Ok(permit) => ApproveOutcome::Permitted(permit),
             Err(mismatch) => {

@@ -25,9 +25,6 @@ const MARGIN: Duration = Duration::from_millis(4);
 /// After this many calls in a row without a permit from it, no follower is asked until the next measurement. It may be
 /// slow, or one of five voters.
 const MISSES_MAX: u32 = 3;
-/// A leader with so many items in one log entry is busy. Its queue looks like distance, and more calls would only add
-/// load.
-const CROWDED_ITEMS: u32 = 32;
 
 /// What the clients of one set of channels know about the followers. So a thousand clients measure only once.
 #[derive(Debug, Default)]
@@ -44,13 +41,9 @@ impl GuardClient {
         self.leader.channels().followers.lock()
     }
 
-    pub(crate) fn record_approval(&self, at: interlock_core::LogPosition) {
+    pub(crate) fn record_approval(&self, log_index: u64) {
         let mut known = self.followers();
-        known.newest_index = known.newest_index.max(at.log_index);
-        if at.item >= CROWDED_ITEMS {
-            known.round_trips.clear();
-            known.measured_at = Some(Instant::now());
-        }
+        known.newest_index = known.newest_index.max(log_index);
     }
 
     /// The follower to ask together with the leader.

@@ -439,26 +439,19 @@ async fn a_near_follower_gives_only_permits_for_this_call_and_the_leader_decides
     assert!(calls.load(Ordering::Relaxed) <= 6, "a follower that never helps is no longer asked");
 }
 
-/// Bug: each of 1,000 clients measured the distances itself, took the queue of the leader for one, and asked two nodes.
+/// Bug: each of 1,000 clients measured the distances itself, which cost much of the throughput.
 #[tokio::test]
-async fn clients_of_the_same_channels_share_their_follower_and_leave_it_while_the_leader_is_busy() {
+async fn clients_of_the_same_channels_share_their_measurement() {
     let nodes = Nodes::start(2).await;
     let leader = leader(&nodes).await;
     let items = [item(1, 1, 1), item(2, 1, 1)];
-    let refusals = || Some(vec![Outcome::Denied(denied(3)); 2]);
     let mut log_index = 10;
-    // Each call has a new client. Returns whether it asked the follower.
-    let mut ask = async |place: u32| {
+    interlock_testkit::wait::eventually("a first call that asks the follower", async || {
         log_index += 1;
-        let approval = |asked: &BatchItem| match approved_at(asked, log_index) {
-            Outcome::Approved(whole) => Outcome::Approved(v1::Approved { item: place, ..whole }),
-            other => other,
-        };
-        let calls = script_sites(&nodes, refusals(), Some(items.iter().map(approval).collect()));
+        let approvals = items.iter().map(|item| approved_at(item, log_index)).collect();
+        let calls = script_sites(&nodes, Some(vec![Outcome::Denied(denied(3)); 2]), Some(approvals));
         Guard::new(leader.clone(), CLUSTER, ALPHA, PATIENCE / 2).approve_batch(&items, deadline()).await;
         calls.load(Ordering::Relaxed) > 0
-    };
-    interlock_testkit::wait::eventually("a call to the follower", async || ask(0).await).await;
-    interlock_testkit::wait::eventually("a crowded entry", async || ask(32).await).await;
-    assert!(!ask(0).await, "a busy leader gets more load");
+    })
+    .await;
 }
