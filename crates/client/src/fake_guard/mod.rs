@@ -351,7 +351,7 @@ impl FakeGuard {
         self.change(key, Action::SetPolicy { expected_version, policy, reason });
     }
 
-    /// Asks the current holder to drain, on every session.
+    /// Asks the current holder to drain, on every open session. There may be none, as with a real node.
     pub fn drain(&self, key: KeyId, ends_after_ms: u64) {
         let epoch = self.shared.inner().state.key(key).unwrap().epoch.0;
         self.drain_epoch(key, epoch, ends_after_ms);
@@ -359,7 +359,7 @@ impl FakeGuard {
 
     pub fn drain_epoch(&self, key: KeyId, epoch: u64, ends_after_ms: u64) {
         let drain = v1::Drain { key_id: key.0.to_vec(), epoch, ends_after_ms };
-        self.shared.drains.send(drain).expect("a session listens");
+        let _ = self.shared.drains.send(drain);
     }
 
     /// Reserves heights for the current holder, which does not know of it.
