@@ -59,7 +59,8 @@ impl GuardClient {
         self.leader.channels().channel(node_id).filter(|_| self.leader.channels().is_usable(node_id))
     }
 
-    /// Measures in the background, if a call took long. A node of an older release gets no round trip.
+    /// Measures in the background, if a call took long. A follower gets no round trip if it is of an older release, or
+    /// concludes no commits.
     pub(crate) fn measure_if_slow(&self, took: Duration) {
         let mut known = self.followers();
         if took < SLOW || known.measured_at.is_some_and(|at| at.elapsed() < MEASURE_EVERY) {

@@ -1744,7 +1744,8 @@ pub mod guard_client {
         /// Proposes nothing. Waits until this node applies exactly these items of the caller, in this order, and answers with
         /// their outcomes. A caller sends it to a near follower, just before it asks a distant leader. An outcome can belong to
         /// an earlier call with the same items: use only approvals whose log index is above all that you had before. An error
-        /// says nothing about the items. Without items, it answers immediately.
+        /// says nothing about the items. Without items, it answers immediately. A follower that would not be faster than the
+        /// leader answers FAILED_PRECONDITION.
         pub async fn await_approvals(
             &mut self,
             request: impl tonic::IntoRequest<super::ApproveBatchRequest>,
@@ -2014,7 +2015,8 @@ pub mod guard_server {
         /// Proposes nothing. Waits until this node applies exactly these items of the caller, in this order, and answers with
         /// their outcomes. A caller sends it to a near follower, just before it asks a distant leader. An outcome can belong to
         /// an earlier call with the same items: use only approvals whose log index is above all that you had before. An error
-        /// says nothing about the items. Without items, it answers immediately.
+        /// says nothing about the items. Without items, it answers immediately. A follower that would not be faster than the
+        /// leader answers FAILED_PRECONDITION.
         async fn await_approvals(
             &self,
             request: tonic::Request<super::ApproveBatchRequest>,

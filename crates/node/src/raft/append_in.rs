@@ -12,6 +12,7 @@ use interlock_proto::raft as proto;
 use interlock_store::{LogId, Raft, TypeConfig};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, StreamAppendError, StreamAppendResult};
 use std::pin::Pin;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -106,6 +107,9 @@ pub(crate) fn accept(
 ) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
     peers.check(owner, message.sender.as_ref())?;
     peers.learn(&message.peers)?;
+    if !message.entries.is_empty() {
+        peers.is_distant.store(message.synced.is_some(), Ordering::Relaxed);
+    }
     let request = wire::append_from_wire(message)?;
     peers.leader_heard.note(request.vote);
     Ok(request)

@@ -16,6 +16,7 @@ use interlock_store::{DiskError, Flushed, Membership, PeerBook, PeerMark, PeerRe
 use interlock_telemetry::metrics::Counter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Response, Status};
 
@@ -33,6 +34,8 @@ pub(crate) struct Peers {
     pub(super) sync_notices: Arc<SyncNotices>,
     /// Commits that this node concluded before its leader announced them.
     pub(crate) concluded: Counter,
+    /// Whether the newest entries came with the notice of a sync. The leader sends these only to distant followers.
+    pub(crate) is_distant: AtomicBool,
     pub(super) flushed: Flushed,
     pub(crate) book: PeerBook,
     refusals: Mutex<BTreeMap<u64, proto::Refusal>>,
@@ -58,6 +61,7 @@ impl Peers {
             quorum_loss: QuorumLoss::default(),
             sync_notices: Arc::default(),
             concluded: Counter::default(),
+            is_distant: AtomicBool::new(false),
             flushed,
             book,
             refusals: Mutex::default(),

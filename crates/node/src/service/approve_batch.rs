@@ -15,6 +15,7 @@ use interlock_proto::{
     APPROVE_BATCH_MAX, ConversionError, approved_to_wire, cluster_id, denied_to_wire, incarnation,
     intent_from_wire, key_id, v1,
 };
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;
@@ -50,6 +51,10 @@ pub(super) async fn await_outcomes(
     signer: SignerId,
     request: &v1::ApproveBatchRequest,
 ) -> Result<v1::ApproveBatchResponse, Status> {
+    // To its callers, a busy leader looks distant. Their second calls would only add to the load.
+    if !shared.peers.is_distant.load(Ordering::Relaxed) && !shared.raft.is_leader() {
+        return Err(Status::failed_precondition("this node is not ahead of the leader: ask the leader"));
+    }
     if request.items.is_empty() {
         return Ok(v1::ApproveBatchResponse::default());
     }

@@ -4,15 +4,20 @@ use super::PeerService;
 use crate::admission::{CallerInfo, Port};
 use crate::config::Limits;
 use crate::divergence::{ChainAsker, PeerReports};
-use crate::raft::{Peers, join, wire};
+use crate::raft::{Peers, append_in, join, wire};
+use crate::service::GuardService;
 use crate::test_nodes::eventually;
-use crate::test_services::{LoneNode, store};
+use crate::test_services::{LoneNode, from, store};
 use futures::stream::{self, BoxStream, StreamExt as _};
 use interlock_host::Listener;
 use interlock_proto::raft::raft_client::RaftClient;
 use interlock_proto::raft::raft_server::{Raft, RaftServer};
-use interlock_proto::{Identity, raft as proto};
-use interlock_store::{GuardNode, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, Vote};
+use interlock_proto::v1::guard_server::Guard as _;
+use interlock_proto::{Identity, Role, raft as proto, v1};
+use interlock_store::{
+    Entry, GuardNode, LeaderId, LogId, Payload, Snapshot, SnapshotData, SnapshotMeta, StoredMembership, Vote,
+    codec,
+};
 use interlock_tls::Speaks;
 use openraft::network::{RPCOption, v2::RaftNetworkV2 as _};
 use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
@@ -445,4 +450,26 @@ async fn the_state_in_the_question_of_a_peer_is_kept_for_the_comparison() {
         proto::ChainQuestion { sender, log_index: 5, chain: chain.as_bytes().to_vec(), members: None };
     PeerService { heard: heard.clone(), ..service(&node) }.compare_chain(request(question)).await.unwrap();
     assert_eq!(heard.all().get(&5).and_then(|reports| reports.get(&2)), Some(&chain));
+}
+
+/// Bug: under load, signers took a busy leader for a distant one. Their calls to followers cost a quarter of the throughput.
+#[tokio::test]
+async fn only_a_follower_that_hears_of_the_syncs_of_its_leader_lets_signers_wait() {
+    let node = admitted_node().await;
+    let (guard, entry) =
+        (GuardService::new(Arc::clone(&node.shared)), LogId::new(LeaderId { term: 99, node_id: 2 }, 1));
+    let vote = Some(proto::Vote { term: 99, node_id: 2, committed: true });
+    let sender = Some(node_2(&node, known_disk()));
+    let heartbeat = proto::AppendRequest { sender, vote, ..Default::default() };
+    service(&node).append(request(heartbeat.clone())).await.unwrap();
+    eventually("a follower", async || (!node.raft.is_leader()).then_some(())).await;
+    for is_announced in [false, true, false] {
+        let entries = vec![codec::encode_entry(&Entry { log_id: entry, payload: Payload::Blank })];
+        let synced = is_announced.then(proto::LogId::default);
+        for message in [proto::AppendRequest { entries, synced, ..heartbeat.clone() }, heartbeat.clone()] {
+            append_in::accept(&node.peers, 2, message).unwrap();
+            let probe = from("alpha", Role::Signer, v1::ApproveBatchRequest::default());
+            assert_eq!(guard.await_approvals(probe).await.is_ok(), is_announced);
+        }
+    }
 }
