@@ -9,7 +9,7 @@ use prost::Message;
 use prost::bytes::Buf as _;
 use std::any::TypeId;
 use tonic::Status;
-use tonic::codec::{Codec, DecodeBuf, Decoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder};
 use tonic_prost::{ProstCodec, ProstDecoder, ProstEncoder};
 
 /// Approvals in a Tezos record: one of each kind.
@@ -22,6 +22,12 @@ const HEARTBEAT_SIGNATURES_MAX: usize = 1_000 * HOLDER_SIGNATURES_MAX;
 const COSIGNED_MESSAGES_MAX: usize = 2;
 /// Most signers before the one that is asked.
 const COMMITMENTS_MAX: usize = 6;
+
+/// Each call allocates two buffers of this size, which grow if necessary. An approval fits, and the allocator has a fast
+/// path for this size. With tonic's 8 KiB, allocation is a fifth of the processor time of a call.
+const BUFFER_BYTES: usize = 512;
+/// A stream sends its waiting messages when they have this size together. This is tonic's default.
+const SEND_AT_BYTES: usize = 32 * 1024;
 
 /// The field numbers that lead to a part, and how many such parts are allowed.
 type Bound = (&'static [usize], usize);
@@ -71,7 +77,7 @@ where
     type Decoder = CountingDecoder<U>;
 
     fn encoder(&mut self) -> ProstEncoder<T> {
-        self.0.encoder()
+        ProstEncoder::new(BufferSettings::new(BUFFER_BYTES, SEND_AT_BYTES))
     }
 
     fn decoder(&mut self) -> CountingDecoder<U> {
@@ -89,6 +95,10 @@ impl<U: Message + Default + 'static> Decoder for CountingDecoder<U> {
         }
         check::<U>(message.chunk())?;
         self.0.decode(message)
+    }
+
+    fn buffer_settings(&self) -> BufferSettings {
+        BufferSettings::new(BUFFER_BYTES, SEND_AT_BYTES)
     }
 }
 

@@ -7,13 +7,13 @@ use crate::servers::Server;
 use crate::site::Site;
 use crate::slow_sync::Syncs;
 use interlock_bench::Client;
+use interlock_proto::CountingCodec;
 use interlock_tls::test_ca::Authority;
 use std::path::Path;
 use std::time::{Duration, Instant};
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
-use tonic_prost::ProstCodec;
 
 /// A record of the guard has about this size.
 const VALUE_BYTES: usize = 128;
@@ -176,12 +176,12 @@ fn arguments(
 /// One call over one channel.
 async fn unary<Q, A>(channel: &Channel, path: &'static str, request: Q) -> Result<A, String>
 where
-    Q: prost::Message + 'static,
+    Q: prost::Message + Default + 'static,
     A: prost::Message + Default + 'static,
 {
     let mut grpc = Grpc::new(channel.clone());
     grpc.ready().await.map_err(|error| error.to_string())?;
-    let codec: ProstCodec<Q, A> = ProstCodec::default();
+    let codec: CountingCodec<Q, A> = CountingCodec::default();
     let answer = grpc.unary(tonic::Request::new(request), PathAndQuery::from_static(path), codec).await;
     answer.map(tonic::Response::into_inner).map_err(|status| status.to_string())
 }

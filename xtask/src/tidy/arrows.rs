@@ -120,7 +120,7 @@ const ARROWS: [Arrow; 38] = [
         ],
         &[PRIVVAL, STORE, TESTKIT],
     ),
-    arrow(COMPARE, &[BENCH, MESSAGES, CORE, CLIENT, HOST, LEASE, TLS, TESTKIT], &[]),
+    arrow(COMPARE, &[BENCH, MESSAGES, CORE, CLIENT, HOST, LEASE, PROTO, TLS, TESTKIT], &[]),
     arrow(
         "chaos-tests",
         &[CORE, TESTKIT],
@@ -144,7 +144,7 @@ const HOMES: [(&str, &[&str]); 10] = [
     ("openraft", &[STORE, NODE]),
     ("sled", &[STORE]),
     ("prost", &[PROTO, CLIENT, PRIVVAL, WITNESS, COMPARE, FUZZ]),
-    ("tonic-prost", &[PROTO, COMPARE]),
+    ("tonic-prost", &[PROTO]),
     ("tonic-prost-build", &[PROTO]),
     ("protox", &[PROTO, NODE]),
     ("tonic", &[PROTO, NODE, CLIENT, COMPARE, KEYSTORES, TLS, TURMOIL]),
