@@ -5,7 +5,7 @@ use interlock_command::error::CommandError;
 use interlock_history::FileError;
 use std::path::Path;
 
-pub(crate) fn wrong(path: &Path, problem: &dyn std::fmt::Display) -> CliError {
+pub fn wrong(path: &Path, problem: &dyn std::fmt::Display) -> CliError {
     CommandError::InputFile { path: path.to_owned(), problem: problem.to_string() }.into()
 }
 

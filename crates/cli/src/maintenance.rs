@@ -2,11 +2,10 @@
 
 use crate::error::CliError;
 use crate::failover::{FailoverArgs, epoch_of, holder_of};
-use crate::operator::{connect, wrong_argument};
+use crate::operator::{connect, require_none_refused, wrong_argument};
 use crate::output;
 use futures::{StreamExt as _, stream};
 use interlock_client::OperatorClient;
-use interlock_command::error::CommandError;
 use interlock_proto::v1;
 use interlock_proto::v1::set_automation_request::{Change, Subject};
 use serde::Serialize;
@@ -58,11 +57,7 @@ pub(crate) async fn run(args: &FailoverArgs) -> Result<(), CliError> {
     let view = MaintenanceView { moved, held };
     let (moved, refused) = (view.moved.len(), view.held.len());
     output::show(args.output, &view, |_| format!("{moved} lease(s) moved; {signer} holds {refused}\n"))?;
-    if refused == 0 {
-        Ok(())
-    } else {
-        Err(CommandError::SomeRefused { refused, keys: moved + refused }.into())
-    }
+    require_none_refused(refused, moved + refused)
 }
 
 async fn held_by(client: &OperatorClient, signer: &str) -> Result<Vec<v1::Key>, CliError> {

@@ -37,7 +37,7 @@ pub struct OperatorConfig {
 }
 
 /// Reads the configuration, and checks that its certificate files exist.
-pub(crate) fn operator_config(args: &OperatorArgs) -> Result<(ConfigFile, OperatorConfig), CliError> {
+pub fn operator_config(args: &OperatorArgs) -> Result<(ConfigFile, OperatorConfig), CliError> {
     let (file, mut config) =
         ConfigFile::read::<OperatorConfig>(&ConfigKind::Operator.path(args.config.as_deref())?)?;
     config.tls = config.tls.relative_to(file.directory());
@@ -102,13 +102,18 @@ pub fn argument<T, E: std::fmt::Display>(
 }
 
 /// An error about the value of an argument.
-pub(crate) fn wrong_argument(argument: &'static str, value: &str, problem: impl Into<String>) -> CliError {
+pub fn wrong_argument(argument: &'static str, value: &str, problem: impl Into<String>) -> CliError {
     CommandError::Argument { argument, value: value.to_owned(), problem: problem.into() }.into()
 }
 
 /// Checks the names of signers in an option.
 pub(crate) fn check_signers(option: &'static str, names: &[String]) -> Result<(), CliError> {
     names.iter().try_for_each(|name| argument(option, name, Identity::new(name, Role::Signer)).map(drop))
+}
+
+/// The result of a command that has listed the keys that were refused.
+pub(crate) fn require_none_refused(refused: usize, keys: usize) -> Result<(), CliError> {
+    if refused == 0 { Ok(()) } else { Err(CommandError::SomeRefused { refused, keys }.into()) }
 }
 
 /// Checks a reason for the audit trail.

@@ -259,11 +259,7 @@ impl Machine {
 
     /// Ends the wait for `call`. Returns false if the call was abandoned: then its answer must be ignored.
     fn accept_answer(&mut self, call: u64) -> bool {
-        let expected = self.call == Some(call);
-        if expected {
-            self.call = None;
-        }
-        expected
+        self.call.take_if(|awaited| *awaited == call).is_some()
     }
 
     fn new_call(&mut self) -> u64 {

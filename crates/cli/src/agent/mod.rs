@@ -3,7 +3,7 @@
 use crate::error::CliError;
 use crate::error::start::at_start;
 use crate::output::{self, OutputFormat};
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use interlock_agent::{Agent, AgentConfig, AgentError, ConfigError, FenceConfig, Timeline, guard_child};
 use interlock_command::config::location::ConfigKind;
 use interlock_command::config::{ConfigFile, check_identity, guard_list, require_tls};
@@ -21,88 +21,78 @@ use tokio::task::JoinSet;
 #[derive(Debug, Subcommand)]
 pub(crate) enum AgentCommand {
     /// Run the agent until it is stopped: it holds the identity lease of the key, or waits for it
-    Start(AgentStartArgs),
+    Start {
+        /// The agent's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/agent.toml]
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+        /// Log format; RUST_LOG selects the lines
+        #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
+        log_format: LogFormat,
+        /// Stop when stdin closes, so that this process does not outlive its parent
+        #[arg(long, hide = true)]
+        end_with_stdin: bool,
+    },
     /// Check a configuration and show the resulting times
-    Check(AgentCheckArgs),
+    Check {
+        /// The agent's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/agent.toml]
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
     /// Kill the validator's unit after its agent was killed: for ExecStopPost of the agent's service
-    Fence(AgentFenceArgs),
+    Fence {
+        /// The agent's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/agent.toml]
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+    },
     /// What the agent starts itself: holds the deadline, and kills
     #[command(hide = true)]
     Watchdog,
     /// What the watchdog starts itself: binds a program's life to its own
     #[command(hide = true)]
-    GuardChild(GuardChildArgs),
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct AgentStartArgs {
-    /// The agent's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/agent.toml]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-    /// Log format; RUST_LOG selects the lines
-    #[arg(long, value_name = "FORMAT", value_enum, default_value_t = LogFormat::Text)]
-    pub(crate) log_format: LogFormat,
-    /// Stop when stdin closes, so that this process does not outlive its parent
-    #[arg(long, hide = true)]
-    pub(crate) end_with_stdin: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct AgentCheckArgs {
-    /// The agent's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/agent.toml]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct AgentFenceArgs {
-    /// The agent's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/agent.toml]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct GuardChildArgs {
-    /// Process id of the watchdog
-    #[arg(long)]
-    pub(crate) parent: u32,
-    /// Program and arguments
-    #[arg(last = true, required = true)]
-    pub(crate) command: Vec<String>,
+    GuardChild {
+        /// Process id of the watchdog
+        #[arg(long)]
+        parent: u32,
+        /// Program and arguments
+        #[arg(last = true, required = true)]
+        command: Vec<String>,
+    },
 }
 
 pub(crate) async fn run(command: &AgentCommand) -> Result<(), CliError> {
     match command {
-        AgentCommand::Start(args) => start(args).await,
-        AgentCommand::Check(args) => check(args),
-        AgentCommand::Fence(args) => fence(args),
+        AgentCommand::Start { config, log_format, end_with_stdin } => {
+            start(config.as_deref(), *log_format, *end_with_stdin).await
+        }
+        AgentCommand::Check { config, output } => check(config.as_deref(), *output),
+        AgentCommand::Fence { config } => fence(config.as_deref()),
         AgentCommand::Watchdog => watchdog(),
-        AgentCommand::GuardChild(args) => Err(guard_child(args.parent, &args.command).into()),
+        AgentCommand::GuardChild { parent, command } => Err(guard_child(*parent, command).into()),
     }
 }
 
-async fn start(args: &AgentStartArgs) -> Result<(), CliError> {
+async fn start(named: Option<&Path>, log_format: LogFormat, end_with_stdin: bool) -> Result<(), CliError> {
     survive_hangup().map_err(CommandError::Signals)?;
-    logging::start(args.log_format);
-    let path = ConfigKind::Agent.path(args.config.as_deref()).map_err(at_start)?;
+    logging::start(log_format);
+    let path = ConfigKind::Agent.path(named).map_err(at_start)?;
     let (config, _) = read(&path).map_err(at_start)?;
     let mut step_down = signal(SignalKind::user_defined1()).map_err(CommandError::Signals)?;
     let mut agent = Box::pin(Agent::start(&config)).await.map_err(at_start)?;
-    logging::note(args.log_format, &format!("agent {} runs for key {}", agent.holder(), config.key));
+    logging::note(log_format, &format!("agent {} runs for key {}", agent.holder(), config.key));
     let _following = JoinSet::from_iter([guard_list::follow(path, agent.channels().clone())]);
-    let shutdown = wait_for_shutdown(args.end_with_stdin);
+    let shutdown = wait_for_shutdown(end_with_stdin);
     tokio::pin!(shutdown);
     loop {
         tokio::select! {
             ended = agent.ended() => return Ok(ended?),
             _ = step_down.recv() => {
-                logging::note(args.log_format, "stepping down after SIGUSR1");
+                logging::note(log_format, "stepping down after SIGUSR1");
                 agent.step_down();
             }
             reason = &mut shutdown => {
-                logging::note(args.log_format, &format!("shutting down after {}", reason.map_err(CommandError::Signals)?));
+                logging::note(log_format, &format!("shutting down after {}", reason.map_err(CommandError::Signals)?));
                 agent.stop();
                 return Ok(agent.ended().await?);
             }
@@ -123,8 +113,8 @@ struct TimelineView {
     ttl_ms: u64,
 }
 
-fn check(args: &AgentCheckArgs) -> Result<(), CliError> {
-    let path = ConfigKind::Agent.path(args.config.as_deref())?;
+fn check(named: Option<&Path>, format: OutputFormat) -> Result<(), CliError> {
+    let path = ConfigKind::Agent.path(named)?;
     let (config, timeline) = read(&path)?;
     check_identity(&path, &config.tls, &[Role::Signer])?;
     interlock_agent::verify_hooks(&config).map_err(AgentError::Config)?;
@@ -140,7 +130,7 @@ fn check(args: &AgentCheckArgs) -> Result<(), CliError> {
         kill_margin_ms: millis(timeline.kill_margin),
         ttl_ms: millis(timeline.ttl),
     };
-    output::show(args.output, &view, render)
+    output::show(format, &view, render)
 }
 
 fn render(view: &TimelineView) -> String {
@@ -159,11 +149,11 @@ fn render(view: &TimelineView) -> String {
 ///
 /// An older agent, or one without a directory from systemd, leaves no record. Then `EXIT_CODE` and `EXIT_STATUS` of
 /// systemd decide, and the section `[unit]` of the configuration names the unit.
-fn fence(args: &AgentFenceArgs) -> Result<(), CliError> {
+fn fence(named: Option<&Path>) -> Result<(), CliError> {
     let [code, status] = ["EXIT_CODE", "EXIT_STATUS"].map(|name| std::env::var(name).unwrap_or_default());
     let mut is_fenced = interlock_agent::fence_recorded()?;
     if !is_fenced && !has_dealt_with_validator(&code, &status) {
-        let (_, config) = ConfigFile::read::<FenceConfig>(&ConfigKind::Agent.path(args.config.as_deref())?)?;
+        let (_, config) = ConfigFile::read::<FenceConfig>(&ConfigKind::Agent.path(named)?)?;
         is_fenced = interlock_agent::fence(config)?;
     }
     if is_fenced {

@@ -9,12 +9,12 @@ mod tests;
 use crate::confirm::ConfirmArgs;
 use crate::error::CliError;
 use crate::input_file;
-use crate::operator::{OperatorArgs, connect, reason};
+use crate::operator::{OperatorArgs, connect, reason, require_none_refused};
 use crate::output::{self, OutputFormat};
 use clap::Args;
 use file::{KeySection, KeysFile, WantedKey};
 use interlock_client::{OperatorClient, OperatorError};
-use interlock_command::error::{CommandError, codes};
+use interlock_command::error::codes;
 use interlock_core::text::word;
 use interlock_proto::{policy_to_wire, v1};
 use plan::Step;
@@ -92,9 +92,7 @@ pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
             Err(error) => return Err(error.into()),
         }
     }
-    if refused > 0 {
-        return Err(CommandError::SomeRefused { refused, keys: wanted.len() }.into());
-    }
+    require_none_refused(refused, wanted.len())?;
     remaining(steps.iter().filter(|step| matches!(step, Step::Waits(_) | Step::Retired(_))).count())
 }
 

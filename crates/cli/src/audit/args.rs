@@ -10,7 +10,12 @@ pub(crate) enum AuditCommand {
     /// Show the newest records of one node
     Tail(AuditTailArgs),
     /// Check that each record follows from the previous one
-    Verify(AuditVerifyArgs),
+    Verify {
+        #[command(flatten)]
+        source: AuditSourceArgs,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
     /// Write all records that are kept, oldest first, one line of JSON each
     Export(AuditSourceArgs),
     /// Write what happened in a period, for an audit
@@ -49,14 +54,6 @@ pub(crate) struct AuditSourceArgs {
     /// Data directory of a node on this machine, which may run; no node is asked
     #[arg(long, value_name = "DIR", conflicts_with = "config")]
     pub(crate) data_dir: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct AuditVerifyArgs {
-    #[command(flatten)]
-    pub(crate) source: AuditSourceArgs,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
 }
 
 #[derive(Debug, Args)]

@@ -7,7 +7,7 @@ pub(crate) mod source;
 use crate::error::{CliError, codes};
 use crate::operator::{connect, read_key};
 use crate::output::{self, OutputFormat, table};
-use args::{AuditCommand, AuditSourceArgs, AuditTailArgs, AuditVerifyArgs};
+use args::{AuditCommand, AuditSourceArgs, AuditTailArgs};
 use interlock_client::OperatorClient;
 use interlock_core::{KeyId, LogPosition};
 use interlock_node::{ChainCheck, ChainReport};
@@ -64,7 +64,7 @@ struct PlaceView {
 pub(crate) async fn run(command: &AuditCommand) -> Result<(), CliError> {
     match command {
         AuditCommand::Tail(args) => tail(args).await,
-        AuditCommand::Verify(args) => verify(args).await,
+        AuditCommand::Verify { source, output } => verify(source, *output).await,
         AuditCommand::Export(args) => export(args).await,
         AuditCommand::Report(args) => report::run(args).await,
     }
@@ -134,15 +134,15 @@ async fn export(args: &AuditSourceArgs) -> Result<(), CliError> {
     require_undamaged(&source.read_all(|page| show(OutputFormat::Json, page.records, false)).await?)
 }
 
-async fn verify(args: &AuditVerifyArgs) -> Result<(), CliError> {
-    let (mut source, mut check) = (Source::open(&args.source)?, ChainCheck::default());
+async fn verify(args: &AuditSourceArgs, format: OutputFormat) -> Result<(), CliError> {
+    let (mut source, mut check) = (Source::open(args)?, ChainCheck::default());
     let damage = source.read_all(|page| {
         page.stored.iter().for_each(|stored| check.add(stored));
         Ok(())
     });
     let damage = damage.await?;
     let report = check.finish();
-    output::show(args.output, &VerifyView::read(source.node_id(), &report), render_verified)?;
+    output::show(format, &VerifyView::read(source.node_id(), &report), render_verified)?;
     if let Some(first) = report.breaks.first() {
         let problem = format!(
             "at {} the chain is {}, but the previous record gives {} ({} such places)",

@@ -25,7 +25,12 @@ pub(crate) enum BackupCommand {
     /// Save the state of the running guard cluster to a file
     Save(BackupSaveArgs),
     /// Check a backup and show its contents
-    Verify(BackupVerifyArgs),
+    Verify {
+        /// The backup
+        file: PathBuf,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
     /// Create the first node of a new cluster from a backup; prints the new cluster ID
     Restore(BackupRestoreArgs),
 }
@@ -43,14 +48,6 @@ pub(crate) struct BackupSaveArgs {
     /// Number of backups to keep in --dir; older ones are removed after the new one is verified
     #[arg(long, value_name = "N", requires = "dir", conflicts_with = "out")]
     pub(crate) keep: Option<NonZeroUsize>,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct BackupVerifyArgs {
-    /// The backup
-    pub(crate) file: PathBuf,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
 }
@@ -74,7 +71,7 @@ pub(crate) struct BackupRestoreArgs {
 pub(crate) async fn run(command: &BackupCommand) -> Result<(), CliError> {
     match command {
         BackupCommand::Save(args) => save(args).await,
-        BackupCommand::Verify(args) => verify(args),
+        BackupCommand::Verify { file, output } => verify(file, *output),
         BackupCommand::Restore(args) => restore_backup(args).await,
     }
 }
@@ -175,9 +172,9 @@ fn prune(new: &Path, cluster: ClusterId, keep: NonZeroUsize) -> Result<Vec<PathB
     Ok(pruned.removed)
 }
 
-fn verify(args: &BackupVerifyArgs) -> Result<(), CliError> {
-    let backup = Backup::read(&RealDisk, &args.file).map_err(|error| CliError::backup(&args.file, error))?;
-    output::show(args.output, &BackupView::of(&backup.label), render)
+fn verify(file: &Path, format: OutputFormat) -> Result<(), CliError> {
+    let backup = Backup::read(&RealDisk, file).map_err(|error| CliError::backup(file, error))?;
+    output::show(format, &BackupView::of(&backup.label), render)
 }
 
 async fn restore_backup(args: &BackupRestoreArgs) -> Result<(), CliError> {

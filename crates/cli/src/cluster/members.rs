@@ -1,10 +1,10 @@
 //! `interlock cluster members|add|remove|replace|set-address`: shows and changes the members, one committed step at a
 //! time.
 
-use crate::cluster::args::{AddressArgs, ChangeArgs, ClusterMembersArgs};
+use crate::cluster::args::{AddressArgs, ChangeArgs};
 use crate::error::{CliError, codes};
-use crate::operator::connect;
-use crate::output::{self, cell, table};
+use crate::operator::{OperatorArgs, connect};
+use crate::output::{self, OutputFormat, cell, table};
 use interlock_client::{OperatorClient, OperatorError};
 use interlock_proto::v1;
 use interlock_proto::v1::change_members_request::Goal;
@@ -42,9 +42,8 @@ struct ChangeView {
     members: MembersView,
 }
 
-pub(crate) async fn show(args: &ClusterMembersArgs) -> Result<(), CliError> {
-    let view = read(connect(&args.operator)?.members().await?)?;
-    output::show(args.output, &view, render)
+pub(crate) async fn show(operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliError> {
+    output::show(format, &read(connect(operator)?.members().await?)?, render)
 }
 
 pub(super) fn new_member(node_id: u64, addresses: &AddressArgs) -> v1::NewMember {

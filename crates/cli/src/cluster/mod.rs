@@ -6,9 +6,9 @@ mod raise_rules;
 pub(crate) mod status;
 
 use crate::error::{CliError, codes};
-use crate::operator::connect;
-use crate::output;
-use args::{ClusterAddArgs, ClusterCommand, ClusterTransferArgs};
+use crate::operator::{OperatorArgs, connect};
+use crate::output::{self, OutputFormat};
+use args::{ClusterAddArgs, ClusterCommand};
 use interlock_proto::v1::{self, change_members_request::Goal};
 use members::new_member;
 use serde::Serialize;
@@ -22,29 +22,29 @@ struct TransferView {
 
 pub(crate) async fn run(command: &ClusterCommand) -> Result<(), CliError> {
     match command {
-        ClusterCommand::Status(args) => status::status(args).await,
-        ClusterCommand::Members(args) => members::show(args).await,
+        ClusterCommand::Status { operator, wait, output } => status::status(operator, *wait, *output).await,
+        ClusterCommand::Members { operator, output } => members::show(operator, *output).await,
         ClusterCommand::Add(ClusterAddArgs { id, addresses, change }) => {
             members::change(Goal::Add(new_member(*id, addresses)), *id, change).await
         }
-        ClusterCommand::Remove(args) => members::change(Goal::Remove(args.id), args.id, &args.change).await,
-        ClusterCommand::Replace(args) => {
-            let with = Some(new_member(args.new_id, &args.addresses));
-            let goal = Goal::Replace(v1::Replacement { old_node_id: args.old_id, with });
-            members::change(goal, args.new_id, &args.change).await
+        ClusterCommand::Remove { id, change } => members::change(Goal::Remove(*id), *id, change).await,
+        ClusterCommand::Replace { old_id, new_id, addresses, change } => {
+            let with = Some(new_member(*new_id, addresses));
+            members::change(Goal::Replace(v1::Replacement { old_node_id: *old_id, with }), *new_id, change)
+                .await
         }
         ClusterCommand::SetAddress(ClusterAddArgs { id, addresses, change }) => {
             members::change(Goal::SetAddress(new_member(*id, addresses)), *id, change).await
         }
         ClusterCommand::RaiseRules(args) => raise_rules::raise(args).await,
-        ClusterCommand::TransferLeader(args) => transfer_leader(args).await,
+        ClusterCommand::TransferLeader { operator, to, output } => transfer(operator, *to, *output).await,
     }
 }
 
-async fn transfer_leader(args: &ClusterTransferArgs) -> Result<(), CliError> {
-    let (leader, already) = connect(&args.operator)?.transfer_leader(args.to).await?;
+async fn transfer(operator: &OperatorArgs, to: Option<u64>, format: OutputFormat) -> Result<(), CliError> {
+    let (leader, already) = connect(operator)?.transfer_leader(to).await?;
     let what = if already { "was the leader already" } else { "is the leader now" };
-    output::show(args.output, &transferred(args.to, leader, already)?, |_| format!("node {leader} {what}\n"))
+    output::show(format, &transferred(to, leader, already)?, |_| format!("node {leader} {what}\n"))
 }
 
 /// If the requested node does not answer, the voters elect another one. The command then fails.

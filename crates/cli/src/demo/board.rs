@@ -115,12 +115,10 @@ impl Status for Board {
 /// The line about the guard nodes.
 pub(super) fn nodes(leader: Option<u64>, dead: &BTreeSet<u64>) -> String {
     let nodes = (1..=NODE_COUNT).map(|id| {
-        let role = if dead.contains(&id) {
-            "killed"
-        } else if leader == Some(id) {
-            "leader"
-        } else {
-            "follower"
+        let role = match leader {
+            _ if dead.contains(&id) => "killed",
+            Some(leader) if leader == id => "leader",
+            _ => "follower",
         };
         format!("{id} {role}")
     });

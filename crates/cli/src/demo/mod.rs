@@ -13,7 +13,7 @@ mod world;
 
 use crate::error::CliError;
 use crate::output::{self, OutputFormat};
-use crate::pki::PkiError;
+use crate::pki::{PkiError, random};
 use clap::Args;
 use interlock_client::OperatorError;
 use interlock_command::shutdown::wait_for_shutdown;
@@ -129,13 +129,6 @@ fn render(summary: &Summary) -> String {
         summary.refused_double_signs,
         output::table(["WHAT HAPPENED", "MS WITHOUT A SIGNATURE"], rows)
     )
-}
-
-fn random<const N: usize>() -> Result<[u8; N], DemoError> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes)
-        .map_err(|error| DemoError::Other(format!("the operating system gives no random bytes: {error}")))?;
-    Ok(bytes)
 }
 
 #[cfg(test)]

@@ -4,8 +4,8 @@
 use interlock_agent::{
     AgentError, ConfigError as AgentConfigError, ControlError, LockError as AgentLockError,
 };
-use interlock_client::{GetKeyError, OperatorError};
-use interlock_command::error::classify::{key_code, key_file_code, tls_code, token_code};
+use interlock_client::OperatorError;
+use interlock_command::error::classify::{guard_code, key_code, key_file_code, tls_code, token_code};
 use interlock_command::error::codes::{self, Code};
 use interlock_disk::LockError;
 use interlock_node::config::WebhookError;
@@ -171,9 +171,8 @@ pub(crate) fn agent_code(error: &AgentError) -> &'static Code {
         AgentError::Config(_) | AgentError::Channels(_) => &codes::CONFIG_WRONG,
         AgentError::NotASigner { .. } => &codes::SIGNER_MISMATCH,
         AgentError::Lock(AgentLockError::Held { .. }) => &codes::AGENT_LOCKED,
-        AgentError::Guard(GetKeyError::Unavailable { .. }) => &codes::UNAVAILABLE,
-        AgentError::Guard(GetKeyError::Refused { .. }) => &codes::REFUSED,
-        AgentError::Guard(GetKeyError::Malformed(_)) | AgentError::Malformed(_) => &codes::ANSWER_UNREADABLE,
+        AgentError::Guard(error) => guard_code(error),
+        AgentError::Malformed(_) => &codes::ANSWER_UNREADABLE,
         AgentError::OtherCluster { .. }
         | AgentError::NotRegistered { .. }
         | AgentError::SignPath { .. }

@@ -13,31 +13,29 @@ use interlock_command::config::ConfigError;
 use interlock_command::error::classify::{key_code, signer_code};
 use interlock_command::error::codes::Code;
 use interlock_command::error::{CommandError, Failure};
-use interlock_node::{BackupError, FormatError, RestoreError, RevocationError, StopError};
+use interlock_node::{BackupError, FormatError, RestoreError, RevocationError};
 use interlock_proto::ConversionError;
-use interlock_signer::{KeyError, SharesError, SplitKeyError, ValidatorError};
-use std::path::{Path, PathBuf};
+use interlock_signer::{KeyError, SharesError, SplitKeyError};
+use std::fmt::Display;
+use std::path::Path;
 
-/// An error of a crate that only `interlock-chaos` uses.
-type ToolError = Box<dyn std::error::Error + Send + Sync>;
+type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, derive_more::From)]
 pub enum CliError {
     /// A failure that only one place reports, and that has no other error as its cause.
     #[error("{message}")]
     Plain { code: &'static Code, message: String },
+    /// A failure that only one place reports, with the error that caused it.
+    #[error("{context}: {source}")]
+    Caused { code: &'static Code, context: String, source: AnyError },
     #[error(transparent)]
-    Command(#[from] CommandError),
+    #[from(CommandError, ConfigError, interlock_signer::StartError)]
+    Command(CommandError),
     #[error(transparent)]
     Pki(#[from] PkiError),
     #[error("{problem}")]
     ClaimMissing { problem: String },
-    #[error("{}: {error}", path.display())]
-    Validator {
-        path: PathBuf,
-        #[source]
-        error: Box<ValidatorError>,
-    },
     #[error(transparent)]
     KeyFile(Box<KeyError>),
     #[error(transparent)]
@@ -62,93 +60,33 @@ pub enum CliError {
         "{name} was not a validator at height {height} (jailed or unbonded), so missing signatures prove nothing"
     )]
     NoValidator { name: String, height: u64 },
-    #[error("{}: {error}", path.display())]
-    Backup {
-        path: PathBuf,
-        #[source]
-        error: Box<BackupError>,
-    },
     #[error("nothing was restored: {0}")]
+    #[from(RestoreError)]
     Restore(#[source] Box<RestoreError>),
     #[error(transparent)]
     Operator(#[from] OperatorError),
     #[error(transparent)]
     Revocations(#[from] RevocationError),
-    #[error("the test message did not reach the webhook: {0}")]
-    WebhookTest(#[source] interlock_node::TestWebhookError),
-    #[error("unreadable answer from the guard node: {problem}")]
-    Answer { problem: String },
     #[error("cannot format the node: {0}")]
+    #[from(FormatError)]
     Format(#[source] Box<FormatError>),
     #[error("cannot start the node: {0}")]
+    #[from(interlock_node::StartError)]
     Node(#[source] Box<interlock_node::StartError>),
     /// An error at the start of a service that may disappear without a change by an operator.
     #[error("{0}")]
     NotReady(#[source] Box<Self>),
-    #[error("the node stopped: {0}")]
-    NodeStopped(#[source] StopError),
     #[error("the agent failed: {0}")]
+    #[from(AgentError)]
     Agent(#[source] Box<AgentError>),
     #[error(transparent)]
     Watchdog(#[from] WatchdogError),
     #[error(transparent)]
     GuardChild(#[from] GuardChildError),
-    #[error("the measurement failed: {0}")]
-    Bench(#[source] ToolError),
     #[error(transparent)]
     Demo(#[from] DemoError),
-    #[error("the run was unsafe: {first}")]
-    ChaosUnsafe { first: String },
-    #[error("the cluster did not recover: {first}")]
-    ChaosNotLive { first: String },
-    #[error("the run was inconclusive: {first}")]
-    ChaosUnproven { first: String },
-    #[error("the run failed: {0}")]
-    Chaos(#[source] ToolError),
-    #[error("the run failed: a thread panicked, as shown above")]
-    ChaosPanicked,
     #[error(transparent)]
-    Scenario(ToolError),
-    #[error("cannot start {}: {source}", path.display())]
-    ToolsMissing { path: PathBuf, source: std::io::Error },
-    #[error("no preset has the name {name:?}")]
-    NoSuchPreset { name: String },
-}
-
-impl From<RestoreError> for CliError {
-    fn from(error: RestoreError) -> Self {
-        Self::Restore(Box::new(error))
-    }
-}
-
-impl From<FormatError> for CliError {
-    fn from(error: FormatError) -> Self {
-        Self::Format(Box::new(error))
-    }
-}
-
-impl From<interlock_node::StartError> for CliError {
-    fn from(error: interlock_node::StartError) -> Self {
-        Self::Node(Box::new(error))
-    }
-}
-
-impl From<ConfigError> for CliError {
-    fn from(error: ConfigError) -> Self {
-        Self::Command(error.into())
-    }
-}
-
-impl From<interlock_signer::StartError> for CliError {
-    fn from(error: interlock_signer::StartError) -> Self {
-        Self::Command(error.into())
-    }
-}
-
-impl From<AgentError> for CliError {
-    fn from(error: AgentError) -> Self {
-        Self::Agent(Box::new(error))
-    }
+    Scenario(AnyError),
 }
 
 impl From<ConversionError> for CliError {
@@ -158,28 +96,31 @@ impl From<ConversionError> for CliError {
 }
 
 impl CliError {
-    pub(crate) fn new(code: &'static Code, message: impl Into<String>) -> Self {
+    pub fn new(code: &'static Code, message: impl Into<String>) -> Self {
         Self::Plain { code, message: message.into() }
     }
 
+    pub fn caused(code: &'static Code, context: impl Display, source: impl Into<AnyError>) -> Self {
+        Self::Caused { code, context: context.to_string(), source: source.into() }
+    }
+
     /// The answer of a guard node is unreadable.
-    pub(crate) fn answer(problem: impl ToString) -> Self {
-        Self::Answer { problem: problem.to_string() }
+    pub(crate) fn answer(problem: impl Display) -> Self {
+        Self::new(&codes::ANSWER_UNREADABLE, format!("unreadable answer from the guard node: {problem}"))
     }
 
     pub(crate) fn backup(path: &Path, error: BackupError) -> Self {
-        Self::Backup { path: path.to_owned(), error: Box::new(error) }
+        Self::caused(classify::backup_code(&error), path.display(), error)
     }
 }
 
 impl Failure for CliError {
     fn code(&self) -> &'static Code {
         match self {
-            Self::Plain { code, .. } => code,
+            Self::Plain { code, .. } | Self::Caused { code, .. } => code,
             Self::Command(error) => error.code(),
             Self::Pki(error) => error.code(),
             Self::ClaimMissing { .. } => &codes::CLAIM_MISSING,
-            Self::Validator { .. } => &codes::VALIDATOR_UNUSABLE,
             Self::KeyFile(error) => key_code(error),
             Self::Shares(error) => classify::shares_code(error),
             Self::SplitKey(SplitKeyError::Start(error)) => signer_code(error),
@@ -191,26 +132,16 @@ impl Failure for CliError {
             Self::ChainHead { .. } => &codes::CHAIN_HEAD_UNKNOWN,
             Self::StillSigns { .. } => &codes::KEY_STILL_SIGNS,
             Self::NoValidator { .. } => &codes::NO_VALIDATOR,
-            Self::Backup { error, .. } => classify::backup_code(error),
             Self::Restore(error) => classify::restore_code(error),
             Self::Revocations(error) => classify::revocation_code(error),
             Self::Operator(error) => classify::operator_code(error),
-            Self::WebhookTest(_) => &codes::WEBHOOK_TEST,
-            Self::Answer { .. } => &codes::ANSWER_UNREADABLE,
             Self::Format(error) => classify::format_code(error),
             Self::Node(error) => classify::node_code(error),
             Self::NotReady(error) => error.code(),
-            Self::NodeStopped(error) => classify::stop_code(error),
             Self::Agent(error) => classify::agent_code(error),
             Self::Watchdog(_) | Self::GuardChild(_) => &codes::AGENT_WATCHDOG,
-            Self::Bench(_) => &codes::BENCH_FAILED,
             Self::Demo(_) => &codes::DEMO_FAILED,
-            Self::ChaosUnsafe { .. } => &codes::CHAOS_UNSAFE,
-            Self::ChaosNotLive { .. } => &codes::CHAOS_NOT_LIVE,
-            Self::ChaosUnproven { .. } => &codes::CHAOS_UNPROVEN,
-            Self::Chaos(_) | Self::ChaosPanicked => &codes::CHAOS_FAILED,
-            Self::Scenario(_) | Self::NoSuchPreset { .. } => &codes::SCENARIO_WRONG,
-            Self::ToolsMissing { .. } => &codes::TOOLS_MISSING,
+            Self::Scenario(_) => &codes::SCENARIO_WRONG,
         }
     }
 

@@ -6,7 +6,7 @@ use crate::key::args::{KeyAddArgs, OldClusterFlags, OnOff, PolicyFlags, Protocol
 use crate::key::change::{ChangeView, read_after};
 use crate::key::read_validator::{describe, height_zero, unusable};
 use crate::key::signer_names::unknown_signers;
-use crate::operator::{argument, connect, wrong_argument};
+use crate::operator::{argument, check_signers, connect, wrong_argument};
 use crate::output;
 use crate::signing_history::{claim, parse_root, protocol};
 use interlock_client::KeyState;
@@ -20,7 +20,7 @@ use interlock_history::cometbft::LastSigned;
 use interlock_history::state_files::{StateFile, claim_of, newest};
 use interlock_history::tezos_files;
 use interlock_messages::tezos;
-use interlock_proto::{Identity, Role, claim_to_wire, v1};
+use interlock_proto::{claim_to_wire, v1};
 use interlock_signer::{Validator, comet_rpc, parse_public_key};
 use std::path::Path;
 
@@ -360,9 +360,7 @@ fn combined_claim(
 /// Checks all arguments before any request is sent.
 fn request(args: &KeyAddArgs, subject: &Subject) -> Result<v1::AddKeyRequest, CliError> {
     argument("--name", &args.name, KeyName::parse(&args.name))?;
-    for signer in &args.signers {
-        argument("--signer", signer, Identity::new(signer, Role::Signer))?;
-    }
+    check_signers("--signer", &args.signers)?;
     let protocol = match args.testnet_run {
         Some(_) => cometbft_only(args, "--testnet-run").map(|()| "cometbft-testnet")?,
         None => args.protocol.name(),
@@ -389,13 +387,8 @@ fn request(args: &KeyAddArgs, subject: &Subject) -> Result<v1::AddKeyRequest, Cl
 }
 
 fn parse_chain(args: &KeyAddArgs) -> Result<String, CliError> {
-    let wrong = |argument, problem: &str| {
-        wrong_argument(
-            argument,
-            &args.chain_id.clone().or(args.genesis_validators_root.clone()).unwrap_or_default(),
-            problem,
-        )
-    };
+    let given = args.chain_id.as_deref().or(args.genesis_validators_root.as_deref()).unwrap_or_default();
+    let wrong = |argument, problem: &str| wrong_argument(argument, given, problem);
     match (args.protocol, &args.chain_id, &args.genesis_validators_root) {
         (ProtocolName::Ethereum, None, Some(root)) => {
             let root = parse_root(root).map(|root| root.to_string());

@@ -2,7 +2,7 @@
 
 use crate::confirm::ConfirmArgs;
 use crate::key::all::args::{
-    KeyAddAllArgs, KeyExportAllArgs, KeyFreezeAllArgs, KeyImportAllArgs, KeyUnfreezeAllArgs,
+    KeyAddAllArgs, KeyFreezeAllArgs, KeyImportAllArgs, KeyUnfreezeAllArgs, NetworkArgs,
 };
 use crate::key::check_stopped::KeyCheckStoppedArgs;
 use crate::key::explain::args::KeyExplainArgs;
@@ -18,13 +18,33 @@ pub(crate) enum KeyCommand {
     /// Add a key
     Add(KeyAddArgs),
     /// Read public key, chain ID and last signature of a stopped CometBFT validator, for `key add --validator`
-    ReadValidator(KeyReadValidatorArgs),
+    ReadValidator {
+        /// Home directory of the stopped node, which contains `config` and `data`
+        #[arg(long, value_name = "DIR")]
+        home: PathBuf,
+        /// The key never signed anything, anywhere
+        #[arg(long)]
+        never_signed: bool,
+    },
     /// Check in new blocks of a CometBFT chain that a validator has stopped signing
     CheckStopped(KeyCheckStoppedArgs),
     /// List all keys
-    List(KeyListArgs),
+    List {
+        #[command(flatten)]
+        operator: OperatorArgs,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
     /// Show one key
-    Show(KeyShowArgs),
+    Show {
+        /// Name of the key
+        #[arg(value_parser = key_name)]
+        name: String,
+        #[command(flatten)]
+        operator: OperatorArgs,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
     /// Show whether the next request of a key would be approved, by which rule, and what to do
     Explain(KeyExplainArgs),
     /// Change the settings of a key
@@ -50,7 +70,12 @@ pub(crate) enum KeyCommand {
     /// Raise the watermarks of all keys of an Ethereum network from one file
     ImportAll(KeyImportAllArgs),
     /// Print the signing history of all keys of an Ethereum network as one file (EIP-3076)
-    ExportAll(KeyExportAllArgs),
+    ExportAll {
+        #[command(flatten)]
+        operator: OperatorArgs,
+        #[command(flatten)]
+        network: NetworkArgs,
+    },
     /// Stop all keys of an Ethereum network until `key unfreeze-all`
     FreezeAll(KeyFreezeAllArgs),
     /// Let frozen keys of an Ethereum network sign again
@@ -197,35 +222,6 @@ pub(crate) struct KeyAddArgs {
     pub(crate) comet_rpc: Option<String>,
     #[command(flatten)]
     pub(crate) confirm: ConfirmArgs,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct KeyReadValidatorArgs {
-    /// Home directory of the stopped node, which contains `config` and `data`
-    #[arg(long, value_name = "DIR")]
-    pub(crate) home: PathBuf,
-    /// The key never signed anything, anywhere
-    #[arg(long)]
-    pub(crate) never_signed: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct KeyListArgs {
-    #[command(flatten)]
-    pub(crate) operator: OperatorArgs,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct KeyShowArgs {
-    /// Name of the key
-    #[arg(value_parser = key_name)]
-    pub(crate) name: String,
-    #[command(flatten)]
-    pub(crate) operator: OperatorArgs,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
 }

@@ -14,18 +14,20 @@ mod transfer;
 pub(crate) mod view;
 
 use crate::error::CliError;
-use crate::operator::{connect, read_key_and_pause};
-use crate::output;
-use args::{KeyCommand, KeyListArgs, KeyShowArgs};
+use crate::operator::{OperatorArgs, connect, read_key_and_pause};
+use crate::output::{self, OutputFormat};
+use args::KeyCommand;
 use view::{KeyView, render_key, render_keys};
 
 pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
     match command {
         KeyCommand::Add(args) => add::add(args).await,
-        KeyCommand::ReadValidator(args) => read_validator::read_validator(args),
+        KeyCommand::ReadValidator { home, never_signed } => {
+            read_validator::read_validator(home, *never_signed)
+        }
         KeyCommand::CheckStopped(args) => check_stopped::check_stopped(args).await,
-        KeyCommand::List(args) => list(args).await,
-        KeyCommand::Show(args) => show(args).await,
+        KeyCommand::List { operator, output } => list(operator, *output).await,
+        KeyCommand::Show { name, operator, output } => show(name, operator, *output).await,
         KeyCommand::Explain(args) => explain::explain(args).await,
         KeyCommand::Policy(args) => change::policy(args).await,
         KeyCommand::Signers(args) => change::signers(args).await,
@@ -38,22 +40,22 @@ pub(crate) async fn run(command: &KeyCommand) -> Result<(), CliError> {
         KeyCommand::Export(args) => transfer::export(args).await,
         KeyCommand::AddAll(args) => all::add_all(args).await,
         KeyCommand::ImportAll(args) => all::import_all(args).await,
-        KeyCommand::ExportAll(args) => all::export_all(args).await,
+        KeyCommand::ExportAll { operator, network } => all::export_all(operator, network).await,
         KeyCommand::FreezeAll(args) => all::freeze::freeze_all(args).await,
         KeyCommand::UnfreezeAll(args) => all::freeze::unfreeze_all(args).await,
     }
 }
 
-async fn list(args: &KeyListArgs) -> Result<(), CliError> {
-    let answer = connect(&args.operator)?.list_keys().await?;
+async fn list(operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliError> {
+    let answer = connect(operator)?.list_keys().await?;
     let keys = answer.keys.iter().map(KeyView::read).collect::<Result<Vec<_>, _>>()?;
     if let Some(why) = answer.automation.and_then(|automation| automation.paused) {
         output::note(&format!("automatic failover is paused for all keys: {why}"));
     }
-    output::show(args.output, &keys, |keys| render_keys(keys))
+    output::show(format, &keys, |keys| render_keys(keys))
 }
 
-async fn show(args: &KeyShowArgs) -> Result<(), CliError> {
-    let (key, all) = read_key_and_pause(&connect(&args.operator)?, &args.name).await?;
-    output::show(args.output, &KeyView::read(&key)?.with_automation_of_all(all), render_key)
+async fn show(name: &str, operator: &OperatorArgs, format: OutputFormat) -> Result<(), CliError> {
+    let (key, all) = read_key_and_pause(&connect(operator)?, name).await?;
+    output::show(format, &KeyView::read(&key)?.with_automation_of_all(all), render_key)
 }

@@ -1,24 +1,23 @@
 //! `interlock key read-validator`: reads what `key add` must know of a validator, on the validator's machine.
 
-use crate::error::CliError;
-use crate::key::args::KeyReadValidatorArgs;
+use crate::error::{CliError, codes};
 use crate::output;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_signer::{Validator, ValidatorError};
 use std::path::Path;
 
-pub(crate) fn read_validator(args: &KeyReadValidatorArgs) -> Result<(), CliError> {
-    let validator = Validator::read_home(&args.home).map_err(|error| unusable(&args.home, error))?;
-    if validator.last_signed.is_none() && !args.never_signed {
-        return Err(height_zero(&args.home.display().to_string()));
+pub(crate) fn read_validator(home: &Path, never_signed: bool) -> Result<(), CliError> {
+    let validator = Validator::read_home(home).map_err(|error| unusable(home, error))?;
+    if validator.last_signed.is_none() && !never_signed {
+        return Err(height_zero(&home.display().to_string()));
     }
     output::note(&format!("{}; do not start this validator with this key again", describe(&validator)));
     output::data(&(validator.to_json() + "\n"))
 }
 
 pub(crate) fn unusable(path: &Path, error: ValidatorError) -> CliError {
-    CliError::Validator { path: path.to_owned(), error: Box::new(error) }
+    CliError::caused(&codes::VALIDATOR_UNUSABLE, path.display(), error)
 }
 
 /// Text that names the key, and its last signature.

@@ -234,8 +234,11 @@ impl KeyView {
             severity: CRITICAL.to_owned(),
             text,
         });
-        let of_node = key.condition.as_ref().map(|condition| condition.troubles.iter().map(trouble));
-        let troubles = future.iter().cloned().chain(of_node.clone().into_iter().flatten()).collect();
+        // The node reports the worst problem first.
+        let of_node = key.condition.iter().flat_map(|condition| &condition.troubles).map(trouble);
+        let troubles: Vec<_> = future.into_iter().chain(of_node).collect();
+        let health = troubles.first().map_or("well", |worst| &worst.severity).to_owned();
+        let is_known = key.condition.is_some() || !troubles.is_empty();
         let activity = key.condition.as_ref().and_then(|condition| condition.activity.as_ref());
         let holder = lease.holder.as_ref().map(interlock_proto::holder_from_wire).transpose()?;
         Ok(Self {
@@ -266,11 +269,8 @@ impl KeyView {
             shared: key.shared,
             automation_paused: key.automation_paused.clone(),
             automation_paused_for_all: None,
-            health: future
-                .as_ref()
-                .map(|trouble| trouble.severity.clone())
-                .or(key.condition.as_ref().map(health)),
-            troubles: (future.is_some() || of_node.is_some()).then_some(troubles),
+            health: is_known.then_some(health),
+            troubles: is_known.then_some(troubles),
             activity: activity.map(ActivityView::read).transpose()?,
             split: SplitView::read(key),
         })
@@ -365,11 +365,6 @@ impl KeyView {
 fn trouble(wire: &v1::KeyTrouble) -> TroubleView {
     let v1::KeyTrouble { kind, severity, text } = wire.clone();
     TroubleView { kind, severity, text }
-}
-
-/// The node reports the worst problem first.
-fn health(condition: &v1::KeyCondition) -> String {
-    condition.troubles.first().map_or_else(|| "well".to_owned(), |worst| worst.severity.clone())
 }
 
 pub(crate) fn render_keys(keys: &[KeyView]) -> String {

@@ -2,6 +2,7 @@
 
 mod recover;
 
+use crate::error::classify::stop_code;
 use crate::error::start::at_start;
 use crate::error::{CliError, codes};
 use crate::output::{self, OutputFormat};
@@ -32,7 +33,13 @@ pub(crate) enum NodeCommand {
     /// Create the first node of a new cluster from a survivor, after the loss of a majority; prints the new cluster ID
     Recover(NodeRecoverArgs),
     /// Send a test message to the webhook of this node
-    TestWebhook(NodeTestWebhookArgs),
+    TestWebhook {
+        /// The node's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/node.toml]
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -65,21 +72,12 @@ pub(crate) struct NodeStartArgs {
     pub(crate) end_with_stdin: bool,
 }
 
-#[derive(Debug, Args)]
-pub(crate) struct NodeTestWebhookArgs {
-    /// The node's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/node.toml]
-    #[arg(long, value_name = "FILE")]
-    pub(crate) config: Option<PathBuf>,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
-}
-
 pub(crate) async fn run(command: &NodeCommand) -> Result<(), CliError> {
     match command {
         NodeCommand::Format(args) => format(args),
         NodeCommand::Start(args) => start(args).await,
         NodeCommand::Recover(args) => recover::run(args).await,
-        NodeCommand::TestWebhook(args) => test_webhook(args).await,
+        NodeCommand::TestWebhook { config, output } => test_webhook(config.as_deref(), *output).await,
     }
 }
 
@@ -127,14 +125,13 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     let path = ConfigKind::Node.path(args.config.as_deref()).map_err(at_start)?;
     let (_, config) = read(&path).map_err(at_start)?;
     let node_id = config.node_id;
-    let process = logging::Process { service: "interlock-node", instance: &node_id.to_string() };
-    logging::start_exporting(args.log_format, &args.export, process)?;
+    logging::start_exporting(args.log_format, &args.export, "interlock-node", &node_id.to_string())?;
     // On the heap, because this future is large.
     let mut node = Box::pin(interlock_node::start(config)).await.map_err(at_start)?;
     let runs = format!("node {node_id} runs: peers on {}, clients on {}", node.peers, node.clients);
     logging::note(args.log_format, &runs);
     let reason = tokio::select! {
-        Err(stopped) = node.stopped() => Err(CliError::NodeStopped(stopped)),
+        Err(stopped) = node.stopped() => Err(CliError::caused(stop_code(&stopped), "the node stopped", stopped)),
         reason = wait_for_shutdown(args.end_with_stdin) => reason.map_err(|error| CommandError::Signals(error).into()),
     };
     end_within(END_TIMEOUT, reason.as_ref().map_or_else(|error| error.exit() as i32, |_| 0));
@@ -150,13 +147,15 @@ struct TestedWebhookView {
     sent_to: String,
 }
 
-async fn test_webhook(args: &NodeTestWebhookArgs) -> Result<(), CliError> {
-    let (file, config) = read(&ConfigKind::Node.path(args.config.as_deref())?)?;
+async fn test_webhook(named: Option<&Path>, format: OutputFormat) -> Result<(), CliError> {
+    let (file, config) = read(&ConfigKind::Node.path(named)?)?;
     match interlock_node::test_webhook(&config).await {
-        Ok(sent_to) => output::show(args.output, &TestedWebhookView { sent_to }, |view| {
+        Ok(sent_to) => output::show(format, &TestedWebhookView { sent_to }, |view| {
             format!("sent to {}: check that the message arrived\n", view.sent_to)
         }),
-        Err(error @ TestWebhookError::NotDelivered { .. }) => Err(CliError::WebhookTest(error)),
+        Err(error @ TestWebhookError::NotDelivered { .. }) => {
+            Err(CliError::caused(&codes::WEBHOOK_TEST, "the test message did not reach the webhook", error))
+        }
         Err(error) => Err(file.wrong(error.to_string()).into()),
     }
 }

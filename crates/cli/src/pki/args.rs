@@ -7,7 +7,16 @@ use std::path::PathBuf;
 #[derive(Debug, Subcommand)]
 pub(crate) enum PkiCommand {
     /// Create a CA: ca.pem and ca.key
-    Init(PkiInitArgs),
+    Init {
+        /// Directory of the CA; created if it does not exist
+        #[arg(long, value_name = "PKI")]
+        dir: PathBuf,
+        /// How long the CA is valid
+        #[arg(long, value_name = "DAYS", default_value_t = 3650, value_parser = clap::value_parser!(u32).range(1..=36500))]
+        valid_days: u32,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
     /// Issue a certificate: ROLE-NAME.pem and ROLE-NAME.key
     Issue(PkiIssueArgs),
     /// Replace a certificate by a new one with a new key; the old one stays valid
@@ -15,19 +24,17 @@ pub(crate) enum PkiCommand {
     /// Revoke certificates: ca.pem contains the list
     Revoke(PkiRevokeArgs),
     /// Show certificates: owner, expiry and revocation
-    Show(PkiShowArgs),
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct PkiInitArgs {
-    /// Directory of the CA; created if it does not exist
-    #[arg(long, value_name = "PKI")]
-    pub(crate) dir: PathBuf,
-    /// How long the CA is valid
-    #[arg(long, value_name = "DAYS", default_value_t = 3650, value_parser = clap::value_parser!(u32).range(1..=36500))]
-    pub(crate) valid_days: u32,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
+    #[command(group(ArgGroup::new("where").required(true).args(["dir", "cert"])))]
+    Show {
+        /// Directory of the CA: all certificates in it
+        #[arg(long, value_name = "PKI")]
+        dir: Option<PathBuf>,
+        /// The certificates in one file
+        #[arg(long, value_name = "FILE")]
+        cert: Option<PathBuf>,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -90,19 +97,6 @@ pub(crate) struct PkiRevokeArgs {
     /// The owner's name; for a node, its id
     #[arg(long, requires = "role", conflicts_with_all = ["cert", "serial"])]
     pub(crate) name: Option<String>,
-    #[command(flatten)]
-    pub(crate) output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-#[command(group(ArgGroup::new("where").required(true).args(["dir", "cert"])))]
-pub(crate) struct PkiShowArgs {
-    /// Directory of the CA: all certificates in it
-    #[arg(long, value_name = "PKI")]
-    pub(crate) dir: Option<PathBuf>,
-    /// The certificates in one file
-    #[arg(long, value_name = "FILE")]
-    pub(crate) cert: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
 }

@@ -2,7 +2,7 @@
 //!
 //! It never overwrites a file, and never leaves a file half written. Only the owner of a key file can read it.
 
-use super::PkiError;
+use super::{PkiError, random};
 use crate::new_files::{NewFile, create_all, create_directory};
 use interlock_proto::Identity;
 use interlock_tls::{certificates_in, is_issued_by};
@@ -26,9 +26,7 @@ pub(crate) fn create_authority(directory: &Path, valid_days: u32) -> Result<Path
     create_directory(directory)
         .map_err(|source| PkiError::Directory { path: directory.to_owned(), source })?;
     let mut parameters = CertificateParams::new(Vec::new())?;
-    let mut number = [0; 8];
-    getrandom::fill(&mut number).map_err(|error| PkiError::Random(error.to_string()))?;
-    let name = format!("{AUTHORITY_NAME} {}", hex::encode(number));
+    let name = format!("{AUTHORITY_NAME} {}", hex::encode(random::<8>()?));
     set_subject_and_time(&mut parameters, &name, valid_days);
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];

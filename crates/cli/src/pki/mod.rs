@@ -10,8 +10,8 @@ pub(crate) use renew::{issue_to, issued, revoke_serials};
 
 use crate::error::CliError;
 use crate::new_files::NewFileError;
-use crate::output;
-use args::{PkiCommand, PkiInitArgs, PkiIssueArgs};
+use crate::output::{self, OutputFormat};
+use args::{PkiCommand, PkiIssueArgs};
 use interlock_command::error::codes::{self, Code};
 use interlock_proto::{Identity, IdentityError, Role};
 use serde::Serialize;
@@ -110,22 +110,22 @@ impl MadeView {
 
 pub(crate) fn run(command: &PkiCommand) -> Result<(), CliError> {
     match command {
-        PkiCommand::Init(args) => init(args),
+        PkiCommand::Init { dir, valid_days, output } => init(dir, *valid_days, *output),
         PkiCommand::Issue(args) => issue(args),
         PkiCommand::Renew(args) if args.all => renew::renew_all(args),
         PkiCommand::Renew(args) => renew::renew(args),
         PkiCommand::Revoke(args) => renew::revoke(args),
-        PkiCommand::Show(args) => show::show(args),
+        PkiCommand::Show { dir, cert, output } => show::show(dir.as_deref(), cert.as_deref(), *output),
     }
 }
 
-fn init(args: &PkiInitArgs) -> Result<(), CliError> {
-    let certificate = create_authority(&args.dir, args.valid_days)?;
+fn init(dir: &Path, valid_days: u32, format: OutputFormat) -> Result<(), CliError> {
+    let certificate = create_authority(dir, valid_days)?;
     output::note(&format!(
         "created {}; keep ca.key offline: it can create operator certificates",
         certificate.display()
     ));
-    output::show(args.output, &MadeView::read(&certificate)?, |_| String::new())
+    output::show(format, &MadeView::read(&certificate)?, |_| String::new())
 }
 
 fn issue(args: &PkiIssueArgs) -> Result<(), CliError> {
@@ -133,6 +133,12 @@ fn issue(args: &PkiIssueArgs) -> Result<(), CliError> {
     let certificate = issue_certificate(&args.dir, &identity, args.valid_days)?;
     output::note(&format!("created {} for {}", certificate.display(), identity.dns_name()));
     output::show(args.output, &MadeView::read(&certificate)?, |_| String::new())
+}
+
+pub(crate) fn random<const N: usize>() -> Result<[u8; N], PkiError> {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).map_err(|error| PkiError::Random(error.to_string()))?;
+    Ok(bytes)
 }
 
 pub(crate) fn parse_identity(role: &str, name: &str) -> Result<Identity, PkiError> {

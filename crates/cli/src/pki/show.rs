@@ -1,8 +1,7 @@
 //! `interlock pki show`: shows the contents of certificates, and which are revoked.
 
 use crate::error::CliError;
-use crate::output::{self, table};
-use crate::pki::args::PkiShowArgs;
+use crate::output::{self, OutputFormat, table};
 use crate::pki::authority::read_file;
 use crate::pki::renew::all_in;
 use crate::pki::{DAY_SECONDS, PkiError};
@@ -27,8 +26,8 @@ struct CertificateView {
     fingerprint: String,
 }
 
-pub(crate) fn show(args: &PkiShowArgs) -> Result<(), CliError> {
-    let (found, revoked) = match (&args.dir, &args.cert) {
+pub(crate) fn show(dir: Option<&Path>, cert: Option<&Path>, format: OutputFormat) -> Result<(), CliError> {
+    let (found, revoked) = match (dir, cert) {
         (Some(directory), _) => (all_in(directory)?, revoked_of(&directory.join("ca.pem"))?),
         (None, Some(path)) => (all_of(path)?, revoked_of(path)?),
         (None, None) => (Vec::new(), BTreeSet::new()),
@@ -40,7 +39,7 @@ pub(crate) fn show(args: &PkiShowArgs) -> Result<(), CliError> {
             let owner = owner.as_ref().unwrap_or(subject);
             [file.as_str(), owner, state, &days_left.to_string(), serial].map(str::to_owned)
         });
-    output::show(args.output, &views, |_| table(["FILE", "OWNER", "STATE", "DAYS LEFT", "SERIAL"], rows))
+    output::show(format, &views, |_| table(["FILE", "OWNER", "STATE", "DAYS LEFT", "SERIAL"], rows))
 }
 
 pub(super) fn certificates_of(path: &Path) -> Result<Vec<Vec<u8>>, PkiError> {

@@ -47,9 +47,7 @@ struct Share {
 }
 
 pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
-    let mut cluster = [0; 16];
-    getrandom::fill(&mut cluster).map_err(|error| PkiError::Random(error.to_string()))?;
-    let cluster = ClusterId(cluster);
+    let cluster = ClusterId(pki::random()?);
     let signers = [&args.machines[..], &args.signers].concat();
     let keys = keys::plan(args, &signers)?;
     let shares = shares(args, cluster, &signers, &keys)?;

@@ -10,9 +10,15 @@ pub enum ChaosCommand {
     /// Start a cluster, signers and validators on this machine, inject faults, and check the result
     Run(ChaosRunArgs),
     /// List the included scenarios
-    Presets(ChaosPresetsArgs),
+    Presets(OutputFormat),
     /// Check a recorded history again
-    Check(ChaosCheckArgs),
+    Check {
+        /// History, as docs/spec/history.md describes it
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        #[command(flatten)]
+        output: OutputFormat,
+    },
 }
 
 #[derive(Debug, Args)]
@@ -47,21 +53,6 @@ pub struct ChaosRunArgs {
     /// Keep logs and state of all processes even after a good run
     #[arg(long)]
     pub keep: bool,
-    #[command(flatten)]
-    pub output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-pub struct ChaosPresetsArgs {
-    #[command(flatten)]
-    pub output: OutputFormat,
-}
-
-#[derive(Debug, Args)]
-pub struct ChaosCheckArgs {
-    /// History, as docs/spec/history.md describes it
-    #[arg(value_name = "FILE")]
-    pub file: PathBuf,
     #[command(flatten)]
     pub output: OutputFormat,
 }

@@ -7,13 +7,14 @@ pub mod bench_args;
 pub mod chaos_args;
 
 pub use crate::error::CliError;
-pub use crate::operator::{OperatorArgs, OperatorConfig, argument, connect};
+pub use crate::input_file::wrong as wrong_file;
+pub use crate::operator::{OperatorArgs, argument, connect, operator_config, wrong_argument};
 pub use crate::output::{OutputFormat, data, note, show, table};
 
 use crate::args::Command;
 use bench_args::BenchCommand;
 use chaos_args::ChaosCommand;
-use interlock_command::error::CommandError;
+use interlock_command::error::codes;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -30,12 +31,11 @@ pub fn main(
     crate::main_with(async |command| match command {
         Command::Bench(command) => bench(&command).await,
         Command::Chaos(command) => chaos(&command),
-        _ => Err(CommandError::Argument {
-            argument: "command",
-            value: std::env::args_os().nth(1).unwrap_or_default().to_string_lossy().into_owned(),
-            problem: format!("{TOOLS} has only `bench` and `chaos`; run `interlock`"),
+        _ => {
+            let name = std::env::args_os().nth(1).unwrap_or_default();
+            let problem = format!("{TOOLS} has only `bench` and `chaos`; run `interlock`");
+            Err(wrong_argument("command", &name.to_string_lossy(), problem))
         }
-        .into()),
     })
 }
 
@@ -47,10 +47,6 @@ pub fn product() -> std::io::Result<PathBuf> {
     }
 }
 
-pub fn operator_config(args: &OperatorArgs) -> Result<OperatorConfig, CliError> {
-    Ok(crate::operator::operator_config(args)?.1)
-}
-
 /// The ID in the configuration of a guard node.
 pub fn node_id(config: &Path) -> Result<u64, CliError> {
     Ok(crate::node::read(config)?.1.node_id)
@@ -60,12 +56,15 @@ pub fn node_id(config: &Path) -> Result<u64, CliError> {
 ///
 /// It does not search `PATH`: the program there may belong to another release.
 pub(crate) fn start() -> CliError {
+    let missing = |path: &Path, source| {
+        CliError::caused(&codes::TOOLS_MISSING, format!("cannot start {}", path.display()), source)
+    };
     let product = match std::env::current_exe() {
         Ok(product) => product,
-        Err(source) => return CliError::ToolsMissing { path: TOOLS.into(), source },
+        Err(source) => return missing(Path::new(TOOLS), source),
     };
     let path = product.with_file_name(TOOLS);
     let mut command = std::process::Command::new(&path);
     let source = command.args(std::env::args_os().skip(1)).env(PRODUCT_VARIABLE, product).exec();
-    CliError::ToolsMissing { path, source }
+    missing(&path, source)
 }

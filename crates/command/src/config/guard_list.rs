@@ -44,10 +44,7 @@ pub async fn follow(path: PathBuf, channels: Channels) {
 }
 
 fn read(path: &Path) -> ReadGuards {
-    match ConfigFile::read::<Guards>(path) {
-        Ok((_, found)) => Ok(found.guard),
-        Err(error) => Err(error.to_string()),
-    }
+    ConfigFile::read::<Guards>(path).map(|(_, found)| found.guard).map_err(|error| error.to_string())
 }
 
 #[derive(Default)]

@@ -47,16 +47,21 @@ pub fn token_code(error: &TokenError, wrong: &'static Code) -> &'static Code {
     }
 }
 
+pub fn guard_code(error: &GetKeyError) -> &'static Code {
+    match error {
+        GetKeyError::Unavailable { .. } => &codes::UNAVAILABLE,
+        GetKeyError::Refused { .. } => &codes::REFUSED,
+        GetKeyError::Malformed(_) => &codes::ANSWER_UNREADABLE,
+    }
+}
+
 /// Enrollment can fail like an operator command, or because of a local watermark.
 pub(crate) fn enroll_code(error: &EnrollError) -> &'static Code {
     match error {
         EnrollError::Start(error) => signer_code(error),
         EnrollError::Report(error) => report_code(error),
-        EnrollError::Guard { source: GetKeyError::Unavailable { .. }, .. } => &codes::UNAVAILABLE,
-        EnrollError::Guard { source: GetKeyError::Refused { .. }, .. } => &codes::REFUSED,
-        EnrollError::Guard { source: GetKeyError::Malformed(_), .. } | EnrollError::Malformed { .. } => {
-            &codes::ANSWER_UNREADABLE
-        }
+        EnrollError::Guard { source, .. } => guard_code(source),
+        EnrollError::Malformed { .. } => &codes::ANSWER_UNREADABLE,
         EnrollError::NotRegistered { .. }
         | EnrollError::NotInCluster { .. }
         | EnrollError::EnrolledWithoutRun { .. }
@@ -74,9 +79,7 @@ pub(crate) fn enroll_code(error: &EnrollError) -> &'static Code {
 fn report_code(error: &interlock_signer::ReportError) -> &'static Code {
     use interlock_signer::ReportError;
     match error {
-        ReportError::Guard(GetKeyError::Unavailable { .. }) => &codes::UNAVAILABLE,
-        ReportError::Guard(GetKeyError::Refused { .. }) => &codes::REFUSED,
-        ReportError::Guard(GetKeyError::Malformed(_)) => &codes::ANSWER_UNREADABLE,
+        ReportError::Guard(error) => guard_code(error),
         ReportError::Unreadable(error) => watermark_code(error),
     }
 }

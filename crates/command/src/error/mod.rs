@@ -31,7 +31,7 @@ pub trait Failure: std::error::Error {
 }
 
 /// Why a command of a signer failed, or a part that all commands share.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, thiserror::Error, derive_more::From)]
 pub enum CommandError {
     #[error(transparent)]
     Config(#[from] ConfigError),
@@ -42,10 +42,13 @@ pub enum CommandError {
     #[error("{refused} of {keys} keys were refused, as listed above")]
     SomeRefused { refused: usize, keys: usize },
     #[error("cannot enroll: {0}")]
+    #[from(EnrollError)]
     Enroll(#[source] Box<EnrollError>),
     #[error("cannot start the signer: {0}")]
+    #[from(interlock_signer::StartError)]
     Signer(#[source] Box<interlock_signer::StartError>),
     #[error("Ethereum signer: {0}")]
+    #[from(EthereumError)]
     Ethereum(#[source] Box<EthereumError>),
     #[error("the signer stopped: {0}")]
     SignerStopped(#[source] WatermarkLost),
@@ -62,24 +65,6 @@ pub enum CommandError {
     /// An error at the start of a service that may disappear without a change by an operator.
     #[error("{0}")]
     NotReady(#[source] Box<Self>),
-}
-
-impl From<EnrollError> for CommandError {
-    fn from(error: EnrollError) -> Self {
-        Self::Enroll(Box::new(error))
-    }
-}
-
-impl From<EthereumError> for CommandError {
-    fn from(error: EthereumError) -> Self {
-        Self::Ethereum(Box::new(error))
-    }
-}
-
-impl From<interlock_signer::StartError> for CommandError {
-    fn from(error: interlock_signer::StartError) -> Self {
-        Self::Signer(Box::new(error))
-    }
 }
 
 impl Failure for CommandError {

@@ -3,7 +3,7 @@
 use clap::Args;
 use interlock_telemetry::otlp::{SampleRate, SampleRateError};
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct ExportArgs {
     /// Export a trace of each approval to this collector: OTLP over HTTP, such as http://127.0.0.1:4318
     #[arg(long, value_name = "URL", env = "OTEL_EXPORTER_OTLP_ENDPOINT", hide_env_values = true)]

@@ -59,18 +59,13 @@ fn colours() -> bool {
     std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none()
 }
 
-pub struct Process<'a> {
-    /// The kind of process, such as `interlock-signer`.
-    pub service: &'static str,
-    /// Distinguishes processes of one kind.
-    pub instance: &'a str,
-}
-
 /// Starts logging, and the export of traces if a collector is given. The log lines do not depend on the export.
+/// `service` is the kind of process, such as `interlock-signer`. `instance` distinguishes processes of one kind.
 pub fn start_exporting(
     format: LogFormat,
     export: &ExportArgs,
-    process: Process<'_>,
+    service: &'static str,
+    instance: &str,
 ) -> Result<(), CommandError> {
     let rate = export.otlp_sample_rate;
     let endpoint = export.otlp_endpoint.as_deref().filter(|endpoint| !endpoint.is_empty());
@@ -78,8 +73,7 @@ pub fn start_exporting(
         start(format);
         return Ok(());
     };
-    let spans =
-        otlp::start(endpoint, rate, process.service, process.instance).map_err(CommandError::Export)?;
+    let spans = otlp::start(endpoint, rate, service, instance).map_err(CommandError::Export)?;
     // With this hint, the layers below do not have to check each span.
     let ours = filter_fn(is_exported).with_max_level_hint(Level::DEBUG);
     registry().with(lines(format)).with(spans.with_filter(ours)).init();

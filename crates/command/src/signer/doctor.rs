@@ -11,11 +11,9 @@ use std::fmt::Write as _;
 pub(crate) async fn run(args: &SignerDoctorArgs) -> Result<(), CommandError> {
     let (file, config) = super::read_unchecked(&ConfigKind::Signer.path(args.config.as_deref())?)?;
     check_examined(&config).map_err(|error| file.wrong(error.to_string()))?;
-    let states = |form, paths: &[std::path::PathBuf]| {
-        paths.iter().map(|path| (form, path.clone())).collect::<Vec<_>>()
-    };
-    let mut state_files = states(StateForm::Cometbft, &args.cometbft_state);
-    state_files.extend(states(StateForm::Tmkms, &args.tmkms_state));
+    let of_cometbft = args.cometbft_state.iter().map(|path| (StateForm::Cometbft, path.clone()));
+    let of_tmkms = args.tmkms_state.iter().map(|path| (StateForm::Tmkms, path.clone()));
+    let state_files = of_cometbft.chain(of_tmkms).collect();
     let surroundings =
         Surroundings { node_homes: args.comet_home.clone(), state_files, ask_guard: !args.offline };
     let findings = examine(&config, &surroundings).await;

@@ -9,9 +9,8 @@ use crate::config::location::ConfigKind;
 use crate::config::{ConfigFile, check_identity, guard_list, require_tls};
 use crate::error::CommandError;
 use crate::error::start::at_start;
-use crate::logging::args::ExportArgs;
 use crate::logging::{self, LogFormat};
-use crate::output::{self, OutputFormat};
+use crate::output;
 use crate::position::PositionView;
 use crate::shutdown::{survive_hangup, wait_for_shutdown};
 use args::{SignerCommand, SignerEnrollArgs, SignerStartArgs};
@@ -20,7 +19,7 @@ use interlock_core::Position;
 use interlock_proto::Role;
 use interlock_signer::{Enrolled, EthereumSigner, Repinned, Signer, SignerConfig};
 use serde::Serialize;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::pin::{Pin, pin};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::JoinSet;
@@ -55,12 +54,7 @@ enum ApprovedView {
 async fn enroll(args: &SignerEnrollArgs) -> Result<(), CommandError> {
     let (_, config) = read(&ConfigKind::Signer.path(args.config.as_deref())?)?;
     if config.ethereum.is_some() {
-        let how = match (args.repin, args.again) {
-            (true, _) => EnrollHow::Repin,
-            (false, true) => EnrollHow::Again,
-            (false, false) => EnrollHow::New,
-        };
-        return enroll_ethereum(&config, how, args.output).await;
+        return enroll_ethereum(&config, args).await;
     }
     let (Repinned { enrolled, refused }, what) = if args.repin {
         (interlock_signer::repin(&config).await?, "pinned")
@@ -113,30 +107,16 @@ struct EnrolledKeysView {
     refused: usize,
 }
 
-/// Which Ethereum keys to enroll.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum EnrollHow {
-    /// New keys.
-    New,
-    /// All keys, in the cluster that answers now.
-    Repin,
-    /// Keys that were removed and added again.
-    Again,
-}
-
 /// Enrolls many Ethereum keys at once.
 pub(crate) async fn enroll_ethereum(
     config: &SignerConfig,
-    how: EnrollHow,
-    output: OutputFormat,
+    args: &SignerEnrollArgs,
 ) -> Result<(), CommandError> {
     // Opening thousands of keystores takes minutes. The log shows the progress.
     logging::start(LogFormat::Text);
-    let keys = match how {
-        EnrollHow::Again => interlock_signer::enroll_ethereum_again(config).await?,
-        EnrollHow::New | EnrollHow::Repin => {
-            interlock_signer::enroll_ethereum(config, how == EnrollHow::Repin).await?
-        }
+    let keys = match args.again {
+        true => interlock_signer::enroll_ethereum_again(config).await?,
+        false => interlock_signer::enroll_ethereum(config, args.repin).await?,
     };
     let (enrolled, already, failures) = (keys.enrolled, keys.already, keys.failures);
     output::note(&format!(
@@ -145,34 +125,26 @@ pub(crate) async fn enroll_ethereum(
     ));
     let (cluster_id, refused) = (keys.cluster.to_string(), keys.refused.len());
     let view = EnrolledKeysView { cluster_id, enrolled, already, failures, refused };
-    output::show(output, &view, |_| String::new())?;
+    output::show(args.output, &view, |_| String::new())?;
     refused::report_ethereum_keys(&keys, &config.state_dir)
 }
 
-/// What a signer needs to start.
-pub(crate) struct SignerStart<'a> {
-    /// The configuration file. The running signer follows changes of its `[[guard]]` sections.
-    pub(crate) path: PathBuf,
-    pub(crate) config: SignerConfig,
-    pub(crate) log_format: LogFormat,
-    pub(crate) export: &'a ExportArgs,
-    pub(crate) tap: Option<&'a Path>,
-    pub(crate) end_with_stdin: bool,
-}
-
-/// Runs a signer until it is told to stop.
-pub(crate) async fn run_signer(start: SignerStart<'_>) -> Result<(), CommandError> {
-    let SignerStart { path, config, log_format, export, tap, end_with_stdin } = start;
+/// Runs a signer until it is told to stop. It follows changes of the `[[guard]]` sections in the file `path`.
+pub(crate) async fn run_signer(
+    path: &Path,
+    config: SignerConfig,
+    args: &SignerStartArgs,
+) -> Result<(), CommandError> {
+    let (log_format, tap) = (args.log_format, args.signature_tap.as_deref());
     let instance = path.file_stem().map_or_else(String::new, |stem| stem.to_string_lossy().into_owned());
-    let process = logging::Process { service: "interlock-signer", instance: &instance };
-    logging::start_exporting(log_format, export, process)?;
+    logging::start_exporting(log_format, &args.export, "interlock-signer", &instance)?;
     let run = async |channels: Channels, lost: Pin<&mut dyn Future<Output = CommandError>>| {
-        let _following = JoinSet::from_iter([guard_list::follow(path.clone(), channels)]);
+        let _following = JoinSet::from_iter([guard_list::follow(path.to_owned(), channels)]);
         // If a write of a watermark failed, this process never signs with that key again. So it ends, and the service
         // manager starts a new one.
         let (reason, ended) = tokio::select! {
             lost = lost => ("a failed write", Err(lost)),
-            reason = wait_for_shutdown(end_with_stdin) => (reason.map_err(CommandError::Signals)?, Ok(())),
+            reason = wait_for_shutdown(args.end_with_stdin) => (reason.map_err(CommandError::Signals)?, Ok(())),
         };
         logging::note(log_format, &format!("shutting down after {reason}"));
         ended
@@ -187,7 +159,7 @@ pub(crate) async fn run_signer(start: SignerStart<'_>) -> Result<(), CommandErro
             &format!("signer {} runs with {} key(s)", signer.holder(), config.keys.len()),
         );
         let channels = signer.channels().clone();
-        let ended = run(channels, Box::pin(chain_dir::follow(&mut signer, &path, hangups)).as_mut()).await;
+        let ended = run(channels, Box::pin(chain_dir::follow(&mut signer, path, hangups)).as_mut()).await;
         signer.shutdown().await;
         return ended;
     }
@@ -210,15 +182,7 @@ async fn start(args: &SignerStartArgs) -> Result<(), CommandError> {
     survive_hangup().map_err(CommandError::Signals)?;
     let path = ConfigKind::Signer.path(args.config.as_deref()).map_err(at_start)?;
     let (_, config) = read(&path).map_err(at_start)?;
-    let start = SignerStart {
-        path,
-        config,
-        log_format: args.log_format,
-        export: &args.export,
-        tap: args.signature_tap.as_deref(),
-        end_with_stdin: args.end_with_stdin,
-    };
-    run_signer(start).await
+    run_signer(&path, config, args).await
 }
 
 /// Reads a `signer.toml`, without the checks of a start.
@@ -246,10 +210,8 @@ pub(crate) fn check_files(file: &ConfigFile, config: &SignerConfig) -> Result<()
     checked.map_err(|error| file.wrong(error.to_string()))?;
     require_tls(file, &config.tls)?;
     file.require_parent("state_dir", &config.state_dir)?;
-    for key in &config.keys {
-        if let Some(key_file) = key.key_file() {
-            file.require_file("key.key_file", key_file)?;
-        }
+    for key_file in config.keys.iter().filter_map(|key| key.key_file()) {
+        file.require_file("key.key_file", key_file)?;
     }
     Ok(())
 }

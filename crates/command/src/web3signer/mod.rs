@@ -11,10 +11,11 @@ use crate::error::start::at_start;
 use crate::logging::LogFormat;
 use crate::logging::args::ExportArgs;
 use crate::output::{self, OutputFormat};
-use crate::signer::{EnrollHow, SignerStart, enroll_ethereum, run_signer};
+use crate::signer::args::{SignerEnrollArgs, SignerStartArgs};
+use crate::signer::{enroll_ethereum, run_signer};
 use clap::Args;
 use interlock_signer::{EthereumConfig, HttpsConfig, SignerConfig};
-use options::Options;
+use options::{Options, wrong_value};
 use std::env;
 use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::PathBuf;
@@ -43,16 +44,18 @@ pub async fn run(args: &Web3signerArgs) -> Result<(), CommandError> {
     for note in &options.notes {
         output::note(note);
     }
-    for (option, how) in [("--enroll-again", EnrollHow::Again), ("--enroll", EnrollHow::New)] {
-        if options.is_on(option)? {
-            return enroll_ethereum(&config, how, OutputFormat::Table).await;
-        }
+    let again = options.is_on("--enroll-again")?;
+    if again || options.is_on("--enroll")? {
+        let enroll = SignerEnrollArgs { config: None, repin: false, again, output: OutputFormat::Table };
+        return enroll_ethereum(&config, &enroll).await;
     }
     // The other formats are JSON with other field names.
     let is_plain = options.get("--logging-format").is_none_or(|format| format.eq_ignore_ascii_case("PLAIN"));
     let log_format = if is_plain { LogFormat::Text } else { LogFormat::Json };
-    let (export, tap, end_with_stdin) = (&args.export, None, false);
-    run_signer(SignerStart { path, config, log_format, export, tap, end_with_stdin }).await
+    let export = args.export.clone();
+    let start =
+        SignerStartArgs { config: None, log_format, export, signature_tap: None, end_with_stdin: false };
+    run_signer(&path, config, &start).await
 }
 
 /// The configuration of a signer with these arguments, which begin after `web3signer`.
@@ -94,10 +97,9 @@ fn address(
 ) -> Result<SocketAddr, CommandError> {
     let (name, port) = (options.get(host).unwrap_or("127.0.0.1"), options.number(port, usual)?);
     // A name, such as that of a container, resolves to an address of this machine.
-    let problem = || "expected an address or a name of this machine, or 0.0.0.0".to_owned();
     let found =
         (name, port).to_socket_addrs().ok().and_then(|addresses| addresses.min_by_key(SocketAddr::is_ipv6));
-    found.ok_or_else(|| CommandError::Argument { argument: host, value: name.to_owned(), problem: problem() })
+    found.ok_or_else(|| wrong_value(host, name, "expected an address or a name of this machine, or 0.0.0.0"))
 }
 
 /// Copies the options into the configuration. Relative paths start in the working directory, as in Web3Signer.

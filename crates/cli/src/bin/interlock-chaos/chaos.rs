@@ -6,10 +6,10 @@
 use interlock_chaos::{
     ChaosError, Entered, NotPossible, Outcome, OwnProgram, PRESETS, RunOptions, Scenario, Verdict, preset,
 };
-use interlock_checker::{Class, Report, check_file};
-use interlock_cli::tools::chaos_args::{ChaosCheckArgs, ChaosCommand, ChaosPresetsArgs, ChaosRunArgs};
-use interlock_cli::tools::{CliError, note, product, show, table};
-use interlock_command::error::CommandError;
+use interlock_checker::{Class, check_file};
+use interlock_cli::tools::chaos_args::{ChaosCommand, ChaosRunArgs};
+use interlock_cli::tools::{CliError, OutputFormat, note, product, show, table, wrong_argument, wrong_file};
+use interlock_command::error::{CommandError, codes};
 use serde::Serialize;
 use std::ffi::OsString;
 use std::path::Path;
@@ -30,16 +30,16 @@ struct PresetView {
 pub(crate) fn run(command: &ChaosCommand) -> Result<(), CliError> {
     match command {
         ChaosCommand::Run(args) => run_scenario(args),
-        ChaosCommand::Presets(args) => presets(args),
-        ChaosCommand::Check(args) => check(args),
+        ChaosCommand::Presets(output) => presets(*output),
+        ChaosCommand::Check { file, output } => check(file, *output),
     }
 }
 
-fn presets(args: &ChaosPresetsArgs) -> Result<(), CliError> {
+fn presets(output: OutputFormat) -> Result<(), CliError> {
     let view =
         |preset: &interlock_chaos::Preset| PresetView { name: preset.name, about: preset.scenario().about };
     let views: Vec<PresetView> = PRESETS.iter().map(view).collect();
-    show(args.output, &views, |views| {
+    show(output, &views, |views| {
         table(["PRESET", "WHAT IT DOES"], views.iter().map(|view| [view.name.to_owned(), view.about.clone()]))
     })
 }
@@ -53,17 +53,18 @@ fn run_scenario(args: &ChaosRunArgs) -> Result<(), CliError> {
     check_directory(&args.report)?;
     let seed = match args.seed {
         Some(seed) => seed,
-        None => new_seed()?,
+        None => getrandom::u32().map_err(|error| run_failed(error.to_string()))?.into(),
     };
     // A thread of its own is necessary: the run may create tokio runtimes, and they cannot start inside the runtime of
     // this one.
     let worker = std::thread::scope(|scope| scope.spawn(|| enter_and_run(args, &scenario, seed)).join());
-    let outcome =
-        worker.map_err(|_| CliError::ChaosPanicked)?.map_err(|error| CliError::Chaos(error.into()))?;
+    let panicked =
+        |_| CliError::new(&codes::CHAOS_FAILED, "the run failed: a thread panicked, as shown above");
+    let outcome = worker.map_err(panicked)?.map_err(run_failed)?;
     interlock_chaos::report::write(&args.report, &outcome)
         .map_err(|error| CommandError::CannotWrite { path: error.path, source: error.source })?;
     show(args.output, &outcome, |outcome| render(outcome, &args.report))?;
-    verdict(&outcome)
+    require_good(outcome.verdict, outcome.violations.first().map_or("", |first| &first.text))
 }
 
 fn enter_and_run(args: &ChaosRunArgs, scenario: &Scenario, seed: u64) -> Result<Outcome, ChaosError> {
@@ -90,14 +91,12 @@ fn arguments_with_seed(args: &ChaosRunArgs, seed: u64) -> Vec<OsString> {
 }
 
 fn scenario(args: &ChaosRunArgs) -> Result<Scenario, CliError> {
-    match (&args.scenario, &args.preset) {
-        (Some(file), _) => Scenario::open(file).map_err(|error| CliError::Scenario(error.into())),
-        (None, Some(name)) => {
-            let found = preset(name).ok_or_else(|| CliError::NoSuchPreset { name: name.clone() })?;
-            Ok(found.scenario())
-        }
-        (None, None) => Err(CliError::NoSuchPreset { name: String::new() }),
+    if let Some(file) = &args.scenario {
+        return Scenario::open(file).map_err(|error| CliError::Scenario(error.into()));
     }
+    let name = args.preset.as_deref().unwrap_or_default();
+    let unknown = || CliError::new(&codes::SCENARIO_WRONG, format!("no preset has the name {name:?}"));
+    Ok(preset(name).ok_or_else(unknown)?.scenario())
 }
 
 /// The directory must be empty, so that a run neither overwrites an earlier report nor mixes its files with others.
@@ -107,18 +106,12 @@ fn check_directory(directory: &Path) -> Result<(), CliError> {
     if std::fs::read_dir(directory).map_err(cannot)?.next().is_none() {
         return Ok(());
     }
-    Err(CommandError::Argument {
-        argument: "--report",
-        value: directory.display().to_string(),
-        problem: "it is not empty; give an empty or new directory".to_owned(),
-    }
-    .into())
+    let problem = "it is not empty; give an empty or new directory";
+    Err(wrong_argument("--report", &directory.display().to_string(), problem))
 }
 
-fn new_seed() -> Result<u64, CliError> {
-    let mut bytes = [0; 4];
-    getrandom::fill(&mut bytes).map_err(|error| CliError::Chaos(error.to_string().into()))?;
-    Ok(u32::from_le_bytes(bytes).into())
+fn run_failed(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> CliError {
+    CliError::caused(&codes::CHAOS_FAILED, "the run failed", error)
 }
 
 fn render(outcome: &Outcome, directory: &Path) -> String {
@@ -146,36 +139,31 @@ fn render(outcome: &Outcome, directory: &Path) -> String {
     text + &format!("report: {}\nagain: {}\n", directory.join("report.html").display(), outcome.replay())
 }
 
-fn verdict(outcome: &Outcome) -> Result<(), CliError> {
-    let first = || outcome.violations.first().map(|first| first.text.clone()).unwrap_or_default();
-    match outcome.verdict {
-        Verdict::Good => Ok(()),
-        Verdict::Unsafe => Err(CliError::ChaosUnsafe { first: first() }),
-        Verdict::NotLive => Err(CliError::ChaosNotLive { first: first() }),
-        Verdict::Unproven => Err(CliError::ChaosUnproven { first: first() }),
-    }
-}
-
-fn check(args: &ChaosCheckArgs) -> Result<(), CliError> {
-    let report = check_file(&args.file)
-        .map_err(|error| CommandError::InputFile { path: args.file.clone(), problem: error.to_string() })?;
-    show(args.output, &report, ToString::to_string)?;
-    let first = |class: Class| {
-        let found = report.violations.iter().find(|violation| violation.check.class() == class);
-        found.map(|violation| violation.to_string().lines().next().unwrap_or_default().to_owned())
+/// `first` is the first violation.
+fn require_good(verdict: Verdict, first: &str) -> Result<(), CliError> {
+    let (code, problem) = match verdict {
+        Verdict::Good => return Ok(()),
+        Verdict::Unsafe => (&codes::CHAOS_UNSAFE, "the run was unsafe"),
+        Verdict::NotLive => (&codes::CHAOS_NOT_LIVE, "the cluster did not recover"),
+        Verdict::Unproven => (&codes::CHAOS_UNPROVEN, "the run was inconclusive"),
     };
-    match (first(Class::Safety), first(Class::Liveness), first(Class::Evidence)) {
-        (Some(first), ..) => Err(CliError::ChaosUnsafe { first }),
-        (None, Some(first), _) => Err(CliError::ChaosNotLive { first }),
-        (None, None, Some(first)) => Err(CliError::ChaosUnproven { first }),
-        (None, None, None) => require_good(&report),
-    }
+    Err(CliError::new(code, format!("{problem}: {first}")))
 }
 
-/// Fails if the report counts violations that are not in its list.
-fn require_good(report: &Report) -> Result<(), CliError> {
-    if report.is_good() {
-        return Ok(());
+fn check(file: &Path, output: OutputFormat) -> Result<(), CliError> {
+    let report = check_file(file).map_err(|error| wrong_file(file, &error))?;
+    show(output, &report, ToString::to_string)?;
+    let worst_first = [
+        (Class::Safety, Verdict::Unsafe),
+        (Class::Liveness, Verdict::NotLive),
+        (Class::Evidence, Verdict::Unproven),
+    ];
+    for (class, verdict) in worst_first {
+        if let Some(first) = report.violations.iter().find(|violation| violation.check.class() == class) {
+            return require_good(verdict, first.to_string().lines().next().unwrap_or_default());
+        }
     }
-    Err(CliError::ChaosUnproven { first: format!("{} violations", report.violation_count) })
+    // The report may count violations that are not in its list.
+    let verdict = if report.is_good() { Verdict::Good } else { Verdict::Unproven };
+    require_good(verdict, &format!("{} violations", report.violation_count))
 }

@@ -5,10 +5,9 @@ pub(crate) mod problems;
 mod revocations;
 
 use crate::automation;
-use crate::cluster::args::ClusterStatusArgs;
 use crate::error::{CliError, codes};
-use crate::operator::connect;
-use crate::output::{self, cell, table};
+use crate::operator::{OperatorArgs, connect};
+use crate::output::{self, OutputFormat, cell, table};
 use interlock_client::{NodeReport, OperatorClient, OperatorError};
 use interlock_command::position::PositionView;
 use interlock_health::Confirmation;
@@ -141,9 +140,13 @@ pub(crate) enum Detail {
     KeysOfSigners,
 }
 
-pub(crate) async fn status(args: &ClusterStatusArgs) -> Result<(), CliError> {
-    let view = ask(&connect(&args.operator)?, Duration::from_secs(args.wait), Detail::KeysOfSigners).await?;
-    output::show(args.output, &view, render)?;
+pub(crate) async fn status(
+    operator: &OperatorArgs,
+    wait_s: u64,
+    format: OutputFormat,
+) -> Result<(), CliError> {
+    let view = ask(&connect(operator)?, Duration::from_secs(wait_s), Detail::KeysOfSigners).await?;
+    output::show(format, &view, render)?;
     view.confirm()
 }
 

@@ -76,14 +76,6 @@ pub(crate) struct KeyImportAllArgs {
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct KeyExportAllArgs {
-    #[command(flatten)]
-    pub(crate) operator: OperatorArgs,
-    #[command(flatten)]
-    pub(crate) network: NetworkArgs,
-}
-
-#[derive(Debug, Args)]
 pub(crate) struct KeyFreezeAllArgs {
     #[command(flatten)]
     pub(crate) operator: OperatorArgs,

@@ -11,12 +11,13 @@ mod register;
 use crate::error::{CliError, codes};
 use crate::input_file::wrong;
 use crate::key::transfer::public_key;
-use crate::operator::{argument, check_signers, connect, reason, wrong_argument};
+use crate::operator::{
+    OperatorArgs, argument, check_signers, connect, reason, require_none_refused, wrong_argument,
+};
 use crate::output::{self, OutputFormat};
 use crate::signing_history::{parse_root, read_interchange};
-use args::{KeyAddAllArgs, KeyExportAllArgs, KeyImportAllArgs, NetworkArgs};
+use args::{KeyAddAllArgs, KeyImportAllArgs, NetworkArgs};
 use interlock_client::{Changes, KeyState, OperatorClient, OperatorError};
-use interlock_command::error::CommandError;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::{Claim, Digest, KeyName, PublicKey, Rule};
 use interlock_history::ethereum::Interchange;
@@ -108,11 +109,7 @@ impl AllView {
             output::note(&format!("{key_name}: {problem}"));
         }
         output::show(format, &self, |_| String::new())?;
-        if count == 0 {
-            Ok(())
-        } else {
-            Err(CommandError::SomeRefused { refused: count, keys: *keys }.into())
-        }
+        require_none_refused(count, *keys)
     }
 }
 
@@ -342,9 +339,9 @@ pub(crate) async fn import_all(args: &KeyImportAllArgs) -> Result<(), CliError> 
     all.show(args.output, "raised")
 }
 
-pub(crate) async fn export_all(args: &KeyExportAllArgs) -> Result<(), CliError> {
-    let client = connect(&args.operator)?;
-    let keys = args.network.keys(&client).await?;
+pub(crate) async fn export_all(operator: &OperatorArgs, network: &NetworkArgs) -> Result<(), CliError> {
+    let client = connect(operator)?;
+    let keys = network.keys(&client).await?;
     let in_use = keys.iter().filter(|key| !KeyState::from(*key).stays_stopped()).count();
     if in_use > 0 {
         let problem = format!(
@@ -359,7 +356,7 @@ pub(crate) async fn export_all(args: &KeyExportAllArgs) -> Result<(), CliError> 
     let records = keys.iter().map(record).collect::<Result<Vec<_>, _>>()?;
     let records = records.iter().map(|(key, record)| (key, record));
     freeze::record_export(&client, &keys).await?;
-    output::data(&(Interchange::of_records(args.network.root()?, records).to_json() + "\n"))
+    output::data(&(Interchange::of_records(network.root()?, records).to_json() + "\n"))
 }
 
 #[cfg(test)]

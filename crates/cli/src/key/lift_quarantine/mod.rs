@@ -115,8 +115,11 @@ async fn absence(
     if !matches!(KeyState::from(key), KeyState::Quarantined { .. }) {
         return Err(wrong_argument("NAME", &key.name, format!("it is {}, not quarantined", key.state)));
     }
-    let address = CometAddress::of(&key.public_key).ok_or_else(|| CliError::Answer {
-        problem: format!("a public key of {} bytes has no address on its chain", key.public_key.len()),
+    let address = CometAddress::of(&key.public_key).ok_or_else(|| {
+        CliError::answer(format!(
+            "a public key of {} bytes has no address on its chain",
+            key.public_key.len()
+        ))
     })?;
     check_absent(node, &key.chain_id, address, blocks).await.map_err(|presence| match presence {
         Presence::Signed { height } => {

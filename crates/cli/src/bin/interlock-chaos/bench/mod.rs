@@ -13,9 +13,9 @@ use interlock_bench::{
 use interlock_cli::tools::bench_args::{
     BenchApproveArgs, BenchBurstArgs, BenchCommand, BenchReserveArgs, BenchTargetArgs,
 };
-use interlock_cli::tools::{CliError, argument, connect, operator_config};
+use interlock_cli::tools::{CliError, argument, connect, operator_config, wrong_file};
 use interlock_client::{SessionSettings, TlsFiles};
-use interlock_command::error::CommandError;
+use interlock_command::error::codes;
 use rows::{Row, row, series, show};
 use std::path::Path;
 use std::time::Duration;
@@ -27,17 +27,12 @@ const SESSIONS: SessionSettings = SessionSettings {
 };
 
 /// Lets `?` convert the errors of both crates.
+#[derive(derive_more::From)]
 pub(crate) struct Failure(CliError);
-
-impl From<CliError> for Failure {
-    fn from(error: CliError) -> Self {
-        Self(error)
-    }
-}
 
 impl From<BenchError> for Failure {
     fn from(error: BenchError) -> Self {
-        Self(CliError::Bench(error.into()))
+        Self(CliError::caused(&codes::BENCH_FAILED, "the measurement failed", error))
     }
 }
 
@@ -62,7 +57,7 @@ pub(crate) fn target_as(
     cert: &Path,
     key: &Path,
 ) -> Result<BenchCluster, Failure> {
-    let config = operator_config(&args.operator)?;
+    let (_, config) = operator_config(&args.operator)?;
     let tls = TlsFiles { ca: config.tls.ca.clone(), cert: cert.to_owned(), key: key.to_owned() };
     let signer = argument(option, &cert.to_string_lossy(), tls.load())?;
     let operator = connect(&args.operator)?;
@@ -78,11 +73,7 @@ async fn approve(args: &BenchApproveArgs) -> Result<(), Failure> {
     retired?;
     if let Some(path) = &args.plot {
         let svg = latency_against_load("approvals", &series(&rows));
-        let wrong = |error: std::io::Error| CommandError::InputFile {
-            path: path.clone(),
-            problem: error.to_string(),
-        };
-        std::fs::write(path, svg).map_err(wrong).map_err(CliError::from)?;
+        std::fs::write(path, svg).map_err(|error| wrong_file(path, &error))?;
     }
     Ok(show(args.target.output, &rows)?)
 }
@@ -107,7 +98,9 @@ async fn measure_approvals(
         keys.advance(approvers);
         let load = if due.is_none() { "closed" } else { "open" };
         let stages = Counted::read(&args.metrics).await?.since(&before);
-        rows.push(row(load, args.clients, due, measured)?.with_stages(stages));
+        let mut row = row(load, args.clients, due, measured)?;
+        row.stages = stages;
+        rows.push(row);
     }
     Ok(rows)
 }

@@ -20,13 +20,7 @@ pub(crate) struct Row {
     latency: Quantiles,
     /// Where the time went; empty when no node was asked.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    stages: Vec<Stage>,
-}
-
-impl Row {
-    pub(crate) fn with_stages(self, stages: Vec<Stage>) -> Self {
-        Self { stages, ..self }
-    }
+    pub(crate) stages: Vec<Stage>,
 }
 
 pub(crate) fn row(
