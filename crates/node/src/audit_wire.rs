@@ -1,9 +1,40 @@
 //! Converts audit records between the store and the API. No approval rule reads these.
 
 use interlock_core::witness::{Run, Witnessed};
-use interlock_core::{Action, Command, Grounds, Verdict};
+use interlock_core::{Action, Command, Grounds, LogPosition, Verdict};
 use interlock_proto::v1;
-use interlock_store::{AuditRecord, AuditSummary, StoredRecord, codec};
+use interlock_store::{AppliedEntry, AuditRecord, AuditSummary, StoredRecord, codec};
+
+/// One item of a log entry: its command, and the result.
+pub(crate) struct Item<'a> {
+    pub(crate) at: LogPosition,
+    pub(crate) command: &'a Command,
+    pub(crate) verdict: &'a Verdict,
+    /// When this node applied it, by its own clock, in ms since 1970. `None`: unknown.
+    pub(crate) at_ms: Option<u64>,
+}
+
+impl<'a> Item<'a> {
+    pub(crate) fn of_record(record: &'a AuditRecord) -> Self {
+        Self {
+            at: record.at,
+            command: &record.command,
+            verdict: &record.verdict,
+            at_ms: record.applied_at_ms,
+        }
+    }
+
+    pub(crate) fn of_entry(entry: &'a AppliedEntry, at_ms: Option<u64>) -> impl Iterator<Item = Self> {
+        let log_index = entry.log_id.index;
+        let items = (0_u32..).zip(entry.batch.commands().iter().zip(&entry.verdicts.0));
+        items.map(move |(item, (command, verdict))| Self {
+            at: LogPosition { log_index, item },
+            command,
+            verdict,
+            at_ms,
+        })
+    }
+}
 
 pub fn audit_record_to_wire(record: &AuditRecord) -> v1::AuditRecord {
     v1::AuditRecord {
@@ -23,11 +54,12 @@ pub fn audit_record_to_wire(record: &AuditRecord) -> v1::AuditRecord {
 
 /// Converts a record to the form that is needed to check the chain.
 pub(crate) fn stored_record_to_wire(stored: &StoredRecord) -> v1::AuditRecord {
-    v1::AuditRecord {
-        encoded: stored.record.to_bytes(),
-        chain_before: stored.before.map(|chain| chain.as_bytes().to_vec()),
-        ..audit_record_to_wire(&stored.record)
-    }
+    let chain_before = stored.before.map(|chain| chain.as_bytes().to_vec());
+    v1::AuditRecord { chain_before, ..encoded_record_to_wire(&stored.record) }
+}
+
+pub(crate) fn encoded_record_to_wire(record: &AuditRecord) -> v1::AuditRecord {
+    v1::AuditRecord { encoded: record.to_bytes(), ..audit_record_to_wire(record) }
 }
 
 /// Parses a record of a page, to check the chain.

@@ -3,8 +3,10 @@
 use crate::leadership::{Leadership, hears_majority, present_leader};
 use crate::membership::listed;
 use crate::raft::{LeadershipAsker, LocalNode};
+use crate::sessions::KEYS_AT_ONCE;
+use interlock_core::{KeyId, KeyRecord};
 use interlock_proto::{NotCommitted, automation_to_wire, not_committed, v1};
-use interlock_store::{Raft, StateHandle};
+use interlock_store::{GuardNode, Membership, Raft, StateHandle};
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::raft::ReadPolicy;
@@ -43,6 +45,32 @@ impl Cluster {
     /// The leader, if one of its messages arrived recently. Raft alone would also name a dead leader.
     pub(crate) async fn present_leader(&self) -> Option<u64> {
         present_leader(&self.raft, self.local.node_id, self.leader_patience).await
+    }
+
+    /// The members as Raft knows them now. A change may not be committed yet.
+    pub(crate) fn membership(&self) -> Membership {
+        self.raft.metrics().borrow_watched().membership_config.membership().clone()
+    }
+
+    /// All present voters. During a membership change, these are the old and the new ones.
+    pub(crate) fn voters(&self) -> Vec<(u64, GuardNode)> {
+        let members = self.membership();
+        members.voter_ids().filter_map(|id| Some((id, members.get_node(&id)?.clone()))).collect()
+    }
+
+    /// Visits all keys in the order of their IDs. It reads in parts, because `apply` must wait for each read.
+    pub(crate) async fn for_each_key(&self, mut visit: impl FnMut(KeyId, &KeyRecord)) {
+        let mut after = None;
+        loop {
+            after = self.state.read(|applied| {
+                let part = applied.state.keys_after(after).take(KEYS_AT_ONCE);
+                part.inspect(|(key, record)| visit(*key, record)).last().map(|(key, _)| key)
+            });
+            if after.is_none() {
+                return;
+            }
+            tokio::task::yield_now().await;
+        }
     }
 
     /// The settings of automatic failover for all keys, as this node has applied them.

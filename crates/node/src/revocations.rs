@@ -13,25 +13,18 @@ use std::sync::Arc;
 const SERIALS_SHOWN_MAX: usize = 10;
 
 /// Why a restore may go on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, derive_more::Display)]
 #[must_use = "the operator must learn if nothing was checked"]
 pub enum RevocationCheck {
     /// The new node refuses all certificates that the old cluster knew as revoked.
+    #[display("revoked certificates in the old cluster: {revoked}; none becomes valid again")]
     Passed { revoked: usize },
     /// An older release wrote the backup or the data directory, without its revocations.
+    #[display(
+        "could not check revocations: an older release wrote this data without them. Make sure that each new guard node has the newest \
+            ca.pem of your CA"
+    )]
     Unknown,
-}
-
-impl std::fmt::Display for RevocationCheck {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::Passed { revoked } => write!(f, "revoked certificates in the old cluster: {revoked}; none becomes valid again"),
-            Self::Unknown => f.write_str(
-                "could not check revocations: an older release wrote this data without them. Make sure that each new guard node has the newest \
-                    ca.pem of your CA",
-            ),
-        }
-    }
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -1,37 +1,9 @@
 //! Finds the alarms that are new since the last tick. An alarm is reported when it is raised, when its text changes,
 //! and when it ends. This file is pure.
 
-use crate::failover::{Alarm, AlarmKind, Alarms, Ended};
-use interlock_core::{KeyId, KeyName};
+use crate::failover::{Alarm, AlarmKind, Alarms, News};
+use interlock_core::KeyId;
 use std::collections::BTreeMap;
-
-/// An alarm that was raised, changed or ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct News {
-    pub(crate) key: KeyId,
-    pub(crate) kind: AlarmKind,
-    pub(crate) name: KeyName,
-    pub(crate) text: String,
-    /// The alarm was reported before, and has ended.
-    pub(crate) over: bool,
-    /// When it was raised, for display: ms since 1970.
-    pub(crate) raised_at_ms: Option<u64>,
-    /// When it ended, in ms since 1970.
-    pub(crate) ended_at_ms: Option<u64>,
-    /// The previous leader reported it.
-    pub(crate) inherited: bool,
-}
-
-impl News {
-    pub(crate) fn of(key: KeyId, kind: AlarmKind, alarm: Alarm) -> Self {
-        let Alarm { name, text, raised_at_ms, inherited, since: _ } = alarm;
-        Self { key, kind, name, text, over: false, raised_at_ms, ended_at_ms: None, inherited }
-    }
-
-    pub(crate) fn ended(self, ended_at_ms: Option<u64>) -> Self {
-        Self { over: true, ended_at_ms, ..self }
-    }
-}
 
 /// The alarms that one receiver already knows.
 #[derive(Debug, Default)]
@@ -54,7 +26,7 @@ impl AlarmNews {
         {
             // The previous leader has reported an inherited alarm, and it may have ended since.
             if self.reported.remove(&(key, kind)).as_ref() != Some(&alarm) && !alarm.inherited {
-                news.push(News::of(key, kind, alarm.clone()));
+                news.push(News { key, kind, alarm: alarm.clone(), over: false, ended_at_ms: None });
             }
             now.insert((key, kind), alarm);
         }
@@ -65,9 +37,9 @@ impl AlarmNews {
         let ended = raised.ended();
         news.extend(over.into_iter().map(|((key, kind), alarm)| {
             let is_match =
-                |ended: &&Ended| (ended.key, ended.kind, ended.alarm.since) == (key, kind, alarm.since);
+                |ended: &&News| (ended.key, ended.kind, ended.alarm.since) == (key, kind, alarm.since);
             let ended_at_ms = ended.iter().rev().find(is_match).and_then(|ended| ended.ended_at_ms);
-            News::of(key, kind, alarm).ended(ended_at_ms)
+            News { key, kind, alarm, over: true, ended_at_ms }
         }));
         news
     }
@@ -77,6 +49,7 @@ impl AlarmNews {
 mod tests {
     use super::*;
     use crate::failover::HeardAlarm;
+    use interlock_core::KeyName;
     use std::time::{Duration, Instant};
 
     const KEY: KeyId = KeyId([3; 32]);
@@ -98,7 +71,7 @@ mod tests {
         }
 
         fn tick(&mut self, only: Option<KeyId>) -> Vec<(String, bool)> {
-            self.news.tick(&self.raised, only).into_iter().map(|news| (news.text, news.over)).collect()
+            self.news.tick(&self.raised, only).into_iter().map(|news| (news.alarm.text, news.over)).collect()
         }
     }
 

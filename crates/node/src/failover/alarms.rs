@@ -88,11 +88,15 @@ pub(crate) struct HeardAlarm {
     pub(crate) raised_at_ms: Option<u64>,
 }
 
+/// An alarm that was raised, changed or ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Ended {
+pub(crate) struct News {
     pub(crate) key: KeyId,
     pub(crate) kind: AlarmKind,
     pub(crate) alarm: Alarm,
+    /// The alarm has ended.
+    pub(crate) over: bool,
+    /// When it ended, in ms since 1970.
     pub(crate) ended_at_ms: Option<u64>,
 }
 
@@ -102,7 +106,7 @@ struct Inner {
     /// How often an alarm was not kept, because there were already [`ALARMS_MAX`].
     not_kept: u64,
     /// The newest is last.
-    ended: VecDeque<Ended>,
+    ended: VecDeque<News>,
     /// How often this node stopped being the leader.
     step_downs: u64,
     leads: bool,
@@ -131,7 +135,7 @@ impl Inner {
         if self.ended.len() >= ENDED_MAX {
             self.ended.pop_front();
         }
-        self.ended.push_back(Ended { key, kind, alarm, ended_at_ms: unix_ms() });
+        self.ended.push_back(News { key, kind, alarm, over: true, ended_at_ms: unix_ms() });
     }
 }
 
@@ -265,7 +269,7 @@ impl Alarms {
     }
 
     /// The newest alarms that ended while this node was the leader, in the order of their ends.
-    pub(crate) fn ended(&self) -> Vec<Ended> {
+    pub(crate) fn ended(&self) -> Vec<News> {
         self.inner.lock().ended.iter().cloned().collect()
     }
 

@@ -66,14 +66,6 @@ impl BlockedMoves {
         true
     }
 
-    /// The pause that keeps this lease in place, if the last tick found one.
-    pub(crate) fn pause(&self, key: KeyId) -> Option<&Reason> {
-        match self.logged.get(&key) {
-            Some((_, Blocked::Paused(why), _)) => Some(why),
-            _ => None,
-        }
-    }
-
     pub(crate) fn forget_old(&mut self, now: Instant) {
         self.logged.retain(|_, (_, _, at)| is_recent(*at, now));
     }
@@ -87,6 +79,16 @@ fn is_recent(at: Instant, now: Instant) -> bool {
 mod tests {
     use super::*;
     use crate::failover::testing::{KEY, record};
+
+    impl BlockedMoves {
+        /// The pause that keeps this lease in place, if the last tick found one.
+        fn pause(&self, key: KeyId) -> Option<&Reason> {
+            match self.logged.get(&key) {
+                Some((_, Blocked::Paused(why), _)) => Some(why),
+                _ => None,
+            }
+        }
+    }
 
     #[test]
     fn a_pause_blocks_at_every_tick_and_is_known_until_it_ends() {

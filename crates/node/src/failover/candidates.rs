@@ -53,21 +53,7 @@ impl<'a> View<'a> {
 
     /// The process of this signer that is ready to take the lease. If there are several, the one with the newest
     /// message.
-    pub(crate) fn fit_process(&self, key: KeyId, record: &KeyRecord, signer: &SignerId) -> Option<Holder> {
-        self.ready_process(key, record, signer, None).map(|(holder, _)| holder.clone())
-    }
-
-    /// The session of that process.
-    pub(crate) fn ready_session(
-        &self,
-        key: KeyId,
-        record: &KeyRecord,
-        signer: &SignerId,
-    ) -> Option<&'a Session> {
-        self.ready_process(key, record, signer, None).map(|(_, session)| session)
-    }
-
-    fn ready_process(
+    pub(crate) fn ready_process(
         &self,
         key: KeyId,
         record: &KeyRecord,
@@ -99,7 +85,7 @@ impl<'a> View<'a> {
     pub(super) fn no_signer_since(&self, key: KeyId, record: &KeyRecord) -> Instant {
         let serves = |(_, session): &(&Holder, &Session)| session.keys.contains_key(&key);
         let all = || record.signers.iter().flat_map(|signer| of_signer(self.sessions, signer)).filter(serves);
-        if all().any(|(_, session)| session.closed_at.is_none() && !self.is_silent(session)) {
+        if all().any(|(_, session)| self.is_live(session)) {
             return self.watching_since;
         }
         let gone_at = |(_, session): (_, &Session)| session.closed_at.unwrap_or(session.heard_at);
@@ -119,8 +105,7 @@ impl<'a> View<'a> {
         &self,
         signer: &SignerId,
     ) -> impl Iterator<Item = (&'a Holder, &'a Session)> + use<'a, '_> {
-        of_signer(self.sessions, signer)
-            .filter(|(_, session)| session.closed_at.is_none() && !self.is_silent(session))
+        of_signer(self.sessions, signer).filter(|(_, session)| self.is_live(session))
     }
 }
 

@@ -24,17 +24,15 @@ pub(crate) enum Cause {
 }
 
 impl Cause {
-    /// Metrics show all causes from the start. If a counter first appears with the value 1, Prometheus sees no
+    /// Metrics show these causes from the start. If a counter first appears with the value 1, Prometheus sees no
     /// increase.
-    pub(crate) const ALL: [Self; 8] = [
-        Self::NoHolder,
+    pub(crate) const COUNTED: [Self; 6] = [
         Self::SessionClosed,
         Self::HeartbeatsMissed,
         Self::Unfit,
         Self::NodeGone,
         Self::CatchingUp,
         Self::Stalled,
-        Self::NoSigner,
     ];
 
     /// The label in metrics.

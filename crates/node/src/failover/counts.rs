@@ -23,9 +23,7 @@ impl FailoverCounts {
     /// Durations by cause, including causes that never occurred.
     pub(crate) fn durations(&self) -> BTreeMap<Cause, Arc<Histogram>> {
         let mut durations = self.durations.lock();
-        for cause in
-            Cause::ALL.into_iter().filter(|cause| !matches!(cause, Cause::NoHolder | Cause::NoSigner))
-        {
+        for cause in Cause::COUNTED {
             durations.entry(cause).or_default();
         }
         durations.clone()

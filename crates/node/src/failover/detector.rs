@@ -51,11 +51,11 @@ impl Judgement {
 }
 
 /// What the leader knows about a key in addition to its record.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Memory<'a> {
-    pub(crate) history: Option<&'a History>,
+#[derive(Debug, Default, PartialEq)]
+pub(crate) struct Memory {
+    pub(crate) history: Option<History>,
     /// The position that the holder left unsigned.
-    pub(crate) unsigned: Option<&'a Unsigned>,
+    pub(crate) unsigned: Option<Unsigned>,
     /// Since when the holder is connected without reporting on this key.
     pub(crate) unreported_since: Option<Instant>,
     /// Since when another signer is ready for the first lease of the key, but its first signer is not.
@@ -95,7 +95,7 @@ impl Signals {
 }
 
 impl<'a> View<'a> {
-    pub(crate) fn decide(&self, key: KeyId, record: &KeyRecord, memory: Memory<'_>) -> Judgement {
+    pub(crate) fn decide(&self, key: KeyId, record: &KeyRecord, memory: &Memory) -> Judgement {
         if !matches!(record.state, KeyState::Active) {
             return Judgement::keep(None);
         }
@@ -104,14 +104,15 @@ impl<'a> View<'a> {
         }
         let signals = self.signals(key, record, memory);
         let Some((cause, since)) = signals.trouble else { return Judgement::keep(signals.again_at) };
-        let unsigned = memory.unsigned.filter(|_| cause == Cause::Stalled);
-        let Some(to) = self.choose(key, record, memory.history, unsigned) else {
+        let unsigned = memory.unsigned.as_ref().filter(|_| cause == Cause::Stalled);
+        let history = memory.history.as_ref();
+        let Some(to) = self.choose(key, record, history, unsigned) else {
             // A baker connects only for its duties. If no signer has requests, the key is idle.
             let is_idle = cause == Cause::NodeGone && record.chain.protocol().defaults().connects_per_request;
             let decision = if is_idle { Decision::Keep } else { Decision::NoCandidate { cause } };
             return Judgement { decision, again_at: None };
         };
-        let until = self.backoff(record, &to, memory.history, cause).or_else(|| self.wait_for_first(memory));
+        let until = self.backoff(record, &to, history, cause).or_else(|| self.wait_for_first(memory));
         match until {
             Some(until) => Judgement { decision: Decision::Wait { cause, until }, again_at: Some(until) },
             None => Judgement { decision: Decision::Move { to, cause, since }, again_at: None },
@@ -145,12 +146,12 @@ impl<'a> View<'a> {
     }
 
     /// The time until which a new key waits for its first signer. `None`: it does not wait.
-    fn wait_for_first(&self, memory: Memory<'_>) -> Option<Instant> {
+    fn wait_for_first(&self, memory: &Memory) -> Option<Instant> {
         let until = memory.first_awaited_since? + FIRST_SIGNER_WAIT;
         (until > self.now).then_some(until)
     }
 
-    fn signals(&self, key: KeyId, record: &KeyRecord, memory: Memory<'_>) -> Signals {
+    fn signals(&self, key: KeyId, record: &KeyRecord, memory: &Memory) -> Signals {
         let mut signals = Signals { now: self.now, trouble: None, again_at: None };
         let Some(holder) = &record.holder else {
             return Signals { trouble: Some((Cause::NoHolder, self.watching_since)), ..signals };
@@ -173,7 +174,7 @@ impl<'a> View<'a> {
         if let Some(health) = session.keys.get(&key) {
             self.health_of_key(&mut signals, health, session);
             let drained = health.drained_epoch == Some(record.epoch);
-            let since = memory.unsigned.filter(|_| !drained).map(|unsigned| unsigned.since);
+            let since = memory.unsigned.as_ref().filter(|_| !drained).map(|unsigned| unsigned.since);
             self.grace(&mut signals, Cause::Stalled, since, self.settings.stalled_ms);
         } else {
             // The process is alive, but maybe only for other keys. It is unknown whether it can sign with this one.
@@ -210,6 +211,11 @@ impl<'a> View<'a> {
         if patience_ms > 0 {
             signals.lasts(cause, since, patience_ms);
         }
+    }
+
+    /// Whether the process is connected and reachable.
+    pub(crate) fn is_live(&self, session: &Session) -> bool {
+        session.closed_at.is_none() && !self.is_silent(session)
     }
 
     pub(crate) fn is_silent(&self, session: &Session) -> bool {

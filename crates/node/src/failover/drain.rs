@@ -8,6 +8,7 @@ use crate::failover::attention::Attention;
 use crate::failover::watch::TICK;
 use interlock_core::{Epoch, Holder, KeyId};
 use interlock_host::Mutex;
+use interlock_proto::v1::DrainOutcome;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -29,23 +30,12 @@ pub(crate) struct DrainRequest {
     pub(crate) ends_after: Duration,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Drained {
-    /// The holder finished its height.
-    Finished,
-    /// The holder returned the lease.
-    GaveBack,
-    /// The holder has no session with this node, or its session ended during the drain.
-    Gone,
-    TimedOut,
-}
-
 #[derive(Debug)]
 struct OperatorMove {
     by: String,
     to: Holder,
     /// The holder that was asked to drain, its lease epoch, and the channel for its answer.
-    asked: Option<(Holder, Epoch, watch::Sender<Option<Drained>>)>,
+    asked: Option<(Holder, Epoch, watch::Sender<Option<DrainOutcome>>)>,
 }
 
 /// Another planned failover of the same key is running.
@@ -85,11 +75,6 @@ impl Drains {
         Ok(Moving { drains: Arc::clone(self), key })
     }
 
-    /// Whether an operator moves this lease now.
-    pub(crate) fn is_moving(&self, key: KeyId) -> bool {
-        self.table.lock().contains_key(&key)
-    }
-
     /// Whether an operator moves any lease now.
     pub(crate) fn any(&self) -> bool {
         !self.table.lock().is_empty()
@@ -98,16 +83,10 @@ impl Drains {
     /// Removes the keys whose leases an operator moves now, and plans a check for later. A holder that returns its
     /// lease during a drain is not dead.
     pub(super) fn skip_moving(&self, keys: &mut Vec<KeyId>, attention: &mut Attention, now: Instant) {
-        if !self.any() {
-            return;
+        let table = self.table.lock();
+        for key in keys.extract_if(.., |key| table.contains_key(key)) {
+            attention.check(key, now + TICK);
         }
-        keys.retain(|key| {
-            let moving = self.is_moving(*key);
-            if moving {
-                attention.check(*key, now + TICK);
-            }
-            !moving
-        });
     }
 
     /// Returns all further requests for drains. Each session selects those for its signer.
@@ -121,7 +100,7 @@ impl Drains {
             self.table.lock().get(&key)
             && (asked, *asked_epoch) == (holder, epoch)
         {
-            answer.send_replace(Some(Drained::Finished));
+            answer.send_replace(Some(DrainOutcome::Finished));
         }
     }
 
@@ -132,7 +111,7 @@ impl Drains {
                 && asked == holder
                 && answer.borrow().is_none()
             {
-                answer.send_replace(Some(Drained::Gone));
+                answer.send_replace(Some(DrainOutcome::Gone));
             }
         }
     }
@@ -152,7 +131,7 @@ impl Moving {
         holder: &Holder,
         epoch: Epoch,
         gave_back: impl Future<Output = ()>,
-    ) -> Drained {
+    ) -> DrainOutcome {
         let (answer, mut heard) = watch::channel(None);
         if let Some(operator_move) = self.drains.table.lock().get_mut(&self.key) {
             operator_move.asked = Some((holder.clone(), epoch, answer));
@@ -160,13 +139,13 @@ impl Moving {
         let asked = DrainRequest { holder: holder.clone(), key: self.key, epoch, ends_after: DRAIN };
         if self.drains.asked.send(Arc::new(asked)).is_err() {
             // This node has no open session.
-            return Drained::Gone;
+            return DrainOutcome::Gone;
         }
         tokio::select! {
             // The sender exists until the planned failover ends, which is after this wait.
-            _ = heard.changed() => heard.borrow().unwrap_or(Drained::Gone),
-            () = gave_back => Drained::GaveBack,
-            () = tokio::time::sleep(DRAIN) => Drained::TimedOut,
+            _ = heard.changed() => heard.borrow().unwrap_or(DrainOutcome::Gone),
+            () = gave_back => DrainOutcome::GaveBack,
+            () = tokio::time::sleep(DRAIN) => DrainOutcome::TimedOut,
         }
     }
 }

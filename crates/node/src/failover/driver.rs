@@ -119,9 +119,9 @@ impl Running {
         loop {
             match self.applied.try_recv() {
                 Ok(entry) => {
-                    self.detector.applied(&entry, now);
                     for (command, verdict) in entry.batch.commands().iter().zip(&entry.verdicts.0) {
-                        self.driver.findings.denials.applied(command, verdict);
+                        self.detector.health.applied(&self.detector.settings, command, verdict, now);
+                        self.driver.findings.note_denial(command, verdict);
                     }
                 }
                 Err(broadcast::error::TryRecvError::Lagged(_)) => complete = false,
@@ -183,13 +183,9 @@ impl Running {
             let (mut moved, mut rest) = (Vec::with_capacity(lease_moves.len()), lease_moves.into_iter());
             while !rest.as_slice().is_empty() {
                 let some: Vec<LeaseMove> = rest.by_ref().take(KEYS_AT_ONCE).collect();
-                let action = |lease_move: &LeaseMove| lease_move.action(grounds.clone());
-                let commands = some.iter().map(|lease_move| Command {
-                    cluster,
-                    key: lease_move.key,
-                    action: action(lease_move),
-                });
-                let outcomes = proposer.propose_all(commands.collect()).await;
+                let command =
+                    |it: &LeaseMove| Command { cluster, key: it.key, action: it.action(grounds.clone()) };
+                let outcomes = proposer.propose_all(some.iter().map(command).collect()).await;
                 let all_failed = outcomes.iter().all(Result::is_err);
                 moved.extend(some.into_iter().zip(outcomes));
                 if all_failed {

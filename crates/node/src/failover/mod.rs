@@ -58,17 +58,21 @@ mod tick_tests;
 #[cfg(test)]
 mod worlds_tests;
 
-pub(crate) use alarm_news::{AlarmNews, News};
-pub(crate) use alarms::{Alarm, AlarmKind, Alarms, Ended, FoundProblem, HeardAlarm, cluster_name};
+pub(crate) use alarm_news::AlarmNews;
+pub(crate) use alarms::{Alarm, AlarmKind, Alarms, FoundProblem, HeardAlarm, News, cluster_name};
 pub(crate) use counts::FailoverCounts;
-pub(crate) use denials::Denials;
 pub(crate) use driver::{Driver, run};
 pub(crate) use seek::Seeker;
+
+use interlock_core::KeyId;
+use interlock_health::Refusals;
+use interlock_host::Mutex;
+use std::collections::HashMap;
 
 /// Alarms and counters for operators, in the memory of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
     pub(crate) alarms: Alarms,
     pub(crate) counts: FailoverCounts,
-    pub(crate) denials: Denials,
+    pub(crate) denials: Mutex<HashMap<KeyId, Refusals>>,
 }

@@ -10,7 +10,6 @@ use crate::leadership::TransferError;
 use crate::raft::PeerAsker;
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_store::GuardNode;
-use openraft::async_runtime::WatchReceiver as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::warn;
@@ -35,13 +34,8 @@ impl Seeker {
         loop {
             let now = Instant::now();
             let last = self.sessions.read(|sessions| {
-                let view = View {
-                    sessions,
-                    settings: &self.settings,
-                    in_maintenance: Vec::new(),
-                    now,
-                    watching_since: now,
-                };
+                let settings = &self.settings;
+                let view = View { sessions, settings, in_maintenance: Vec::new(), now, watching_since: now };
                 self.cluster.state.read(|applied| {
                     let some = applied.state.keys_after(after).take(KEYS_AT_ONCE);
                     some.inspect(|(key, record)| heard += u64::from(view.any_can_sign(*key, record)))
@@ -81,7 +75,7 @@ impl Seeker {
         let cluster = &self.cluster;
         let own = self.heard_keys().await;
         let mut others = Vec::new();
-        let members = cluster.raft.metrics().borrow_watched().membership_config.membership().clone();
+        let members = cluster.membership();
         for voter in cluster.leadership.candidates() {
             let Some(node) = members.get_node(&voter) else { continue };
             if let Some(heard) = self.heard_keys_of(voter, node).await {

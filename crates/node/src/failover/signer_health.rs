@@ -10,13 +10,12 @@ use crate::failover::backoff::History;
 use crate::failover::cause::Cause;
 use crate::failover::detector::{Decision, Memory, View};
 use crate::failover::overrun::{ReportedSignature, is_running, reported_signature};
-use crate::failover::stall::{Blame, Unsigned, newest_approval, unsigned};
+use crate::failover::stall::{Blame, newest_approval, unsigned};
 use crate::sessions::side_by_side;
 use interlock_core::cometbft::Position;
 use interlock_core::{
     Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, Reason, State, Verdict,
 };
-use interlock_store::AppliedEntry;
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
@@ -90,16 +89,12 @@ impl CheckedKeys {
 
 #[derive(Debug, Default, PartialEq)]
 struct KeyMemory {
-    history: Option<History>,
-    unsigned: Option<Unsigned>,
+    /// The part that decides about the lease.
+    known: Memory,
     /// When this node applied the newest grant.
     granted_at: Option<Instant>,
     /// The newest approval at the first tick after that grant. `None`: there was no such tick yet.
     granted_above: Option<Option<Position>>,
-    /// Since when the holder is connected without reporting on the key.
-    unreported_since: Option<Instant>,
-    /// Since when another signer is ready for the first lease of the key, but its first signer is not.
-    first_awaited_since: Option<Instant>,
     /// What prevented signatures or failovers at the last tick.
     hindrance: Option<Hindrance>,
     /// When the key was unfrozen, or its quarantine was lifted.
@@ -138,7 +133,7 @@ impl KeyMemory {
     fn set_hindrance(&mut self, hindrance: Option<Hindrance>, now: Instant) {
         let before = std::mem::replace(&mut self.hindrance, hindrance);
         if before.is_some() && before != hindrance {
-            self.unsigned = None;
+            self.known.unsigned = None;
         }
         if before == Some(Hindrance::Stopped) && hindrance != before {
             self.unfrozen_at = Some(now);
@@ -197,25 +192,17 @@ impl SignerHealth {
             .granted_at
             .and_then(|_| *memory.granted_above.get_or_insert_with(|| newest_approval(record)));
         memory.set_hindrance(Hindrance::of(state, record), view.now);
-        let since = self
-            .without_majority_at
-            .max(memory.granted_at)
-            .unwrap_or(view.watching_since)
-            .max(view.watching_since);
+        let since = self.without_majority_at.max(memory.granted_at);
+        let since = since.map_or(view.watching_since, |since| since.max(view.watching_since));
         let blame = Blame { granted_above, since, unfrozen_at: memory.unfrozen_at };
-        memory.unsigned = unsigned(view, key, record, memory.unsigned.take(), &blame);
-        memory.unreported_since = view.unreported_since(key, record, memory.unreported_since);
+        let known = &mut memory.known;
+        known.unsigned = unsigned(view, key, record, known.unsigned.take(), &blame);
+        known.unreported_since = view.unreported_since(key, record, known.unreported_since);
         let awaits_first = view.awaits_first(key, record);
-        memory.first_awaited_since = awaits_first.then(|| memory.first_awaited_since.unwrap_or(view.now));
+        known.first_awaited_since = awaits_first.then(|| known.first_awaited_since.unwrap_or(view.now));
         check_approvals(view, key, record, &mut memory, checked);
         check_duplicates(view, key, record, &mut memory, checked);
-        let known = Memory {
-            history: memory.history.as_ref(),
-            unsigned: memory.unsigned.as_ref(),
-            unreported_since: memory.unreported_since,
-            first_awaited_since: memory.first_awaited_since,
-        };
-        let judged = view.decide(key, record, known);
+        let judged = view.decide(key, record, &memory.known);
         let had_no_standby = std::mem::replace(&mut memory.no_standby, false);
         match judged.decision {
             Decision::Keep => {}
@@ -253,15 +240,8 @@ impl SignerHealth {
         self.attention.check(key, check_again_at);
     }
 
-    /// Processes an applied entry. Every node does this, so a new leader knows the failovers under the previous one.
-    pub(crate) fn applied(&mut self, settings: &Failover, entry: &AppliedEntry, now: Instant) {
-        for (command, verdict) in entry.batch.commands().iter().zip(&entry.verdicts.0) {
-            self.applied_one(settings, command, verdict, now);
-        }
-    }
-
-    /// Like [`Self::applied`], for one command.
-    pub(crate) fn applied_one(
+    /// Processes an applied command. Every node does this, so a new leader knows the failovers under the previous one.
+    pub(crate) fn applied(
         &mut self,
         settings: &Failover,
         command: &Command,
@@ -278,16 +258,16 @@ impl SignerHealth {
     fn changed(&mut self, settings: &Failover, command: &Command, verdict: &Verdict, now: Instant) {
         let Verdict::Granted(grant) = verdict else { return };
         let memory = self.keys.entry(command.key).or_default();
-        (memory.granted_at, memory.granted_above, memory.unreported_since) = (Some(now), None, None);
+        (memory.granted_at, memory.granted_above, memory.known.unreported_since) = (Some(now), None, None);
         let Action::Handover { reason, .. } = &command.action else { return };
         if !reason.as_str().starts_with(AUTOMATIC) {
             // After a failover by an operator, the next automatic one needs no backoff.
-            memory.history = None;
+            memory.known.history = None;
         } else if let Some(previous) = &grant.previous {
             let from = previous.signer.clone();
-            match &mut memory.history {
+            match &mut memory.known.history {
                 Some(history) => history.moved(settings, from, now),
-                None => memory.history = Some(History::first(from, now)),
+                None => memory.known.history = Some(History::first(from, now)),
             }
         }
     }
@@ -295,7 +275,7 @@ impl SignerHealth {
     /// Removes data that has no effect any more.
     pub(crate) fn forget(&mut self, settings: &Failover, now: Instant) {
         self.keys.retain(|_, memory| {
-            memory.history.take_if(|history| history.is_over(settings, now));
+            memory.known.history.take_if(|history| history.is_over(settings, now));
             !memory.is_empty()
         });
     }
@@ -303,8 +283,8 @@ impl SignerHealth {
     /// This node is no longer the leader. It keeps the history of failovers, and removes its other data.
     pub(crate) fn stop_leading(&mut self) {
         self.keys.retain(|_, memory| {
-            (memory.unsigned, memory.unreported_since) = (None, None);
-            (memory.first_awaited_since, memory.hindrance, memory.unfrozen_at) = (None, None, None);
+            memory.known = Memory { history: memory.known.history.take(), ..Memory::default() };
+            (memory.hindrance, memory.unfrozen_at) = (None, None);
             (memory.no_standby, memory.signed_unapproved, memory.has_duplicate) = (false, false, false);
             !memory.is_empty()
         });

@@ -13,8 +13,6 @@ use interlock_core::{
     Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Epoch, Holder, KeyId, KeyName, LogPosition,
     Policy, PublicKey, Reason, State,
 };
-use interlock_store::{AppliedEntry, Batch, LeaderId, LogId, Verdicts};
-use std::time::Instant;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
@@ -64,14 +62,8 @@ impl Node {
 
     fn apply(&mut self, at_ms: u64, command: Command) {
         self.log_index += 1;
-        let chain_before = self.state.audit_chain();
-        let at = LogPosition { log_index: self.log_index, item: 0 };
-        let verdicts = Verdicts(vec![self.state.apply(at, &command)]);
-        let log_id = LogId::new(LeaderId { term: 1, node_id: 1 }, self.log_index);
-        let (batch, chain) = (Batch::new(vec![command]).unwrap(), vec![self.state.audit_chain()]);
-        let began = Instant::now();
-        let entry = AppliedEntry { log_id, batch, verdicts, chain_before, chain, began, ended: began };
-        self.health.applied(&self.world.settings, &entry, self.world.at(at_ms));
+        let verdict = self.state.apply(LogPosition { log_index: self.log_index, item: 0 }, &command);
+        self.health.applied(&self.world.settings, &command, &verdict, self.world.at(at_ms));
     }
 
     fn hand_over(&mut self, at_ms: u64, to: &Holder, reason: &str) {

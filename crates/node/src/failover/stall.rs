@@ -16,7 +16,7 @@
 
 use crate::failover::candidates::is_ready;
 use crate::failover::detector::View;
-use crate::sessions::KeyHealth;
+use crate::sessions::{KeyHealth, of_signer};
 use interlock_core::cometbft::{Position, Step};
 use interlock_core::{Epoch, Holder, KeyId, KeyRecord};
 use std::time::{Duration, Instant};
@@ -105,8 +105,7 @@ pub(crate) fn newest_approval(record: &KeyRecord) -> Option<Position> {
 
 /// The newest position that any process signed, including processes that have ended.
 fn signed(view: &View<'_>, key: KeyId, record: &KeyRecord) -> Option<Position> {
-    let processes =
-        record.signers.iter().flat_map(|signer| crate::sessions::of_signer(view.sessions, signer));
+    let processes = record.signers.iter().flat_map(|signer| of_signer(view.sessions, signer));
     processes.filter_map(|(_, session)| session.keys.get(&key)?.signed).max()
 }
 
@@ -137,7 +136,5 @@ fn asked<'a>(
 
 /// The health of a key at a connected and reachable process.
 fn health<'a>(view: &View<'a>, key: KeyId, holder: &Holder) -> Option<&'a KeyHealth> {
-    let session = view.sessions.get(holder)?;
-    let live = session.closed_at.is_none() && !view.is_silent(session);
-    session.keys.get(&key).filter(|_| live)
+    view.sessions.get(holder).filter(|session| view.is_live(session))?.keys.get(&key)
 }

@@ -4,6 +4,7 @@ use super::backoff::History;
 use super::cause::Cause;
 use super::detector::{Decision, Judgement, Memory, View};
 use super::stall::{Blame, Unsigned, unsigned};
+use super::tick::ReadState;
 use crate::config::Failover;
 use crate::sessions::{KeyReport, Sessions, Table};
 use interlock_core::cometbft::{
@@ -14,7 +15,7 @@ use interlock_core::generic::GenericClaim;
 use interlock_core::intent::Watermark;
 use interlock_core::{
     Action, ChainId, ChainIdentity, Claim, ClusterId, Command, Digest, Epoch, Holder, Incarnation, Intent,
-    KeyId, KeyName, KeyRecord, KeyState, NodeName, Policy, PublicKey, Reason, SignerId,
+    KeyId, KeyName, KeyRecord, KeyState, NodeName, Policy, PublicKey, Reason, SignerId, State,
 };
 use std::time::{Duration, Instant};
 
@@ -148,9 +149,9 @@ impl World {
 
     pub(crate) fn judge(&self, at_ms: u64, record: &KeyRecord) -> Judgement {
         self.sessions.read(|sessions| {
-            let (history, unsigned) = (self.history.as_ref(), self.unsigned.as_ref());
+            let (history, unsigned) = (self.history.clone(), self.unsigned.clone());
             let memory = Memory { history, unsigned, ..Memory::default() };
-            self.view(sessions, at_ms).decide(KEY, record, memory)
+            self.view(sessions, at_ms).decide(KEY, record, &memory)
         })
     }
 
@@ -224,5 +225,11 @@ pub(crate) fn set_paused(expected_version: u64, is_paused: bool) -> Action {
         expected_version,
         paused: is_paused.then(|| reason("works")),
         reason: reason("works"),
+    }
+}
+
+impl ReadState for State {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(self)
     }
 }

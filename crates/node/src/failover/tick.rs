@@ -18,7 +18,7 @@ use crate::failover::watch::{TICK, Watch};
 use crate::proposer::IdentityLeases;
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{KeyId, KeyRecord, KeyState, State, identity};
-use interlock_store::{AppliedEntry, StateHandle};
+use interlock_store::StateHandle;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -34,12 +34,6 @@ pub(super) trait ReadState {
 impl ReadState for StateHandle {
     fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         self.read(|applied| read(&applied.state))
-    }
-}
-
-impl ReadState for State {
-    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        read(self)
     }
 }
 
@@ -100,10 +94,6 @@ impl Detector {
         let silence = self.leading_since.and_then(|_| sessions.next_silence(timeout));
         let due = silence.into_iter().chain(self.health.attention.next_at()).min();
         self.watch.plan(last_tick, silence.is_some(), due)
-    }
-
-    pub(super) fn applied(&mut self, entry: &AppliedEntry, now: Instant) {
-        self.health.applied(&self.settings, entry, now);
     }
 
     /// No other node can become the leader, so there is no reason to wait.
@@ -197,11 +187,8 @@ impl Detector {
             let checked = input.sessions.read(|sessions| {
                 input.state.read_state(|state| {
                     let in_maintenance = state.book().settings().in_maintenance().to_vec();
-                    health.tick(
-                        &View { sessions, settings, in_maintenance, now, watching_since },
-                        state,
-                        &keys,
-                    )
+                    let view = View { sessions, settings, in_maintenance, now, watching_since };
+                    health.tick(&view, state, &keys)
                 })
             });
             let troubled: BTreeMap<KeyId, Cause> = checked.troubled().collect();
@@ -273,16 +260,15 @@ impl Detector {
             let paused = record.automation_paused.as_ref().or(for_all_keys).cloned();
             Some((record, paused))
         });
-        let (blocked_moves, identity) = (&mut self.blocked_moves, input.identity);
         let blocked = with_pause.filter(|(record, paused)| {
-            blocked_moves.blocks((key, record), paused.clone(), identity, (cause, now))
+            self.blocked_moves.blocks((key, record), paused.clone(), input.identity, (cause, now))
         });
-        match blocked.as_ref().zip(blocked_moves.pause(key)) {
-            Some(((record, _), why)) => {
+        match &blocked {
+            Some((record, Some(why))) => {
                 let text = format!("{cause}, and automatic failover is paused ({why})");
                 input.alarms.raise(key, AlarmKind::AutomationPaused, &record.name, text, now);
             }
-            None => input.alarms.clear_own(key, AlarmKind::AutomationPaused),
+            _ => input.alarms.clear_own(key, AlarmKind::AutomationPaused),
         }
         if blocked.is_some() {
             self.health.attention.check(key, now + BLOCKED_AGAIN);

@@ -91,12 +91,7 @@ impl Node {
     fn apply(&mut self, key: KeyId, action: Action) {
         let command = command(key, action);
         let verdict = self.apply_unseen(&command);
-        self.detector.health.applied_one(
-            &self.world.settings,
-            &command,
-            &verdict,
-            self.world.at(self.now_ms),
-        );
+        self.detector.health.applied(&self.world.settings, &command, &verdict, self.world.at(self.now_ms));
     }
 
     fn says(&mut self, process: Holder, report: KeyReport) {

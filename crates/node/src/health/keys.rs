@@ -74,7 +74,7 @@ impl<'a> KeyLook<'a> {
             viewpoint: self.viewpoint,
             is_all_paused: false,
             holder: holder.map(|holder| SignerFacts {
-                is_ready: view.ready_session(key, record, &holder.signer).is_some(),
+                is_ready: view.ready_process(key, record, &holder.signer, None).is_some(),
                 ..signer(view, key, &holder.signer, view.sessions.get(holder))
             }),
             others: &[],
@@ -96,7 +96,7 @@ impl<'a> KeyLook<'a> {
                 facts.reported = signed.map(|position| Signature { position, at: health.signed_at });
             }
             facts.chain_height =
-                facts.chain_height.max(health.chain_height.filter(|_| is_live(view, session)));
+                facts.chain_height.max(health.chain_height.filter(|_| view.is_live(session)));
         }
         facts
     }
@@ -120,17 +120,13 @@ impl<'a> KeyLook<'a> {
     }
 }
 
-fn is_live(view: &View<'_>, session: &Session) -> bool {
-    session.closed_at.is_none() && !view.is_silent(session)
-}
-
 /// A signer that is not the holder. Of several processes, the best one counts.
 fn other<'a>(view: &View<'a>, key: KeyId, record: &KeyRecord, name: &'a SignerId) -> SignerFacts<'a> {
-    let ready = view.ready_session(key, record, name);
+    let ready = view.ready_process(key, record, name, None).map(|(_, session)| session);
     let sessions = of_signer(view.sessions, name).map(|(_, session)| session);
     // A process without the key may serve other keys. It counts only if it replaced the last one with the key.
     let rank = |session: &&Session| match session.keys.contains_key(&key) {
-        true => (is_live(view, session), session.heard_at),
+        true => (view.is_live(session), session.heard_at),
         false => (false, session.opened_at),
     };
     let session = ready.or_else(|| sessions.max_by_key(rank));

@@ -5,8 +5,8 @@ use crate::config::LeaderFollows;
 use crate::failover::Seeker;
 use crate::failover::drain::Drains;
 use crate::leader_follows::decide::{Memory, View};
-use crate::sessions::{KEYS_AT_ONCE, Session};
-use interlock_core::{Holder, KeyState};
+use crate::sessions::Session;
+use interlock_core::{Holder, KeyRecord, KeyState};
 use interlock_store::GuardNode;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
@@ -112,37 +112,25 @@ impl Follower {
     }
 
     fn other_voters(&self) -> Vec<(u64, GuardNode)> {
-        let metrics = self.seeker.cluster.raft.metrics().borrow_watched().clone();
-        let membership = metrics.membership_config.membership();
-        let voters: Vec<u64> = membership.voter_ids().filter(|id| *id != metrics.id).collect();
-        let nodes = membership.nodes().filter(|(id, _)| voters.contains(id));
-        nodes.map(|(id, node)| (*id, node.clone())).collect()
+        let cluster = &self.seeker.cluster;
+        cluster.voters().into_iter().filter(|(id, _)| *id != cluster.local.node_id).collect()
     }
 
-    /// Returns how many keys each process holds, and the sum of all lease epochs. It reads in parts, because `apply`
-    /// must wait for each read.
+    /// Returns how many keys each process holds, and the sum of all lease epochs.
     async fn count_leases(&self) -> (HashMap<Holder, usize>, u128) {
-        let (mut held, mut epochs, mut after) = (HashMap::new(), 0_u128, None);
-        loop {
-            after = self.seeker.cluster.state.read(|applied| {
-                let (mut last, mut seen) = (None, 0);
-                for (key, record) in applied.state.keys_after(after).take(KEYS_AT_ONCE) {
-                    (last, seen) = (Some(key), seen + 1);
-                    epochs += u128::from(record.epoch.0);
-                    let active = matches!(record.state, KeyState::Active);
-                    let Some(holder) = record.holder.as_ref().filter(|_| active) else { continue };
-                    match held.get_mut(holder) {
-                        Some(count) => *count += 1,
-                        None => drop(held.insert(holder.clone(), 1)),
-                    }
-                }
-                last.filter(|_| seen == KEYS_AT_ONCE)
-            });
-            if after.is_none() {
-                return (held, epochs);
+        let (mut held, mut epochs) = (HashMap::new(), 0_u128);
+        let count = |_, record: &KeyRecord| {
+            epochs += u128::from(record.epoch.0);
+            let Some(holder) = record.holder.as_ref().filter(|_| record.state == KeyState::Active) else {
+                return;
+            };
+            match held.get_mut(holder) {
+                Some(count) => *count += 1,
+                None => drop(held.insert(holder.clone(), 1)),
             }
-            tokio::task::yield_now().await;
-        }
+        };
+        self.seeker.cluster.for_each_key(count).await;
+        (held, epochs)
     }
 
     async fn view(&self, leading_since: Instant, regions: &Regions) -> View {
@@ -184,7 +172,7 @@ fn in_trouble(session: &Session, now: Instant, silent: Duration) -> bool {
 mod tests {
     use super::*;
     use crate::failover::testing::{acquire, command, freeze, holder};
-    use crate::sessions::Sessions;
+    use crate::sessions::{KEYS_AT_ONCE, Sessions};
     use crate::test_services::LoneNode;
     use interlock_core::Policy;
 

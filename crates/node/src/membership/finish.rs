@@ -14,11 +14,10 @@ pub(crate) async fn finish_changes(raft: Raft) -> String {
     let mut abandoned = None;
     loop {
         tokio::time::sleep(FINISH_AFTER).await;
-        let Some((view, seen)) = raft.is_leader().then(|| view(&raft, BTreeSet::new())).flatten() else {
-            abandoned = None;
-            continue;
-        };
-        let Some(uniform) = end_of_joint(&view.membership) else {
+        let view = raft.is_leader().then(|| view(&raft, BTreeSet::new())).flatten();
+        let Some((uniform, seen)) =
+            view.and_then(|(view, seen)| Some((end_of_joint(&view.membership)?, seen)))
+        else {
             abandoned = None;
             continue;
         };

@@ -89,29 +89,19 @@ pub fn restore(
     let me = this_member(config)?;
     let cluster = ClusterId(random().map_err(|error| RestoreError::Random(error.to_string()))?);
     let incarnation = u128::from_be_bytes(random().map_err(|error| RestoreError::Random(error.to_string()))?);
-    let after = outlook_if_covered(record, cluster, sources, reason)?.after;
+    let after = restored_record(record, cluster, sources, reason)?;
     interlock_store::restore(&RealDisk, &config.data_dir, me, incarnation, &after, &WalOptions::default())?;
     Ok(Restored { cluster, before: record.clone(), after })
 }
 
 /// Returns the first record of a new cluster. Every key is quarantined, and raised to what it may have signed since.
-/// This function is pure, so `chaos-tests/turmoil` can restore with it too.
+/// Fails unless the sources cover every key. This function is pure, so `chaos-tests/turmoil` can restore with it too.
 pub fn restored_record(
     record: &State,
     cluster: ClusterId,
     sources: &[FloorSource],
     reason: &str,
 ) -> Result<State, RestoreError> {
-    Ok(outlook_if_covered(record, cluster, sources, reason)?.after)
-}
-
-/// Returns the record of the new cluster and its floors. Fails unless the sources cover every key.
-fn outlook_if_covered(
-    record: &State,
-    cluster: ClusterId,
-    sources: &[FloorSource],
-    reason: &str,
-) -> Result<Outlook, RestoreError> {
     let reason = Reason::parse(reason)?;
     let keys = floors::floors(record, sources)?;
     if let Some(open) = keys.iter().find(|key| !key.is_covered())
@@ -120,8 +110,7 @@ fn outlook_if_covered(
         let doubts = open.doubts().cloned().collect();
         return Err(FloorError::Uncovered { name: uncovered.name.clone(), doubts }.into());
     }
-    let after = new_record(record, cluster, sources, &keys, &reason)?;
-    Ok(Outlook { after, keys })
+    new_record(record, cluster, sources, &keys, &reason)
 }
 
 /// Returns what a restore with these sources would create, even if they do not cover all keys.

@@ -1,6 +1,6 @@
 //! Answers from the audit trail. They need files, so they never run on a thread of the runtime.
 
-use crate::audit_wire::{audit_record_to_wire, stored_record_to_wire};
+use crate::audit_wire::stored_record_to_wire;
 use crate::service::answer::internal;
 use interlock_core::{KeyId, LogPosition};
 use interlock_proto::v1;
@@ -8,29 +8,21 @@ use interlock_store::{AuditReader, AuditRecord, DiskError};
 use tonic::Status;
 
 /// The newest records of one key, or of all.
-pub(super) async fn tail(
+pub(super) async fn newest(
     reader: &AuditReader,
-    count: u32,
+    count: usize,
     key: Option<KeyId>,
-) -> Result<Vec<v1::AuditRecord>, Status> {
-    let count = usize::try_from(count).unwrap_or(usize::MAX);
-    let records = read(reader, move |reader| match key {
-        Some(key) => reader.of_key(key, count),
-        None => reader.tail(count),
-    });
-    let to_wire =
-        |record: &AuditRecord| v1::AuditRecord { encoded: record.to_bytes(), ..audit_record_to_wire(record) };
-    Ok(records.await?.iter().map(to_wire).collect())
+) -> Result<Vec<AuditRecord>, Status> {
+    read(reader, move |reader| key.map_or_else(|| reader.tail(count), |key| reader.of_key(key, count))).await
 }
 
 /// Records that start at a given position.
 pub(super) async fn page(
     reader: &AuditReader,
     from: LogPosition,
-    count: u32,
+    count: usize,
     key: Option<KeyId>,
 ) -> Result<v1::AuditPageResponse, Status> {
-    let count = usize::try_from(count).unwrap_or(usize::MAX);
     let page = read(reader, move |reader| reader.page(from, count, key)).await?;
     Ok(v1::AuditPageResponse {
         records: page.records.iter().map(stored_record_to_wire).collect(),

@@ -23,7 +23,7 @@ impl KeyChange for v1::SetAutomationRequest {
         let expected_version = self.expected_version;
         let action = match subject {
             Subject::Signer(name) => {
-                let signer = name.parse().map_err(|error| invalid(&error))?;
+                let signer = name.parse().map_err(invalid)?;
                 Action::SetMaintenance { expected_version, signer, begins: paused.is_some(), reason }
             }
             _ => Action::SetAutomation { expected_version, paused, reason },

@@ -2,10 +2,11 @@
 
 use crate::failover::detector::View;
 use crate::service::Shared;
+use crate::service::operator::invalid;
 use crate::sessions::{KeyHealth, Session, Table};
 use interlock_core::{Holder, KeyId, KeyRecord, SignerId};
 use interlock_proto::v1;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 use tonic::Status;
 
 /// If a signer serves other keys but not this one, this many of them are named.
@@ -19,8 +20,7 @@ pub(super) fn choose(
     key: KeyId,
     record: &KeyRecord,
 ) -> Result<Holder, Status> {
-    let named = request.to.as_deref().map(SignerId::parse).transpose();
-    let named = named.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let named = request.to.as_deref().map(SignerId::parse).transpose().map_err(invalid)?;
     shared.sessions.read(|sessions| {
         let choice = Choice { view: view(shared, sessions), key, record, force: request.force };
         named.map_or_else(|| choice.best(), |signer| choice.named(&signer))
@@ -59,14 +59,14 @@ pub(super) fn check_still_there(
     record: &KeyRecord,
     to: &Holder,
 ) -> Result<(), Status> {
-    let signer_state = shared.sessions.read(|sessions| {
-        let gone = sessions.get(to).is_none_or(|session| session.closed_at.is_some());
-        let choice = Choice { view: view(shared, sessions), key, record, force: false };
-        gone.then(|| choice.signer_state(&to.signer))
-    });
-    signer_state.map_or(Ok(()), |signer_state| {
+    shared.sessions.read(|sessions| {
+        if sessions.get(to).is_some_and(|session| session.closed_at.is_none()) {
+            return Ok(());
+        }
+        let state =
+            Choice { view: view(shared, sessions), key, record, force: false }.signer_state(&to.signer);
         Err(Status::failed_precondition(format!(
-            "the new holder became unavailable during the drain: {signer_state}; the lease did not move"
+            "the new holder became unavailable during the drain: {state}; the lease did not move"
         )))
     })
 }
@@ -83,13 +83,9 @@ impl Choice<'_> {
         let connected = || self.record.signers.iter().find_map(|signer| self.connected(signer));
         let fit = self.view.successor(self.key, self.record);
         fit.or_else(|| self.force.then(connected).flatten()).ok_or_else(|| {
-            let signers =
-                self.record.signers.iter().map(|signer| self.signer_state(signer)).collect::<Vec<_>>();
-            Status::failed_precondition(format!(
-                "no standby is ready for key {}: {}",
-                self.record.name,
-                signers.join("; ")
-            ))
+            let states: Vec<_> = self.record.signers.iter().map(|signer| self.signer_state(signer)).collect();
+            let (name, states) = (&self.record.name, states.join("; "));
+            Status::failed_precondition(format!("no standby is ready for key {name}: {states}"))
         })
     }
 
@@ -100,8 +96,8 @@ impl Choice<'_> {
             let registered = self.record.signers.iter().map(SignerId::as_str).collect::<Vec<_>>().join(", ");
             return refused(format!("signer {signer} is not registered for key {name}, only {registered}"));
         }
-        if let Some(holder) = self.view.fit_process(self.key, self.record, signer) {
-            return Ok(holder);
+        if let Some((holder, _)) = self.view.ready_process(self.key, self.record, signer, None) {
+            return Ok(holder.clone());
         }
         match self.connected(signer) {
             Some(holder) if self.force => Ok(holder),
@@ -144,8 +140,8 @@ impl Choice<'_> {
     }
 
     fn trouble(&self, session: &Session, health: &KeyHealth) -> String {
-        let silent = self.view.now.saturating_duration_since(session.heard_at);
-        if silent >= Duration::from_millis(self.view.settings.heartbeat_timeout_ms) {
+        if self.view.is_silent(session) {
+            let silent = self.view.now.saturating_duration_since(session.heard_at);
             return format!("but was unreachable for {} ms", silent.as_millis());
         }
         if !health.fit {
@@ -153,6 +149,9 @@ impl Choice<'_> {
         }
         if health.node_gone_since.is_some() {
             return "but without its validator node".to_owned();
+        }
+        if health.catching_up_since.is_some() {
+            return "but its validator node is catching up with the chain".to_owned();
         }
         let asked = health.asked.map_or_else(|| "nothing yet".to_owned(), |asked| asked.to_string());
         let last = self.record.watermark.cometbft().and_then(|watermark| watermark.last);

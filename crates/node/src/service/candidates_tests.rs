@@ -128,3 +128,19 @@ async fn only_a_complete_attestation_takes_an_identity_lease_before_its_time() {
     let moved = ask(&node, fenced("power off", Some(1))).await.unwrap();
     assert_eq!((moved.drain(), node.record(key).holder), (v1::DrainOutcome::NotAsked, Some(beta)));
 }
+
+/// Bug: a standby whose validator node was catching up was called healthy.
+#[tokio::test]
+async fn a_refusal_names_what_the_standby_lacks() {
+    let well = report(None);
+    for (report, cause) in [
+        (KeyReport { fit: false, ..well }, "is not healthy"),
+        (KeyReport { node_connected: false, ..well }, "without its validator node"),
+        (KeyReport { catching_up: true, ..well }, "is catching up"),
+    ] {
+        let (node, key) = held(Policy::default()).await;
+        node.connect(&holder("beta", 1), &[key], report);
+        let status = ask(&node, request(Some("beta"), false)).await.unwrap_err();
+        assert!(status.message().contains(cause), "{status}");
+    }
+}

@@ -4,6 +4,7 @@
 //! node is unconfirmed, it does not answer on this port at all. So the health changes only when the node stops.
 
 use crate::admission::caller::caller;
+use crate::stopping::stopped;
 use interlock_proto::v1::guard_server::GuardServer;
 use interlock_proto::v1::membership_server::MembershipServer;
 use interlock_proto::v1::operator_server::OperatorServer;
@@ -49,15 +50,14 @@ fn any_role(request: Request<()>) -> Result<Request<()>, Status> {
 pub(crate) async fn report_health(
     reporter: HealthReporter,
     mut trusted: watch::Receiver<bool>,
-    mut stopping: watch::Receiver<bool>,
+    stopping: watch::Receiver<bool>,
 ) {
     set_all(&reporter, ServingStatus::NotServing).await;
     // The comparison may end without a confirmation. Then the node stops.
     if trusted.wait_for(|trusted| *trusted).await.is_ok() {
         set_all(&reporter, ServingStatus::Serving).await;
     }
-    // A dropped sender counts too: then the node no longer runs.
-    let _ = stopping.wait_for(|stopping| *stopping).await;
+    stopped(stopping).await;
     set_all(&reporter, ServingStatus::NotServing).await;
 }
 

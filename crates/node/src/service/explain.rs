@@ -11,8 +11,7 @@ use interlock_core::ethereum::EthereumIntent;
 use interlock_core::generic::GenericIntent;
 use interlock_core::tezos::{Kind, Position as TezosPosition, TezosIntent};
 use interlock_core::{
-    Approval, ClusterId, Digest, Holder, Incarnation, Intent, KeyId, KeyRecord, NodeName, Position, Protocol,
-    SignerId,
+    Approval, Digest, Holder, Incarnation, Intent, KeyRecord, NodeName, Position, Protocol, SignerId,
 };
 use interlock_proto::v1::explain_key_request::Vote;
 use interlock_proto::{any_position_from_wire, any_position_to_wire, denied_to_wire, key_to_wire, v1};
@@ -42,12 +41,22 @@ pub(super) async fn explain(
     });
     let (record, log_index, rules) = read.ok_or_else(|| Status::internal("a key that was there is gone"))?;
     let holder = holder(&record, request.signer.as_deref())?;
-    let cases = cases(&record, request)?;
-    let by = (shared.local.cluster, rules);
-    let foreseen = cases.into_iter().map(|case| foresee(by, key, &record, &holder, case)).collect();
-    let mut wire = [key_to_wire(key, &record)];
-    condition::add_troubles(shared, &mut wire).await;
-    let [wire] = wire;
+    let foresee = |Case { asked, intent }| {
+        let foreseen = record.foresee((shared.local.cluster, rules), key, &holder, &intent);
+        let now = match foreseen.now {
+            Ok(approval) => v1::foreseen::Now::Repeat(approval == Approval::Repeat),
+            Err(denial) => v1::foreseen::Now::Denied(denied_to_wire(&denial)),
+        };
+        v1::Foreseen {
+            position: Some(any_position_to_wire(intent.position())),
+            asked,
+            now: Some(now),
+            denied_by_record: foreseen.by_record.err().map(|denial| denied_to_wire(&denial)),
+        }
+    };
+    let foreseen = cases(&record, request)?.into_iter().map(foresee).collect();
+    let mut wire = key_to_wire(key, &record);
+    condition::add_troubles(shared, std::slice::from_mut(&mut wire)).await;
     Ok(v1::ExplainKeyResponse {
         cluster_id: shared.local.cluster.0.to_vec(),
         key: Some(wire),
@@ -59,29 +68,9 @@ pub(super) async fn explain(
     })
 }
 
-fn foresee(
-    by: (ClusterId, u32),
-    key: KeyId,
-    record: &KeyRecord,
-    holder: &Holder,
-    case: Case,
-) -> v1::Foreseen {
-    let foreseen = record.foresee(by, key, holder, &case.intent);
-    let now = match foreseen.now {
-        Ok(approval) => v1::foreseen::Now::Repeat(approval == Approval::Repeat),
-        Err(denial) => v1::foreseen::Now::Denied(denied_to_wire(&denial)),
-    };
-    v1::Foreseen {
-        position: Some(any_position_to_wire(case.intent.position())),
-        asked: case.asked,
-        now: Some(now),
-        denied_by_record: foreseen.by_record.err().map(|denial| denied_to_wire(&denial)),
-    }
-}
-
 /// The process that would ask: the holder, or an unknown process if the requested signer is not the holder.
 fn holder(record: &KeyRecord, signer: Option<&str>) -> Result<Holder, Status> {
-    let signer = signer.map(SignerId::parse).transpose().map_err(|error| invalid(&error))?;
+    let signer = signer.map(SignerId::parse).transpose().map_err(invalid)?;
     if let Some(held) =
         record.holder.as_ref().filter(|held| signer.as_ref().is_none_or(|it| *it == held.signer))
     {
@@ -110,10 +99,22 @@ fn cases(record: &KeyRecord, request: &v1::ExplainKeyRequest) -> Result<Vec<Case
             (None, None) => vec![("any payload", OTHER)],
         };
         for (asked, payload) in payloads {
-            match position {
-                Position::Cometbft(at) => cases.append(&mut votes(record, request, asked, payload, at)?),
-                other => cases.push(Case { asked: asked.to_owned(), intent: intent(other, payload)? }),
-            }
+            let intent = match position {
+                Position::Cometbft(at) => {
+                    cases.extend(votes(record, request, asked, payload, at)?);
+                    continue;
+                }
+                Position::EthereumBlock { slot } => {
+                    Intent::Ethereum(EthereumIntent::Block { slot, signing_root: payload })
+                }
+                Position::EthereumAttestation { source_epoch, target_epoch } => {
+                    let signing_root = payload;
+                    Intent::Ethereum(EthereumIntent::Attestation { source_epoch, target_epoch, signing_root })
+                }
+                Position::Tezos(position) => Intent::Tezos(TezosIntent { position, payload }),
+                Position::Generic(position) => Intent::Generic(GenericIntent { position, payload }),
+            };
+            cases.push(Case { asked: asked.to_owned(), intent });
         }
     }
     Ok(cases)
@@ -151,21 +152,6 @@ fn next_duties(record: &KeyRecord) -> Vec<Position> {
     vec![Position::EthereumBlock { slot }, Position::EthereumAttestation { source_epoch, target_epoch }]
 }
 
-fn intent(position: Position, payload: Digest) -> Result<Intent, Status> {
-    Ok(match position {
-        Position::EthereumBlock { slot } => {
-            Intent::Ethereum(EthereumIntent::Block { slot, signing_root: payload })
-        }
-        Position::EthereumAttestation { source_epoch, target_epoch } => {
-            let signing_root = payload;
-            Intent::Ethereum(EthereumIntent::Attestation { source_epoch, target_epoch, signing_root })
-        }
-        Position::Tezos(position) => Intent::Tezos(TezosIntent { position, payload }),
-        Position::Generic(position) => Intent::Generic(GenericIntent { position, payload }),
-        Position::Cometbft(_) => return Err(Status::internal("a vote has a block")),
-    })
-}
-
 /// The forms of a CometBFT message that the lock rule treats differently at this position.
 fn votes(
     record: &KeyRecord,
@@ -178,20 +164,12 @@ fn votes(
     let lock = lock.filter(|lock| {
         record.policy.lock_rule && lock.height == position.height && position.step == Step::Prevote
     });
-    let case = |asked: String, block: Option<Digest>, node: &NodeName| Case {
-        asked,
-        intent: Intent::Cometbft(CometbftIntent {
-            position,
-            block,
-            payload,
-            timestamp: Timestamp { seconds: 0, nanos: 0 },
-            node: node.clone(),
-        }),
-    };
+    let timestamp = Timestamp { seconds: 0, nanos: 0 };
     let mut cases = Vec::new();
     for (who, node) in nodes(request, lock)? {
         for (what, block) in blocks(request, lock)? {
-            cases.push(case([asked, what, who].concat(), block, &node));
+            let intent = CometbftIntent { position, block, payload, timestamp, node: node.clone() };
+            cases.push(Case { asked: [asked, what, who].concat(), intent: Intent::Cometbft(intent) });
         }
     }
     Ok(cases)
@@ -217,9 +195,9 @@ fn nodes(
     request: &v1::ExplainKeyRequest,
     lock: Option<&Lock>,
 ) -> Result<Vec<(&'static str, NodeName)>, Status> {
-    let other = || NodeName::parse(OTHER_NODE).map_err(|error| invalid(&error));
+    let other = || NodeName::parse(OTHER_NODE).map_err(invalid);
     Ok(match (request.node.as_deref(), lock.and_then(|lock| lock.by.as_ref())) {
-        (Some(node), _) => vec![("", NodeName::parse(node).map_err(|error| invalid(&error))?)],
+        (Some(node), _) => vec![("", NodeName::parse(node).map_err(invalid)?)],
         (None, Some(by)) => {
             vec![
                 (", asked by the node that has locked", by.node.clone()),

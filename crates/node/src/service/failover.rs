@@ -4,10 +4,11 @@
 //! The failover is safe when it is applied, whatever the holder does. The drain only avoids a missed height, and its
 //! time is limited.
 
-use crate::failover::drain::{Drained, Moving};
+use crate::failover::drain::Moving;
 use crate::service::answer::{no_verdict, unexpected_verdict};
 use crate::service::{Shared, automation, candidates, operator};
 use interlock_core::{Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, KeyState, Verdict};
+use interlock_proto::v1::DrainOutcome;
 use interlock_proto::v1::failover_response::Outcome;
 use interlock_proto::{Identity, denied_to_wire, holder_to_wire, lease_to_wire, millis, v1};
 use std::time::{Duration, Instant};
@@ -39,10 +40,9 @@ pub(super) async fn failover(
         return Ok(answer(refused, record.holder.as_ref(), None));
     }
     // A fenced holder cannot finish its height, so there is no drain.
-    let moving = match request.force || grounds.is_some() {
-        true => None,
-        false => Some(begin(shared, who, key, &to)?),
-    };
+    let is_drained = !request.force && grounds.is_none();
+    let moving = is_drained.then(|| shared.drains.begin(key, &who.to_string(), &to)).transpose();
+    let moving = moving.map_err(|error| Status::failed_precondition(error.to_string()))?;
     let waited = match (&moving, &record.holder) {
         (Some(moving), Some(holder)) if !only_renews(shared, holder) => {
             Some(drain(shared, moving, key, &record, holder).await)
@@ -60,10 +60,8 @@ pub(super) async fn failover(
     Ok(match &verdict {
         Verdict::Granted(grant) => {
             let lease = Outcome::Lease(lease_to_wire(Some(&grant.holder), grant.epoch));
-            v1::FailoverResponse {
-                grant_ms: Some(millis(granting.elapsed())),
-                ..answer(lease, previous, waited)
-            }
+            let grant_ms = Some(millis(granting.elapsed()));
+            v1::FailoverResponse { grant_ms, ..answer(lease, previous, waited) }
         }
         Verdict::AlreadyDone { epoch, .. } => {
             let lease = Outcome::Lease(lease_to_wire(Some(&to), *epoch));
@@ -112,23 +110,18 @@ fn decided_already(request: &v1::FailoverRequest, record: &KeyRecord) -> Option<
     }
 }
 
-fn begin(shared: &Shared, who: &Identity, key: KeyId, to: &Holder) -> Result<Moving, Status> {
-    let begun = shared.drains.begin(key, &who.to_string(), to);
-    begun.map_err(|error| Status::failed_precondition(error.to_string()))
-}
-
 async fn drain(
     shared: &Shared,
     moving: &Moving,
     key: KeyId,
     record: &KeyRecord,
     holder: &Holder,
-) -> (Drained, Duration) {
+) -> (DrainOutcome, Duration) {
     let started = Instant::now();
     let drained = if is_reachable(shared, holder) {
         moving.drain(holder, record.epoch, given_back(shared, key, holder)).await
     } else {
-        Drained::Gone
+        DrainOutcome::Gone
     };
     tracing::info!(key = %record.name, %holder, ?drained, ms = millis(started.elapsed()), "holder asked to finish");
     (drained, started.elapsed())
@@ -166,19 +159,12 @@ async fn given_back(shared: &Shared, key: KeyId, holder: &Holder) {
 fn answer(
     outcome: Outcome,
     previous: Option<&Holder>,
-    waited: Option<(Drained, Duration)>,
+    waited: Option<(DrainOutcome, Duration)>,
 ) -> v1::FailoverResponse {
-    let drain = match waited {
-        None => v1::DrainOutcome::NotAsked,
-        Some((Drained::Finished, _)) => v1::DrainOutcome::Finished,
-        Some((Drained::GaveBack, _)) => v1::DrainOutcome::GaveBack,
-        Some((Drained::Gone, _)) => v1::DrainOutcome::Gone,
-        Some((Drained::TimedOut, _)) => v1::DrainOutcome::TimedOut,
-    };
     v1::FailoverResponse {
         outcome: Some(outcome),
         previous: previous.map(holder_to_wire),
-        drain: drain.into(),
+        drain: waited.map_or(DrainOutcome::NotAsked, |(drained, _)| drained).into(),
         drain_ms: waited.map(|(_, waited)| millis(waited)),
         grant_ms: None,
         already: false,

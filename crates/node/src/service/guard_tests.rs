@@ -2,7 +2,6 @@
 
 use super::GuardService;
 use crate::admission::CallerInfo;
-use crate::failover::drain::Drained;
 use crate::failover::testing::{CLUSTER, acquire, command, freeze, holder, position, reason};
 use crate::test_nodes::eventually;
 use crate::test_services::{LoneNode, from};
@@ -223,10 +222,13 @@ async fn only_the_holder_is_asked_to_drain_and_its_answer_or_its_end_ends_the_dr
     };
     assert_eq!(
         tokio::join!(moving.drain(&alpha, Epoch(4), std::future::pending()), finish).0,
-        Drained::Finished
+        v1::DrainOutcome::Finished
     );
     let end = async move { drop(session.next().await) };
-    assert_eq!(tokio::join!(moving.drain(&alpha, Epoch(5), std::future::pending()), end).0, Drained::Gone);
+    assert_eq!(
+        tokio::join!(moving.drain(&alpha, Epoch(5), std::future::pending()), end).0,
+        v1::DrainOutcome::Gone
+    );
     assert_eq!(other.beat(Vec::new()).await, []);
 }
 

@@ -30,9 +30,9 @@ impl KeyChange for v1::AddKeyRequest {
         let chain = chain(&self.protocol, &self.chain_id, self.testnet_run)?;
         let defaults = Policy::of(chain.protocol());
         let add = AddKey {
-            name: KeyName::parse(&self.name).map_err(|error| invalid(&error))?,
+            name: KeyName::parse(&self.name).map_err(invalid)?,
             chain,
-            public_key: PublicKey::new(&self.public_key).map_err(|error| invalid(&error))?,
+            public_key: PublicKey::new(&self.public_key).map_err(invalid)?,
             signers: signers(&self.signers)?,
             claim: claim_from_wire(self.claim.as_ref())?,
             policy: Policy {
@@ -107,7 +107,7 @@ pub(super) fn state_change(
 }
 
 fn chain(protocol: &str, name: &str, testnet_run: u32) -> Result<ChainIdentity, Status> {
-    let chain_id = || name.parse().map_err(|error: interlock_core::text::TextError| invalid(&error));
+    let chain_id = || name.parse().map_err(invalid);
     if let Some(run) = std::num::NonZeroU32::new(testnet_run) {
         return match protocol {
             "cometbft-testnet" => Ok(ChainIdentity::Testnet { chain_id: chain_id()?, run }),
@@ -137,7 +137,7 @@ fn root(hex: &str) -> Result<Digest, Status> {
 }
 
 fn signers(names: &[String]) -> Result<Vec<SignerId>, Status> {
-    names.iter().map(|name| SignerId::parse(name).map_err(|error| invalid(&error))).collect()
+    names.iter().map(|name| SignerId::parse(name).map_err(invalid)).collect()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ use crate::cluster::Cluster;
 use crate::leadership::TransferError;
 use crate::membership::{Goal, Stage, highest_id, view};
 use crate::raft::PeerAsker;
+use crate::service::answer::Reply;
 use crate::service::change_members::{retry, step};
 use crate::service::outlet::{EventSender, Events};
 use crate::stopping::stopped;
@@ -161,7 +162,7 @@ impl Membership for MembershipService {
     async fn watch_members(
         &self,
         request: Request<v1::WatchMembersRequest>,
-    ) -> Result<Response<Self::WatchMembersStream>, Status> {
+    ) -> Reply<Self::WatchMembersStream> {
         caller(&request, &[Role::Signer, Role::Operator, Role::Viewer])?;
         let (events, out) = EventSender::new(1);
         let (gone, stopped) = (events.gone(), stopped(self.stopping.clone()));
@@ -172,10 +173,7 @@ impl Membership for MembershipService {
         Ok(Response::new(out))
     }
 
-    async fn members(
-        &self,
-        request: Request<v1::MembersRequest>,
-    ) -> Result<Response<v1::MembersResponse>, Status> {
+    async fn members(&self, request: Request<v1::MembersRequest>) -> Reply<v1::MembersResponse> {
         let who = caller(&request, &[Role::Node, Role::Operator, Role::Viewer])?;
         if who.node_id().is_some_and(|id| self.asker.peers.is_removed(id)) {
             return Err(Status::permission_denied(format!("{who} was removed from this cluster")));
@@ -192,7 +190,7 @@ impl Membership for MembershipService {
     async fn change_members(
         &self,
         request: Request<v1::ChangeMembersRequest>,
-    ) -> Result<Response<v1::ChangeMembersResponse>, Status> {
+    ) -> Reply<v1::ChangeMembersResponse> {
         let who = caller(&request, &[Role::Operator])?;
         let goal = parse_goal(request.get_ref())?;
         tracing::info!(%who, ?goal, "membership change requested");
@@ -203,7 +201,7 @@ impl Membership for MembershipService {
     async fn transfer_leader(
         &self,
         request: Request<v1::TransferLeaderRequest>,
-    ) -> Result<Response<v1::TransferLeaderResponse>, Status> {
+    ) -> Reply<v1::TransferLeaderResponse> {
         let who = caller(&request, &[Role::Operator])?;
         let (to, own) = (request.get_ref().to, self.cluster.local.node_id);
         tracing::info!(%who, ?to, "leadership transfer requested");

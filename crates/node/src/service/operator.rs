@@ -2,6 +2,7 @@
 //! return what this node knows.
 
 use crate::admission::caller::caller;
+use crate::audit_wire::encoded_record_to_wire;
 use crate::service::Shared;
 use crate::service::answer::{Reply, internal, no_verdict};
 use crate::service::keys::{self, KeyChange};
@@ -106,7 +107,7 @@ impl OperatorService {
     }
 }
 
-pub(super) fn invalid(error: &impl std::fmt::Display) -> Status {
+pub(super) fn invalid(error: impl std::fmt::Display) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
@@ -114,7 +115,7 @@ pub(super) fn reason(who: &Identity, text: &str) -> Result<Reason, Status> {
     if text.trim().is_empty() {
         return Err(Status::invalid_argument("reason missing: it stays in the audit trail"));
     }
-    Reason::parse(&format!("{who}: {text}")).map_err(|error| invalid(&error))
+    Reason::parse(&format!("{who}: {text}")).map_err(invalid)
 }
 
 /// Reads one key, linearizably.
@@ -142,7 +143,7 @@ pub(super) fn find_applied(
                 (key, applied.state.key(key).ok_or_else(|| unknown(&key))?)
             }
             Some(Selector::Name(name)) => {
-                let name = KeyName::parse(name).map_err(|error| invalid(&error))?;
+                let name = KeyName::parse(name).map_err(invalid)?;
                 applied.state.key_named(&name).ok_or_else(|| unknown(&name))?
             }
             None => return Err(Status::invalid_argument("key name missing")),
@@ -215,9 +216,9 @@ impl Operator for OperatorService {
         caller(&request, READ)?;
         let (key, record) = find_key(&self.shared, request.get_ref()).await?;
         let cluster_id = self.shared.local.cluster.0.to_vec();
-        let mut key = [key_to_wire(key, &record)];
-        condition::add_troubles(&self.shared, &mut key).await;
-        let ([key], automation) = (key, Some(self.shared.automation()));
+        let mut key = key_to_wire(key, &record);
+        condition::add_troubles(&self.shared, std::slice::from_mut(&mut key)).await;
+        let automation = Some(self.shared.automation());
         Ok(Response::new(v1::GetKeyResponse { cluster_id, key: Some(key), automation }))
     }
 
@@ -258,7 +259,8 @@ impl Operator for OperatorService {
         caller(&request, READ)?;
         let request = request.get_ref();
         let key = audit_filter(request.count, request.key_id.as_deref())?;
-        let records = super::audit::tail(&self.shared.audit, request.count, key).await?;
+        let records = super::audit::newest(&self.shared.audit, request.count as usize, key).await?;
+        let records = records.iter().map(encoded_record_to_wire).collect();
         Ok(Response::new(v1::AuditTailResponse { records }))
     }
 
@@ -267,7 +269,7 @@ impl Operator for OperatorService {
         let request = request.get_ref();
         let key = audit_filter(request.count, request.key_id.as_deref())?;
         let from = LogPosition { log_index: request.from_log_index, item: request.from_item };
-        Ok(Response::new(super::audit::page(&self.shared.audit, from, request.count, key).await?))
+        Ok(Response::new(super::audit::page(&self.shared.audit, from, request.count as usize, key).await?))
     }
 
     async fn set_policy(&self, request: Request<v1::SetPolicyRequest>) -> Reply<v1::ChangeResponse> {

@@ -7,6 +7,7 @@ use crate::divergence::PeerReports;
 use crate::failover::HeardAlarm;
 use crate::raft::{append_in, snapshot_in, wire};
 use crate::service::Shared;
+use crate::service::answer::Reply;
 use interlock_core::book::RULES_NEWEST;
 use interlock_proto::Role;
 use interlock_proto::raft as proto;
@@ -36,10 +37,7 @@ fn fatal(error: impl std::fmt::Display) -> Status {
 impl Raft for PeerService {
     type AppendStreamStream = append_in::Answers;
 
-    async fn append(
-        &self,
-        request: Request<proto::AppendRequest>,
-    ) -> Result<Response<proto::AppendResponse>, Status> {
+    async fn append(&self, request: Request<proto::AppendRequest>) -> Reply<proto::AppendResponse> {
         let parsed = append_in::accept(&self.shared.peers, calling_node(&request)?, request.into_inner())?;
         let response = self.shared.raft.append_entries(parsed).await.map_err(fatal)?;
         Ok(Response::new(wire::append_response_to_wire(self.shared.peers.presence(), &response)))
@@ -48,7 +46,7 @@ impl Raft for PeerService {
     async fn append_stream(
         &self,
         request: Request<Streaming<proto::AppendRequest>>,
-    ) -> Result<Response<append_in::Answers>, Status> {
+    ) -> Reply<append_in::Answers> {
         let owner = calling_node(&request)?;
         self.shared.peers.admission.check()?;
         let (raft, peers) = (self.shared.raft.clone(), Arc::clone(&self.shared.peers));
@@ -56,20 +54,14 @@ impl Raft for PeerService {
         Ok(Response::new(append_in::serve(raft, peers, stopping, owner, request.into_inner())))
     }
 
-    async fn vote(
-        &self,
-        request: Request<proto::VoteRequest>,
-    ) -> Result<Response<proto::VoteResponse>, Status> {
+    async fn vote(&self, request: Request<proto::VoteRequest>) -> Reply<proto::VoteResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let parsed = wire::vote_request_from_wire(request.into_inner())?;
         let response = self.shared.raft.vote(parsed).await.map_err(fatal)?;
         Ok(Response::new(wire::vote_response_to_wire(self.shared.peers.presence(), &response)))
     }
 
-    async fn pre_vote(
-        &self,
-        request: Request<proto::VoteRequest>,
-    ) -> Result<Response<proto::VoteResponse>, Status> {
+    async fn pre_vote(&self, request: Request<proto::VoteRequest>) -> Reply<proto::VoteResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let parsed = wire::vote_request_from_wire(request.into_inner())?;
         let response = self.shared.raft.pre_vote(parsed).await.map_err(fatal)?;
@@ -79,7 +71,7 @@ impl Raft for PeerService {
     async fn snapshot_offset(
         &self,
         request: Request<proto::SnapshotHeader>,
-    ) -> Result<Response<proto::SnapshotOffsetResponse>, Status> {
+    ) -> Reply<proto::SnapshotOffsetResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let received = self.inbox.received(&snapshot_in::transfer_id(request.get_ref()));
         let presence = Some(self.shared.peers.presence());
@@ -89,7 +81,7 @@ impl Raft for PeerService {
     async fn install_snapshot(
         &self,
         request: Request<Streaming<proto::SnapshotChunk>>,
-    ) -> Result<Response<proto::SnapshotResponse>, Status> {
+    ) -> Reply<proto::SnapshotResponse> {
         let owner = calling_node(&request)?;
         let mut chunks = request.into_inner();
         let header = match chunks.message().await?.and_then(|chunk| chunk.kind) {
@@ -110,7 +102,7 @@ impl Raft for PeerService {
     async fn transfer_leader(
         &self,
         request: Request<proto::TransferLeaderRequest>,
-    ) -> Result<Response<proto::TransferLeaderResponse>, Status> {
+    ) -> Reply<proto::TransferLeaderResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let parsed = wire::transfer_from_wire(request.into_inner())?;
         self.shared.leadership.note_transfer();
@@ -122,16 +114,13 @@ impl Raft for PeerService {
     async fn known_rules(
         &self,
         request: Request<proto::KnownRulesRequest>,
-    ) -> Result<Response<proto::KnownRulesResponse>, Status> {
+    ) -> Reply<proto::KnownRulesResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let presence = Some(self.shared.peers.presence());
         Ok(Response::new(proto::KnownRulesResponse { newest: RULES_NEWEST, presence }))
     }
 
-    async fn region(
-        &self,
-        request: Request<proto::RegionRequest>,
-    ) -> Result<Response<proto::RegionResponse>, Status> {
+    async fn region(&self, request: Request<proto::RegionRequest>) -> Reply<proto::RegionResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let heard_keys = Some(self.shared.seeker.heard_keys().await);
         let (region, presence) = (self.shared.region.clone(), Some(self.shared.peers.presence()));
@@ -139,19 +128,13 @@ impl Raft for PeerService {
     }
 
     /// Works even while this node is not admitted itself, because it still remembers the data of its peers.
-    async fn introduce(
-        &self,
-        request: Request<proto::IntroduceRequest>,
-    ) -> Result<Response<proto::IntroduceResponse>, Status> {
+    async fn introduce(&self, request: Request<proto::IntroduceRequest>) -> Reply<proto::IntroduceResponse> {
         self.shared.peers.check_sender(calling_node(&request)?, request.get_ref().sender.as_ref())?;
         let results = self.shared.asker.probe(&request.get_ref().probes).await;
         Ok(Response::new(proto::IntroduceResponse { presence: Some(self.shared.peers.presence()), results }))
     }
 
-    async fn compare_chain(
-        &self,
-        request: Request<proto::ChainQuestion>,
-    ) -> Result<Response<proto::ChainAnswer>, Status> {
+    async fn compare_chain(&self, request: Request<proto::ChainQuestion>) -> Reply<proto::ChainAnswer> {
         let asking = calling_node(&request)?;
         self.shared.peers.check_sender(asking, request.get_ref().sender.as_ref())?;
         if let Some(members) = &request.get_ref().members {

@@ -1,12 +1,9 @@
 //! Raises the rule version. Before this command, every voter must confirm that it knows the new version.
 
-use crate::cluster::Cluster;
 use crate::service::Shared;
 use crate::service::answer::{no_verdict, unexpected_verdict};
 use interlock_core::{Action, Command, KeyId, Verdict};
 use interlock_proto::{denied_to_wire, v1};
-use interlock_store::GuardNode;
-use openraft::async_runtime::WatchReceiver;
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
@@ -34,7 +31,7 @@ pub(super) async fn raise(shared: &Shared) -> Result<v1::RaiseRulesResponse, Sta
 }
 
 async fn raise_from(shared: &Shared, in_force: u32) -> Result<v1::RaiseRulesResponse, Status> {
-    let known = shared.asker.rules(&voters(shared)).await.map_err(|silent| {
+    let known = shared.asker.rules(&shared.voters()).await.map_err(|silent| {
         let (node_id, why) = (silent.node_id, silent.why);
         Status::failed_precondition(format!(
             "node {node_id} did not report its rule version ({why}): every voter must report it, so start the node or remove it first"
@@ -75,15 +72,6 @@ fn next_version(in_force: u32, known: &[(u64, u32)]) -> Result<Option<u32>, Stat
             "node {node_id} knows rules up to version {newest}, but all voters need version {next}: upgrade it first"
         ))),
     }
-}
-
-/// All present voters. During a membership change, these are the old and the new ones.
-fn voters(cluster: &Cluster) -> Vec<(u64, GuardNode)> {
-    let metrics = cluster.raft.metrics().borrow_watched().clone();
-    let membership = metrics.membership_config.membership();
-    let voters: Vec<u64> = membership.voter_ids().collect();
-    let nodes = membership.nodes().filter(|(node_id, _)| voters.contains(node_id));
-    nodes.map(|(node_id, node)| (*node_id, node.clone())).collect()
 }
 
 #[cfg(test)]

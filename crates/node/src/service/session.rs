@@ -9,6 +9,7 @@ use crate::service::Shared;
 use crate::service::key_updates::KeyUpdates;
 use crate::service::outlet::{EventSender, Events, Gone};
 use crate::sessions::{KEYS_AT_ONCE, KeyReport, LATE_MAX};
+use crate::stopping::stopped;
 use interlock_core::{Action, Epoch, Holder, Incarnation, KeyId, KeyRecord, SignerId};
 use interlock_proto::{
     ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, millis, position_from_wire,
@@ -20,7 +21,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
-use tokio::sync::{OwnedSemaphorePermit, broadcast, watch};
+use tokio::sync::{OwnedSemaphorePermit, broadcast};
 use tonic::{Status, Streaming};
 use tracing::{debug, error, info};
 
@@ -54,12 +55,12 @@ pub(super) async fn serve(
     };
     let (incarnation, keys) = parse_hello(&shared, &hello)?;
     let region = hello.region;
-    let named = shared.sessions.name_keys(&signer, keys.len()).map_err(|error| exhausted(&error))?;
+    let named = shared.sessions.name_keys(&signer, keys.len()).map_err(exhausted)?;
     let holder = Holder { signer, incarnation };
     let stream = NEXT_STREAM.fetch_add(1, Ordering::Relaxed);
     // Subscribe before the session is open. As soon as it is open, a drain may be requested.
     let asked = shared.drains.subscribe();
-    shared.sessions.open(&holder, stream, &region, Instant::now()).map_err(|error| exhausted(&error))?;
+    shared.sessions.open(&holder, stream, &region, Instant::now()).map_err(exhausted)?;
     info!(%holder, keys = keys.len(), "session opened");
     let (events, out) = EventSender::new(EVENTS_WAITING_MAX);
     let applied = shared.state.subscribe();
@@ -85,7 +86,7 @@ pub(super) async fn serve(
     Ok(out)
 }
 
-fn exhausted(error: &impl ToString) -> Status {
+fn exhausted(error: impl ToString) -> Status {
     Status::resource_exhausted(error.to_string())
 }
 
@@ -156,7 +157,7 @@ impl Session {
         let welcome = v1::Welcome { cluster_id: local.cluster.0.to_vec(), node_id: local.node_id };
         self.send(v1::session_event::Kind::Welcome(welcome)).await?;
         self.update(&self.key_updates.keys()).await?;
-        let mut stopping = self.shared.stopping.clone();
+        let mut stopped = std::pin::pin!(stopped(self.shared.stopping.clone()));
         let mut signatures = self.shared.sessions.signatures();
         let mut consensus = self.shared.raft.server_metrics();
         loop {
@@ -169,7 +170,7 @@ impl Session {
                     // The signer does not get this request, so it does not answer. The failover continues without it.
                     Err(error) => debug!(holder = %self.holder, %error, "drain requests lost"),
                 },
-                () = stopped(&mut stopping) => return Err("the node stops".to_owned()),
+                () = &mut stopped => return Err("the node stops".to_owned()),
                 request = requests.message() => match request {
                     Ok(Some(request)) => self.heartbeat(request).await?,
                     Ok(None) => return Ok(()),
@@ -318,11 +319,6 @@ impl Session {
 
 fn only_approves(entry: &AppliedEntry) -> bool {
     entry.batch.commands().iter().all(|command| matches!(command.action, Action::Approve { .. }))
-}
-
-async fn stopped(stopping: &mut watch::Receiver<bool>) {
-    // A dropped sender counts too: then the node has already stopped.
-    let _ = stopping.wait_for(|stopping| *stopping).await;
 }
 
 /// Parses the part of a heartbeat or a renewal that is about one key.

@@ -3,7 +3,7 @@
 use crate::audit_wire::hex;
 use crate::health::witnessed::{ChainView, WitnessedKey};
 use crate::service::Shared;
-use crate::service::answer::no_verdict;
+use crate::service::answer::{internal, no_verdict};
 use interlock_core::book::RULES_WITH_WITNESS;
 use interlock_core::witness::{
     Block, Judgement, Outcome, REASON_PREFIX, Run, Sighting, Witnessed, was_idle_in,
@@ -114,11 +114,8 @@ impl Call<'_> {
         let is_new = self.add_finding(key, record, text, record.version.saturating_add(freezes.into()));
         let mut commands = Vec::new();
         if freezes {
-            let signature = hex(&wire.signature);
-            let reason =
-                Reason::parse(&format!("{REASON_PREFIX}foreign signature at {position}: {signature}"));
-            let reason = reason.map_err(|error| Status::internal(error.to_string()))?;
-            commands.push(self.command(key, Action::Freeze { expected_version: record.version, reason }));
+            let what = format!("foreign signature at {position}: {}", hex(&wire.signature));
+            commands.push(self.freeze(key, record, &what)?);
         }
         if freezes || is_new {
             let (sign_bytes, signature) = (wire.sign_bytes.clone().into(), wire.signature.clone().into());
@@ -142,10 +139,8 @@ impl Call<'_> {
                 format!("live in epoch {epoch} without an approval: find the copy of the key and stop it");
             let freezes = report.freeze && record.state == KeyState::Active;
             if freezes {
-                let reason =
-                    Reason::parse(&format!("{REASON_PREFIX}live in epoch {epoch} without an approval"));
-                let reason = reason.map_err(|error| Status::internal(error.to_string()))?;
-                commands.push(self.command(key, Action::Freeze { expected_version: record.version, reason }));
+                let what = format!("live in epoch {epoch} without an approval");
+                commands.push(self.freeze(key, &record, &what)?);
             }
             if self.add_finding(key, &record, text, record.version.saturating_add(freezes.into())) {
                 commands.extend(self.entry(key, Witnessed::Live { epoch }));
@@ -183,6 +178,11 @@ impl Call<'_> {
     fn entry(&self, key: KeyId, seen: Witnessed) -> Option<Command> {
         let is_known = self.shared.state.read(|applied| applied.state.rule_version()) >= RULES_WITH_WITNESS;
         is_known.then(|| self.command(key, Action::Witness { signer: self.signer.clone(), seen }))
+    }
+
+    fn freeze(&self, key: KeyId, record: &KeyRecord, what: &str) -> Result<Command, Status> {
+        let reason = Reason::parse(&format!("{REASON_PREFIX}{what}")).map_err(internal)?;
+        Ok(self.command(key, Action::Freeze { expected_version: record.version, reason }))
     }
 
     fn command(&self, key: KeyId, action: Action) -> Command {

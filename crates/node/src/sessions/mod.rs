@@ -211,34 +211,27 @@ impl Sessions {
         let mut inner = self.inner();
         inner.table.retain(|_, session| !is_forgotten(session, now));
         make_room(&mut inner.table, holder)?;
-        let mut before = inner.table.remove(holder);
-        let streams = before.as_mut().map(|session| std::mem::take(&mut session.streams));
-        let mut streams = streams.unwrap_or_default();
-        streams.extend((stream != NO_STREAM).then_some((stream, now)));
-        let connected = before.as_ref().filter(|session| session.closed_at.is_none());
-        let opened_at = connected.map_or(now, |session| session.opened_at);
-        let before =
-            before.map(|old| (old.keys, old.certificate_expires_at, old.token_expires_at, old.report));
-        let (mut keys, certificate_expires_at, token_expires_at, report) = before.unwrap_or_default();
-        if keys.len() > SESSION_KEYS_MAX {
-            // The process has other keys each time it reconnects, so forget the old ones.
-            keys.clear();
+        let session = inner.table.entry(holder.clone()).or_insert_with(|| Session {
+            opened_at: now,
+            heard_at: now,
+            closed_at: None,
+            region: String::new(),
+            certificate_expires_at: None,
+            token_expires_at: None,
+            report: Arc::default(),
+            keys: HashMap::new(),
+            silent: false,
+            streams: Vec::new(),
+        });
+        if session.closed_at.take().is_some() {
+            session.opened_at = now;
         }
-        let (region, silent) = (region.to_owned(), false);
-        let (heard_at, closed_at) = (now, None);
-        let session = Session {
-            opened_at,
-            heard_at,
-            closed_at,
-            region,
-            certificate_expires_at,
-            token_expires_at,
-            report,
-            keys,
-            silent,
-            streams,
-        };
-        inner.table.insert(holder.clone(), session);
+        (session.heard_at, session.region, session.silent) = (now, region.to_owned(), false);
+        session.streams.extend((stream != NO_STREAM).then_some((stream, now)));
+        if session.keys.len() > SESSION_KEYS_MAX {
+            // The process has other keys each time it reconnects, so forget the old ones.
+            session.keys.clear();
+        }
         self.announce(&mut inner, holder);
         Ok(())
     }

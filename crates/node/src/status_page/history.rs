@@ -3,8 +3,8 @@
 //! Each list has a limit, and unknown values stay unknown. The time without a signature is measured between two
 //! approvals that this node has applied, with its own clock. If it did not apply both, the time is unknown.
 
-use crate::audit_wire::summary;
-use interlock_core::{Action, Command, Grounds, Holder, KeyId, LogPosition, Verdict};
+use crate::audit_wire::{Item, summary};
+use interlock_core::{Action, Grounds, Holder, KeyId, LogPosition, Verdict};
 use serde::Serialize;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 
@@ -12,15 +12,6 @@ use std::collections::{BTreeMap, HashMap, VecDeque};
 const MOVES_MAX: usize = 200;
 /// Number of changes by operators that are kept.
 const CHANGES_MAX: usize = 100;
-
-/// One applied command.
-pub(super) struct Item<'a> {
-    pub(super) at: LogPosition,
-    pub(super) command: &'a Command,
-    pub(super) verdict: &'a Verdict,
-    /// When this node applied it, by its own clock, in ms since 1970. `None`: unknown.
-    pub(super) at_ms: Option<u64>,
-}
 
 #[derive(Serialize)]
 #[serde(remote = "LogPosition")]
@@ -98,21 +89,16 @@ impl History {
         match item.verdict {
             Verdict::Approved(_) | Verdict::Reserved(_) => self.signed(item),
             Verdict::Granted(grant) => {
-                let from = grant.previous.as_ref().map(ToString::to_string);
-                self.moved(item, name(), from, Some(&grant.holder), grant.epoch.0);
+                self.moved(item, name(), grant.previous.as_ref(), Some(&grant.holder), grant.epoch.0);
             }
             Verdict::Released { epoch } => {
-                let from = item.command.action.holder().map(ToString::to_string);
-                self.moved(item, name(), from, None, epoch.0);
+                self.moved(item, name(), item.command.action.holder(), None, epoch.0)
             }
             Verdict::Denied(denial) => self.refused(item, name(), denial.rule().number()),
             Verdict::Changed { .. } | Verdict::RulesRaised { .. } => {
                 let text = summary(item.command, item.verdict);
-                push(
-                    &mut self.changes,
-                    Change { at: item.at, at_ms: item.at_ms, key: name(), text },
-                    CHANGES_MAX,
-                );
+                let change = Change { at: item.at, at_ms: item.at_ms, key: name(), text };
+                push(&mut self.changes, change, CHANGES_MAX);
             }
             Verdict::AlreadyDone { .. } => {}
         }
@@ -135,7 +121,14 @@ impl History {
         }
     }
 
-    fn moved(&mut self, item: &Item<'_>, key: String, from: Option<String>, to: Option<&Holder>, epoch: u64) {
+    fn moved(
+        &mut self,
+        item: &Item<'_>,
+        key: String,
+        from: Option<&Holder>,
+        to: Option<&Holder>,
+        epoch: u64,
+    ) {
         let before = match to {
             Some(_) => self.waiting.insert(item.command.key, item.at),
             None => self.waiting.remove(&item.command.key),
@@ -151,7 +144,7 @@ impl History {
             at: item.at,
             at_ms: item.at_ms,
             key,
-            from,
+            from: from.map(ToString::to_string),
             to: to.map(ToString::to_string),
             epoch,
             why,

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::failover::testing::{KEY, holder, intent, position};
-use interlock_core::{Approval, Approved, ClusterId, Denial, Digest, Epoch, Grant, Reason};
+use interlock_core::{Approval, Approved, ClusterId, Command, Denial, Digest, Epoch, Grant, Reason};
 
 fn at(log_index: u64) -> LogPosition {
     LogPosition { log_index, item: 0 }

@@ -57,17 +57,8 @@ pub(super) struct Keys {
 impl Keys {
     /// The first `listed_max` keys, in the order of their IDs, get their own series.
     pub(super) async fn read(shared: &Shared, viewpoint: Viewpoint, listed_max: usize) -> Self {
-        let (mut keys, mut after) = (Self::default(), None);
-        loop {
-            after = shared.state.read(|applied| {
-                let some = applied.state.keys_after(after).take(KEYS_AT_ONCE);
-                some.inspect(|(key, record)| keys.take(*key, record, listed_max)).last().map(|(key, _)| key)
-            });
-            if after.is_none() {
-                break;
-            }
-            tokio::task::yield_now().await;
-        }
+        let mut keys = Self::default();
+        shared.for_each_key(|key, record| keys.take(key, record, listed_max)).await;
         keys.add_activity(&KeyLook::new(&shared.health, viewpoint)).await;
         keys
     }

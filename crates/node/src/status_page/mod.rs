@@ -20,14 +20,14 @@ pub(crate) use keys::{Filter, key_page};
 pub(crate) use metrics::Scraped;
 pub(crate) use overview::overview;
 
+use crate::audit_wire::Item;
 use crate::cluster::Cluster;
 use crate::raft::PeerAsker;
 use crate::wall_clock::unix_ms;
-use history::{History, Item};
-use interlock_core::{Action, Command, KeyId, LogPosition};
+use history::History;
+use interlock_core::{Action, Command, KeyId};
 use interlock_host::Mutex;
-use interlock_store::{AuditReader, GuardNode};
-use openraft::async_runtime::WatchReceiver;
+use interlock_store::AuditReader;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -62,9 +62,7 @@ pub(crate) async fn follow(
         Ok(records) => {
             let mut history = status_page.history.lock();
             for record in &records {
-                let (command, verdict, at_ms) = (&record.command, &record.verdict, record.applied_at_ms);
-                let item = Item { at: record.at, command, verdict, at_ms };
-                history.take(&item, || name_of(&cluster, command));
+                history.take(&Item::of_record(record), || name_of(&cluster, &record.command));
             }
         }
         // The history then starts with the next entry, and the page shows that.
@@ -73,11 +71,9 @@ pub(crate) async fn follow(
     loop {
         match applied.recv().await {
             Ok(entry) => {
-                let (mut history, at_ms) = (status_page.history.lock(), unix_ms());
-                let applied = entry.batch.commands().iter().zip(&entry.verdicts.0);
-                for (item, (command, verdict)) in (0_u32..).zip(applied) {
-                    let at = LogPosition { log_index: entry.log_id.index, item };
-                    history.take(&Item { at, command, verdict, at_ms }, || name_of(&cluster, command));
+                let mut history = status_page.history.lock();
+                for item in Item::of_entry(&entry, unix_ms()) {
+                    history.take(&item, || name_of(&cluster, item.command));
                 }
             }
             Err(RecvError::Lagged(_)) => status_page.history.lock().lost_some(),
@@ -106,11 +102,12 @@ pub(crate) async fn ask_regions(
     asker: PeerAsker,
 ) -> String {
     loop {
-        for (node_id, node) in others(&cluster) {
+        let members = cluster.membership();
+        for (&node_id, node) in members.nodes().filter(|(id, _)| **id != cluster.local.node_id) {
             if status_page.regions.lock().get(&node_id).is_some_and(|(_, at)| at.elapsed() < REGIONS_AGAIN) {
                 continue;
             }
-            let answer = asker.region(node_id, &node).await.map(|answer| answer.region);
+            let answer = asker.region(node_id, node).await.map(|answer| answer.region);
             let mut regions = status_page.regions.lock();
             match answer {
                 Ok(region) => drop(regions.insert(node_id, (region, Instant::now()))),
@@ -120,11 +117,4 @@ pub(crate) async fn ask_regions(
         }
         tokio::time::sleep(REGIONS_LOOK).await;
     }
-}
-
-fn others(cluster: &Cluster) -> Vec<(u64, GuardNode)> {
-    let metrics = cluster.raft.metrics().borrow_watched().clone();
-    let membership = metrics.membership_config.membership();
-    let others = membership.nodes().filter(|(id, _)| **id != cluster.local.node_id);
-    others.map(|(id, node)| (*id, node.clone())).collect()
 }

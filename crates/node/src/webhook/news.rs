@@ -19,8 +19,8 @@ pub(super) fn of_alarm(news: &News) -> Message {
         (true, false) => "warning",
         (true, true) => "warning_over",
     };
-    let (alarm, key) = (Some(news.kind.label()), (!is_warning).then(|| news.name.to_string()));
-    Message { id: String::new(), kind, alarm, key, text: news.text.clone(), at_ms: None }
+    let (alarm, key) = (Some(news.kind.label()), (!is_warning).then(|| news.alarm.name.to_string()));
+    Message { id: String::new(), kind, alarm, key, text: news.alarm.text.clone(), at_ms: None }
 }
 
 /// When each alarm was last reported.
@@ -32,7 +32,7 @@ impl Recent {
     pub(super) fn is_news(&mut self, news: &News, now: Instant) -> bool {
         let place = (news.key, news.kind);
         if news.over {
-            return self.0.remove(&place).is_some() || news.inherited;
+            return self.0.remove(&place).is_some() || news.alarm.inherited;
         }
         let lately = |at: &Instant| now.saturating_duration_since(*at) < SAME_AGAIN;
         if self.0.get(&place).is_some_and(lately) {
@@ -50,12 +50,14 @@ impl Recent {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::failover::Alarm;
     use interlock_core::KeyName;
 
     fn news(text: &str, over: bool) -> News {
         let name = KeyName::parse("val").unwrap();
         let (key, kind, text) = (KeyId([3; 32]), AlarmKind::NoCandidate, text.to_owned());
-        News { key, kind, name, text, over, raised_at_ms: Some(1), ended_at_ms: None, inherited: false }
+        let alarm = Alarm { name, text, since: Instant::now(), raised_at_ms: Some(1), inherited: false };
+        News { key, kind, alarm, over, ended_at_ms: None }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::message::{Message, Post};
 use super::news::Recent;
 use super::queue::{Queue, QueuedPost};
 use super::unsent::UnsentAlarms;
-use crate::failover::{AlarmKind, News};
+use crate::failover::{Alarm, AlarmKind, News};
 use interlock_core::KeyId;
 use std::time::{Duration, Instant};
 
@@ -75,7 +75,8 @@ fn each_key_and_kind_has_its_own_minute_and_the_end_of_an_inherited_alarm_is_sen
     let (mut recent, now) = (Recent::default(), Instant::now());
     let news = |key, kind, over, inherited| {
         let (key, name, text) = (KeyId([key; 32]), "val".parse().unwrap(), String::new());
-        News { key, kind, name, text, over, raised_at_ms: None, ended_at_ms: None, inherited }
+        let alarm = Alarm { name, text, since: now, raised_at_ms: None, inherited };
+        News { key, kind, alarm, over, ended_at_ms: None }
     };
     for over in [false, true] {
         for (key, kind) in [

@@ -72,9 +72,8 @@ type Offset = [u8; 8];
 #[derive(Debug, Default)]
 pub(super) struct Additions {
     by_place: Vec<(Place, Offset)>,
-    by_key: Vec<(KeyId, u64)>,
+    pub(super) by_key: Vec<(KeyId, u64)>,
     part: Option<u64>,
-    pub(super) count: usize,
 }
 
 impl Additions {
@@ -85,7 +84,6 @@ impl Additions {
             self.by_place.push((place_bytes(record.at), location.offset.to_be_bytes()));
         }
         self.by_key.push((record.key(), location.offset));
-        self.count += 1;
     }
 }
 

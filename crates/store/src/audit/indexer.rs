@@ -154,14 +154,15 @@ impl Indexer {
         let mut additions = Additions::default();
         let scanned = self.shared.segments.scan(self.done, within, &mut |location, record| {
             additions.add(location, &record);
-            if additions.count < STEP_RECORDS { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            let is_full = additions.by_key.len() >= STEP_RECORDS;
+            if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
         let scanned = match scanned {
             Err(error) if error.is_not_found() => return self.next_segment(index),
             other => other?,
         };
-        let complete = additions.count < STEP_RECORDS;
-        if additions.count > 0 {
+        let complete = additions.by_key.len() < STEP_RECORDS;
+        if !additions.by_key.is_empty() {
             self.entries += index.insert(self.done.segment, additions)? as u64;
         }
         self.done.offset = self.done.offset.max(scanned.end);

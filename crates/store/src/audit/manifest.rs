@@ -179,17 +179,9 @@ fn list_files(root: &Path) -> Result<Vec<ManifestFile>, IndexError> {
 }
 
 fn size_and_checksum(path: &Path) -> std::io::Result<(u64, u32)> {
-    let mut file = fs::File::open(path)?;
-    let (mut size, mut checksum) = (0, 0);
-    let mut buffer = vec![0; 256 * 1024];
-    loop {
-        let read = std::io::Read::read(&mut file, &mut buffer)?;
-        if read == 0 {
-            return Ok((size, checksum));
-        }
-        size += read as u64;
-        checksum = crc32c::crc32c_append(checksum, &buffer[..read]);
-    }
+    let mut summed = crc32c::Crc32cWriter::new(std::io::sink());
+    let size = std::io::copy(&mut fs::File::open(path)?, &mut summed)?;
+    Ok((size, summed.crc32c()))
 }
 
 fn first_difference(expected: &[ManifestFile], found: &[ManifestFile]) -> String {

@@ -17,7 +17,6 @@ mod tests;
 mod verify;
 mod writer;
 
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,38 +104,25 @@ impl AuditOptions {
 }
 
 /// The state of the index. Queries work in every state; if necessary, they read the segments.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
 pub enum IndexStatus {
     /// Disabled in the settings.
+    #[display("off")]
     Off,
+    #[display("starting")]
     Starting,
     /// In use, after a clean close.
+    #[display("in use")]
     Reopened,
     /// Being built from the segments, for this reason.
-    Building {
-        reason: String,
-    },
+    #[display("being built again: {reason}")]
+    Building { reason: String },
     /// In use, after a build from the segments for this reason.
-    Rebuilt {
-        reason: String,
-    },
+    #[display("built again: {reason}")]
+    Rebuilt { reason: String },
     /// Cannot be built. The next start tries again.
-    Failed {
-        reason: String,
-    },
-}
-
-impl fmt::Display for IndexStatus {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            IndexStatus::Off => f.write_str("off"),
-            IndexStatus::Starting => f.write_str("starting"),
-            IndexStatus::Reopened => f.write_str("in use"),
-            IndexStatus::Building { reason } => write!(f, "being built again: {reason}"),
-            IndexStatus::Rebuilt { reason } => write!(f, "built again: {reason}"),
-            IndexStatus::Failed { reason } => write!(f, "failed: {reason}"),
-        }
-    }
+    #[display("failed: {reason}")]
+    Failed { reason: String },
 }
 
 enum Job {
@@ -185,8 +171,8 @@ impl AuditTrail {
             None
         };
         let (sender, receiver) = mpsc::channel(QUEUE_ENTRIES_MAX);
-        let writing = WriterThread { writer, shared: Arc::clone(&shared), fatal: fatal.clone() };
-        let writer = Worker::start("interlock-audit", writing.run(receiver)).map_err(failed)?;
+        let writing = write(writer, Arc::clone(&shared), fatal.clone(), receiver);
+        let writer = Worker::start("interlock-audit", writing).map_err(failed)?;
         Ok(AuditTrail {
             sender: Some(sender),
             room: Arc::new(Semaphore::new(QUEUE_KIB_MAX as usize)),
@@ -245,43 +231,36 @@ impl Drop for AuditTrail {
     }
 }
 
-struct WriterThread {
-    writer: SegmentWriter,
-    shared: Arc<Shared>,
-    fatal: Fatal,
-}
-
-impl WriterThread {
-    async fn run(mut self, mut jobs: mpsc::Receiver<Job>) {
-        while let Some(job) = jobs.recv().await {
-            if self.fatal.check().is_err() {
-                // Nothing is written after a failure. A waiting sync ends when its sender is dropped.
-                continue;
-            }
-            let done = match &job {
-                Job::Append(entry, applied_at_ms, _room) => {
-                    let appended = self.writer.append(&EntryRecords::of(entry, *applied_at_ms));
-                    self.shared.set_end(self.writer.end());
-                    appended
-                }
-                Job::Sync(_) => self.writer.sync(),
-            };
-            if let Err(error) = done {
-                // `job` still holds its sender. So the waiting task sees this error first, and not that the thread has
-                // ended.
-                self.fatal.raise("write the audit trail", &error);
-            } else if let Job::Sync(sender) = job {
-                // The snapshot that waits for this may have been cancelled.
-                let _ = sender.send(());
-            }
-            if jobs.is_empty() {
-                interlock_host::rest(GATHER).await;
-            }
+/// The work of the thread that writes the segments.
+async fn write(mut writer: SegmentWriter, shared: Arc<Shared>, fatal: Fatal, mut jobs: mpsc::Receiver<Job>) {
+    while let Some(job) = jobs.recv().await {
+        if fatal.check().is_err() {
+            // Nothing is written after a failure. A waiting sync ends when its sender is dropped.
+            continue;
         }
-        if self.fatal.check().is_ok()
-            && let Err(error) = self.writer.sync()
-        {
-            self.fatal.raise("close the audit trail", &error);
+        let done = match &job {
+            Job::Append(entry, applied_at_ms, _room) => {
+                let appended = writer.append(&EntryRecords::of(entry, *applied_at_ms));
+                shared.set_end(writer.end());
+                appended
+            }
+            Job::Sync(_) => writer.sync(),
+        };
+        if let Err(error) = done {
+            // `job` still holds its sender. So the waiting task sees this error first, and not that the thread has
+            // ended.
+            fatal.raise("write the audit trail", &error);
+        } else if let Job::Sync(sender) = job {
+            // The snapshot that waits for this may have been cancelled.
+            let _ = sender.send(());
         }
+        if jobs.is_empty() {
+            interlock_host::rest(GATHER).await;
+        }
+    }
+    if fatal.check().is_ok()
+        && let Err(error) = writer.sync()
+    {
+        fatal.raise("close the audit trail", &error);
     }
 }

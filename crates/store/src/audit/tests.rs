@@ -206,7 +206,7 @@ async fn a_failed_sync_is_told_before_whoever_waits_for_it_hears_anything() {
     drop(sender);
     // The start of the segment already syncs once.
     disk.inject(Fault { after: 1, ..Fault::from_now(Operation::SyncData, "/audit", FaultKind::Io) });
-    WriterThread { writer, shared, fatal: Fatal::new(hook) }.run(jobs).await;
+    super::write(writer, shared, Fatal::new(hook), jobs).await;
 
     let (waiting, reason) = told.try_recv().unwrap();
     assert_eq!(waiting, Err(oneshot::error::TryRecvError::Empty), "it still waits while the reason is told");

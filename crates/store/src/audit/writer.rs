@@ -44,16 +44,6 @@ struct Closed {
     bytes: u64,
 }
 
-/// What the writer does with the newest segment.
-enum Newest {
-    /// New records are appended to it.
-    Active,
-    /// It stays unchanged, and a new segment starts.
-    Closed(Closed),
-    /// It was renamed or removed. The previous segment is now the newest.
-    Gone,
-}
-
 impl SegmentWriter {
     /// Finds the end of the trail, removes an incomplete record there, and applies the retention. Records after
     /// `synced` are written again: they may exist only in the memory of a kernel that failed to sync them.
@@ -66,28 +56,23 @@ impl SegmentWriter {
         let reader = SegmentReader { disk, directory };
         let mut segments = list_or_create(&reader)?;
         let mut writer = SegmentWriter { reader, options, active: None, closed: VecDeque::new(), last: None };
-        let mut damaged = None;
         while let Some(segment) = segments.pop() {
-            match writer.open_newest(segment, synced)? {
-                Newest::Active => break,
-                Newest::Closed(closed) => {
-                    damaged = Some(closed);
-                    break;
-                }
-                Newest::Gone => {}
+            if writer.open_newest(segment, synced)? {
+                break;
             }
         }
-        for segment in segments {
+        // A damaged newest segment is already closed, and stays the last one.
+        for (place, segment) in segments.into_iter().enumerate() {
             let bytes = writer.reader.disk.open(&writer.reader.path(segment))?.size()?;
-            writer.closed.push_back(Closed { segment, bytes });
+            writer.closed.insert(place, Closed { segment, bytes });
         }
-        writer.closed.extend(damaged);
         writer.apply_retention()?;
         Ok(writer)
     }
 
-    /// Makes this segment the active one, if all of it can be read.
-    fn open_newest(&mut self, segment: u64, synced: Option<SyncedEnd>) -> Result<Newest, DiskError> {
+    /// Makes this segment the active one, if all of it can be read. Returns false if it was renamed or removed: then
+    /// the previous segment is the newest.
+    fn open_newest(&mut self, segment: u64, synced: Option<SyncedEnd>) -> Result<bool, DiskError> {
         let (mut last, mut unproven) = (None, None);
         let path = self.reader.path(segment);
         let scanned = self.reader.scan(Location::start_of(segment), None, &mut |location, record| {
@@ -101,13 +86,13 @@ impl SegmentWriter {
             Err(error) if error.is_unreadable() => {
                 tracing::error!("a part of the audit trail is lost: {error}");
                 self.set_aside(&path, u64::MAX)?;
-                return Ok(Newest::Gone);
+                return Ok(false);
             }
             scanned => scanned?,
         };
         let Some((newest, chain)) = last else {
             self.set_aside(&path, scanned.size)?;
-            return Ok(Newest::Gone);
+            return Ok(false);
         };
         self.last = last;
         let is_missing = |synced: SyncedEnd| newest.log_index < synced.log_index && chain != synced.chain;
@@ -116,7 +101,8 @@ impl SegmentWriter {
             // removed.
             let (end, size) = (scanned.end, scanned.size);
             tracing::error!(file = %path.display(), end, size, "the audit trail is damaged from `end`");
-            return Ok(Newest::Closed(Closed { segment, bytes: size }));
+            self.closed.push_back(Closed { segment, bytes: size });
+            return Ok(true);
         }
         let file = self.reader.disk.open(&path)?;
         if scanned.size > scanned.end {
@@ -128,7 +114,7 @@ impl SegmentWriter {
         write_again(file.as_ref(), unproven.unwrap_or(scanned.end), scanned.end)?;
         file.sync_data()?;
         self.active = Some(Active { segment, file, offset: scanned.end });
-        Ok(Newest::Active)
+        Ok(true)
     }
 
     /// Removes an empty segment, which a process left when it died. A longer one is kept under another name.

@@ -6,26 +6,20 @@ use interlock_core::KeyId;
 use interlock_proto::v1;
 use std::collections::VecDeque;
 
-/// The certificate warnings that one reader already has.
-#[derive(Debug, Default)]
-pub(super) struct CertificateWarnings {
-    sent: Vec<String>,
-}
-
-impl CertificateWarnings {
-    /// Returns each new or changed warning. These events are not about a key.
-    pub(super) fn news(&mut self, warnings: Vec<(String, Option<u64>)>) -> Vec<v1::Event> {
-        let now = warnings.iter().map(|(text, _)| text.clone()).collect();
-        let sent = std::mem::replace(&mut self.sent, now);
-        let news = warnings.into_iter().filter(|(text, _)| !sent.contains(text));
-        let event = |(text, raised_at_ms)| v1::Event {
-            kind: v1::EventKind::Alarm.into(),
-            text,
-            raised_at_ms,
-            ..v1::Event::default()
-        };
-        news.map(event).collect()
-    }
+/// Returns each new or changed warning. `sent`: those that the reader already has. These events are not about a key.
+pub(super) fn certificate_news(
+    sent: &mut Vec<String>,
+    warnings: Vec<(String, Option<u64>)>,
+) -> Vec<v1::Event> {
+    let sent = std::mem::replace(sent, warnings.iter().map(|(text, _)| text.clone()).collect());
+    let news = warnings.into_iter().filter(|(text, _)| !sent.contains(text));
+    let event = |(text, raised_at_ms)| v1::Event {
+        kind: v1::EventKind::Alarm.into(),
+        text,
+        raised_at_ms,
+        ..v1::Event::default()
+    };
+    news.map(event).collect()
 }
 
 /// Converts an alarm to an event. It is about the whole cluster and has no log index yet.
@@ -34,9 +28,9 @@ pub(super) fn event(news: News) -> v1::Event {
     v1::Event {
         kind: kind.into(),
         key_id: news.key.0.to_vec(),
-        key_name: news.name.to_string(),
-        text: news.text,
-        raised_at_ms: news.raised_at_ms,
+        key_name: news.alarm.name.to_string(),
+        text: news.alarm.text,
+        raised_at_ms: news.alarm.raised_at_ms,
         ended_at_ms: news.ended_at_ms,
         ..v1::Event::default()
     }
@@ -45,8 +39,7 @@ pub(super) fn event(news: News) -> v1::Event {
 /// The ended alarms of one key, or of all, in the order of their ends.
 pub(super) fn ended(alarms: &Alarms, only: Option<KeyId>) -> VecDeque<v1::Event> {
     let ended = alarms.ended().into_iter().filter(|ended| only.is_none_or(|only| only == ended.key));
-    let news = ended.map(|ended| News::of(ended.key, ended.kind, ended.alarm).ended(ended.ended_at_ms));
-    news.map(event).collect()
+    ended.map(event).collect()
 }
 
 #[cfg(test)]
@@ -55,10 +48,10 @@ mod tests {
 
     #[test]
     fn a_certificate_is_warned_of_once_a_day_and_of_no_key() {
-        let mut certificates = CertificateWarnings::default();
+        let mut sent = Vec::new();
         let mut news = |warnings: &[&str]| {
             let warnings = warnings.iter().map(|&text| (text.to_owned(), Some(5))).collect();
-            let events = certificates.news(warnings);
+            let events = certificate_news(&mut sent, warnings);
             assert!(events.iter().all(|event| event.key_id.is_empty()));
             assert!(events.iter().all(|event| event.raised_at_ms == Some(5)));
             events.into_iter().map(|event| event.text).collect::<Vec<_>>()

@@ -1,20 +1,12 @@
 //! Converts one applied command to an event. This file is pure. Approvals and reservations are not events, because they
 //! happen all the time.
 
-use crate::audit_wire::summary;
-use interlock_core::{Action, Command, LogPosition, Verdict};
+use crate::audit_wire::{Item, summary};
+use interlock_core::{Action, Command, Verdict};
 use interlock_proto::{holder_to_wire, v1};
 
-/// The command at one position in the log, and its result.
-pub(super) struct Applied<'a> {
-    pub(super) at: LogPosition,
-    pub(super) command: &'a Command,
-    pub(super) verdict: &'a Verdict,
-    pub(super) applied_at_ms: Option<u64>,
-}
-
-pub(super) fn event(applied: &Applied<'_>, key_name: impl FnOnce() -> String) -> Option<v1::Event> {
-    let Applied { at, command, verdict, applied_at_ms } = applied;
+pub(super) fn event(item: &Item<'_>, key_name: impl FnOnce() -> String) -> Option<v1::Event> {
+    let Item { at, command, verdict, at_ms } = item;
     let kind = match verdict {
         Verdict::Granted(_) => v1::EventKind::Grant,
         Verdict::Released { .. } => v1::EventKind::Release,
@@ -36,7 +28,7 @@ pub(super) fn event(applied: &Applied<'_>, key_name: impl FnOnce() -> String) ->
         rule: verdict.rule().number(),
         rule_name: verdict.rule().name().to_owned(),
         text: text(command, verdict),
-        applied_at_ms: *applied_at_ms,
+        applied_at_ms: *at_ms,
         holder: holder.map(holder_to_wire),
         previous: previous.map(holder_to_wire),
         epoch: epoch.map(|epoch| epoch.0),

@@ -1,7 +1,9 @@
 //! The text of each kind of event.
 
 use super::*;
-use interlock_core::{ClusterId, Denial, Epoch, Grant, Holder, Incarnation, KeyId, Reason, Rule, SignerId};
+use interlock_core::{
+    ClusterId, Denial, Epoch, Grant, Holder, Incarnation, KeyId, LogPosition, Reason, Rule, SignerId,
+};
 
 fn holder(name: &str) -> Holder {
     Holder { signer: SignerId::parse(name).unwrap(), incarnation: Incarnation([1; 16]) }
@@ -15,7 +17,7 @@ fn handover() -> Action {
 fn event_of(action: Action, verdict: &Verdict) -> Option<v1::Event> {
     let command = Command { cluster: ClusterId([1; 16]), key: KeyId([3; 32]), action };
     let at = LogPosition { log_index: 7, item: 2 };
-    let applied = Applied { at, command: &command, verdict, applied_at_ms: Some(5) };
+    let applied = Item { at, command: &command, verdict, at_ms: Some(5) };
     event(&applied, || "val".to_owned())
 }
 

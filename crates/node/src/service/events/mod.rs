@@ -22,7 +22,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use thread::Thread;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast};
-use tokio::time::Instant;
 use tonic::Status;
 
 /// Largest number of open event streams on one node.
@@ -46,8 +45,7 @@ pub(super) fn open(
     streams: &Arc<Semaphore>,
     request: &v1::EventsRequest,
 ) -> Result<EventStream, Status> {
-    let key = request.key_id.as_deref().map(key_id).transpose();
-    let key = key.map_err(|error| Status::invalid_argument(error.to_string()))?;
+    let key = request.key_id.as_deref().map(key_id).transpose()?;
     let slot = Arc::clone(streams).try_acquire_owned().map_err(|_| {
         Status::resource_exhausted(format!(
             "{STREAMS_MAX} streams of events are open on this node: close one, or ask another node"
@@ -66,10 +64,10 @@ async fn run(mut streamer: EventStreamer, since: Option<u64>, follow: bool, slot
     let result = tokio::select! {
         result = streamer.send_events(since, follow) => result,
         // Check this separately: while nothing happens, no event is sent that could fail.
-        () = gone => Err(StreamEnd::Gone),
-        () = stopped(stopping) => Err(StreamEnd::Failed(Status::unavailable("the node stops"))),
+        () = gone => Ok(()),
+        () = stopped(stopping) => Err(Status::unavailable("the node stops")),
     };
-    if let Err(StreamEnd::Failed(status)) = result {
+    if let Err(status) = result {
         streamer.events.end(status);
     }
     drop(slot);
@@ -96,13 +94,6 @@ impl StreamStart {
     }
 }
 
-enum StreamEnd {
-    /// The reader has gone, or has stopped reading.
-    Gone,
-    /// The audit trail cannot be read.
-    Failed(Status),
-}
-
 struct EventStreamer {
     shared: Arc<Shared>,
     events: EventSender<v1::Event>,
@@ -112,7 +103,7 @@ struct EventStreamer {
 }
 
 impl EventStreamer {
-    async fn send_events(&mut self, since: Option<u64>, follow: bool) -> Result<(), StreamEnd> {
+    async fn send_events(&mut self, since: Option<u64>, follow: bool) -> Result<(), Status> {
         // The order matters: entries that are applied after the state is read arrive through the channel.
         let mut applied = self.shared.state.subscribe();
         let start = self.shared.state.read(StreamStart::of);
@@ -122,17 +113,17 @@ impl EventStreamer {
         self.history(since, start).await?;
         (self.thread.chain, self.thread.up_to) = (Some(start.chain), start.log_index);
         let from = since.unwrap_or(0).max(start.log_index.saturating_add(1));
-        let (mut alarms, mut certificates) = (AlarmNews::default(), alarms::CertificateWarnings::default());
+        let (mut alarms, mut warnings) = (AlarmNews::default(), Vec::new());
         let mut ticks = tokio::time::interval(ALARMS_EVERY);
         if !follow {
             self.send_ended(None, start.log_index).await?;
-            return self.send_alarms(&mut alarms, &mut certificates).await;
+            return self.send_alarms(&mut alarms, &mut warnings).await;
         }
         loop {
             let entry = tokio::select! {
                 entry = applied.recv() => entry,
                 _ = ticks.tick() => {
-                    self.send_alarms(&mut alarms, &mut certificates).await?;
+                    self.send_alarms(&mut alarms, &mut warnings).await?;
                     continue;
                 }
             };
@@ -153,19 +144,19 @@ impl EventStreamer {
     async fn send_alarms(
         &mut self,
         alarms: &mut AlarmNews,
-        certificates: &mut alarms::CertificateWarnings,
-    ) -> Result<(), StreamEnd> {
+        warnings: &mut Vec<String>,
+    ) -> Result<(), Status> {
         let news = alarms.tick(&self.shared.findings.alarms, self.thread.key);
         let mut events: Vec<_> =
             news.into_iter().filter(|news| !news.kind.is_warning()).map(alarms::event).collect();
         if self.thread.key.is_none() {
-            events.extend(certificates.news(self.shared.certificate_warnings()));
+            events.extend(alarms::certificate_news(warnings, self.shared.certificate_warnings()));
         }
         self.send_all(events.into_iter().map(|alarm| self.thread.alarm(alarm)).collect()).await
     }
 
     /// Sends the alarms that ended before this time. `None`: sends all of them.
-    async fn send_ended(&mut self, before_ms: Option<u64>, log_index: u64) -> Result<(), StreamEnd> {
+    async fn send_ended(&mut self, before_ms: Option<u64>, log_index: u64) -> Result<(), Status> {
         let is_due = |alarm: &v1::Event| before_ms.is_none_or(|before| alarm.ended_at_ms <= Some(before));
         while self.ended.front().is_some_and(is_due)
             && let Some(alarm) = self.ended.pop_front()
@@ -176,16 +167,16 @@ impl EventStreamer {
     }
 
     /// Sends the records of the audit trail from `since` up to the position of the state.
-    async fn history(&mut self, since: Option<u64>, start: StreamStart) -> Result<(), StreamEnd> {
+    async fn history(&mut self, since: Option<u64>, start: StreamStart) -> Result<(), Status> {
         let is_written = self.written_up_to(start.commands_up_to).await;
         let mut from = match since {
             Some(since) => LogPosition { log_index: since, item: 0 },
-            None => self.newest().await.map_err(StreamEnd::Failed)?,
+            None => self.newest().await?,
         };
         let has_start = since.is_some_and(|since| since > 0);
         while from.log_index <= start.log_index {
             let page = audit::read(&self.shared.audit, move |reader| reader.page(from, PAGE_RECORDS, None));
-            let page = page.await.map_err(StreamEnd::Failed)?;
+            let page = page.await?;
             let first = page.records.first();
             if self.thread.chain.is_none()
                 && has_start
@@ -212,28 +203,22 @@ impl EventStreamer {
 
     /// Waits until the audit trail contains this log index. Returns false if that takes too long.
     async fn written_up_to(&self, log_index: u64) -> bool {
-        let patience = Instant::now() + TRAIL_PATIENCE;
-        while self.shared.audit.summary().last.map_or(0, |last| last.log_index) < log_index {
-            if Instant::now() >= patience {
-                return false;
+        let written = async {
+            while self.shared.audit.summary().last.map_or(0, |last| last.log_index) < log_index {
+                tokio::time::sleep(TRAIL_PAUSE).await;
             }
-            tokio::time::sleep(TRAIL_PAUSE).await;
-        }
-        true
+        };
+        tokio::time::timeout(TRAIL_PATIENCE, written).await.is_ok()
     }
 
     /// The position where the newest records start.
     async fn newest(&self) -> Result<LogPosition, Status> {
-        let key = self.thread.key;
-        let records = audit::read(&self.shared.audit, move |reader| match key {
-            Some(key) => reader.of_key(key, NEWEST_RECORDS),
-            None => reader.tail(NEWEST_RECORDS),
-        });
+        let records = audit::newest(&self.shared.audit, NEWEST_RECORDS, self.thread.key);
         Ok(records.await?.first().map_or(LogPosition { log_index: 0, item: 0 }, |record| record.at))
     }
 
     /// Sends the records of one page. Returns whether the end of the history is reached.
-    async fn page(&mut self, page: &AuditPage, last_index: u64) -> Result<bool, StreamEnd> {
+    async fn page(&mut self, page: &AuditPage, last_index: u64) -> Result<bool, Status> {
         for damage in &page.damage {
             self.send(gap(page.next.log_index, format!("cannot read the audit trail: {damage}"))).await?;
         }
@@ -256,22 +241,23 @@ impl EventStreamer {
         }
     }
 
-    async fn send_all(&mut self, events: Vec<v1::Event>) -> Result<(), StreamEnd> {
+    async fn send_all(&mut self, events: Vec<v1::Event>) -> Result<(), Status> {
         for event in events {
             self.send(event).await?;
         }
         Ok(())
     }
 
-    async fn send(&mut self, event: v1::Event) -> Result<(), StreamEnd> {
+    async fn send(&mut self, event: v1::Event) -> Result<(), Status> {
         if event.applied_at_ms.is_some() {
             self.send_ended(event.applied_at_ms, event.log_index).await?;
         }
         self.send_one(event).await
     }
 
-    async fn send_one(&mut self, event: v1::Event) -> Result<(), StreamEnd> {
-        self.events.send(event).await.map_err(|Gone| StreamEnd::Gone)
+    async fn send_one(&mut self, event: v1::Event) -> Result<(), Status> {
+        // No reader gets this status: it has gone, or its stream has already ended.
+        self.events.send(event).await.map_err(|Gone| Status::cancelled("the reader has gone"))
     }
 }
 

@@ -1,8 +1,9 @@
 //! Connects all events of a stream by their audit chain. This file is pure. If a command does not continue the chain of
 //! the one before, an event about the gap is added, whatever the reason is.
 
-use super::event::{Applied, event, gap};
-use interlock_core::{AuditChain, KeyId, LogPosition};
+use super::event::{event, gap};
+use crate::audit_wire::Item;
+use interlock_core::{AuditChain, KeyId};
 use interlock_proto::v1;
 use interlock_store::{AppliedEntry, StoredRecord};
 
@@ -29,8 +30,7 @@ impl Thread {
             events.push(gap(record.at.log_index, lost.to_owned()));
         }
         self.chain = Some(record.chain);
-        let (command, verdict, applied_at_ms) = (&record.command, &record.verdict, record.applied_at_ms);
-        events.extend(self.item(&Applied { at: record.at, command, verdict, applied_at_ms }, name));
+        events.extend(self.item(&Item::of_record(record), name));
         events
     }
 
@@ -49,11 +49,7 @@ impl Thread {
         }
         self.chain = entry.chain.last().copied().or(self.chain);
         self.up_to = log_index;
-        for (item, (command, verdict)) in (0_u32..).zip(entry.batch.commands().iter().zip(&entry.verdicts.0))
-        {
-            let at = LogPosition { log_index, item };
-            events.extend(self.item(&Applied { at, command, verdict, applied_at_ms }, name));
-        }
+        events.extend(Item::of_entry(entry, applied_at_ms).filter_map(|item| self.item(&item, name)));
         events
     }
 
@@ -72,12 +68,12 @@ impl Thread {
         v1::Event { log_index: self.up_to, ..alarm }
     }
 
-    fn item(&self, applied: &Applied<'_>, name: &dyn Fn(KeyId) -> String) -> Option<v1::Event> {
-        let key = applied.command.key;
+    fn item(&self, item: &Item<'_>, name: &dyn Fn(KeyId) -> String) -> Option<v1::Event> {
+        let key = item.command.key;
         if self.key.is_some_and(|wanted| wanted != key) {
             return None;
         }
-        event(applied, || name(key))
+        event(item, || name(key))
     }
 }
 

@@ -1,7 +1,7 @@
 //! Lost events are reported, and no event is sent twice.
 
 use super::*;
-use interlock_core::{Action, ClusterId, Command, Epoch, Holder, Incarnation, SignerId, State};
+use interlock_core::{Action, ClusterId, Command, Epoch, Holder, Incarnation, LogPosition, SignerId, State};
 use interlock_store::{AuditRecord, Batch, LeaderId, LogId, Verdicts};
 use std::time::Instant;
 
