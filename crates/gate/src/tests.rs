@@ -23,6 +23,10 @@ use std::sync::Arc;
 
 const CLUSTER: ClusterId = ClusterId([1; 16]);
 
+pub(crate) fn start_writer(writer: validators::JournalWriter) -> std::io::Result<()> {
+    interlock_host::Worker::start("marks", validators::write_together(writer, || async {})).map(drop)
+}
+
 fn chain_id() -> ChainId {
     ChainId::parse("chain-1").unwrap()
 }
@@ -264,12 +268,7 @@ async fn no_order_of_calls_signs_two_attestations_for_one_target_or_one_that_the
     let root = Path::new("/");
     validators::Journal::create(&disk, root, &owner, &validators::Marks::new()).unwrap();
     let lock = Arc::new(disk.lock(Path::new("/lock")).unwrap());
-    let opened = validators::Journal::open(
-        Arc::new(disk.clone()),
-        root,
-        Arc::downgrade(&lock),
-        validators::start_writer,
-    );
+    let opened = validators::Journal::open(Arc::new(disk.clone()), root, Arc::downgrade(&lock), start_writer);
     let watermarks = SharedWatermarks::from(opened.unwrap());
     assert!(watermarks.get(ours.id()).is_none(), "only an enrolled key has a watermark");
     let mut held = Vec::new();

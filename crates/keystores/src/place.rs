@@ -53,7 +53,7 @@ impl StoreFields for ProgramKey {
 
 macro_rules! stores {
     ($($(#[$attribute:meta])* $kind:ident($fields:ty),)*) => {
-        #[derive(Debug, Clone, Deserialize)]
+        #[derive(Debug, Clone, Deserialize, derive_more::Display)]
         #[serde(tag = "kind", rename_all = "snake_case")]
         pub enum KeyPlace {
             /// `key_file`, without a `[key.store]` table.
@@ -109,11 +109,5 @@ impl KeyPlace {
     /// no token, or another program is responsible for it.
     pub fn token(&self, renews: bool) -> Option<Result<Token, StoreError>> {
         self.fields().token(renews)
-    }
-}
-
-impl fmt::Display for KeyPlace {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.fields())
     }
 }

@@ -92,25 +92,16 @@ fn split_host_and_port(text: &str) -> Result<(String, u16), String> {
 
 impl fmt::Display for Address {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (host, port) = match self {
+        let (start, host, port) = match self {
             Self::Unix { path } => return write!(formatter, "unix://{}", path.display()),
-            Self::Noise { peer_id, host, port } => {
-                write!(formatter, "noise://{peer_id}@")?;
-                (host, port)
-            }
-            Self::Tcp { peer_id: None, host, port } => {
-                formatter.write_str("tcp://")?;
-                (host, port)
-            }
-            Self::Tcp { peer_id: Some(id), host, port } => {
-                write!(formatter, "tcp://{id}@")?;
-                (host, port)
-            }
+            Self::Noise { peer_id, host, port } => (format!("noise://{peer_id}@"), host, port),
+            Self::Tcp { peer_id: None, host, port } => ("tcp://".to_owned(), host, port),
+            Self::Tcp { peer_id: Some(id), host, port } => (format!("tcp://{id}@"), host, port),
         };
         if host.contains(':') {
-            write!(formatter, "[{host}]:{port}")
+            write!(formatter, "{start}[{host}]:{port}")
         } else {
-            write!(formatter, "{host}:{port}")
+            write!(formatter, "{start}{host}:{port}")
         }
     }
 }

@@ -15,10 +15,8 @@ pub struct PeerId([u8; PEER_ID_LEN]);
 
 impl PeerId {
     pub fn of(key: &VerifyingKey) -> Self {
-        let digest: [u8; 32] = Sha256::digest(key.as_bytes()).into();
-        let mut id = [0; PEER_ID_LEN];
-        id.copy_from_slice(&digest[..PEER_ID_LEN]);
-        Self(id)
+        let digest = Sha256::digest(key.as_bytes());
+        Self(std::array::from_fn(|at| digest[at]))
     }
 
     /// The 20 bytes. The address of a validator is calculated from its consensus key in the same way.

@@ -29,16 +29,15 @@ pub struct Connector {
     unconfirmed_max: Option<Duration>,
 }
 
-impl Connector {
-    pub(crate) fn new(material: TlsMaterial, server: &Identity) -> Self {
-        Self {
-            material,
-            server: ServerName::try_from(server.dns_name()).ok(),
-            at: None,
-            unconfirmed_max: None,
-        }
+impl TlsMaterial {
+    /// Connects to the server with this identity, always with the current certificates.
+    pub fn connector(&self, server: &Identity) -> Connector {
+        let server = ServerName::try_from(server.dns_name()).ok();
+        Connector { material: self.clone(), server, at: None, unconfirmed_max: None }
     }
+}
 
+impl Connector {
     /// Connects to the current value of this address, instead of the channel's address.
     #[must_use]
     pub fn at(self, address: DialAddress) -> Self {

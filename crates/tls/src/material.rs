@@ -4,7 +4,6 @@
 //! certificate and key, but still uses a new CA file. So an invalid certificate of our own never delays a revocation.
 //! The identity in our certificate never changes, and no revocation is ever taken back.
 
-use crate::connector::Connector;
 use crate::damage;
 use crate::error::TlsError;
 use crate::expiry::{Expiry, Of, unix_seconds};
@@ -155,11 +154,6 @@ impl TlsMaterial {
     /// What each trusted CA has revoked, now and after each reload.
     pub fn revocation_lists(&self) -> watch::Receiver<Vec<AuthorityList>> {
         self.inner.lists.subscribe()
-    }
-
-    /// Connects to the server with this identity, always with the current certificates.
-    pub fn connector(&self, server: &Identity) -> Connector {
-        Connector::new(self.clone(), server)
     }
 
     fn current(&self) -> Arc<Current> {

@@ -338,13 +338,9 @@ pub async fn write_together<F: Future>(writer: JournalWriter, before_write: fn()
 }
 
 #[cfg(test)]
-pub(crate) fn start_writer(writer: JournalWriter) -> std::io::Result<()> {
-    interlock_host::Worker::start("marks", write_together(writer, || async {})).map(drop)
-}
-
-#[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tests::start_writer;
     use interlock_disk::SimDisk;
     use interlock_disk::sim::{Gate, GatedDisk};
     use tokio::task::JoinSet;

@@ -3,9 +3,9 @@
 use super::LocalRefusal;
 use super::journal::{self, Records};
 use super::validators::{
-    Journal, KeyNotes, Marks, MarksError, Opened, Owner, check, journal_path, raised, read, start_writer,
-    with,
+    Journal, KeyNotes, Marks, MarksError, Opened, Owner, check, journal_path, raised, read, with,
 };
+use crate::tests::start_writer;
 use interlock_core::ethereum::{AttestationMark, BlockMark, EthereumIntent, EthereumRecord};
 use interlock_core::{ClusterId, Digest, KeyId};
 use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};

@@ -24,8 +24,8 @@ static MODULES: Mutex<BTreeMap<PathBuf, Arc<Module>>> = Mutex::new(BTreeMap::new
 pub(super) struct Module {
     path: PathBuf,
     loaded: Mutex<Loaded>,
-    /// Locked during a login, so that two keys never try the same PIN.
-    refused: Mutex<Vec<RefusedPin>>,
+    /// Tokens, and the PINs that they refused. Locked during a login, so that two keys never try the same PIN.
+    refused: Mutex<Vec<(String, Zeroizing<String>)>>,
 }
 
 #[derive(Default)]
@@ -34,11 +34,6 @@ struct Loaded {
     /// Number of keys that use the library. After the last one, the library is finalized. So the next key finds it as
     /// after a restart.
     users: usize,
-}
-
-struct RefusedPin {
-    token: String,
-    pin: Zeroizing<String>,
 }
 
 /// An initialized library.
@@ -85,7 +80,7 @@ impl InUse {
         let refused = |problem: &str| Err(StoreError::Refused(problem.to_owned()));
         let mut refused_pins = self.module.refused.lock();
         let name = format!("{} {}", token.serial_number(), token.label());
-        if refused_pins.iter().any(|known| known.token == name && *known.pin == *pin) {
+        if refused_pins.iter().any(|(token, refused)| *token == name && **refused == *pin) {
             return refused("the token refused this PIN before, so Interlock does not try it again");
         }
         if token.user_pin_locked() {
@@ -101,7 +96,7 @@ impl InUse {
         match session.login(user, Some(&AuthPin::from(pin))) {
             Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => Ok(()),
             Err(error) if refuses_pin(&error) => {
-                refused_pins.push(RefusedPin { token: name, pin: Zeroizing::new(pin.to_owned()) });
+                refused_pins.push((name, Zeroizing::new(pin.to_owned())));
                 refused(&format!("the token refused the PIN: {}", describe(&error)))
             }
             Err(error) => Err(unavailable(error)),

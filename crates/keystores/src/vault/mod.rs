@@ -20,7 +20,6 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 
@@ -30,8 +29,9 @@ const NAMESPACE: HeaderName = HeaderName::from_static("x-vault-namespace");
 const REQUEST: HeaderName = HeaderName::from_static("x-vault-request");
 
 /// `kind = "vault"`.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize, derive_more::Display)]
 #[serde(try_from = "Fields")]
+#[display("the key store vault at {target}, key {name} in {mount}, version {version}")]
 pub struct VaultKey {
     target: Target,
     mount: String,
@@ -95,13 +95,6 @@ impl TryFrom<Fields> for VaultKey {
             ca_file: fields.ca_file,
             client,
         })
-    }
-}
-
-impl fmt::Display for VaultKey {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { target, mount, name, version, .. } = self;
-        write!(f, "the key store vault at {target}, key {name} in {mount}, version {version}")
     }
 }
 

@@ -64,7 +64,7 @@ impl ProposalToSign {
 
     /// The bytes to sign. They include the timestamp, so a repeat has the same one.
     pub fn sign_bytes(&self) -> SignBytes {
-        SignBytes::new(proposal_sign_bytes(self.chain_id.as_str(), &self.proposal))
+        SignBytes(proposal_sign_bytes(self.chain_id.as_str(), &self.proposal))
     }
 
     /// The reply with the signature of [`Self::sign_bytes`].

@@ -28,5 +28,5 @@ pub fn parse_sign_bytes(
     if std::str::from_utf8(unique_id).is_err() {
         return Err(RequestError::UniqueIdNotText);
     }
-    Ok(RawSignBytes::new(raw_bytes_sign_bytes(request)))
+    Ok(RawSignBytes(raw_bytes_sign_bytes(request)))
 }

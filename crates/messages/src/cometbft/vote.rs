@@ -87,14 +87,14 @@ impl VoteToSign {
 
     /// The bytes to sign with the timestamp from the approval. For a repeat, it differs from the requested one.
     pub fn sign_bytes(&self, timestamp: Timestamp) -> SignBytes {
-        SignBytes::new(sign_bytes_at(&self.chain_id, &self.vote, timestamp))
+        SignBytes(sign_bytes_at(&self.chain_id, &self.vote, timestamp))
     }
 
     /// The bytes of the extension. They exist for every precommit for a block, even if the extension is empty. `None`
     /// for any other vote, or if the node needs no extension signature.
     pub fn extension_sign_bytes(&self) -> Option<ExtensionSignBytes> {
         let bytes = || vote_extension_sign_bytes(self.chain_id.as_str(), &self.vote);
-        self.with_extension.then(|| ExtensionSignBytes::new(bytes()))
+        self.with_extension.then(|| ExtensionSignBytes(bytes()))
     }
 
     /// The reply with the signatures of [`Self::sign_bytes`] with this timestamp and of [`Self::extension_sign_bytes`].

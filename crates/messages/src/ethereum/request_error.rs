@@ -72,16 +72,8 @@ impl RequestError {
     pub(super) fn malformed(error: serde_json::Error) -> Self {
         Self::Malformed { reason: error.to_string() }
     }
-
-    pub(super) fn unknown_type(found: &str) -> Self {
-        Self::UnknownType { found: shortened(found) }
-    }
-
-    pub(super) fn unknown_version(field: &'static str, found: Option<&str>, expected: &'static str) -> Self {
-        Self::UnknownVersion { field, found: shortened(found.unwrap_or_default()), expected }
-    }
 }
 
-fn shortened(text: &str) -> String {
+pub(super) fn shortened(text: &str) -> String {
     text.chars().take(TEXT_MAX_CHARS).collect()
 }

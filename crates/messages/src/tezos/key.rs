@@ -42,10 +42,6 @@ impl Curve {
     fn point_bytes(self) -> usize {
         POINT_BYTES[self as usize]
     }
-
-    fn of_number(number: u8) -> Option<Self> {
-        Self::ALL.get(usize::from(number)).copied()
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -86,7 +82,7 @@ impl PublicKey {
     /// Parses the result of [`Self::as_bytes`].
     pub fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let (number, point) = bytes.split_first()?;
-        Self::new(Curve::of_number(*number)?, point)
+        Self::new(*Curve::ALL.get(usize::from(*number))?, point)
     }
 
     pub fn as_bytes(&self) -> &[u8] {

@@ -1,7 +1,6 @@
 //! The peer ID of libp2p for Ed25519 keys. It contains the complete key.
 
 use ed25519_dalek::VerifyingKey;
-use std::fmt;
 use std::str::FromStr;
 
 /// libp2p's encoding of an Ed25519 key before its 32 bytes.
@@ -10,7 +9,8 @@ const KEY_PREFIX: [u8; 4] = [0x08, 0x01, 0x12, 0x20];
 const IDENTITY_PREFIX: [u8; 2] = [0x00, 0x24];
 
 /// The identity of a peer over `noise://`, as printed by `cometbft show-node-id --libp2p`.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, derive_more::Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash, derive_more::Display, derive_more::Debug)]
+#[display("{}", bs58::encode([&IDENTITY_PREFIX[..], &self.encoded_key()].concat()).into_string())]
 #[debug("NoiseId({self})")]
 pub struct NoiseId(pub(super) [u8; 32]);
 
@@ -30,13 +30,6 @@ impl NoiseId {
 
     pub(super) fn from_encoded_key(bytes: &[u8]) -> Option<Self> {
         bytes.strip_prefix(&KEY_PREFIX)?.try_into().ok().map(Self)
-    }
-}
-
-impl fmt::Display for NoiseId {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes = [&IDENTITY_PREFIX[..], &self.encoded_key()].concat();
-        formatter.write_str(&bs58::encode(bytes).into_string())
     }
 }
 

@@ -5,7 +5,6 @@
 
 use super::frame::{DATA_MAX, FrameCipher, FrameError, SEALED_LEN};
 use super::key_schedule::FrameKeys;
-use std::fmt;
 use std::io;
 use std::ops::Range;
 use std::pin::Pin;
@@ -16,6 +15,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 const FRAMES_PER_WRITE_MAX: usize = 16;
 
 /// An encrypted, authenticated byte stream over `S`.
+#[derive(derive_more::Debug)]
+// Shows no keys and no plaintext.
+#[debug("SecretConnection {{ stream: {stream:?}, .. }}")]
 pub struct SecretConnection<S> {
     stream: S,
     opener: FrameCipher,
@@ -46,13 +48,6 @@ impl<S> SecretConnection<S> {
             outgoing: Vec::new(),
             sent: 0,
         }
-    }
-}
-
-impl<S: fmt::Debug> fmt::Debug for SecretConnection<S> {
-    /// Shows no keys and no plaintext.
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("SecretConnection").field("stream", &self.stream).finish_non_exhaustive()
     }
 }
 

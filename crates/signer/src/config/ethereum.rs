@@ -11,7 +11,6 @@ use serde::Deserialize;
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 /// Longest `yield_ms`. After it, a request must have enough time left for a change of leader.
 const YIELD_MAX_MS: u64 = 1_000;
@@ -113,25 +112,6 @@ pub struct HttpsConfig {
     pub any_client: bool,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct HttpsFiles {
-    pub(crate) certificate: PathBuf,
-    pub(crate) key: PathBuf,
-    pub(crate) clients: Clients,
-}
-
-/// Which clients may connect.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Clients {
-    /// Clients with a certificate that is known, or that one of the authorities issued. At least one file is given.
-    Certified {
-        /// File with one certificate on each line: `NAME AA:BB:…`, the SHA-256 of the certificate.
-        known: Option<PathBuf>,
-        authorities: Option<PathBuf>,
-    },
-    Any,
-}
-
 impl Default for EthereumConfig {
     fn default() -> Self {
         Self {
@@ -196,7 +176,7 @@ impl EthereumConfig {
             return Err(wrong("idle_timeout_s is 0: give 1 or more"));
         }
         self.witness.iter().try_for_each(BeaconWitnessConfig::check).map_err(wrong)?;
-        self.https.as_ref().map(HttpsConfig::files).transpose().map(drop)
+        self.https.iter().try_for_each(HttpsConfig::check).map_err(wrong)
     }
 
     pub(crate) fn resolve_paths(&mut self, directory: &Path) {
@@ -276,22 +256,6 @@ impl EthereumConfig {
         }
         Ok(folders)
     }
-
-    /// How much later than other signers this signer asks the guard cluster.
-    pub(crate) fn yields(&self) -> Duration {
-        Duration::from_millis(self.yield_ms)
-    }
-
-    pub(crate) fn idle_timeout(&self) -> Duration {
-        Duration::from_secs(self.idle_timeout_s)
-    }
-}
-
-impl HttpsFiles {
-    /// Whether only clients with an accepted certificate can connect.
-    pub(crate) fn knows_clients(&self) -> bool {
-        self.clients != Clients::Any
-    }
 }
 
 impl HttpsConfig {
@@ -303,22 +267,12 @@ impl HttpsConfig {
     }
 
     /// The settings must have either `any_client` or the accepted certificates.
-    pub(crate) fn files(&self) -> Result<HttpsFiles, ConfigError> {
-        let clients = match (&self.known_clients, &self.client_ca, self.any_client) {
-            (None, None, true) => Clients::Any,
-            (None, None, false) => {
-                return Err(wrong("https needs known_clients, client_ca or any_client = true"));
-            }
-            (known, authorities, false) => {
-                Clients::Certified { known: known.clone(), authorities: authorities.clone() }
-            }
-            _ => {
-                return Err(wrong(
-                    "any_client = true contradicts known_clients and client_ca: use one of them",
-                ));
-            }
-        };
-        Ok(HttpsFiles { certificate: self.cert.clone(), key: self.key.clone(), clients })
+    pub(super) fn check(&self) -> Result<(), &'static str> {
+        match (self.known_clients.is_some() || self.client_ca.is_some(), self.any_client) {
+            (false, false) => Err("https needs known_clients, client_ca or any_client = true"),
+            (true, true) => Err("any_client = true contradicts known_clients and client_ca: use one of them"),
+            _ => Ok(()),
+        }
     }
 }
 

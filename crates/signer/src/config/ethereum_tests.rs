@@ -7,7 +7,6 @@ use interlock_keystores::{
     AwsSecrets, AzureSecrets, CloudSecrets, CloudStore, GoogleSecrets, KeyFolder, Passwords,
 };
 use interlock_messages::ethereum::{ForkDate, Network};
-use std::time::Duration;
 
 const KEYS: &str = "[ethereum]\nkey_configurations = 'keys'\n";
 
@@ -36,11 +35,11 @@ fn by_default_only_this_machine_may_ask_and_none_may_manage_keys() {
     assert_eq!(config.listen.to_string(), "127.0.0.1:9000");
     assert_eq!(config.allowed_hosts, ["localhost", "127.0.0.1"]);
     assert!(config.allowed_origins.is_empty() && config.metrics_hosts.is_empty() && !config.key_manager);
-    assert_eq!((config.yields(), config.idle_timeout()), (Duration::ZERO, Duration::from_secs(30)));
+    assert_eq!((config.yield_ms, config.idle_timeout_s), (0, 30));
     assert_eq!(config.network().ok(), Network::named("mainnet"));
     let config =
         resolved("/etc/x", &format!("{KEYS}yield_ms = 1000\nidle_timeout_s = 2\nkey_manager = true"));
-    assert_eq!((config.yields(), config.idle_timeout()), (Duration::from_secs(1), Duration::from_secs(2)));
+    assert_eq!((config.yield_ms, config.idle_timeout_s), (1000, 2));
 }
 
 #[test]
@@ -108,17 +107,18 @@ fn all_folders_are_used_and_begin_at_the_configuration_file() {
 #[test]
 fn https_accepts_exactly_the_configured_clients() {
     let (known, authorities) = (Some(PathBuf::from("/etc/x/known")), Some(PathBuf::from("/etc/x/ca")));
-    for (settings, clients) in [
-        ("any_client = true", Clients::Any),
-        ("known_clients = 'known'", Clients::Certified { known: known.clone(), authorities: None }),
-        ("client_ca = 'ca'", Clients::Certified { known: None, authorities: authorities.clone() }),
-        ("known_clients = 'known'\nclient_ca = 'ca'", Clients::Certified { known, authorities }),
+    for (settings, known_clients, client_ca) in [
+        ("any_client = true", None, None),
+        ("known_clients = 'known'", known.clone(), None),
+        ("client_ca = 'ca'", None, authorities.clone()),
+        ("known_clients = 'known'\nclient_ca = 'ca'", known, authorities),
     ] {
         let config =
             resolved("/etc/x", &format!("{KEYS}[ethereum.https]\ncert = 'c'\nkey = 'k'\n{settings}"));
-        let files = config.https.unwrap().files().unwrap();
-        assert_eq!(files.knows_clients(), !settings.contains("any_client"));
-        assert_eq!(files, HttpsFiles { certificate: "/etc/x/c".into(), key: "/etc/x/k".into(), clients });
+        let (https, any_client) = (config.https.unwrap(), settings.contains("any_client"));
+        assert_eq!(https.check(), Ok(()));
+        let (cert, key) = ("/etc/x/c".into(), "/etc/x/k".into());
+        assert_eq!(https, HttpsConfig { cert, key, known_clients, client_ca, any_client });
     }
 }
 

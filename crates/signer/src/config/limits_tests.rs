@@ -231,7 +231,7 @@ fn paths_of_all_keys_and_sections_begin_at_the_configuration_file() {
     assert_eq!(config.keys[1].key_file(), Some(Path::new("/etc/x/b.json")));
     assert_eq!((&*config.tls.ca, &*config.tls.key), (Path::new("/etc/x/ca.pem"), Path::new("/etc/x/a.key")));
     assert_eq!(config.metrics.token_file, Some("/etc/x/token".into()));
-    let clients = Clients::Certified { known: None, authorities: Some("/etc/x/ca".into()) };
-    let expected = HttpsFiles { certificate: "/etc/x/c".into(), key: "/etc/x/k".into(), clients };
-    assert_eq!(config.tezos.unwrap().https_files(), Ok(Some(expected)));
+    let (cert, key, client_ca) = ("/etc/x/c".into(), "/etc/x/k".into(), Some("/etc/x/ca".into()));
+    let expected = HttpsConfig { cert, key, known_clients: None, client_ca, any_client: false };
+    assert_eq!(config.tezos.unwrap().https, Some(expected));
 }

@@ -12,7 +12,6 @@ mod witness;
 
 pub use cosigners::CosignerConfig;
 pub use ethereum::{BeaconWitnessConfig, EthereumConfig, HttpsConfig};
-pub(crate) use ethereum::{Clients, HttpsFiles};
 pub use generic::{GenericConfig, LocalAddress};
 pub use interlock_keystores::{
     AwsSecrets as AwsSecretsConfig, AzureSecrets as AzureSecretsConfig, GoogleSecrets as GoogleSecretsConfig,
@@ -179,11 +178,6 @@ impl KeyConfig {
             (KeyProtocol::Tezos, _) => ChainIdentity::Tezos(chain_id),
             (KeyProtocol::Generic, _) => ChainIdentity::Generic(chain_id),
         }
-    }
-
-    /// Takes the private key from this file.
-    pub fn set_key_file(&mut self, path: PathBuf) {
-        self.place = KeyPlace::File(KeyFile(path));
     }
 
     /// The key file, for a key that has one.

@@ -1,6 +1,6 @@
 //! `[tezos]` of `signer.toml`: the server for bakers.
 
-use super::{ConfigError, HttpsConfig, HttpsFiles, KeyConfig, Undecided};
+use super::{ConfigError, HttpsConfig, KeyConfig, Undecided};
 use interlock_messages::tezos::{PublicKey, parse_chain_id};
 use interlock_telemetry::http::is_here;
 use serde::Deserialize;
@@ -80,9 +80,9 @@ impl TezosConfig {
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
         self.authorized()?;
-        let https = self.https_files()?;
+        self.https.iter().try_for_each(HttpsConfig::check).map_err(wrong)?;
         let knows_clients =
-            !self.authorized_keys.is_empty() || https.is_some_and(|https| https.knows_clients());
+            !self.authorized_keys.is_empty() || self.https.as_ref().is_some_and(|https| !https.any_client);
         if !is_here(self.listen.ip()) && !knows_clients && !self.any_client {
             return Err(wrong(format!(
                 "listen is {}, and any machine that reaches it could sign: give authorized_keys, or [tezos.https] with the client certificate of a \
@@ -96,14 +96,6 @@ impl TezosConfig {
     pub(crate) fn authorized(&self) -> Result<Vec<PublicKey>, ConfigError> {
         let parse = |text: &String| text.parse().map_err(|error| wrong(format!("authorized_keys: {error}")));
         self.authorized_keys.iter().map(parse).collect()
-    }
-
-    pub(crate) fn https_files(&self) -> Result<Option<HttpsFiles>, ConfigError> {
-        let files = self.https.as_ref().map(HttpsConfig::files).transpose();
-        files.map_err(|error| match error {
-            ConfigError::Ethereum { problem } => wrong(problem),
-            error => error,
-        })
     }
 }
 

@@ -271,15 +271,19 @@ pub(crate) async fn ask(
     new_watermark(cluster, &wire, key, ours, signer)
 }
 
-/// Reads the key, as a majority of the guard cluster knows it.
-async fn read(leader: &LeaderClient, key: &KeyConfig) -> Result<(ClusterId, v1::Key), EnrollError> {
-    let limits = CallLimits {
+/// The limits for a read of one key that begins now.
+pub(crate) fn read_limits() -> CallLimits {
+    CallLimits {
         deadline: Instant::now() + READ_TIMEOUT,
         attempt_timeout: ATTEMPT_TIMEOUT,
         repeat: Repeat::Always,
-    };
+    }
+}
+
+/// Reads the key, as a majority of the guard cluster knows it.
+async fn read(leader: &LeaderClient, key: &KeyConfig) -> Result<(ClusterId, v1::Key), EnrollError> {
     let selector = KeySelector::Name(key.name.to_string());
-    let read = get_key(leader, &selector, limits).await;
+    let read = get_key(leader, &selector, read_limits()).await;
     read.map_err(|source| EnrollError::Guard { key: key.name.clone(), source })
 }
 

@@ -80,7 +80,7 @@ impl Handler for Api {
             }
             (Route::HighWatermark, _) => answer::high_watermark(),
             (_, None) => answer::error(StatusCode::NOT_FOUND, "the key manager API is off: set key_manager"),
-            (Route::ListKeystores, Some(manager)) => key_manager::listed(&manager.listed()),
+            (Route::ListKeystores, Some(manager)) => manager.listed(),
             (Route::ImportKeystores, Some(manager)) => match ImportRequest::parse(&http_request.body) {
                 Ok(request) => run_to_end(Arc::clone(manager).import(request)).await,
                 Err(answer) => answer,

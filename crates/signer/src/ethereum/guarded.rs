@@ -1,8 +1,7 @@
 //! What the guard cluster knows of keys. Their local watermarks begin with it.
 
-use interlock_client::{
-    CallLimits, CallOutcome, GetKeyError, KeySelector, KeyState, LeaderClient, Repeat, get_key,
-};
+use crate::enroll::read_limits;
+use interlock_client::{CallOutcome, GetKeyError, KeySelector, KeyState, LeaderClient, get_key};
 use interlock_core::ethereum::{AttestationMark, BlockMark, ClaimedEpochs, EthereumClaim, EthereumRecord};
 use interlock_core::text::word;
 use interlock_core::{ClusterId, KeyId, SignerId};
@@ -10,15 +9,9 @@ use interlock_proto::v1::guard_client::GuardClient;
 use interlock_proto::{cluster_id, ethereum_record_from_wire, v1};
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
-/// Longest time to read one key.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest wait for one guard node.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Keys that are read at the same time.
 const PARALLEL_READS: usize = 64;
 
@@ -117,18 +110,10 @@ pub(crate) async fn read(
     reads.join_all().await.into_iter().collect()
 }
 
-fn limits() -> CallLimits {
-    CallLimits {
-        deadline: Instant::now() + READ_TIMEOUT,
-        attempt_timeout: ATTEMPT_TIMEOUT,
-        repeat: Repeat::Always,
-    }
-}
-
 /// The ID of the guard cluster, for a signer that has no key to ask for. An empty report changes nothing.
 pub(super) async fn read_cluster(leader: &LeaderClient) -> Result<ClusterId, GetKeyError> {
     let call = |channel| async { GuardClient::new(channel).report(v1::ReportRequest::default()).await };
-    match leader.call(limits(), call).await {
+    match leader.call(read_limits(), call).await {
         CallOutcome::Answered { answer, .. } => Ok(cluster_id(&answer.cluster_id)?),
         CallOutcome::NotCommitted { message } | CallOutcome::Unknown { message } => {
             Err(GetKeyError::Unavailable { message })
@@ -140,7 +125,7 @@ pub(super) async fn read_cluster(leader: &LeaderClient) -> Result<ClusterId, Get
 }
 
 async fn read_one(leader: &LeaderClient, signer: &SignerId, key: KeyId) -> Result<Guarded, NotGuarded> {
-    let read = get_key(leader, &KeySelector::Id(key), limits()).await;
+    let read = get_key(leader, &KeySelector::Id(key), read_limits()).await;
     let (cluster, wire) = read.map_err(|error| match error {
         GetKeyError::Refused { is_key_missing: true, .. } => NotGuarded::Unknown,
         error => NotGuarded::NoAnswer(error),

@@ -3,9 +3,7 @@
 use super::guarded::Guarded;
 use super::keys::{Change, Keys, LoadedKey};
 use super::web3signer::answer;
-use super::web3signer::key_manager::{
-    self, DeleteRequest, DeleteResult, ImportRequest, ImportResult, ListedKey,
-};
+use super::web3signer::key_manager::{self, DeleteRequest, DeleteResult, ImportRequest, ImportResult};
 use crate::http_server::Reply;
 use axum::http::StatusCode;
 use interlock_core::PublicKey;
@@ -37,12 +35,8 @@ impl Manager {
         Self { keys, disk, folder, keystores: Arc::default() }
     }
 
-    pub(crate) fn listed(&self) -> Vec<ListedKey> {
-        let listed = |(key, of): (&PublicKey, &Arc<LoadedKey>)| ListedKey {
-            public_key: key.clone(),
-            is_read_only: !self.manages(key, of),
-        };
-        self.keys.key_map().iter().map(listed).collect()
+    pub(crate) fn listed(&self) -> Reply {
+        key_manager::listed(self.keys.key_map().iter().map(|(key, held)| (key, self.manages(key, held))))
     }
 
     fn manages(&self, key: &PublicKey, held: &LoadedKey) -> bool {

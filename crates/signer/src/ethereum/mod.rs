@@ -18,8 +18,8 @@ pub use enroll::{EnrolledKeys, RefusedKey, enroll_ethereum, enroll_ethereum_agai
 pub use guarded::{Newest, NotGuarded};
 pub use interlock_gate::watermark::validators::read as read_validator_marks;
 
-use crate::config::{ConfigError, EthereumConfig, SignerConfig};
-use crate::http_server::{Hosts, HttpsError, Origins, Server};
+use crate::config::{ConfigError, HttpsConfig, SignerConfig};
+use crate::http_server::{Hosts, HttpsError, Server};
 use crate::open::{StartError, StateDirError, check_process};
 use crate::run::{LocalState, Process};
 use crate::sign::{Bulk, SharedSigner, SignMetrics, SignatureLogError, Times};
@@ -38,9 +38,9 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio_rustls::TlsAcceptor;
 use witness::Witness;
 
 /// Why a signer of Ethereum validators is not enrolled, does not start, or has stopped.
@@ -122,12 +122,7 @@ pub struct EthereumSigner {
 pub fn check_start_ethereum(config: &SignerConfig) -> Result<(), EthereumError> {
     let ethereum = config.check_ethereum()?;
     check_process(config)?;
-    load_https(ethereum).map(drop)
-}
-
-fn load_https(ethereum: &EthereumConfig) -> Result<Option<TlsAcceptor>, EthereumError> {
-    let Some(https) = &ethereum.https else { return Ok(None) };
-    Ok(Some(https.files()?.load()?))
+    Ok(ethereum.https.iter().try_for_each(|https| https.load().map(drop))?)
 }
 
 /// Opens the journal of local watermarks, and starts the thread that writes it.
@@ -164,7 +159,7 @@ impl EthereumSigner {
     ) -> Result<Self, EthereumError> {
         let ethereum = config.check_ethereum()?;
         let local = LocalState::open(&*disk, config)?;
-        let https = load_https(ethereum)?;
+        let https = ethereum.https.as_ref().map(HttpsConfig::load).transpose()?;
         let network = ethereum.network()?;
         let mut opened = open_journal(Arc::clone(&disk), &config.state_dir, Arc::downgrade(&local.lock))?;
         check_owner(&opened.owner, &local.signer, network.genesis_validators_root())?;
@@ -177,7 +172,7 @@ impl EthereumSigner {
         let shared_signer = Arc::new(SharedSigner {
             guard: process.guard.clone(),
             watermarks: opened.into(),
-            yield_time: ethereum.yields(),
+            yield_time: Duration::from_millis(ethereum.yield_ms),
             bulk: Bulk::start().map_err(|error| EthereumError::Task(error.to_string()))?,
             lost: watch::channel(None).0,
             metrics: SignMetrics::default(),
@@ -191,9 +186,9 @@ impl EthereumSigner {
         let api =
             Arc::new(Api::new(Arc::clone(&keys), disk, ethereum, process.signature_log.clone(), witness));
         let (listener, address) = listen(ethereum.listen).await?;
-        let (hosts, origins) = (Hosts::new(&ethereum.allowed_hosts), Origins::new(&ethereum.allowed_origins));
-        let server = Server { listener, https, hosts, origins, idle: ethereum.idle_timeout() };
-        let server = JoinSet::from_iter([server.run(Arc::clone(&api), process.stop.subscribe())]);
+        let (hosts, origins) = (Hosts::new(&ethereum.allowed_hosts), ethereum.allowed_origins.clone());
+        let server = Server { https, hosts, origins, idle: Duration::from_secs(ethereum.idle_timeout_s) };
+        let server = JoinSet::from_iter([server.run(listener, Arc::clone(&api), process.stop.subscribe())]);
         process.serve_page(config, SharedKeys { api, hosts: Hosts::new(&ethereum.metrics_hosts) });
         process.background.spawn(Arc::clone(&keys).keep_looking_for_absent());
         process.background.spawn(Arc::clone(&keys).finish_start());

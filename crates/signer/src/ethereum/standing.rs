@@ -1,13 +1,14 @@
 //! What this signer reports to the guard nodes: its keys, and whether its disk works. No approval depends on the
 //! report.
 
-use crate::config::SignerConfig;
+use crate::config::{SignerConfig, Timing};
 use crate::health::{Connected, KeyBoard, Probe, Reporter, boards};
-use crate::run::{Process, session_settings};
-use interlock_client::{GuardSessions, LeaderClient, SessionIdentity, SessionSettings, Sessions};
+use crate::run::Process;
+use interlock_client::{GuardSessions, LeaderClient, SessionIdentity, Sessions};
 use interlock_core::KeyId;
 use interlock_disk::Disk;
 use interlock_host::Mutex;
+use interlock_lease::start::session_settings;
 use interlock_proto::SESSION_KEYS_MAX;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -28,8 +29,7 @@ pub(crate) struct Standing {
     state_dir: PathBuf,
     leader: LeaderClient,
     identity: SessionIdentity,
-    settings: SessionSettings,
-    probe: (Duration, Duration),
+    timing: Timing,
     pub(super) reporter: Reporter,
     running: Mutex<Option<OpenSessions>>,
     /// Keys that were not active when a session ended, with the log index of that state. A key stays here even if it is
@@ -56,8 +56,7 @@ impl Standing {
             state_dir: config.state_dir.clone(),
             leader: process.leader.clone(),
             identity: SessionIdentity { cluster, incarnation, keys: Vec::new(), region },
-            settings: session_settings(config),
-            probe: (config.timing.probe_interval(), config.timing.probe_timeout()),
+            timing: config.timing,
             reporter: Reporter::default(),
             running: Mutex::new(None),
             stopped: Mutex::default(),
@@ -104,9 +103,10 @@ impl Standing {
         let connected = boards.iter().map(KeyBoard::connected).collect();
         let identity = SessionIdentity { keys: keys.clone(), ..self.identity.clone() };
         let (leader, report) = (self.leader.clone(), self.reporter.sender());
-        let sessions = Sessions::start_reporting(leader, identity, self.settings, health, report);
+        let sessions =
+            Sessions::start_reporting(leader, identity, session_settings(&self.timing), health, report);
         let mut probing = JoinSet::new();
-        let (every, patience) = self.probe;
+        let (every, patience) = (self.timing.probe_interval(), self.timing.probe_timeout());
         match Probe::open(&*self.disk, &self.state_dir, boards.clone(), every, patience) {
             Ok(probe) => drop(probing.spawn(probe.run())),
             Err(error) => {

@@ -1,6 +1,6 @@
 //! TLS of the server, and which clients may connect.
 
-use crate::config::{Clients, HttpsFiles};
+use crate::config::HttpsConfig;
 use interlock_core::text::word;
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeSet;
@@ -49,26 +49,26 @@ fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, HttpsError>
     if found.is_empty() { Err(failed(file, "it has no certificate")) } else { Ok(found) }
 }
 
-impl HttpsFiles {
+impl HttpsConfig {
     pub(crate) fn load(&self) -> Result<TlsAcceptor, HttpsError> {
         let provider = Arc::new(ring::default_provider());
-        let chain = certificates(&self.certificate)?;
+        let chain = certificates(&self.cert)?;
         // Do not show the parser's error: it could quote the key.
         let key = PrivateKeyDer::from_pem_slice(&read(&self.key)?)
             .map_err(|_| failed(&self.key, "it has no private key that is not encrypted"))?;
         let config = ServerConfig::builder_with_provider(Arc::clone(&provider));
         let config =
-            config.with_safe_default_protocol_versions().map_err(|error| failed(&self.certificate, error))?;
-        let config = match &self.clients {
-            Clients::Any => config.with_no_client_auth(),
-            Clients::Certified { known, authorities } => {
+            config.with_safe_default_protocol_versions().map_err(|error| failed(&self.cert, error))?;
+        let config = match (&self.known_clients, &self.client_ca) {
+            (None, None) if self.any_client => config.with_no_client_auth(),
+            (known, authorities) => {
                 let fingerprints = known.as_deref().map(fingerprints).transpose()?.unwrap_or_default();
                 let authorities =
                     authorities.as_deref().map(|file| issued_by(file, &provider)).transpose()?;
                 config.with_client_cert_verifier(Arc::new(ClientAuth { fingerprints, authorities, provider }))
             }
         };
-        let config = config.with_single_cert(chain, key).map_err(|error| failed(&self.certificate, error))?;
+        let config = config.with_single_cert(chain, key).map_err(|error| failed(&self.cert, error))?;
         Ok(TlsAcceptor::from(Arc::new(config)))
     }
 }
@@ -167,7 +167,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("server.p12");
         std::fs::write(&path, [0x30, 0x82, 0, 1]).unwrap();
-        let files = HttpsFiles { certificate: path.clone(), key: path.clone(), clients: Clients::Any };
+        let (cert, key) = (path.clone(), path.clone());
+        let files = HttpsConfig { cert, key, known_clients: None, client_ca: None, any_client: true };
         let Err(error) = files.load() else { panic!("it is no certificate") };
         assert!(error.to_string().contains("openssl pkcs12 -in"), "{error}");
 

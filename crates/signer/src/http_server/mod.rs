@@ -3,6 +3,6 @@
 mod https;
 mod server;
 
-pub(crate) use server::{Accept, Handler, Hosts, HttpRequest, Origins, Rejected, Reply, Server};
+pub(crate) use server::{Handler, Hosts, HttpRequest, Rejected, Reply, Server, stopped};
 
 pub use https::HttpsError;

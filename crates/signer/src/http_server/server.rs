@@ -27,6 +27,7 @@ use tokio_rustls::TlsAcceptor;
 /// request.
 const CONNECTIONS_MAX: usize = 4096;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// On shutdown, running requests get this long.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -92,25 +93,11 @@ impl Hosts {
     }
 }
 
-/// Accepted values of `Origin`. A browser sends requests to this machine for any web page, and names the page in this
-/// header. Most validator clients do not send it.
-#[derive(Debug, Clone)]
-pub(crate) struct Origins(Vec<String>);
-
-impl Origins {
-    /// `*` allows all.
-    pub(crate) fn new(allowed: &[String]) -> Self {
-        Self(allowed.to_vec())
-    }
-
-    fn allow(&self, headers: &HeaderMap) -> bool {
-        let is_allowed = |origin: &HeaderValue| {
-            self.0
-                .iter()
-                .any(|allowed| allowed == "*" || origin.as_bytes().eq_ignore_ascii_case(allowed.as_bytes()))
-        };
-        headers.get_all(ORIGIN).iter().all(is_allowed)
-    }
+fn is_origin_allowed(allowed: &[String], headers: &HeaderMap) -> bool {
+    let is_allowed = |origin: &HeaderValue| {
+        allowed.iter().any(|known| known == "*" || origin.as_bytes().eq_ignore_ascii_case(known.as_bytes()))
+    };
+    headers.get_all(ORIGIN).iter().all(is_allowed)
 }
 
 /// Replaces repeated slashes by one. Some clients join a URL that ends in a slash with a path.
@@ -146,80 +133,71 @@ impl Accept for UnixListener {
     }
 }
 
-/// An open port.
-pub(crate) struct Server<L = Listener> {
-    pub(crate) listener: L,
+/// What all connections of a port share.
+pub(crate) struct Server {
     pub(crate) https: Option<TlsAcceptor>,
     pub(crate) hosts: Hosts,
-    pub(crate) origins: Origins,
+    /// Accepted values of `Origin`; `*` allows all. A browser sends requests to this machine for any web page, and
+    /// names the page in this header. Most validator clients do not send it.
+    pub(crate) origins: Vec<String>,
     /// A connection without a request is closed after this time.
     pub(crate) idle: Duration,
 }
 
-impl<L: Accept> Server<L> {
+impl Server {
+    /// A server that no web page may use.
+    pub(crate) fn without_origins(https: Option<TlsAcceptor>, hosts: &[String]) -> Self {
+        Self { https, hosts: Hosts::new(hosts), origins: Vec::new(), idle: IDLE_TIMEOUT }
+    }
+
     /// Answers requests until `stop` is true. Then completes the running requests.
-    pub(crate) async fn run(self, handler: Arc<impl Handler>, stop: watch::Receiver<bool>) {
-        self.run_with(CONNECTIONS_MAX, handler, stop).await;
+    pub(crate) async fn run(
+        self,
+        port: impl Accept,
+        handler: Arc<impl Handler>,
+        stop: watch::Receiver<bool>,
+    ) {
+        self.run_with(CONNECTIONS_MAX, port, handler, stop).await;
     }
 
     async fn run_with(
         self,
         connections_max: usize,
+        port: impl Accept,
         handler: Arc<impl Handler>,
         mut stop: watch::Receiver<bool>,
     ) {
-        let Self { listener, https, hosts, origins, idle } = self;
         let slots = Slots::new(connections_max, "cannot accept connections of validator clients");
-        let site = Arc::new(Site { handler, https, hosts, origins, idle });
+        let server = Arc::new(self);
         let mut connections = JoinSet::new();
         loop {
             let (stream, slot) = tokio::select! {
                 () = stopped(&mut stop) => break,
                 Some(_) = connections.join_next() => continue,
-                accepted = slots.accept(|| listener.next()) => accepted,
+                accepted = slots.accept(|| port.next()) => accepted,
             };
-            let site = Arc::clone(&site);
-            let stop = stop.clone();
+            let (server, handler, stop) = (Arc::clone(&server), Arc::clone(&handler), stop.clone());
             connections.spawn(async move {
                 let _slot = slot;
-                site.open(stream, stop).await;
+                let Some(https) = &server.https else { return server.serve(&*handler, stream, stop).await };
+                match timeout(HANDSHAKE_TIMEOUT, https.accept(stream)).await {
+                    Ok(Ok(stream)) => server.serve(&*handler, stream, stop).await,
+                    Ok(Err(error)) => tracing::warn!("validator client rejected: {error}"),
+                    Err(_) => tracing::debug!("validator client rejected: TLS handshake timeout"),
+                }
             });
         }
         let _cut_off =
             timeout(DRAIN_TIMEOUT, async { while connections.join_next().await.is_some() {} }).await;
     }
-}
-
-/// Waits until `stop` is true, or its sender is gone.
-async fn stopped(stop: &mut watch::Receiver<bool>) {
-    let _ended = stop.wait_for(|stop| *stop).await.is_err();
-}
-
-/// What all connections of a server share.
-struct Site<H> {
-    handler: Arc<H>,
-    https: Option<TlsAcceptor>,
-    hosts: Hosts,
-    origins: Origins,
-    idle: Duration,
-}
-
-impl<H: Handler> Site<H> {
-    async fn open<S: AsyncRead + AsyncWrite + Unpin + Send>(&self, stream: S, stop: watch::Receiver<bool>) {
-        let Some(https) = &self.https else { return self.serve(stream, stop).await };
-        match timeout(HANDSHAKE_TIMEOUT, https.accept(stream)).await {
-            Ok(Ok(stream)) => self.serve(stream, stop).await,
-            Ok(Err(error)) => tracing::warn!("validator client rejected: {error}"),
-            Err(_) => tracing::debug!("validator client rejected: TLS handshake timeout"),
-        }
-    }
 
     async fn serve(
         &self,
+        handler: &impl Handler,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send,
         mut stop: watch::Receiver<bool>,
     ) {
-        let service = service_fn(|request| self.respond(request));
+        let service = service_fn(|request| self.respond(handler, request));
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(self.idle);
         let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
@@ -235,23 +213,27 @@ impl<H: Handler> Site<H> {
         }
     }
 
-    async fn respond(&self, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {
-        let answer = self.answer(request).await;
+    async fn respond(
+        &self,
+        handler: &impl Handler,
+        request: Request<Incoming>,
+    ) -> Result<Response<Full<Bytes>>, Infallible> {
+        let answer = self.answer(handler, request).await;
         let mut response = Response::new(Full::new(Bytes::from(answer.body)));
         *response.status_mut() = answer.status;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(answer.content_type));
         Ok(response)
     }
 
-    async fn answer(&self, request: Request<Incoming>) -> Reply {
+    async fn answer<H: Handler>(&self, handler: &H, request: Request<Incoming>) -> Reply {
         let (head, body) = request.into_parts();
         if !self.hosts.allow(&head.headers) {
-            return self.handler.reject(Rejected::Host);
+            return handler.reject(Rejected::Host);
         }
-        if !self.origins.allow(&head.headers) {
-            return self.handler.reject(Rejected::Origin);
+        if !is_origin_allowed(&self.origins, &head.headers) {
+            return handler.reject(Rejected::Origin);
         }
-        let reject = |status, cause| self.handler.reject(Rejected::Body { status, cause });
+        let reject = |status, cause| handler.reject(Rejected::Body { status, cause });
         let body = match timeout(self.idle, Limited::new(body, H::BODY_BYTES_MAX).collect()).await {
             Ok(Ok(body)) => body.to_bytes(),
             Ok(Err(error)) if error.is::<http_body_util::LengthLimitError>() => {
@@ -268,8 +250,13 @@ impl<H: Handler> Site<H> {
         let accept = (!accept.is_empty()).then_some(accept);
         let path = with_single_slashes(head.uri.path());
         let query = head.uri.query().map(str::to_owned);
-        self.handler.answer(HttpRequest { method: head.method, path, query, accept, body }).await
+        handler.answer(HttpRequest { method: head.method, path, query, accept, body }).await
     }
+}
+
+/// Waits until `stop` is true. If its sender is gone, the process has stopped too.
+pub(crate) async fn stopped(stop: &mut watch::Receiver<bool>) {
+    let _gone = stop.wait_for(|stop| *stop).await;
 }
 
 #[cfg(test)]
@@ -304,10 +291,9 @@ mod tests {
     async fn a_connection_over_the_limit_waits_and_a_request_that_hangs_does_not_prevent_the_shutdown() {
         let listener = Listener::bind(([127, 0, 0, 1], 0).into()).await.unwrap();
         let address = listener.local_addr().unwrap();
-        let (hosts, origins) = (Hosts::new(&["*".to_owned()]), Origins::new(&[]));
-        let server = Server { listener, https: None, hosts, origins, idle: 10 * PATIENCE };
+        let server = Server { idle: 10 * PATIENCE, ..Server::without_origins(None, &["*".to_owned()]) };
         let ((report, mut paths), (stop, stopping)) = (mpsc::channel(2), watch::channel(false));
-        let running = tokio::spawn(server.run_with(1, Arc::new(Reporting(report)), stopping));
+        let running = tokio::spawn(server.run_with(1, listener, Arc::new(Reporting(report)), stopping));
         let send = |path: &str| {
             let request = format!("GET {path} HTTP/1.1\r\nHost: signer\r\n\r\n");
             async move {
@@ -335,7 +321,7 @@ mod tests {
         let allow = |allowed: &[&str], sent: &[&str]| {
             let allowed: Vec<String> = allowed.iter().map(|origin| (*origin).to_owned()).collect();
             let sent = sent.iter().map(|origin| (ORIGIN, origin.parse().unwrap()));
-            Origins::new(&allowed).allow(&sent.collect())
+            is_origin_allowed(&allowed, &sent.collect())
         };
         let page = "http://page.example";
         assert!(allow(&[], &[]) && !allow(&[], &[page]) && !allow(&[], &["null"]) && !allow(&[], &[""]));

@@ -6,7 +6,7 @@ pub(crate) mod noise_key;
 pub use interlock_lease::start::StateDirError;
 pub(crate) use interlock_lease::start::lock_state_dir;
 
-use crate::config::{ConfigError, KeyConfig, KeyProtocol, SignerConfig, TezosConfig};
+use crate::config::{ConfigError, HttpsConfig, KeyConfig, KeyProtocol, SignerConfig};
 use crate::http_server::HttpsError;
 use crate::sign::SignatureLogError;
 use interlock_client::{Channels, ChannelsError, TlsError, TlsMaterial};
@@ -120,8 +120,7 @@ pub(crate) fn open_token(config: &SignerConfig) -> Result<Option<Token>, StartEr
 
 /// Loads the certificate of the server for bakers. `None`: it serves plain HTTP.
 pub(crate) fn open_baker_https(config: &SignerConfig) -> Result<Option<TlsAcceptor>, StartError> {
-    let files = config.tezos.as_ref().map(TezosConfig::https_files).transpose()?.flatten();
-    Ok(files.map(|files| files.load()).transpose()?)
+    Ok(config.tezos.as_ref().and_then(|tezos| tezos.https.as_ref()).map(HttpsConfig::load).transpose()?)
 }
 
 /// Checks what every signer needs, for keys of any type.

@@ -1,25 +1,24 @@
 //! The server for the bakers of Tezos keys.
 
-use crate::adapter::tezos::{BakerApi, Permissions};
-use crate::config::SignerConfig;
-use crate::http_server::{Hosts, Origins, Server};
+use crate::adapter::tezos::BakerApi;
+use crate::config::{SignerConfig, TezosConfig};
+use crate::http_server::Server;
 use crate::open::{StartError, open_baker_https};
 use crate::sign::LeasedSigner;
 use interlock_core::Protocol;
 use interlock_host::Listener;
+use interlock_messages::tezos::PublicKey;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// A connection without a request is closed after this time.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-
 pub(super) struct BakerPort {
     server: Server,
+    listener: Listener,
     address: SocketAddr,
-    permissions: Permissions,
+    config: TezosConfig,
+    authorized: Vec<PublicKey>,
 }
 
 impl BakerPort {
@@ -27,11 +26,7 @@ impl BakerPort {
     pub(super) async fn open(config: &SignerConfig) -> Result<Option<Self>, StartError> {
         let Some(tezos) = &config.tezos else { return Ok(None) };
         let https = open_baker_https(config)?;
-        let permissions = Permissions {
-            authorized: tezos.authorized()?,
-            list_known_keys: tezos.allow_list_known_keys,
-            prove_possession: tezos.allow_to_prove_possession,
-        };
+        let authorized = tezos.authorized()?;
         let failed =
             |source| StartError::Port { section: "tezos", address: tezos.listen.to_string(), source };
         let listener = Listener::bind(tezos.listen).await.map_err(failed)?;
@@ -39,9 +34,8 @@ impl BakerPort {
         let address = listener.local_addr().map_err(failed)?;
         // Bakers reach this machine under any name. Browsers name the web page that sends a request, so none is
         // allowed.
-        let (hosts, origins) = (Hosts::new(&["*".to_owned()]), Origins::new(&[]));
-        let server = Server { listener, https, hosts, origins, idle: IDLE_TIMEOUT };
-        Ok(Some(Self { server, address, permissions }))
+        let server = Server::without_origins(https, &["*".to_owned()]);
+        Ok(Some(Self { server, listener, address, config: tezos.clone(), authorized }))
     }
 
     /// Answers requests until `stop` is true, then completes the running ones. Adds a task to the adapters of each
@@ -52,10 +46,10 @@ impl BakerPort {
         adapters: &mut [JoinSet<()>],
         stop: watch::Receiver<bool>,
     ) -> SocketAddr {
-        let Self { server, address, permissions } = self;
+        let Self { server, listener, address, config, authorized } = self;
         let indexes: Vec<usize> =
             (0..signers.len()).filter(|at| signers[*at].protocol == Protocol::Tezos).collect();
-        let api = Arc::new(BakerApi::new(indexes.iter().map(|at| &signers[*at]), permissions));
+        let api = Arc::new(BakerApi::new(indexes.iter().map(|at| &signers[*at]), config, authorized));
         let (running, ended) = watch::channel(());
         for (at, presence) in indexes.iter().zip(api.presences()) {
             let (presence, mut ended) = (presence.follow(), ended.clone());
@@ -70,7 +64,7 @@ impl BakerPort {
         tracing::info!(%address, "serving bakers");
         if let Some(first) = indexes.first() {
             adapters[*first].spawn(async move {
-                server.run(api, stop).await;
+                server.run(listener, api, stop).await;
                 drop(running);
             });
         }

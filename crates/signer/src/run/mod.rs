@@ -20,12 +20,12 @@ use crate::open::{self, KeyParts, OpenKey, StartError, noise_key, one_cluster, o
 use crate::sign::LeasedSigner;
 use bakers::BakerPort;
 use ed25519_dalek::SigningKey;
-use interlock_client::{Channels, SessionSettings};
+use interlock_client::Channels;
 use interlock_core::Holder;
 use interlock_disk::{Disk, RealDisk};
 use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_keystores::{StoredKey, keep_token};
-use interlock_lease::start::{self, Start, Started};
+use interlock_lease::start::{Start, Started};
 use leased_keys::LeasedKeys;
 use programs::ProgramPort;
 use split_keys::Cosigning;
@@ -274,10 +274,6 @@ async fn leave(signer: Arc<LeasedSigner>, Adapters { mut tasks, stop }: Adapters
         tasks.shutdown().await;
     }
     signer.leave().await;
-}
-
-pub(crate) fn session_settings(config: &SignerConfig) -> SessionSettings {
-    start::session_settings(&config.timing)
 }
 
 /// Whether a new process could start now.

@@ -2,7 +2,7 @@
 
 use crate::adapter::generic::LocalApi;
 use crate::config::{ConfigError, KeyProtocol, LocalAddress, SignerConfig};
-use crate::http_server::{Accept, Hosts, Origins, Server};
+use crate::http_server::Server;
 use crate::open::StartError;
 use crate::sign::LeasedSigner;
 use interlock_core::Protocol;
@@ -12,13 +12,9 @@ use std::io;
 use std::os::unix::fs::{FileTypeExt as _, PermissionsExt as _};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-
-/// A connection without a request is closed after this time.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) enum ProgramPort {
     /// With the address that clients name in `Host`.
@@ -60,18 +56,15 @@ impl ProgramPort {
             return;
         };
         let api = Arc::new(LocalApi::new(signers.iter().filter(is_generic), config.timing.program_timeout()));
+        let server = |hosts: &[String]| Server::without_origins(None, hosts);
         match self {
             // A web page can reach this port under its own name, but no socket.
             Self::Loopback(port, host) => {
-                tasks.spawn(server(port, &["localhost".to_owned(), host]).run(api, stop))
+                tasks.spawn(server(&["localhost".to_owned(), host]).run(port, api, stop))
             }
-            Self::Unix(socket) => tasks.spawn(server(socket, &["*".to_owned()]).run(api, stop)),
+            Self::Unix(socket) => tasks.spawn(server(&["*".to_owned()]).run(socket, api, stop)),
         };
     }
-}
-
-fn server<L: Accept>(listener: L, hosts: &[String]) -> Server<L> {
-    Server { listener, https: None, hosts: Hosts::new(hosts), origins: Origins::new(&[]), idle: IDLE_TIMEOUT }
 }
 
 /// Replaces the socket of a process that has ended, but no other file.

@@ -1,7 +1,7 @@
 //! What was signed belongs to the key. It does not depend on the name of the section, or on the guard cluster that
 //! approved it.
 
-use crate::rig::{CHAIN, FLOOR, Node, Rig, prevote, write_key_file};
+use crate::rig::{CHAIN, FLOOR, Node, Rig, key_file, prevote, write_key_file};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::CLUSTER;
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step};
@@ -22,7 +22,7 @@ async fn two_sections_for_one_key_are_refused() {
     let mut second = config.keys[0].clone();
     second.name = "second".parse().unwrap();
     write_key_file(&rig.path("copy.json"), &rig.key, 0o600);
-    second.set_key_file(rig.path("copy.json"));
+    second.place = key_file(rig.path("copy.json"));
     second.nodes[0].address = "unix:///nonexistent/other.sock".parse().unwrap();
     config.keys.push(second);
     let [first, second] = ["val", "second"].map(|name| config.state_dir.join(format!("{name}.watermark")));
@@ -78,7 +78,7 @@ async fn after_a_restore_each_key_is_enrolled_or_refused_by_itself() {
         rig.guard.add_key(name, CHAIN, &key.verifying_key().to_bytes(), &["alpha"], FLOOR);
         let mut section = config.keys[0].clone();
         section.name = name.parse().unwrap();
-        section.set_key_file(file);
+        section.place = key_file(file);
         section.nodes[0].address = format!("unix:///nonexistent/{name}.sock").parse().unwrap();
         config.keys.push(section);
     };

@@ -1,6 +1,6 @@
 //! Enrollment, start, disk failure and shutdown.
 
-use crate::rig::{CHAIN, FLOOR, Node, Rig, precommit, prevote, write_key_file};
+use crate::rig::{CHAIN, FLOOR, Node, Rig, key_file, precommit, prevote, write_key_file};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::{Inner, PATIENCE};
 use interlock_core::{KeyId, KeyName};
@@ -65,7 +65,7 @@ async fn enrolment_checks_the_key_against_the_guard_and_leaves_nothing_behind() 
     assert!(matches!(error, EnrollError::OtherChain { .. }), "{error}");
 
     let mut wrong = config.clone();
-    wrong.keys[0].set_key_file(rig.path("other.json"));
+    wrong.keys[0].place = key_file(rig.path("other.json"));
     write_key_file(&rig.path("other.json"), &SigningKey::from_bytes(&[43; 32]), 0o600);
     let error = enroll(&wrong).await.unwrap_err();
     assert!(matches!(error, EnrollError::WrongKey { .. }), "{error}");
@@ -92,7 +92,7 @@ async fn enrolment_checks_the_key_against_the_guard_and_leaves_nothing_behind() 
     enroll(&config).await.unwrap();
     // Enroll with the right key file, then start with the other one.
     let mut swapped = config.clone();
-    swapped.keys[0].set_key_file(rig.path("other.json"));
+    swapped.keys[0].place = key_file(rig.path("other.json"));
     let error = Signer::start(&swapped, None).await.unwrap_err();
     assert!(matches!(error, StartError::WrongKey { .. }), "{error}");
     assert!(error.to_string().contains(&public(43)), "{error}");
@@ -188,7 +188,7 @@ async fn half_lost(restart_after_ms: u64) -> HalfLost {
     let mut config = rig.config("alpha", &node.address());
     let mut other = rig.config("alpha", &other_node.address()).keys.remove(0);
     other.name = "other".parse().unwrap();
-    other.set_key_file(rig.path("other.json"));
+    other.place = key_file(rig.path("other.json"));
     config.keys.push(other);
     config.state_dir = Path::new("/state").to_owned();
     (config.timing.probe_interval_ms, config.timing.restart_after_ms) = (50, restart_after_ms);
@@ -327,7 +327,7 @@ async fn at_a_shutdown_no_key_waits_for_the_requests_of_another() {
     let mut config = rig.config("alpha", &node.address());
     let mut other = config.keys[0].clone();
     other.name = KeyName::parse("other").unwrap();
-    other.set_key_file(rig.path("other.json"));
+    other.place = key_file(rig.path("other.json"));
     other.nodes[0].address = slow.address().parse().unwrap();
     config.keys.push(other);
     let signer = rig.start_with("alpha", &config).await;

@@ -3,7 +3,8 @@
 use crate::metrics::Histogram;
 use std::fmt::{Display, Write as _};
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, derive_more::Display)]
+#[display(rename_all = "lowercase")]
 pub enum Kind {
     Counter,
     Gauge,
@@ -22,11 +23,6 @@ pub struct Page {
 
 impl Page {
     pub fn family(&mut self, name: &'static str, kind: Kind, help: &str) {
-        let kind = match kind {
-            Kind::Counter => "counter",
-            Kind::Gauge => "gauge",
-            Kind::Histogram => "histogram",
-        };
         self.family = name;
         self.line(format_args!("# HELP {name} {help}"));
         self.line(format_args!("# TYPE {name} {kind}"));

@@ -11,7 +11,6 @@ use super::ssz::{Sizes, bytes_exactly};
 use built_in::BUILT_IN;
 use interlock_core::Digest;
 use serde::Deserialize;
-use std::borrow::Cow;
 
 /// A signer refuses a message whose epoch starts later than this, in seconds: its signature would exclude all earlier
 /// duties. So a restore by the clock must exclude exactly this much. Clients ask at most one slot ahead.
@@ -39,7 +38,7 @@ impl ForkDate {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    name: Cow<'static, str>,
+    name: String,
     genesis_validators_root: Digest,
     /// Unix time of slot 0, s. A `config.yaml` does not have it.
     genesis_time: Option<u64>,
@@ -77,7 +76,7 @@ struct ConfigFile {
 
 impl Network {
     pub fn built_in_names() -> impl Iterator<Item = &'static str> {
-        BUILT_IN.iter().map(|network| network.name.as_ref())
+        BUILT_IN.iter().map(|network| network.name.as_str())
     }
 
     /// A built-in network by its name, in any case.
@@ -115,7 +114,7 @@ impl Network {
         let no_slot_time =
             || NetworkError("SLOT_DURATION_MS and SECONDS_PER_SLOT are missing or 0".to_owned());
         Ok(Self {
-            name: Cow::Owned(file.config_name.unwrap_or(file.preset_base)),
+            name: file.config_name.unwrap_or(file.preset_base),
             genesis_validators_root,
             genesis_time: None,
             slot_ms: slot_ms.filter(|slot_ms| *slot_ms > 0).ok_or_else(no_slot_time)?,
@@ -260,7 +259,7 @@ mod tests {
     fn other_networks_come_from_their_configuration() {
         let root = Digest([7; 32]);
         let expected = Network {
-            name: Cow::Borrowed("devnet"),
+            name: "devnet".to_owned(),
             genesis_validators_root: root,
             genesis_time: None,
             slot_ms: 6000,

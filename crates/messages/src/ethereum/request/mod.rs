@@ -4,11 +4,12 @@ mod exact;
 
 pub use exact::exact_message;
 
+use super::containers;
 use super::forms::{Danger, FORMS, Form, SOURCE_EPOCH, Shape, Version};
 use super::network::Network;
+use super::request_error::{RequestError, shortened};
 use super::signing_root::{ForkVersion, SigningRoot, domain};
 use super::ssz::{Chunk, Hex, Kind, Member, Number, Path, Reader};
-use super::{containers, request_error::RequestError};
 use interlock_core::ethereum::EthereumIntent;
 use interlock_core::{Digest, Intent, PublicKey};
 use serde::Deserialize;
@@ -191,7 +192,7 @@ struct Aggregate {
 impl<'a> Message<'a> {
     fn new(body: &'a [u8], network: &'a Network, header: &'a Header<'_>) -> Result<Self, RequestError> {
         let form = FORMS.iter().find(|form| form.name.eq_ignore_ascii_case(&header.type_name));
-        let form = form.ok_or_else(|| RequestError::unknown_type(&header.type_name))?;
+        let form = form.ok_or_else(|| RequestError::UnknownType { found: shortened(&header.type_name) })?;
         Ok(Self { body, network, form, fork_info: header.fork_info.as_ref() })
     }
 
@@ -318,7 +319,8 @@ impl<'a> Message<'a> {
     }
 
     fn unknown_version(&self, found: Option<Cow<'_, str>>, expected: &'static str) -> RequestError {
-        RequestError::unknown_version(self.form.field, found.as_deref(), expected)
+        let found = shortened(&found.unwrap_or_default());
+        RequestError::UnknownVersion { field: self.form.field, found, expected }
     }
 
     fn fork_info(&self) -> Result<&ForkInfo, RequestError> {

@@ -10,6 +10,7 @@ pub use interlock_witness::rpc;
 
 use crate::config::{KeyConfig, NodeConfig, Undecided};
 use crate::health::Connected;
+use crate::http_server::stopped;
 use crate::sign::{LeasedSigner, Refused};
 use ed25519_dalek::SigningKey;
 use interlock_core::NodeName;
@@ -287,11 +288,6 @@ impl NodeConnection {
         }
         std::future::pending().await
     }
-}
-
-async fn stopped(stop: &mut watch::Receiver<bool>) {
-    // If the sender is gone, the process has stopped too.
-    let _gone = stop.wait_for(|stop| *stop).await;
 }
 
 #[cfg(test)]

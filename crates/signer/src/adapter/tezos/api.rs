@@ -1,6 +1,7 @@
 //! The requests of bakers: parse, sign, render.
 
 use super::answer;
+use crate::config::TezosConfig;
 use crate::health::Presence;
 use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
 use crate::sign::{LeasedSigner, Refused};
@@ -20,18 +21,11 @@ const SILENCE_MAX: Duration = Duration::from_secs(600);
 /// A signature for authentication is over these bytes, the address, and then the message.
 const AUTHENTICATION_PREFIX: [u8; 2] = [4, 1];
 
-/// What clients may do.
-#[derive(Debug, Clone)]
-pub(crate) struct Permissions {
-    /// Keys that must authenticate requests to sign. Empty: every client may sign.
-    pub(crate) authorized: Vec<PublicKey>,
-    pub(crate) list_known_keys: bool,
-    pub(crate) prove_possession: bool,
-}
-
 pub(crate) struct BakerApi {
     keys: Vec<BakersKey>,
-    permissions: Permissions,
+    config: TezosConfig,
+    /// Keys that must authenticate requests to sign. Empty: every client may sign.
+    authorized: Vec<PublicKey>,
 }
 
 struct BakersKey {
@@ -46,7 +40,8 @@ impl BakerApi {
     /// Serves the Tezos keys among these, in their order.
     pub(crate) fn new<'a>(
         signers: impl Iterator<Item = &'a Arc<LeasedSigner>>,
-        permissions: Permissions,
+        config: TezosConfig,
+        authorized: Vec<PublicKey>,
     ) -> Self {
         let key = |signer: &Arc<LeasedSigner>| {
             let SchemeKey::Tezos(public_key) = *signer.key.public_key() else { return None };
@@ -55,7 +50,7 @@ impl BakerApi {
             let address = public_key.address();
             Some(BakersKey { signer: Arc::clone(signer), public_key, address, chain, presence })
         };
-        Self { keys: signers.filter_map(key).collect(), permissions }
+        Self { keys: signers.filter_map(key).collect(), config, authorized }
     }
 
     /// The presence of each key, in their order.
@@ -70,16 +65,15 @@ impl BakerApi {
     }
 
     fn authorized_keys(&self) -> Reply {
-        let authorized = &self.permissions.authorized;
-        if authorized.is_empty() {
+        if self.authorized.is_empty() {
             return answer::nothing();
         }
-        let addresses: Vec<String> = authorized.iter().map(|key| key.address().to_string()).collect();
+        let addresses: Vec<String> = self.authorized.iter().map(|key| key.address().to_string()).collect();
         answer::found("authorized_keys", json!(addresses))
     }
 
     fn known_keys(&self) -> Reply {
-        if !self.permissions.list_known_keys {
+        if !self.config.allow_list_known_keys {
             let text = "listing keys is not allowed: set allow_list_known_keys in [tezos]";
             return answer::error(StatusCode::FORBIDDEN, text);
         }
@@ -90,7 +84,7 @@ impl BakerApi {
     fn possession(&self, address: &str, query: Option<&str>) -> Reply {
         let refused = |text| answer::error(StatusCode::FORBIDDEN, text);
         let Some(key) = self.keys(address).next() else { return answer::unknown_key() };
-        if !self.permissions.prove_possession {
+        if !self.config.allow_to_prove_possession {
             return refused("proofs of possession are not allowed: set allow_to_prove_possession in [tezos]");
         }
         if query.is_some_and(|query| query.split('&').any(|field| field.starts_with("bls_pk="))) {
@@ -116,7 +110,7 @@ impl BakerApi {
             return answer::error(StatusCode::BAD_REQUEST, "the body is not a JSON string of hex digits");
         };
         let query = asked.query.as_deref();
-        if let Err(problem) = authenticate(&self.permissions.authorized, &key.address, query, &bytes) {
+        if let Err(problem) = authenticate(&self.authorized, &key.address, query, &bytes) {
             tracing::warn!(key = %key.signer.name, "sign request refused: {problem}");
             return answer::error(StatusCode::FORBIDDEN, problem);
         }

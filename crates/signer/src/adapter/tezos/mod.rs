@@ -8,4 +8,4 @@
 mod answer;
 mod api;
 
-pub(crate) use api::{BakerApi, Permissions};
+pub(crate) use api::BakerApi;

@@ -10,13 +10,6 @@ use interlock_keystores::Hidden;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ListedKey {
-    pub(crate) public_key: PublicKey,
-    /// This API does not manage the key, so it cannot remove it.
-    pub(crate) is_read_only: bool,
-}
-
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ImportRequest {
     /// Each keystore as JSON text, with its password.
@@ -79,15 +72,16 @@ pub(crate) fn parse<'de, T: Deserialize<'de>>(body: &'de [u8]) -> Result<T, Repl
     })
 }
 
-pub(crate) fn listed(keys: &[ListedKey]) -> Reply {
-    let key = |key: &ListedKey| {
+/// Each key comes with whether this API manages it. It cannot remove the others.
+pub(crate) fn listed<'k>(keys: impl IntoIterator<Item = (&'k PublicKey, bool)>) -> Reply {
+    let key = |(key, is_managed): (&PublicKey, bool)| {
         json!({
-            "validating_pubkey": prefixed(key.public_key.as_bytes()),
+            "validating_pubkey": prefixed(key.as_bytes()),
             "derivation_path": "",
-            "readonly": key.is_read_only,
+            "readonly": !is_managed,
         })
     };
-    json(StatusCode::OK, &json!({ "data": keys.iter().map(key).collect::<Vec<Value>>() }))
+    json(StatusCode::OK, &json!({ "data": keys.into_iter().map(key).collect::<Vec<Value>>() }))
 }
 
 pub(crate) fn imported(keystores: &[ImportResult]) -> Reply {
@@ -147,9 +141,9 @@ mod tests {
             {"status": "deleted"}, {"status": "not_active"}, {"status": "not_found"},
         ]});
         assert_eq!(read(super::deleted(&deleted, "{}")), expected);
-        let listed = ListedKey { public_key: PublicKey::new(&[0xab; 2]).unwrap(), is_read_only: true };
+        let key = PublicKey::new(&[0xab; 2]).unwrap();
         let expected =
             json!({"data": [{"validating_pubkey": "0xabab", "derivation_path": "", "readonly": true}]});
-        assert_eq!(read(super::listed(&[listed])), expected);
+        assert_eq!(read(super::listed([(&key, false)])), expected);
     }
 }

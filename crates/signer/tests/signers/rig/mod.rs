@@ -4,6 +4,7 @@
 use ed25519_dalek::{Signature, SigningKey, Verifier as _};
 use interlock_client::fake_guard::{FakeGuard, Inner, PATIENCE};
 use interlock_core::{Incarnation, KeyId};
+use interlock_keystores::{KeyFile, KeyPlace};
 use interlock_privval::{
     Address, BlockId, Connection, Listener, Message, PartSetHeader, Proposal, SignProposalRequest,
     SignVoteRequest, SignedMsgType, Timestamp, Vote,
@@ -17,6 +18,10 @@ use std::path::{Path, PathBuf};
 pub const CHAIN: &str = "chain-1";
 /// No height up to and including this one may be signed.
 pub const FLOOR: u64 = 4;
+
+pub fn key_file(path: PathBuf) -> KeyPlace {
+    KeyPlace::File(KeyFile(path))
+}
 
 pub struct Rig {
     pub guard: FakeGuard,

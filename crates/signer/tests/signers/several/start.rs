@@ -1,7 +1,7 @@
 //! What a start checks for each key, what the signer shows of them, and what a shutdown leaves.
 
 use super::{STATE, World, free_address, get, http, write_private};
-use crate::rig::{CHAIN, prevote, write_key_file};
+use crate::rig::{CHAIN, key_file, prevote, write_key_file};
 use ed25519_dalek::SigningKey;
 use interlock_client::fake_guard::Answer;
 use interlock_core::Incarnation;
@@ -48,8 +48,8 @@ async fn a_check_of_the_configuration_finds_what_stops_a_start() {
     world.enroll().await;
     assert_eq!(check_start(&world.config).unwrap(), 0);
     let changes: [fn(&World, &mut SignerConfig); 5] = [
-        |world, config| config.keys[2].set_key_file(world.rig.path("absent")),
-        |world, config| config.keys[2].set_key_file(world.rig.path("key.json")),
+        |world, config| config.keys[2].place = key_file(world.rig.path("absent")),
+        |world, config| config.keys[2].place = key_file(world.rig.path("key.json")),
         |world, config| config.metrics.token_file = Some(world.rig.path("absent")),
         |world, config| config.tls = world.rig.guard.tls("alpha", Role::Viewer),
         |_, config| config.timing.redial_ms = 0,

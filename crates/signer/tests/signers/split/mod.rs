@@ -2,7 +2,7 @@
 
 mod new_shares;
 
-use crate::rig::{CHAIN, FLOOR, Node, Rig, precommit, prevote, write_key_file};
+use crate::rig::{CHAIN, FLOOR, Node, Rig, key_file, precommit, prevote, write_key_file};
 use ed25519_dalek::{Signature, SigningKey};
 use interlock_client::fake_guard::{Answer, Inner};
 use interlock_core::{KeyId, KeyName};
@@ -213,7 +213,7 @@ async fn a_signer_of_the_whole_key_enrolls_again_for_its_share() {
     whole.cosigners.clear();
     whole.listen.cosigners = None;
     write_key_file(&world.rig.path("whole.json"), &world.whole, 0o600);
-    whole.keys[0].set_key_file(world.rig.path("whole.json"));
+    whole.keys[0].place = key_file(world.rig.path("whole.json"));
     enroll(&whole).await.unwrap();
     let error = Signer::start(&split, None).await.unwrap_err();
     assert!(matches!(error, StartError::Watermark(WatermarkError::Missing { .. })), "{error}");
