@@ -23,8 +23,8 @@ const COSIGNED_MESSAGES_MAX: usize = 2;
 /// Most signers before the one that is asked.
 const COMMITMENTS_MAX: usize = 6;
 
-/// Each call allocates two buffers of this size, which grow if necessary. An approval fits, and the allocator has a fast
-/// path for this size. With tonic's 8 KiB, allocation is a fifth of the processor time of a call.
+/// Each call allocates two buffers of this size, which grow if necessary. An approval fits. With tonic's 8 KiB, a
+/// thousand open calls would allocate 16 MiB.
 const BUFFER_BYTES: usize = 512;
 /// A stream sends its waiting messages when they have this size together. This is tonic's default.
 const SEND_AT_BYTES: usize = 32 * 1024;

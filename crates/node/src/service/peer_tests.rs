@@ -452,7 +452,7 @@ async fn the_state_in_the_question_of_a_peer_is_kept_for_the_comparison() {
     assert_eq!(heard.all().get(&5).and_then(|reports| reports.get(&2)), Some(&chain));
 }
 
-/// Bug: under load, signers took a busy leader for a distant one. Their calls to followers cost a quarter of the throughput.
+/// Bug: under load, signers took a busy leader for a distant one. Their calls to followers added to the load.
 #[tokio::test]
 async fn only_a_follower_that_hears_of_the_syncs_of_its_leader_lets_signers_wait() {
     let node = admitted_node().await;
