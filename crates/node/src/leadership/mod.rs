@@ -126,13 +126,13 @@ impl Leadership {
                 {
                     tokio::time::sleep(LOOK_AGAIN).await;
                 }
-                chosen => return self.give_to(chosen?, metrics.vote).await,
+                chosen => return self.give_to(chosen?, metrics.current_term).await,
             }
         }
     }
 
     /// Like [`Self::transfer`], but without checking that `to` is ready.
-    async fn give_to(&self, to: u64, vote: Vote) -> Result<u64, TransferError> {
+    async fn give_to(&self, to: u64, term: u64) -> Result<u64, TransferError> {
         let turn = Arc::clone(&self.turn).try_acquire_owned().map_err(|_| TransferError::UnderWay)?;
         let raft = self.raft.clone();
         let bound =
@@ -140,7 +140,7 @@ impl Leadership {
         self.note_transfer();
         let transfer = tokio::spawn(async move {
             let _turn = turn;
-            give(&raft, to, vote, bound).await
+            give(&raft, to, term, bound).await
         });
         transfer.await.unwrap_or_else(|error| Err(TransferError::Stopped(error.to_string())))
     }
@@ -192,7 +192,7 @@ fn choose(
 }
 
 /// Transfers the leadership to `to` and returns the new leader. If there is none after `bound`, steps down.
-async fn give(raft: &Raft, to: u64, vote: Vote, bound: Duration) -> Result<u64, TransferError> {
+async fn give(raft: &Raft, to: u64, term: u64, bound: Duration) -> Result<u64, TransferError> {
     let own = raft.metrics().borrow_watched().id;
     if to == own {
         return Ok(own);
@@ -209,19 +209,20 @@ async fn give(raft: &Raft, to: u64, vote: Vote, bound: Duration) -> Result<u64, 
         return Err(TransferError::Stopped("its task has ended".to_owned()));
     }
     warn!(to, ?bound, "no other leader known; stepping down");
-    step_down(raft, to, vote).await?;
+    step_down(raft, to, term).await?;
     Err(TransferError::NotTaken { to, waited_ms: millis(bound) })
 }
 
-/// Ends the leadership of this `vote`, if it still lasts, by granting the vote of the next term to `to`.
-async fn step_down(raft: &Raft, to: u64, vote: Vote) -> Result<(), TransferError> {
+/// Ends the leadership of this `term`, if it still lasts, by granting the vote of the next term to `to`.
+async fn step_down(raft: &Raft, to: u64, term: u64) -> Result<(), TransferError> {
     let metrics = raft.metrics().borrow_watched().clone();
-    if metrics.vote != vote || metrics.state != ServerState::Leader {
+    // Do not compare votes: the metrics show the one on disk, which still changes just after an election.
+    if metrics.current_term != term || metrics.state != ServerState::Leader {
         return Ok(());
     }
     // Nothing was proposed since the start of the transfer, so this is the last entry of the log.
     let last = raft.data_metrics().borrow_watched().last_log;
-    let mut request = VoteRequest::new(Vote::new(vote.leader_id.term + 1, to), last);
+    let mut request = VoteRequest::new(Vote::new(term + 1, to), last);
     request.leadership_transfer = true;
     let answer = raft.vote(request).await.map_err(|error| TransferError::Stopped(error.to_string()))?;
     if !answer.vote_granted {

@@ -19,10 +19,10 @@ async fn leader(nodes: &[RunningNode]) -> usize {
     .await
 }
 
-async fn vote_of_leader(node: &RunningNode) -> Vote {
-    eventually("the leader's vote", async || {
+async fn term_of_leader(node: &RunningNode) -> u64 {
+    eventually("the leader's term", async || {
         let metrics = node.raft.metrics().borrow_watched().clone();
-        (metrics.state == ServerState::Leader).then_some(metrics.vote)
+        (metrics.state == ServerState::Leader).then_some(metrics.current_term)
     })
     .await
 }
@@ -57,24 +57,22 @@ async fn the_leadership_goes_to_a_voter_that_is_ready_and_to_nobody_else() {
 async fn a_transfer_that_nobody_takes_ends_and_the_node_leads_again() {
     let (mut nodes, _dir) = nodes(1).await;
     let node = nodes.remove(0);
-    let vote = vote_of_leader(&node).await;
+    let term = term_of_leader(&node).await;
     let leadership = Leadership::new(node.raft.clone());
     let nobody = leadership.transfer(None).await.unwrap_err();
     assert_eq!(nobody, TransferError::NoCandidate);
     let second = leadership.clone();
-    let (first, meanwhile) = tokio::join!(leadership.give_to(2, vote), second.give_to(2, vote));
+    let (first, meanwhile) = tokio::join!(leadership.give_to(2, term), second.give_to(2, term));
     assert!(matches!(first, Err(TransferError::NotTaken { to: 2, .. })), "{first:?}");
     assert_eq!(meanwhile, Err(TransferError::UnderWay));
-    let again = eventually("a new leadership of the same node", async || {
-        let now = vote_of_leader(&node).await;
-        (now.leader_id.term > vote.leader_id.term).then_some(now)
+    eventually("a new leadership of the same node", async || {
+        (term_of_leader(&node).await > term).then_some(())
     })
     .await;
     eventually("a leader that serves again", async || {
         node.raft.ensure_linearizable(openraft::raft::ReadPolicy::ReadIndex).await.ok()
     })
     .await;
-    assert!(again.leader_id.term > vote.leader_id.term);
     node.shutdown().await;
 }
 
