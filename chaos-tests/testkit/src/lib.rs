@@ -28,6 +28,7 @@ pub mod stakechain;
 pub mod tezos;
 pub mod tools;
 pub mod validator_key;
+pub mod vault;
 pub mod wait;
 
 pub use node_files::NodeFiles;

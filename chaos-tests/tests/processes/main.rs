@@ -19,6 +19,7 @@ mod guard_nodes;
 mod holders;
 mod members;
 mod second_process;
+mod slow;
 mod split;
 mod tezos;
 mod traces;

@@ -76,12 +76,25 @@ impl World {
 
     /// Like [`Self::created_by`], with other signers.
     pub(crate) fn created_with(program: &Path, validator_nodes: usize, names: &[&str]) -> Self {
+        // On a busy machine, the chain passes a holder that is well. That must not move the lease.
+        Self::configured(program, validator_nodes, names, "stalled_ms = 0", |_| {})
+    }
+
+    /// Like [`Self::created_with`], with further settings of `[failover]`, and another chain.
+    pub(crate) fn configured(
+        program: &Path,
+        validator_nodes: usize,
+        names: &[&str],
+        failover: &str,
+        change_chain: impl FnOnce(&mut ChainConfig),
+    ) -> Self {
         let directory = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
         let runtime = runtime.unwrap();
         let key = SigningKey::from_bytes(&[42; 32]);
         let any_port = Address::Tcp { peer_id: None, host: "127.0.0.1".to_owned(), port: 0 };
-        let config = chain_config(&key, vec![any_port; validator_nodes]);
+        let mut config = chain_config(&key, vec![any_port; validator_nodes]);
+        change_chain(&mut config);
         let chain = runtime.block_on(Chain::start(config)).unwrap();
         let addresses = chain.addresses().to_vec();
         let plan = KeyPlan {
@@ -99,8 +112,7 @@ impl World {
             })
             .collect();
         let cluster = Cluster::create(program, directory.path(), plan, &signers).unwrap();
-        // On a busy machine, the chain passes a holder that is well. That must not move the lease.
-        let settings = PATIENT_SETTINGS.replace("[failover]", "[failover]\nstalled_ms = 0");
+        let settings = PATIENT_SETTINGS.replace("[failover]", &format!("[failover]\n{failover}"));
         for id in NODE_IDS {
             append(&directory.path().join(format!("guard-{id}/node.toml")), &settings);
         }

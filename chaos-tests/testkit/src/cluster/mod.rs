@@ -297,6 +297,13 @@ impl Cluster {
         KeyView::read(&self.operate_json(&arguments)?).map_err(ClusterError::from)
     }
 
+    /// The reasons of the automatic failovers in `interlock events`, oldest first.
+    pub fn automatic_reasons(&self) -> Result<Vec<String>, ClusterError> {
+        let events = self.operate(&["events", "--key", KEY_NAME, "--since-index", "1"])?;
+        let reason = |line: &str| Some(line[line.find("automatic: ")?..].split(')').next()?.to_owned());
+        Ok(events.lines().filter_map(reason).collect())
+    }
+
     /// Waits until the cluster has a leader other than `not`, and returns it.
     pub fn wait_for_leader(&mut self, not: Option<u64>) -> Result<u64, ClusterError> {
         let found = wait_until("a leader", LEADER_TIMEOUT, || {
