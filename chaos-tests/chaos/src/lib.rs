@@ -33,8 +33,8 @@ pub use outcome::{
     ProcessEnd, Promise, RoundTrip, SignaturePoint, Totals, Verdict, Violation, WorldSize,
 };
 pub use scenario::{
-    ClusterPlan, DiskTrouble, Fault, FixedFault, Floors, LinkTrouble, LoadPlan, OwnProgram, PRESETS, Preset,
-    RandomFaults, Scenario, ScenarioError, Shape, Target, preset,
+    ClusterPlan, Direction, DiskTrouble, Fault, FixedFault, Floors, LinkTrouble, LoadPlan, OwnProgram,
+    PRESETS, Preset, RandomFaults, Scenario, ScenarioError, Shape, SlowLink, Target, preset,
 };
 pub use schedule::{Line, Scheduled, schedule};
 pub use standing::{Entered, enter, missing};

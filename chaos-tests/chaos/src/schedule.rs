@@ -113,7 +113,15 @@ mod tests {
             all.iter().filter(|scheduled| scheduled.fault.kind() == kind).count()
         };
         assert!(kinds("kill") > 3 * kinds("members"), "{} {}", kinds("kill"), kinds("members"));
-        let elsewhere = ["failing-disk", "lose-guard", "halt", "old-requests"];
+        let elsewhere = [
+            "failing-disk",
+            "lose-guard",
+            "halt",
+            "old-requests",
+            "slow-link",
+            "slow-processor",
+            "slow-validator",
+        ];
         for kind in Fault::KINDS.into_iter().filter(|kind| !elsewhere.contains(kind)) {
             assert!(kinds(kind) > 0, "{kind}");
         }

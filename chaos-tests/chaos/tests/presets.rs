@@ -78,6 +78,9 @@ fn what_is_wrong_with_a_file_is_said_with_its_place() {
             "kind = \"halt\"\n[load]\nevery_kind = true\nsigners = 3\n[cluster]\nwindow_heights = 1",
             "has no windows",
         ),
+        ("kind = \"slow-link\"\ntarget = \"node\"\nkbit_per_s = 0", "kbit_per_s is 0; allowed: 1 to"),
+        ("kind = \"slow-link\"\ndirection = \"up\"", "expected one of `both`, `in`, `out`"),
+        ("kind = \"halt\"\n[load]\nstep = \"400ms\"\n[budget]\nmissed_blocks = 5", "the third step"),
         ("kind = \"members\"", "a change of members needs a spare node"),
         ("kind = \"lose-guard\"", "each loss needs as many spare nodes as the cluster has"),
     ];

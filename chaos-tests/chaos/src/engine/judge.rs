@@ -8,7 +8,7 @@ use interlock_checker::{Class, Report};
 use super::run::{Observed, RunOptions};
 use super::taps::Tapped;
 use super::trail::NodeTrail;
-use super::{duties, history, witness};
+use super::{duties, history, missed, witness};
 use crate::health;
 use crate::load::Reply;
 use crate::outcome::{Outcome, Promise, Verdict, Violation};
@@ -48,6 +48,9 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     };
     outcome.health = health::judge(&facts, &mut violations);
     evidence(outcome, seen, &mut violations);
+    if let Some(budget) = seen.scenario.missed_blocks_budget {
+        violations.extend(missed::judge(seen.world, budget, &mut outcome.faults));
+    }
     violations.extend(witness::judge(&seen.world.key_names(), &seen.observed.unseen_keys, seen.trails));
     outcome.verdict = Verdict::of(&violations);
     outcome.violations = violations;

@@ -7,6 +7,7 @@ mod faults;
 mod history;
 mod judge;
 mod life;
+mod missed;
 mod result;
 mod run;
 mod taps;

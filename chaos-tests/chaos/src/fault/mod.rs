@@ -15,6 +15,7 @@ mod partition;
 mod pause;
 mod power;
 mod restart;
+mod slow;
 mod target;
 
 use std::path::Path;
@@ -84,6 +85,9 @@ pub(crate) fn strike(world: &World, scheduled: &Scheduled) -> Result<InjectedFau
         Fault::Pause(target) => pause::strike(world, *target, draw),
         Fault::Partition(shape) => partition::strike(world, *shape, draw, scheduled.lasts),
         Fault::Link(trouble, everywhere) => link::strike(world, *trouble, *everywhere, draw),
+        Fault::SlowLink(target, link) => slow::link(world, *target, *link, draw),
+        Fault::SlowProcessor(target, stop) => slow::processor(world, *target, *stop, scheduled),
+        Fault::SlowValidator(lag) => slow::validator(world, *lag, draw),
         Fault::Disk(target, trouble) => disk::strike(world, *target, *trouble, draw),
         Fault::PowerCut(target) => power::strike(world, *target, draw),
         Fault::Clock(target) => clock::strike(world, *target, draw),
@@ -104,6 +108,7 @@ pub(crate) fn not_possible(world: &World, faults: &[Scheduled]) -> Vec<NotPossib
         Fault::PowerCut(_) | Fault::Disk(_, DiskTrouble::Slow(_) | DiskTrouble::FailingSync) => {
             world.no_disks.clone()
         }
+        Fault::SlowValidator(_) => slow::no_validators(world),
         Fault::Clock(_) => clock::not_possible(),
         _ => None,
     };

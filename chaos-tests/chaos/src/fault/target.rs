@@ -95,7 +95,7 @@ pub(crate) fn leader(world: &World) -> Result<Role, InjectError> {
 }
 
 /// The index of the holder of a random key.
-fn holder(world: &World, draw: u64) -> Result<usize, InjectError> {
+pub(super) fn holder(world: &World, draw: u64) -> Result<usize, InjectError> {
     let key = &world.keys[draw_below(draw, world.keys.len())];
     match world.holder(key) {
         Ok(Some(index)) => Ok(index),

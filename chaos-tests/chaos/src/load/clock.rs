@@ -1,5 +1,6 @@
 //! The clock of a chain. It can be set back: then validators repeat earlier requests, as after a restart with old data.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -9,6 +10,8 @@ pub(crate) struct ChainClock {
     pub(super) began: Instant,
     back: Arc<Mutex<Back>>,
     requests: Arc<Mutex<Requests>>,
+    /// How late the CometBFT node of each signer is.
+    lags: Arc<Mutex<BTreeMap<usize, Duration>>>,
 }
 
 /// What the validators of a chain request.
@@ -34,7 +37,7 @@ struct Back {
 
 impl ChainClock {
     pub(super) fn begin() -> Self {
-        Self { began: Instant::now(), back: Arc::default(), requests: Arc::default() }
+        Self { began: Instant::now(), back: Arc::default(), requests: Arc::default(), lags: Arc::default() }
     }
 
     pub(super) fn requests(&self) -> Requests {
@@ -43,6 +46,14 @@ impl ChainClock {
 
     pub(crate) fn set_requests(&self, requests: Requests) {
         *self.requests.lock().unwrap_or_else(PoisonError::into_inner) = requests;
+    }
+
+    pub(super) fn lag(&self, signer: usize) -> Duration {
+        self.lags.lock().unwrap_or_else(PoisonError::into_inner).get(&signer).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn set_lag(&self, signer: usize, lag: Duration) {
+        self.lags.lock().unwrap_or_else(PoisonError::into_inner).insert(signer, lag);
     }
 
     pub(crate) fn age(&self, at: Instant) -> Duration {

@@ -7,7 +7,7 @@
 //! to 50 times. This one continues with the step that is due.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use interlock_privval::{
     Address, Connection, Listener, Message, PingRequest, SignProposalRequest, SignVoteRequest,
@@ -75,9 +75,12 @@ impl CometbftNode {
         let validator = self.signer as u64;
         let mut asked: Option<Number> = None;
         loop {
-            let number = self.chain.now();
-            if asked == Some(number) {
-                tokio::time::sleep_until(self.chain.end_of(number).into()).await;
+            let lag = self.chain.clock.lag(self.signer);
+            let number = self.chain.at(Instant::now().checked_sub(lag).unwrap_or(self.chain.clock.began));
+            // A node that becomes late does not go back.
+            if asked == Some(number) || (asked > Some(number) && !lag.is_zero()) {
+                let next_step = self.chain.end_of(self.chain.now());
+                tokio::time::sleep_until(next_step.min(self.chain.end_of(number) + lag).into()).await;
                 continue;
             }
             asked = Some(number);

@@ -69,6 +69,26 @@ pub struct LinkTrouble {
     pub reorder: f64,
 }
 
+/// Which packets of a host are slow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Direction {
+    Both,
+    In,
+    Out,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SlowLink {
+    /// Added to every passage.
+    pub delay: Duration,
+    /// The bandwidth to each other host.
+    pub kbit_per_s: Option<u64>,
+    pub direction: Direction,
+    /// Whether it affects the target's whole region. Links inside the region then stay fast.
+    pub is_site: bool,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub enum Fault {
     /// SIGKILL. The process restarts at the end of the fault.
@@ -79,6 +99,11 @@ pub enum Fault {
     Partition(Shape),
     /// Bad links, for one random host or for all hosts.
     Link(LinkTrouble, bool),
+    SlowLink(Target, SlowLink),
+    /// The process is stopped for this time, again and again.
+    SlowProcessor(Target, Duration),
+    /// The CometBFT nodes beside a holder request each signature this much later.
+    SlowValidator(Duration),
     /// Trouble with the disk of a node or a signer.
     Disk(Target, DiskTrouble),
     /// A power cut: the process is killed immediately, and unsynced data is lost. It restarts at the end of the fault.
@@ -169,11 +194,14 @@ impl Shape {
 }
 
 impl Fault {
-    pub(crate) const KINDS: [&'static str; 18] = [
+    pub(crate) const KINDS: [&'static str; 21] = [
         "kill",
         "pause",
         "partition",
         "link",
+        "slow-link",
+        "slow-processor",
+        "slow-validator",
         "slow-disk",
         "full-disk",
         "failing-disk",
@@ -198,6 +226,9 @@ impl Fault {
             Self::Pause(_) => "pause",
             Self::Partition(_) => "partition",
             Self::Link(..) => "link",
+            Self::SlowLink(..) => "slow-link",
+            Self::SlowProcessor(..) => "slow-processor",
+            Self::SlowValidator(_) => "slow-validator",
             Self::Disk(_, DiskTrouble::Slow(_)) => "slow-disk",
             Self::Disk(_, DiskTrouble::Full) => "full-disk",
             Self::Disk(_, DiskTrouble::Failing) => "failing-disk",

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::fault::{DiskTrouble, Fault, LinkTrouble, Shape, Target};
+use super::fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Target};
 use super::span::Span;
 use super::{ClusterPlan, FixedFault, Floors, LoadPlan, RandomFaults, Scenario, ScenarioError};
 
@@ -36,6 +36,7 @@ struct Cluster {
     spares: usize,
     rtt: Span,
     window_heights: u64,
+    default_settings: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -56,6 +57,7 @@ struct Load {
 #[serde(deny_unknown_fields, default)]
 struct Budget {
     liveness: Span,
+    missed_blocks: Option<usize>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -94,6 +96,9 @@ struct FaultOfFile {
     duplicate: Option<f64>,
     reorder: Option<f64>,
     everywhere: Option<bool>,
+    kbit_per_s: Option<u64>,
+    direction: Option<Direction>,
+    site: Option<bool>,
     operators: Option<u32>,
     force: Option<bool>,
     with_state: Option<bool>,
@@ -101,7 +106,13 @@ struct FaultOfFile {
 
 impl Default for Cluster {
     fn default() -> Self {
-        Self { nodes: 3, spares: 0, rtt: Span(Duration::from_millis(5)), window_heights: 0 }
+        Self {
+            nodes: 3,
+            spares: 0,
+            rtt: Span(Duration::from_millis(5)),
+            window_heights: 0,
+            default_settings: false,
+        }
     }
 }
 
@@ -124,7 +135,7 @@ impl Default for Load {
 
 impl Default for Budget {
     fn default() -> Self {
-        Self { liveness: Span(Duration::from_secs(30)) }
+        Self { liveness: Span(Duration::from_secs(30)), missed_blocks: None }
     }
 }
 
@@ -165,9 +176,23 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
         fixed,
         random,
         liveness_budget,
+        missed_blocks_budget: file
+            .budget
+            .missed_blocks
+            .map(|blocks| missed_blocks(blocks, &load))
+            .transpose()?,
         floors: Floors { signatures, failovers, refusals, faults, duties },
         program: None,
     })
+}
+
+fn missed_blocks(blocks: usize, load: &LoadPlan) -> Result<usize, ScenarioError> {
+    if load.step * 3 > load.height {
+        let one = "budget.missed_blocks".to_owned();
+        let other = "a load.height of two steps".to_owned();
+        return Err(ScenarioError::Together { one, other, why: "the precommit is the third step" });
+    }
+    within("budget.missed_blocks", blocks, 0..=1_000)
 }
 
 fn check_every_kind(cluster: &ClusterPlan, faults: &[&Fault]) -> Result<(), ScenarioError> {
@@ -230,6 +255,7 @@ fn cluster(file: &Cluster) -> Result<ClusterPlan, ScenarioError> {
         spares: within("cluster.spares", file.spares, 0..=20)?,
         rtt: time("cluster.rtt", file.rtt, 0..=200)?,
         window_heights: within("cluster.window_heights", file.window_heights, 0..=8)?,
+        default_settings: file.default_settings,
     })
 }
 
@@ -293,7 +319,9 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
         "kill" | "pause" | "full-disk" | "failing-disk" | "failing-sync" | "power-cut" | "clock" => {
             &["target"]
         }
-        "slow-disk" => &["target", "delay"],
+        "slow-disk" | "slow-processor" => &["target", "delay"],
+        "slow-link" => &["target", "delay", "kbit_per_s", "direction", "site"],
+        "slow-validator" => &["delay"],
         "partition" => &["shape"],
         "link" => &["delay", "jitter", "loss", "duplicate", "reorder", "everywhere"],
         "failover" => &["operators", "force"],
@@ -310,6 +338,9 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
         ("duplicate", file.duplicate.is_some()),
         ("reorder", file.reorder.is_some()),
         ("everywhere", file.everywhere.is_some()),
+        ("kbit_per_s", file.kbit_per_s.is_some()),
+        ("direction", file.direction.is_some()),
+        ("site", file.site.is_some()),
         ("operators", file.operators.is_some()),
         ("force", file.force.is_some()),
         ("with_state", file.with_state.is_some()),
@@ -321,6 +352,9 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
         "pause" => Fault::Pause(target()?),
         "partition" => Fault::Partition(shape(place, file)?),
         "link" => Fault::Link(link(place, file)?, file.everywhere.unwrap_or(false)),
+        "slow-link" => Fault::SlowLink(with_disk(place, target()?)?, slow_link(place, file)?),
+        "slow-processor" => Fault::SlowProcessor(with_disk(place, target()?)?, slow(place, file)?),
+        "slow-validator" => Fault::SlowValidator(slow(place, file)?),
         "slow-disk" => Fault::Disk(with_disk(place, target()?)?, DiskTrouble::Slow(slow(place, file)?)),
         "full-disk" => Fault::Disk(with_disk(place, target()?)?, DiskTrouble::Full),
         "failing-disk" => Fault::Disk(with_disk(place, target()?)?, DiskTrouble::Failing),
@@ -369,6 +403,16 @@ fn shape(place: &str, file: &FaultOfFile) -> Result<Shape, ScenarioError> {
 fn slow(place: &str, file: &FaultOfFile) -> Result<Duration, ScenarioError> {
     let delay = file.delay.unwrap_or(Span(Duration::from_millis(100)));
     time(&format!("{place}: delay"), delay, 1..=600_000)
+}
+
+fn slow_link(place: &str, file: &FaultOfFile) -> Result<SlowLink, ScenarioError> {
+    let rate = file.kbit_per_s.map(|rate| within(&format!("{place}: kbit_per_s"), rate, 1..=1_000_000));
+    Ok(SlowLink {
+        delay: slow(place, file)?,
+        kbit_per_s: rate.transpose()?,
+        direction: file.direction.unwrap_or(Direction::Both),
+        is_site: file.site.unwrap_or(false),
+    })
 }
 
 fn link(place: &str, file: &FaultOfFile) -> Result<LinkTrouble, ScenarioError> {

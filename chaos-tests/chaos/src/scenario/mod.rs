@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 
 pub use error::ScenarioError;
-pub use fault::{DiskTrouble, Fault, LinkTrouble, Shape, Target};
+pub use fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Target};
 pub use presets::{PRESETS, Preset, preset};
 pub use program::OwnProgram;
 
@@ -31,6 +31,8 @@ pub struct Scenario {
     pub random: Option<RandomFaults>,
     /// Longest time from healing to the next signature of each key.
     pub liveness_budget: Duration,
+    /// Most blocks that a CometBFT key may miss for each fault. `None`: they are not counted.
+    pub missed_blocks_budget: Option<usize>,
     /// What must happen at least, so that the run proves something.
     pub floors: Floors,
     /// See [`Scenario::with_program`].
@@ -48,6 +50,8 @@ pub struct ClusterPlan {
     pub rtt: Duration,
     /// Heights that a signer may reserve; 0 disables windows.
     pub window_heights: u64,
+    /// Whether the guard nodes use the default timeouts, instead of those for one busy machine.
+    pub default_settings: bool,
 }
 
 /// What the validators ask.

@@ -24,6 +24,7 @@ pub const PRESETS: &[Preset] = presets![
     "partitions",
     "bad-links",
     "disks",
+    "slow",
     "power-cuts",
     "clones",
     "operators",

@@ -45,6 +45,7 @@ impl Scenario {
             *floor = floor.div_ceil(self.load.keys as u64);
         }
         self.floors.duties = 0;
+        self.missed_blocks_budget = None;
         self.cluster.window_heights = 0;
         self.load = LoadPlan { keys: 1, signers: 2, ethereum_keys: 0, every_kind: false, ..self.load };
         self.program = Some(program);

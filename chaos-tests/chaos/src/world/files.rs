@@ -72,6 +72,7 @@ impl Files {
             "{failover}\n[timing]\nheartbeat_interval_ms = {heartbeat}\nelection_timeout_min_ms = {least}\n\
              election_timeout_max_ms = {most}\n"
         );
+        let settings = if scenario.cluster.default_settings { String::new() } else { settings };
         Ok(Self { cluster, members, founders, settings })
     }
 

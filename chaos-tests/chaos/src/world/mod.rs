@@ -62,7 +62,7 @@ pub(crate) struct World {
     pub(crate) founders: usize,
     spares_used: AtomicUsize,
     clones: clones::Clones,
-    chains: Vec<Chain>,
+    pub(crate) chains: Vec<Chain>,
     plan: WorldPlan,
     /// The taps of all processes that ever signed, with the names of their signers.
     taps: Mutex<Vec<(String, PathBuf)>>,

@@ -50,6 +50,16 @@ fn each_lasting_fault_is_named_in_time() {
     });
 }
 
+#[test]
+#[ignore = "needs 5 minutes"]
+fn each_slow_part_costs_only_a_few_blocks() {
+    in_own_namespaces(|| {
+        let outcome = good_run("slow", 300, 1);
+        let all_happened = outcome.faults.iter().all(|fault| fault.from_ms.is_some());
+        assert!(all_happened || !outcome.not_possible.is_empty(), "{:?}", outcome.faults);
+    });
+}
+
 /// Runs the calling test again, as the only one of a new process.
 fn in_own_namespaces(test: impl FnOnce()) {
     if !interlock_testkit::software::has_or_skip(&["ip"]) {
@@ -75,8 +85,8 @@ fn slow_down(scenario: &mut Scenario) {
 
 fn good_run(name: &str, seconds: u64, seed: u64) -> Outcome {
     let mut scenario = preset(name).unwrap().scenario();
-    // `health` is slow already. With longer heights, the promised time would be longer than its faults.
-    if name != "health" {
+    // These are slow already, and their promises depend on the length of a height.
+    if !["health", "slow"].contains(&name) {
         slow_down(&mut scenario);
     }
     let program = std::path::absolute(interlock()).unwrap();
