@@ -1,6 +1,7 @@
 // A CometBFT node for `cargo xtask real-chain`, with what the released one does not do by itself: each precommit for a
 // block has an extension with content, and the first validator of a network signs with secp256k1, unless the name of
-// this program ends with "-ed25519". Everything else is CometBFT's own.
+// this program ends with "-ed25519". If it ends with "-oracle", each node has its own extensions, as with a price oracle.
+// Everything else is CometBFT's own.
 package main
 
 import (
@@ -26,19 +27,23 @@ import (
 )
 
 // The key-value store of CometBFT's examples, with extensions that its other nodes check.
-type application struct{ *kvstore.Application }
+type application struct {
+	*kvstore.Application
+	// The start of each extension of this node.
+	source string
+}
 
 func extension(height int64) string { return fmt.Sprintf("a price of height %d", height) }
 
-func (application) ExtendVote(_ context.Context, vote *abci.RequestExtendVote) (*abci.ResponseExtendVote, error) {
-	return &abci.ResponseExtendVote{VoteExtension: []byte(extension(vote.Height))}, nil
+func (app application) ExtendVote(_ context.Context, vote *abci.RequestExtendVote) (*abci.ResponseExtendVote, error) {
+	return &abci.ResponseExtendVote{VoteExtension: []byte(app.source + extension(vote.Height))}, nil
 }
 
 func (application) VerifyVoteExtension(
 	_ context.Context, vote *abci.RequestVerifyVoteExtension,
 ) (*abci.ResponseVerifyVoteExtension, error) {
 	status := abci.ResponseVerifyVoteExtension_REJECT
-	if string(vote.VoteExtension) == extension(vote.Height) {
+	if strings.HasSuffix(string(vote.VoteExtension), extension(vote.Height)) {
 		status = abci.ResponseVerifyVoteExtension_ACCEPT
 	}
 	return &abci.ResponseVerifyVoteExtension{Status: status}, nil
@@ -49,11 +54,15 @@ func newNode(config *cfg.Config, logger log.Logger) (*nm.Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	source := ""
+	if strings.HasSuffix(os.Args[0], "-oracle") {
+		source = config.Moniker + ": "
+	}
 	return nm.NewNode(
 		config,
 		privval.LoadOrGenFilePV(config.PrivValidatorKeyFile(), config.PrivValidatorStateFile()),
 		nodeKey,
-		proxy.NewLocalClientCreator(application{kvstore.NewInMemoryApplication()}),
+		proxy.NewLocalClientCreator(application{kvstore.NewInMemoryApplication(), source}),
 		nm.DefaultGenesisDocProviderFunc(config),
 		cfg.DefaultDBProvider,
 		nm.DefaultMetricsProvider(config.Instrumentation),

@@ -8,6 +8,9 @@ mod failover;
 mod figures;
 mod gate;
 mod single;
+mod slow_syncs;
+
+pub(crate) use slow_syncs::slow_syncs;
 
 use std::path::PathBuf;
 use std::process::Command;

@@ -27,6 +27,21 @@ pub(super) struct Ledger {
     pub(super) idle_nodes: Vec<String>,
 }
 
+impl Ledger {
+    /// What no run may have.
+    pub(super) fn problems(&self) -> Vec<String> {
+        let mut wrong: Vec<String> = self.conflicts.iter().map(ToString::to_string).collect();
+        wrong.extend(self.evidence.iter().map(|item| format!("evidence on chain: {item}")));
+        if !self.untapped.is_empty() {
+            wrong.push(format!("the taps lack signatures that are on chain, at heights {:?}", self.untapped));
+        }
+        for node in &self.idle_nodes {
+            wrong.push(format!("the log of {node} shows no precommit signed by the guarded validator"));
+        }
+        wrong
+    }
+}
+
 pub(super) fn read(world: &World) -> Outcome<Ledger> {
     let identity = &world.network.layout().identity;
     let observer = world.observer()?;

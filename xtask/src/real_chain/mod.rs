@@ -7,6 +7,7 @@ mod faults;
 mod horcrux;
 mod ledger;
 mod report;
+mod slow;
 mod world;
 
 use std::path::Path;
@@ -46,6 +47,9 @@ pub(crate) struct Options {
     /// Start with the program of this commit, and do one step of a rolling upgrade before each fault
     #[arg(long, value_name = "COMMIT", conflicts_with_all = ["split", "minutes", "from_horcrux", "is_short"])]
     upgrade_from: Option<String>,
+    /// Instead of faults: the holder's votes miss the commits, then its disk is slow. Needs strace and root
+    #[arg(long, conflicts_with_all = ["cometbft", "split", "minutes", "is_short", "upgrade_from"])]
+    slow: bool,
 }
 
 /// Runs everything from scratch. The directory with all logs is removed after a success. After a failure, its path is
@@ -63,7 +67,8 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
         Some(version) => cometbft::install(&target.join("chains"), version)?,
         None => {
             let key = if options.split { "-ed25519" } else { "" };
-            let node = target.join(format!("chains/cometbft-with-extensions{key}"));
+            let extensions = if options.slow { "-oracle" } else { "" };
+            let node = target.join(format!("chains/cometbft-with-extensions{key}{extensions}"));
             go::build("cometbft", &node)?;
             node
         }
@@ -76,7 +81,13 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
         ""
     };
     let directory = target.join("real-chain").join(format!("{}-{version}{kind}", std::process::id()));
-    let story = if options.from_horcrux { horcrux::story } else { story };
+    let story = if options.from_horcrux {
+        horcrux::story
+    } else if options.slow {
+        slow::story
+    } else {
+        story
+    };
     match story(&progress, &interlock, &node, &directory, options) {
         Ok(()) => Ok(std::fs::remove_dir_all(&directory)?),
         Err(error) => Err(format!("{error}\nlogs and state are kept in {}", directory.display()).into()),
@@ -94,8 +105,7 @@ fn story(
     // 0.40 and later 0.4x versions.
     let noise = progress.version.starts_with("v0.4");
     let older = options.upgrade_from.as_deref().map(upgrade::older).transpose()?;
-    let mut world =
-        World::start(older.as_deref().unwrap_or(interlock), node, directory, noise, options.split)?;
+    let mut world = World::start(older.as_deref().unwrap_or(interlock), node, directory, noise, options)?;
     let mut recoveries = Vec::new();
     let mut struck_faults = 0;
     for fault in faults_of(options) {

@@ -72,17 +72,7 @@ impl Report {
 
     /// Returns an error with all problems, details first.
     pub(super) fn verdict(&self, ledger: &Ledger) -> Outcome<()> {
-        let mut wrong: Vec<String> = ledger.conflicts.iter().map(ToString::to_string).collect();
-        wrong.extend(ledger.evidence.iter().map(|item| format!("evidence on chain: {item}")));
-        if !ledger.untapped.is_empty() {
-            wrong.push(format!(
-                "the taps lack signatures that are on chain, at heights {:?}",
-                ledger.untapped
-            ));
-        }
-        for node in &ledger.idle_nodes {
-            wrong.push(format!("the log of {node} shows no precommit signed by the guarded validator"));
-        }
+        let mut wrong = ledger.problems();
         if self.failovers.len() != self.struck || self.struck == 0 {
             wrong.push(format!("{} of {} failovers happened", self.failovers.len(), self.struck));
         }

@@ -12,6 +12,7 @@ use interlock_testkit::ports::free_port;
 use interlock_testkit::process::run_to_end;
 use interlock_testkit::wait::{Seen, wait_until};
 
+use super::{Options, slow};
 use crate::Outcome;
 
 /// Longest wait until everything is healthy, at the start or after a fault.
@@ -88,14 +89,13 @@ pub(super) fn node_of(signer: &str) -> &'static str {
 impl World {
     /// Creates all files under `directory` and starts everything. The guard cluster and its signers start first,
     /// because a validator node waits only three seconds for its signer. Our validator's nodes start before the others,
-    /// so that no height is missed. With `noise`, the first signer connects to its node over `noise://`. With
-    /// `is_split`, any two of three signers sign.
+    /// so that no height is missed. With `noise`, the first signer connects to its node over `noise://`.
     pub(super) fn start(
         interlock: &Path,
         node: &Path,
         directory: &Path,
         noise: bool,
-        is_split: bool,
+        options: &Options,
     ) -> Outcome<Self> {
         let run = directory.file_name().unwrap_or_default().display();
         let socket = Socket(std::env::temp_dir().join(format!("interlock-{run}.sock")));
@@ -124,11 +124,14 @@ impl World {
             key_file: layout.identity.key_file.clone(),
         };
         let mut cluster = Cluster::create(interlock, &directory.join("guard"), key, &signers)?;
-        if is_split {
+        if options.split {
             cluster.split_key(2, &[HELPER])?;
         }
+        if options.slow {
+            slow::configure(&layout, &cluster, &directory.join("guard"))?;
+        }
         cluster.start_all()?;
-        if is_split {
+        if options.split {
             cluster.operate(&["cluster", "raise-rules", "--newest", "--wait", "60"])?;
         }
         if noise {

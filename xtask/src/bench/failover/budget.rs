@@ -15,6 +15,8 @@ const SIGNER_TOO_MS: u64 = 250;
 const WORK_MS: u64 = 100;
 /// A planned failover commits twice. Before that, the operator's program connects (TCP, TLS) and sends one query.
 const PLANNED_ROUND_TRIPS: u64 = 2 + 4;
+/// A slow part may cost five blocks of one second.
+const SLOW_PART_MS: u64 = 5_000;
 
 /// The limit for the 99th percentile.
 pub(super) fn budget_ms(fault: Fault, rtt_ms: u64) -> u64 {
@@ -29,6 +31,7 @@ pub(super) fn budget_ms(fault: Fault, rtt_ms: u64) -> u64 {
         Fault::LeaderAndSignerKilled => line(LEADER_LOST_MS, rtt_ms) + SIGNER_TOO_MS,
         // The holder finishes its height first.
         Fault::PlannedFailover => HEIGHT_MS + rtt_ms * PLANNED_ROUND_TRIPS + WORK_MS,
+        Fault::SignerLinkSlow | Fault::SignerDiskSlow | Fault::LeaderSiteSlow => SLOW_PART_MS,
     }
 }
 

@@ -22,6 +22,12 @@ pub(crate) enum Fault {
     LeaderAndSignerKilled,
     /// `interlock failover KEY --to STANDBY`.
     PlannedFailover,
+    /// Each round trip between the holder and a guard node takes 400 ms longer.
+    SignerLinkSlow,
+    /// Each sync of the holder takes 400 ms longer. Needs strace.
+    SignerDiskSlow,
+    /// Each round trip to the leader's region takes 400 ms longer. The holder may be there too.
+    LeaderSiteSlow,
 }
 
 /// Which signer must sign to end the measurement.
@@ -31,10 +37,12 @@ pub(super) enum Awaited {
     Standby,
     /// Any signer, because the lease need not move.
     Anybody,
+    /// Any signer, without the delay of the slow part.
+    Undelayed,
 }
 
 impl Fault {
-    pub(super) const ALL: [Self; 9] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::SignerKilled,
         Self::SignerPaused,
         Self::SignerCutOff,
@@ -44,6 +52,9 @@ impl Fault {
         Self::LeaderCutOff,
         Self::LeaderAndSignerKilled,
         Self::PlannedFailover,
+        Self::SignerLinkSlow,
+        Self::SignerDiskSlow,
+        Self::LeaderSiteSlow,
     ];
 
     pub(super) fn name(self) -> &'static str {
@@ -57,12 +68,16 @@ impl Fault {
             Self::LeaderCutOff => "leader_cut_off",
             Self::LeaderAndSignerKilled => "leader_and_signer_killed",
             Self::PlannedFailover => "planned_failover",
+            Self::SignerLinkSlow => "signer_link_slow",
+            Self::SignerDiskSlow => "signer_disk_slow",
+            Self::LeaderSiteSlow => "leader_site_slow",
         }
     }
 
     pub(super) fn awaited(self) -> Awaited {
         match self {
             Self::LeaderKilled | Self::LeaderCutOff => Awaited::Anybody,
+            Self::LeaderSiteSlow => Awaited::Undelayed,
             _ => Awaited::Standby,
         }
     }

@@ -9,6 +9,7 @@ use super::files::KEY_NAME;
 use super::signatures::Answer;
 use super::world::{SIGNERS, Steady, World};
 use crate::Outcome;
+use crate::bench::slow_syncs;
 
 /// After this time, a failover counts as failed. It is far above every budget.
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -16,6 +17,8 @@ const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 const ON_ITS_WAY: Duration = Duration::from_millis(20);
 /// Faults happen at a random time within a step, a heartbeat interval and a check of the failure detector.
 const PHASE_MAX_US: u64 = 100_000;
+/// What a slow part adds. It is below the timeouts that detect a dead part.
+const SLOW_BY: Duration = Duration::from_millis(400);
 
 /// What a fault cost.
 #[derive(Debug, Clone, Copy)]
@@ -40,6 +43,10 @@ pub(super) fn run(world: &mut World, fault: Fault, steady: &Steady) -> Outcome<R
         Awaited::Anybody => {
             let is_new = answer.asked_at > struck_at || answer.heard_at > after_all_of_the_past;
             answer.is_signature() && is_new
+        }
+        Awaited::Undelayed => {
+            let is_fast = answer.heard_at - answer.asked_at < SLOW_BY;
+            answer.is_signature() && is_fast && answer.asked_at > after_all_of_the_past
         }
     };
     let first = world.answers.first(known, struck_at + FAILOVER_TIMEOUT, counts);
@@ -78,6 +85,13 @@ fn strike(world: &mut World, fault: Fault, steady: &Steady) -> Outcome<()> {
             let (to, _) = SIGNERS[steady.standby()];
             world.operate(&["failover", KEY_NAME, "--to", to, "--reason", "benchmark"]).map(drop)
         }
+        Fault::SignerLinkSlow => world.delay_signer(holder, SLOW_BY),
+        Fault::SignerDiskSlow => {
+            let log = world.signers[holder].log().with_extension("strace");
+            world.tracer = Some(slow_syncs(world.signers[holder].running()?, SLOW_BY, &log)?);
+            Ok(())
+        }
+        Fault::LeaderSiteSlow => world.delay_site(leader, SLOW_BY),
     }
 }
 
@@ -105,6 +119,12 @@ fn mend(world: &mut World, fault: Fault, steady: &Steady) -> Outcome<()> {
             signers[holder].start(lab)
         }
         Fault::PlannedFailover => Ok(()),
+        Fault::SignerLinkSlow => world.delay_signer(holder, Duration::ZERO),
+        Fault::SignerDiskSlow => {
+            world.tracer = None;
+            Ok(())
+        }
+        Fault::LeaderSiteSlow => world.delay_site(leader, Duration::ZERO),
     }
 }
 

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use interlock_privval::Address;
 use interlock_testkit::files::{Member, public_key_text};
 use interlock_testkit::history::{TapFollower, conflicts};
-use interlock_testkit::lab::{HostPlan, Lab};
+use interlock_testkit::lab::{HostPlan, Lab, LineSettings};
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::signbytes::Kind;
 use interlock_testkit::wait::{Seen, wait_until};
@@ -50,6 +50,8 @@ pub(super) struct Station {
 pub(super) struct World {
     // Before the network, so that validators and processes end first.
     askers: Vec<Asker>,
+    /// Delays the syncs of a signer.
+    pub(super) tracer: Option<Process>,
     pub(super) nodes: Vec<Station>,
     pub(super) signers: Vec<Station>,
     taps: Vec<PathBuf>,
@@ -139,6 +141,7 @@ impl World {
         let answers = Arc::new(Answers::default());
         let mut world = Self {
             askers: Vec::new(),
+            tracer: None,
             nodes,
             signers: Vec::new(),
             taps: SIGNERS.iter().map(|(name, _)| files.tap(name)).collect(),
@@ -229,6 +232,27 @@ impl World {
         let mut command = Command::new(&self.program);
         command.args(arguments).arg("--config").arg(&self.operator_config);
         Ok(self.lab.host(OPERATOR.0)?.within(|| run_to_end(&mut command))??)
+    }
+
+    /// Sets the round trips between a signer and the guard nodes to `extra` more than usual.
+    pub(super) fn delay_signer(&self, signer: usize, extra: Duration) -> Outcome<()> {
+        let (host, own_region) = SIGNERS[signer];
+        for (_, node, region) in NODES {
+            let usual = if region == own_region { Duration::ZERO } else { self.rtt };
+            let line = LineSettings::delay((usual + extra) / 2);
+            self.lab.shape(host, node, line)?;
+            self.lab.shape(node, host, line)?;
+        }
+        Ok(())
+    }
+
+    /// Sets the round trips between the region of a guard node and the others to `extra` more than usual.
+    pub(super) fn delay_site(&self, node: usize, extra: Duration) -> Outcome<()> {
+        let (_, _, site) = NODES[node];
+        for (_, _, region) in NODES.iter().filter(|(_, _, region)| *region != site) {
+            self.lab.rtt(site, region, self.rtt + extra)?;
+        }
+        Ok(())
     }
 
     /// Corrects the network for the delay that this busy machine adds to each packet.

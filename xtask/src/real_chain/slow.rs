@@ -1,0 +1,140 @@
+//! `--slow`: the holder keeps signing, but its votes miss the commits. The lease must move, with the right reason.
+//!
+//! Each node has its own vote extensions. Otherwise, the standby's node would also send the holder's precommits.
+
+use std::path::Path;
+use std::time::Duration;
+
+use interlock_testkit::cluster::{Cluster, KEY_NAME};
+use interlock_testkit::cometbft::{Layout, NodeHome, PLAIN_NODES, set_value};
+use interlock_testkit::wait::{Seen, wait_until};
+use serde::Serialize;
+use serde_json::json;
+
+use super::world::{World, node_of};
+use super::{Options, Progress, ledger};
+use crate::Outcome;
+use crate::bench::slow_syncs;
+
+const SYNC_DELAY: Duration = Duration::from_millis(550);
+/// A node pauses this long whenever it has nothing to send to a peer. It still receives everything in time.
+const GOSSIP_PAUSE: &str = "peer_gossip_sleep_duration";
+const HEIGHTS_UNTIL_MOVED: u64 = 20;
+/// After the failover, this many commits must all have our vote, while the fault lasts.
+const HEIGHTS_AFTER: u64 = 15;
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Serialize)]
+struct Failover {
+    reason: String,
+    missed_heights: usize,
+}
+
+/// Sets blocks of about one second, and gives each signer a witness.
+pub(super) fn configure(layout: &Layout, cluster: &Cluster, cluster_home: &Path) -> Outcome<()> {
+    for home in layout.homes() {
+        set_time(home, "timeout_commit", "700ms")?;
+    }
+
+    let rpc = layout.home(PLAIN_NODES[0])?.rpc.address();
+    for signer in cluster.signer_names() {
+        let path = cluster_home.join(signer).join("signer.toml");
+        let text = std::fs::read_to_string(&path)?;
+        std::fs::write(path, format!("{text}\n[key.witness]\nrpc_addresses = [\"http://{rpc}\"]\n"))?;
+    }
+    Ok(())
+}
+
+pub(super) fn story(
+    progress: &Progress,
+    interlock: &Path,
+    node: &Path,
+    directory: &Path,
+    options: &Options,
+) -> Outcome<()> {
+    let mut world = World::start(interlock, node, directory, false, options)?;
+    let failovers = [votes_not_included(progress, &mut world)?, slow_disk(progress, &mut world)?];
+
+    println!("{}", json!({"cometbft": progress.version, "failovers": failovers}));
+    let problems = ledger::read(&world)?.problems();
+    if problems.is_empty() { Ok(()) } else { Err(problems.join("\n").into()) }
+}
+
+/// The restart of the holder's node would move the lease. So the standby's node gets the fault, and then the lease.
+fn votes_not_included(progress: &Progress, world: &mut World) -> Outcome<Failover> {
+    let signer = world.wait_until_healthy()?.candidate;
+    restart_node(world, &signer, "30s")?;
+    let healthy = world.wait_until_healthy()?;
+    progress.say(&format!("{healthy}; next: {signer} gets the lease, but its node sends votes late"));
+    world.cluster.operate(&["failover", KEY_NAME, "--to", &signer, "--reason", "test"])?;
+
+    let failover =
+        await_failover(world, healthy.height, healthy.epoch + 2, "automatic: votes not included: ")?;
+    progress.say(&format!("{failover:?}"));
+    restart_node(world, &signer, "25ms")?;
+    Ok(failover)
+}
+
+fn slow_disk(progress: &Progress, world: &mut World) -> Outcome<Failover> {
+    // The second wait gives the restarted node some heights to settle.
+    world.wait_until_healthy()?;
+    let healthy = world.wait_until_healthy()?;
+    progress.say(&format!("{healthy}; next: each sync of the holder takes {SYNC_DELAY:?}"));
+    let log = world.cluster.log("strace");
+    let _tracer = slow_syncs(world.cluster.signer_process(&healthy.holder)?, SYNC_DELAY, &log)?;
+
+    let reason = format!("automatic: holder slow: a sync on {} takes ", healthy.holder);
+    await_failover(world, healthy.height, healthy.epoch + 1, &reason)
+}
+
+/// Waits for the lease of `epoch`, whose reason must start with `expected`. It must then stay, and miss no block.
+fn await_failover(world: &World, fault_height: u64, epoch: u64, expected: &str) -> Outcome<Failover> {
+    let mut height = fault_height;
+    while world.cluster.key()?.epoch < epoch && height < fault_height + HEIGHTS_UNTIL_MOVED {
+        height = await_block_after(world, height)?;
+    }
+    // The height after the newest block may have begun under the old holder.
+    let moved_height = height + 1;
+    let last_height = moved_height + HEIGHTS_AFTER;
+    await_block_after(world, last_height)?;
+
+    let mut missed = Vec::new();
+    for height in fault_height..=last_height {
+        if !world.is_on_chain(height)? {
+            missed.push(height);
+        }
+    }
+    let reason = world.cluster.automatic_reasons()?.pop().unwrap_or_default();
+    let found = world.cluster.key()?.epoch;
+    if found != epoch || !reason.starts_with(expected) {
+        return Err(format!(
+            "expected lease epoch {epoch} for {expected:?}, found {found} for {reason:?}; missed: {missed:?}"
+        )
+        .into());
+    }
+    if missed.iter().any(|height| *height > moved_height) {
+        return Err(format!("the lease moved at height {moved_height}, but {missed:?} lack our vote").into());
+    }
+    Ok(Failover { reason, missed_heights: missed.len() })
+}
+
+fn await_block_after(world: &World, height: u64) -> Outcome<u64> {
+    let observer = world.observer()?;
+    Ok(wait_until(&format!("a block after height {height}"), TIMEOUT, || match observer.status() {
+        Ok(status) if status.height > height => Seen::Done(status.height),
+        other => Seen::Pending(format!("{other:?}")),
+    })?)
+}
+
+fn restart_node(world: &mut World, signer: &str, gossip_pause: &str) -> Outcome<()> {
+    let node = node_of(signer);
+    world.network.kill(node)?;
+    set_time(world.network.layout().home(node)?, GOSSIP_PAUSE, gossip_pause)?;
+    Ok(world.network.start(node)?)
+}
+
+fn set_time(home: &NodeHome, setting: &str, time: &str) -> Outcome<()> {
+    let path = home.directory.join("config/config.toml");
+    let text = set_value(&std::fs::read_to_string(&path)?, "consensus", setting, &format!("{time:?}"))?;
+    Ok(std::fs::write(path, text)?)
+}
