@@ -25,6 +25,7 @@ jobs:
           - --only power-cuts,power-cuts-ext4,power-cuts-xfs,bench-gate
           - --only planted-bugs
           - --only simulation,new-seeds-simulation
+          - --only slow-parts,chain-slow
           - --only solana
     runs-on: ubuntu-24.04
     timeout-minutes: 360

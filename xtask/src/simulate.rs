@@ -10,6 +10,9 @@ pub(crate) struct Options {
     /// The first seed, and the one after the last
     #[arg(long, value_name = "A..B", default_value = "1..101")]
     seeds: String,
+    /// Instead of seeds, make one part slow at a time. Draws target/slow-parts.svg
+    #[arg(long, conflicts_with_all = ["seeds", "within", "keep", "output"])]
+    slow: bool,
     /// Start no new seed after this time
     #[arg(long, value_name = "SECONDS")]
     within: Option<u64>,
@@ -35,7 +38,12 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
     } else {
         Command::new(program::build("interlock-turmoil", Profile::Dev)?)
     };
-    command.args(["run", "--seeds", &options.seeds, "--jobs", &options.jobs.to_string()]);
+    if options.slow {
+        command.args(["sweep", "--plot", "target/slow-parts.svg"]);
+    } else {
+        command.args(["run", "--seeds", &options.seeds]);
+    }
+    command.args(["--jobs", &options.jobs.to_string()]);
     command.args(options.within.iter().flat_map(|within| ["--within".to_owned(), within.to_string()]));
     if let Some(keep) = &options.keep {
         command.arg("--keep").arg(keep);
@@ -44,5 +52,5 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
         command.args(["--output", "json"]);
     }
     let status = command.current_dir(workspace_root()).status()?;
-    if status.success() { Ok(()) } else { Err(format!("a seed failed, or none was run ({status})").into()) }
+    if status.success() { Ok(()) } else { Err(format!("a run failed, or none was run ({status})").into()) }
 }

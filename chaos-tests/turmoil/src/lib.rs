@@ -28,6 +28,7 @@ mod plan;
 mod restored;
 mod second_veto;
 mod seeds;
+pub mod slow;
 mod taken_over;
 mod taps;
 mod trace;

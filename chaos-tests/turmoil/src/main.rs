@@ -1,8 +1,9 @@
 //! `interlock-turmoil run --seeds A..B` and `interlock-turmoil one --seed N`.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a command line tool for developers prints")]
 
-use interlock_turmoil::{Asked, Files, run, run_seeds};
+use interlock_turmoil::{Asked, Files, run, run_seeds, slow};
 use std::collections::BTreeMap;
+use std::num::NonZeroUsize;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -10,9 +11,13 @@ use std::time::Duration;
 const USAGE: &str = "\
 usage: interlock-turmoil run --seeds A..B [--jobs N] [--within SECONDS] [--keep DIR] [--output json]
        interlock-turmoil one --seed N [--trace FILE] [--history FILE]
+       interlock-turmoil slow --case 'PART PLACE DELAY_MS COURSE [five]' [--trace FILE]
+       interlock-turmoil sweep [--only TEXT] [--every N] [--jobs N] [--plot FILE]
 
 run   many seeds, each in a process of its own; a failing one leaves its trace and its history in DIR
 one   one seed; its outcome is one line of JSON
+slow  one slow part; its outcome is one line of JSON
+sweep the slow parts at all delays, or each Nth of those with this text
 ";
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
@@ -22,6 +27,8 @@ fn main() -> ExitCode {
     let done = match arguments.split_first() {
         Some((verb, rest)) if verb == "run" => many(rest),
         Some((verb, rest)) if verb == "one" => one(rest),
+        Some((verb, rest)) if verb == "slow" => one_slow_part(rest),
+        Some((verb, rest)) if verb == "sweep" => sweep(rest),
         _ => Err(USAGE.into()),
     };
     match done {
@@ -52,6 +59,31 @@ fn one(arguments: &[String]) -> Outcome<bool> {
     let outcome = run(seed, &Files { trace: path("--trace"), history: path("--history") })?;
     println!("{}", serde_json::json!(outcome));
     Ok(outcome.violations.is_empty())
+}
+
+fn one_slow_part(arguments: &[String]) -> Outcome<bool> {
+    let options = options(arguments, &["--case", "--trace"])?;
+    let outcome =
+        slow::run(options.get("--case").ok_or(USAGE)?.parse()?, options.get("--trace").map(Path::new))?;
+    println!("{}", serde_json::json!(outcome));
+    Ok(outcome.violations.is_empty())
+}
+
+fn sweep(arguments: &[String]) -> Outcome<bool> {
+    let options = options(arguments, &["--only", "--every", "--jobs", "--plot"])?;
+    let number = |name| options.get(name).map_or(Ok(NonZeroUsize::MIN), |text| text.parse());
+    let is_chosen =
+        |case: &slow::Case| options.get("--only").is_none_or(|text| case.to_string().contains(text));
+    let cases: Vec<_> =
+        slow::Case::all().into_iter().filter(is_chosen).step_by(number("--every")?.get()).collect();
+
+    let outcomes = slow::sweep(&std::env::current_exe()?, &cases, number("--jobs")?.get());
+    if let Some(path) = options.get("--plot") {
+        std::fs::write(path, slow::plot(&outcomes))?;
+    }
+    let failed = outcomes.iter().filter(|(_, outcome)| !outcome.violations.is_empty()).count();
+    println!("{} passed, {failed} failed", outcomes.len() - failed);
+    Ok(!outcomes.is_empty() && failed == 0)
 }
 
 fn many(arguments: &[String]) -> Outcome<bool> {

@@ -45,6 +45,10 @@ pub(crate) struct Plan {
     pub(crate) outlasts_thief: bool,
     /// Entries between two snapshots.
     pub(crate) snapshot_every_entries: u64,
+    /// Each signer of CometBFT keys also serves a program with a generic key.
+    pub(crate) has_program: bool,
+    /// One step of the simulation, ms.
+    pub(crate) tick_ms: u64,
 }
 
 impl Plan {
@@ -76,6 +80,8 @@ impl Plan {
             outlasts_thief: matches!(seed % 128, 9 | 15),
             windows: (0..keys).map(|_| if random.one_in(4) { 4 } else { 0 }).collect(),
             snapshot_every_entries: if random.one_in(2) { 60 } else { 20_000 },
+            has_program: false,
+            tick_ms: 1,
         };
         if plan.validators > 0 {
             // As many hosts as without validators, or it would take longer.

@@ -4,7 +4,7 @@
 
 use crate::dials::{Dials, Most};
 use sha2::{Digest as _, Sha256};
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write as _};
 use std::fs::File;
@@ -20,6 +20,8 @@ const INSTALLED: &str = "a snapshot of another node is installed";
 const PARTS: &str = "interlock::parts";
 /// Followers log here each commit that they conclude, and signers each answer of a follower that gave permits.
 const FOLLOWER: &str = "interlock::follower";
+/// The leader logs here what each signer has measured.
+const TRIAL: &str = "interlock::trial";
 /// Longest value of a field in a line, characters.
 const VALUE_CHARS_MAX: usize = 160;
 
@@ -34,6 +36,8 @@ struct Trace {
     failed: bool,
     dials: Dials,
     installed: u64,
+    /// The lines about leases that moved.
+    moves: Vec<String>,
     follower_commits: u64,
     follower_approvals: u64,
     /// The parts that each pair of nonces made.
@@ -42,6 +46,7 @@ struct Trace {
 
 thread_local! {
     static TRACE: RefCell<Trace> = RefCell::new(Trace::default());
+    static HAS_NETWORK: Cell<bool> = const { Cell::new(true) };
 }
 
 /// Begins the trace of this process, in a file if one is given.
@@ -56,6 +61,16 @@ pub(crate) fn begin(path: Option<&Path>) -> std::io::Result<()> {
     TRACE.with_borrow_mut(|trace| trace.file = file);
     tracing::subscriber::set_global_default(Collector).expect("a process has one trace");
     Ok(())
+}
+
+/// Leaves the messages of the network out, which saves time. Call it before the first one.
+pub(crate) fn skip_network() {
+    HAS_NETWORK.set(false);
+}
+
+/// The leases that moved since the last call.
+pub(crate) fn take_moves() -> Vec<String> {
+    TRACE.with_borrow_mut(|trace| std::mem::take(&mut trace.moves))
 }
 
 /// The simulated time of the lines to come, ms.
@@ -140,9 +155,10 @@ fn is_of_network(metadata: &Metadata<'_>) -> bool {
 impl Subscriber for Collector {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         if is_of_network(metadata) {
-            return metadata.is_event() || metadata.name() == "node";
+            return (metadata.is_event() && HAS_NETWORK.get()) || metadata.name() == "node";
         }
-        let is_wanted = *metadata.level() <= Level::INFO || [PARTS, FOLLOWER].contains(&metadata.target());
+        let is_wanted =
+            *metadata.level() <= Level::INFO || [PARTS, FOLLOWER, TRIAL].contains(&metadata.target());
         metadata.is_event() && metadata.target().starts_with("interlock") && is_wanted
     }
 
@@ -186,6 +202,9 @@ impl Subscriber for Collector {
                 trace.network_sends(&fields.rest);
             }
             trace.installed += u64::from(!fields.of_network && fields.message == INSTALLED);
+            if fields.message == "lease moved" {
+                trace.moves.extend(fields.rest.split_once(" cause=").map(|(_, cause)| cause.to_owned()));
+            }
             if event.metadata().target() == FOLLOWER {
                 trace.follower_commits += u64::from(fields.message == "commit concluded");
                 trace.follower_approvals += u64::from(fields.message == "follower answered");

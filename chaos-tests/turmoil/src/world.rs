@@ -22,8 +22,8 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::{Duration, UNIX_EPOCH};
 
-/// One step of the simulation.
-const TICK: Duration = Duration::from_millis(1);
+/// Latency between a signer and the guard node beside it.
+const BESIDE: Duration = Duration::from_millis(1);
 /// Until when every key must have signed for the first time, ms.
 const BEGINNING_MS: u64 = 30_000;
 /// How long after healing every key must have signed again, ms. The longest pause of the failure detector for a signer
@@ -98,7 +98,10 @@ pub fn run(seed: u64, files: &Files<'_>) -> Result<Outcome, WorldError> {
     let entropy = entropy::take(seed);
     trace::begin(files.trace).map_err(|error| failed("its trace", &error))?;
     let directory = tempfile::tempdir().map_err(|error| failed("its directory", &error))?;
-    let mut world = World::create(seed, directory.path()).map_err(|error| failed("its hosts", &error))?;
+    let (plan, random) = Plan::of(seed, BROKEN_MS);
+    let mut world =
+        World::create(plan, random, directory.path()).map_err(|error| failed("its hosts", &error))?;
+    world.start_hosts();
     let mut outcome = Outcome { seed, ..Outcome::default() };
     let stepped = world.live(&mut outcome).map_err(|error| failed("its course", &error))?;
     let history = judge(&world, &stepped, &mut outcome);
@@ -114,8 +117,12 @@ pub fn run(seed: u64, files: &Files<'_>) -> Result<Outcome, WorldError> {
 }
 
 impl World<'_> {
-    fn create(seed: u64, directory: &Path) -> Result<Self, Box<dyn std::error::Error>> {
-        let (plan, random) = Plan::of(seed, BROKEN_MS);
+    pub(crate) fn create(
+        plan: Plan,
+        random: SplitMix,
+        directory: &Path,
+    ) -> Result<Self, Box<dyn std::error::Error>> {
+        let seed = plan.seed;
         trace::note(format_args!("{plan:?}"));
         let authority = Authority::new(&directory.join("pki"));
         let key = |index| Key::create(seed, index, key_name(index), directory);
@@ -144,7 +151,7 @@ impl World<'_> {
             .collect();
         let disk_operations = vec![0; guards.len() + signers.len()];
         let signed = signers.iter().map(|_| SignedSoFar::default()).collect();
-        let mut world = World {
+        Ok(World {
             sim: simulation(&plan),
             plan,
             random,
@@ -166,12 +173,10 @@ impl World<'_> {
             disk_operations,
             signed,
             violations: Vec::new(),
-        };
-        world.start_hosts();
-        Ok(world)
+        })
     }
 
-    fn start_hosts(&mut self) {
+    pub(crate) fn start_hosts(&mut self) {
         for guard in &self.guards {
             let Guard { disk, config, health, clock, .. } = guard;
             let (disk, config) = (disk.clone(), config.clone());
@@ -204,7 +209,7 @@ impl World<'_> {
         self.sim.host("operator", self.operator.process());
         let sites = self.signers.iter().zip(self.guards.iter().cycle());
         for (signer, guard) in sites.filter(|_| self.plan.has_sites) {
-            self.sim.set_link_latency(signer.name.as_str(), guard.name.as_str(), TICK);
+            self.sim.set_link_latency(signer.name.as_str(), guard.name.as_str(), BESIDE);
         }
     }
 
@@ -423,7 +428,7 @@ fn simulation<'a>(plan: &Plan) -> turmoil::Sim<'a> {
         .rng_seed(plan.seed)
         // As the clock of the standard library has it.
         .epoch(UNIX_EPOCH)
-        .tick_duration(TICK)
+        .tick_duration(Duration::from_millis(plan.tick_ms))
         .simulation_duration(Duration::from_secs(24 * 3600))
         .min_message_latency(Duration::from_millis(plan.latency_ms.0))
         .max_message_latency(Duration::from_millis(plan.latency_ms.1))

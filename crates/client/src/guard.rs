@@ -59,8 +59,8 @@ pub struct GuardClient {
 pub type Guard = GuardClient;
 
 impl GuardClient {
-    /// A client of this cluster. `attempt_timeout` limits the wait for one node, so that a paused leader does not use
-    /// up the whole deadline of a request.
+    /// A client of this cluster. After `attempt_timeout`, other nodes are asked too, so that a paused leader does not
+    /// use up the whole deadline of a request.
     pub fn new(
         leader: LeaderClient,
         cluster: ClusterId,

@@ -14,6 +14,8 @@ pub struct GuardSessions(Arc<Mutex<Inner>>);
 struct Inner {
     open: BTreeMap<u64, bool>,
     leader_answered_at: Option<Instant>,
+    /// The nodes that say that they lead, in the order in which they began to say it.
+    claims: Vec<u64>,
 }
 
 impl GuardSessions {
@@ -33,6 +35,18 @@ impl GuardSessions {
 
     pub(crate) fn set(&self, node_id: u64, open: bool) {
         self.inner().open.entry(node_id).and_modify(|session| *session = open);
+        self.record_claim(node_id, false);
+    }
+
+    /// Records whether a node says that it leads. Returns whether it is the newest one to say so. Behind a slow link,
+    /// the claims of an old leader still arrive after those of the new one.
+    pub(crate) fn record_claim(&self, node_id: u64, leads: bool) -> bool {
+        let Inner { open, claims, .. } = &mut *self.inner();
+        claims.retain(|known| open.contains_key(known) && (leads || *known != node_id));
+        if leads && !claims.contains(&node_id) {
+            claims.push(node_id);
+        }
+        claims.last() == Some(&node_id)
     }
 
     pub(crate) fn record_leader(&self, at: Instant) {
@@ -53,6 +67,15 @@ impl GuardSessions {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_late_claim_of_an_old_leader_does_not_count_while_a_newer_one_stands() {
+        let sessions = GuardSessions::default();
+        sessions.follow(&BTreeSet::from([1, 2]));
+        let claims = [(1, true), (2, true), (1, true), (2, true), (2, false), (1, true)];
+        let counted = claims.map(|(node_id, leads)| sessions.record_claim(node_id, leads));
+        assert_eq!(counted, [true, true, false, true, false, true]);
+    }
 
     #[test]
     fn a_new_list_keeps_open_sessions_and_a_removed_node_does_not_return() {

@@ -23,6 +23,8 @@ const REST_MAX: Duration = Duration::from_millis(500);
 pub(crate) struct Heartbeats {
     /// Shows when there may be urgent news.
     pub(crate) changes: watch::Receiver<Vec<KeyHealth>>,
+    /// The results that the next heartbeat carries.
+    pub(crate) trials: Vec<v1::TrialResult>,
     health: watch::Receiver<Vec<KeyHealth>>,
     report: watch::Receiver<SignerReport>,
     sequence: u64,
@@ -46,6 +48,7 @@ impl Heartbeats {
         let now = Instant::now();
         Self {
             changes: health.clone(),
+            trials: Vec::new(),
             health,
             report,
             sequence: 0,
@@ -90,6 +93,7 @@ impl Heartbeats {
             key_store_token_expires_at: self.token_expires_at,
             report: self.new_report(self.sent_at),
             approvals_can_wait,
+            trials: std::mem::take(&mut self.trials),
             ..Default::default()
         }
     }

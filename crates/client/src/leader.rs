@@ -4,10 +4,12 @@
 //! process. After a timeout, a broken connection or any other status, the outcome is unknown.
 
 use crate::channels::{Channels, OTHER_PORT, is_other_port, status_text};
+use futures::future::select_all;
 use interlock_proto::not_committed_of;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::pin::Pin;
 use std::time::Duration;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
@@ -35,7 +37,7 @@ pub enum Repeat {
 #[derive(Debug, Clone, Copy)]
 pub struct CallLimits {
     pub deadline: Instant,
-    /// Longest wait for one node.
+    /// After this wait for one node, other nodes are asked too, if the call may be repeated.
     pub attempt_timeout: Duration,
     pub repeat: Repeat,
 }
@@ -65,24 +67,34 @@ pub enum CallOutcome<T> {
     },
 }
 
+#[derive(Clone)]
 enum Failure {
-    NotCommitted { leader: Option<u64>, message: String },
-    NeverSent { message: String },
+    NotCommitted {
+        leader: Option<u64>,
+        message: String,
+    },
+    NeverSent {
+        message: String,
+    },
     Rejected(Status),
-    Unknown { message: String },
+    Unknown {
+        message: String,
+    },
+    /// No answer yet. The node may be only slow, so other calls still begin there.
+    Timeout,
 }
 
 /// Sends calls to the current leader. Cheap to clone. Clones share what they learn about the leader.
 #[derive(Debug, Clone)]
 pub struct LeaderClient {
     channels: Channels,
-    leader: Arc<Mutex<Option<u64>>>,
+    leader: watch::Sender<Option<u64>>,
 }
 
 impl LeaderClient {
     /// A client that does not know the leader yet.
     pub fn new(channels: Channels) -> Self {
-        Self { channels, leader: Arc::default() }
+        Self { channels, leader: watch::Sender::default() }
     }
 
     pub fn channels(&self) -> &Channels {
@@ -90,23 +102,29 @@ impl LeaderClient {
     }
 
     pub fn leader(&self) -> Option<u64> {
-        *self.leader.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.leader.borrow()
     }
 
     /// Stores a node that reports to be the leader.
     pub(crate) fn remember(&self, leader: u64) {
-        *self.leader.lock().unwrap_or_else(PoisonError::into_inner) = Some(leader);
+        self.leader.send_if_modified(|known| known.replace(leader) != Some(leader));
     }
 
     fn forget(&self, node_id: u64) {
-        let mut leader = self.leader.lock().unwrap_or_else(PoisonError::into_inner);
-        if *leader == Some(node_id) {
-            *leader = None;
-        }
+        self.leader.send_if_modified(|known| known.take_if(|leader| *leader == node_id).is_some());
+    }
+
+    /// Waits until a session or another call finds a new leader that is not this node.
+    async fn other_leader(&self, node_id: u64) {
+        let mut leader = self.leader.subscribe();
+        while leader.changed().await.is_ok() && self.leader().is_none_or(|leader| leader == node_id) {}
     }
 
     /// Calls the leader until it answers or the deadline passes. `call` gets the channel of one node and runs once for
     /// each attempt. Every attempt must send the same request.
+    ///
+    /// No attempt is given up before the deadline. If one takes long and the call may be repeated, other nodes are
+    /// asked in addition. The first answer counts.
     pub async fn call<T, F, Fut>(&self, limits: CallLimits, call: F) -> CallOutcome<T>
     where
         F: Fn(Channel) -> Fut,
@@ -115,41 +133,136 @@ impl LeaderClient {
         // After the deadline, the search asks no node.
         let _late = tokio::time::timeout_at(limits.deadline, self.channels.ready()).await;
         let mut search = Search::new(self);
-        let mut unknown: Option<String> = None;
-        // The newest error of each node. So one wrongly configured node cannot hide why the others did not answer.
-        let mut not_committed: BTreeMap<u64, String> = BTreeMap::new();
-        loop {
-            let Some((node_id, channel)) = search.next(limits).await else {
-                return match unknown {
-                    Some(message) => CallOutcome::Unknown { message },
-                    None => CallOutcome::NotCommitted { message: join_reasons(not_committed) },
-                };
+        let mut attempts = Attempts { client: self, open: Vec::new(), failures: Failures::default() };
+
+        while attempts.may_add(limits.repeat) {
+            let next = tokio::select! {
+                biased;
+                next = search.next(limits) => next,
+                Some(answer) = attempts.first_answer() => return attempts.answered(answer),
             };
+            let Some((node_id, channel)) = next else { break };
+
             let asked_at = Instant::now();
-            let until = limits.deadline.min(asked_at + limits.attempt_timeout);
-            let failure = match tokio::time::timeout_at(until, call(channel)).await {
-                Ok(Ok(response)) => {
-                    self.remember(node_id);
-                    let after_unknown = unknown.is_some();
-                    return CallOutcome::Answered { answer: response.into_inner(), after_unknown };
-                }
-                Ok(Err(status)) => classify(node_id, self.channels.address(node_id).as_deref(), status),
-                Err(_) => Failure::Unknown { message: format!("guard node {node_id}: timeout") },
+            let may_overlap = limits.repeat == Repeat::Always;
+            let until = if may_overlap {
+                limits.deadline.min(asked_at + limits.attempt_timeout)
+            } else {
+                limits.deadline
+            };
+            let was_leader = self.leader() == Some(node_id);
+            attempts.open.push((node_id, Box::pin(call(channel))));
+            let failure = tokio::select! {
+                biased;
+                ended = attempts.answer_or_failure_of(node_id) => match ended {
+                    Ok(answer) => return attempts.answered(answer),
+                    Err(failure) => failure,
+                },
+                () = tokio::time::sleep_until(until) => Failure::Timeout,
+                () = self.other_leader(node_id), if may_overlap && was_leader => Failure::Timeout,
             };
             tracing::debug!(node = node_id, outcome = failure.word(), "attempt failed");
             search.learn(node_id, &failure, asked_at.elapsed());
-            match failure {
-                Failure::NotCommitted { message, .. } | Failure::NeverSent { message } => {
-                    not_committed.insert(node_id, message);
-                }
-                Failure::Rejected(status) => {
-                    return CallOutcome::Rejected { status, after_unknown: unknown.is_some() };
-                }
-                Failure::Unknown { message } if limits.repeat == Repeat::IfNotCommitted => {
-                    return CallOutcome::Unknown { message };
-                }
-                Failure::Unknown { message } => unknown = Some(message),
+        }
+
+        match tokio::time::timeout_at(limits.deadline, attempts.first_answer()).await {
+            Ok(Some(answer)) => attempts.answered(answer),
+            Ok(None) | Err(_) => attempts.unanswered(),
+        }
+    }
+}
+
+/// The attempts of one call.
+struct Attempts<'a, Fut> {
+    client: &'a LeaderClient,
+    /// Each with its node. Any of them may be committed.
+    open: Vec<(u64, Pin<Box<Fut>>)>,
+    failures: Failures,
+}
+
+impl<T, Fut: Future<Output = Result<Response<T>, Status>>> Attempts<'_, Fut> {
+    fn may_be_committed(&self) -> bool {
+        self.failures.unknown.is_some() || !self.open.is_empty()
+    }
+
+    fn may_add(&self, repeat: Repeat) -> bool {
+        self.failures.rejected.is_none() && (repeat == Repeat::Always || !self.may_be_committed())
+    }
+
+    /// Waits for the end of an open attempt. There must be one. If this wait is canceled, all stay open.
+    async fn next_end(&mut self) -> Result<T, (u64, Failure)> {
+        let (result, index, _) = select_all(self.open.iter_mut().map(|(_, attempt)| attempt)).await;
+        let (node_id, _) = self.open.remove(index);
+        match result {
+            Ok(response) => {
+                self.client.remember(node_id);
+                Ok(response.into_inner())
             }
+            Err(status) => {
+                let failure = classify(node_id, self.client.channels.address(node_id).as_deref(), status);
+                self.failures.record(node_id, failure.clone());
+                Err((node_id, failure))
+            }
+        }
+    }
+
+    /// `None`: all attempts have failed.
+    async fn first_answer(&mut self) -> Option<T> {
+        while !self.open.is_empty() {
+            if let Ok(answer) = self.next_end().await {
+                return Some(answer);
+            }
+        }
+        None
+    }
+
+    /// Waits for an answer of any node, or for a failure of this one. It must have an open attempt.
+    async fn answer_or_failure_of(&mut self, node_id: u64) -> Result<T, Failure> {
+        loop {
+            match self.next_end().await {
+                Ok(answer) => return Ok(answer),
+                Err((failed, failure)) if failed == node_id => return Err(failure),
+                Err(_) => {}
+            }
+        }
+    }
+
+    fn answered(&self, answer: T) -> CallOutcome<T> {
+        CallOutcome::Answered { answer, after_unknown: self.may_be_committed() }
+    }
+
+    fn unanswered(mut self) -> CallOutcome<T> {
+        for (node_id, _) in self.open {
+            self.client.forget(node_id);
+            self.failures.record(node_id, Failure::Timeout);
+        }
+        let Failures { rejected, unknown, not_committed } = self.failures;
+        match (rejected, unknown) {
+            (Some(status), unknown) => CallOutcome::Rejected { status, after_unknown: unknown.is_some() },
+            (None, Some(message)) => CallOutcome::Unknown { message },
+            (None, None) => CallOutcome::NotCommitted { message: join_reasons(not_committed) },
+        }
+    }
+}
+
+/// How the attempts of one call have failed.
+#[derive(Default)]
+struct Failures {
+    rejected: Option<Status>,
+    unknown: Option<String>,
+    /// The newest error of each node. So one wrongly configured node cannot hide why the others did not answer.
+    not_committed: BTreeMap<u64, String>,
+}
+
+impl Failures {
+    fn record(&mut self, node_id: u64, failure: Failure) {
+        match failure {
+            Failure::NotCommitted { message, .. } | Failure::NeverSent { message } => {
+                self.not_committed.insert(node_id, message);
+            }
+            Failure::Rejected(status) => self.rejected = Some(status),
+            Failure::Unknown { message } => self.unknown = Some(message),
+            Failure::Timeout => self.unknown = Some(format!("guard node {node_id}: timeout")),
         }
     }
 }
@@ -161,6 +274,7 @@ impl Failure {
             Self::NeverSent { .. } => "never sent",
             Self::Rejected(_) => "rejected",
             Self::Unknown { .. } => "unknown",
+            Self::Timeout => "timeout",
         }
     }
 }
@@ -265,7 +379,11 @@ impl<'a> Search<'a> {
 
     /// After a failed attempt, decides which node to ask next, which to avoid, and whether to pause first.
     fn learn(&mut self, node_id: u64, failure: &Failure, took: Duration) {
-        self.client.forget(node_id);
+        if matches!(failure, Failure::Timeout) {
+            self.hint = self.client.leader();
+        } else {
+            self.client.forget(node_id);
+        }
         match failure {
             Failure::NotCommitted { leader: Some(leader), .. }
                 if *leader != node_id
@@ -280,7 +398,7 @@ impl<'a> Search<'a> {
                 self.hints_at_once = 0;
                 self.pause = true;
             }
-            Failure::NeverSent { .. } | Failure::Unknown { .. } => {
+            Failure::NeverSent { .. } | Failure::Unknown { .. } | Failure::Timeout => {
                 let until = Instant::now() + took.max(BACKOFF_MAX) * SUSPICION_ATTEMPTS;
                 let first = self.suspects.insert(node_id, until).is_none();
                 // Ask the other nodes immediately, but pause before a second round.
@@ -316,7 +434,7 @@ mod tests {
             asked.push(node_id);
             let failure = if node_id == 2 {
                 tokio::time::sleep(attempt_timeout).await;
-                Failure::Unknown { message: "silent".to_owned() }
+                Failure::Timeout
             } else {
                 // Until the election ends, followers name the old leader.
                 Failure::NotCommitted { leader: Some(2), message: "not the leader".to_owned() }
@@ -325,6 +443,61 @@ mod tests {
         }
         assert_eq!(asked[0], 2);
         assert!(asked.len() > 5 && !asked[1..].contains(&2), "{asked:?}");
+    }
+
+    /// Node 2 leads, and is asked first. Each attempt ends as `attempt` says for its number.
+    async fn call_with(
+        repeat: Repeat,
+        attempt: impl Fn(u32) -> (u64, Result<(), Status>),
+    ) -> CallOutcome<()> {
+        let client = client();
+        client.remember(2);
+        let deadline = Instant::now() + Duration::from_secs(2);
+        let limits = CallLimits { deadline, attempt_timeout: Duration::from_millis(400), repeat };
+        let count = std::cell::Cell::new(0);
+        let call = |_| {
+            let (after_ms, result) = attempt(count.replace(count.get() + 1));
+            async move {
+                tokio::time::sleep(Duration::from_millis(after_ms)).await;
+                result.map(Response::new)
+            }
+        };
+        client.call(limits, call).await
+    }
+
+    fn not_the_leader() -> Status {
+        interlock_proto::not_committed(&interlock_proto::NotCommitted {
+            leader: Some(2),
+            message: String::new(),
+        })
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_answer_counts_until_the_deadline_whatever_the_other_nodes_say() {
+        for other in [not_the_leader(), Status::permission_denied(""), Status::internal("")] {
+            for repeat in [Repeat::Always, Repeat::IfNotCommitted] {
+                for after_ms in (10..2_000).step_by(90) {
+                    let attempt =
+                        |number| if number == 0 { (after_ms, Ok(())) } else { (40, Err(other.clone())) };
+                    let outcome = call_with(repeat, attempt).await;
+                    assert!(matches!(outcome, CallOutcome::Answered { .. }), "{after_ms} ms: {outcome:?}");
+                }
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_attempt_that_is_still_open_has_an_unknown_outcome() {
+        let beside_open = |other: Result<(), Status>| {
+            call_with(
+                Repeat::Always,
+                move |number| if number == 0 { (9_000, Ok(())) } else { (1, other.clone()) },
+            )
+        };
+        assert!(matches!(beside_open(Ok(())).await, CallOutcome::Answered { after_unknown: true, .. }));
+        assert!(matches!(beside_open(Err(not_the_leader())).await, CallOutcome::Unknown { .. }));
+        let rejected = beside_open(Err(Status::permission_denied(""))).await;
+        assert!(matches!(rejected, CallOutcome::Rejected { after_unknown: true, .. }));
     }
 
     /// The port for peers does not have the services for clients, and its error does not say so.

@@ -55,5 +55,5 @@ pub use operator_keys::Rules;
 pub use operator_many::Changes;
 pub use report::{report, takes_reports};
 pub use reserve::{ReleaseOutcome, ReserveOutcome};
-pub use session::{SessionIdentity, SessionSettings, Sessions};
+pub use session::{SessionIdentity, SessionSettings, Sessions, Trial};
 pub use view::{DrainOrder, KeyView};

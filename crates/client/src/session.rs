@@ -9,14 +9,15 @@ use crate::heartbeats::Heartbeats;
 use crate::key_health::KeyHealth;
 use crate::leader::LeaderClient;
 use crate::view::{DrainOrder, KeyView, Merged};
+use futures::future::BoxFuture;
 use interlock_core::{ClusterId, Epoch, Incarnation, KeyId};
-use interlock_health::SignerReport;
+use interlock_health::{REPORT_KEYS_MAX, SignerReport};
 use interlock_proto::ConversionError;
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
 use interlock_proto::v1::{self, session_event, session_request};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -81,6 +82,13 @@ struct Shared {
 struct KeyNews {
     view: watch::Sender<Option<KeyView>>,
     drain: watch::Sender<Option<DrainOrder>>,
+    trial: OnceLock<Box<dyn Trial>>,
+}
+
+/// Measures how long the parts of a vote take at this signer.
+#[doc(hidden)]
+pub trait Trial: std::fmt::Debug + Send + Sync {
+    fn run(&self, trial: &v1::Trial) -> BoxFuture<'static, v1::TrialResult>;
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -141,6 +149,14 @@ impl Sessions {
         });
     }
 
+    /// Lets `trial` answer the leader's trials of a key.
+    #[doc(hidden)]
+    pub fn take_trials(&self, key: KeyId, trial: Box<dyn Trial>) {
+        if let Some(news) = self.shared.keys.borrow().get(&key) {
+            news.trial.get_or_init(|| trial);
+        }
+    }
+
     /// Shows with which guard nodes a session is open.
     pub fn open(&self) -> GuardSessions {
         self.shared.open.clone()
@@ -197,7 +213,14 @@ async fn keep_session(
     let mut was_logged = false;
     loop {
         let heartbeats = Heartbeats::new(health.clone(), shared.report.subscribe());
-        let mut session = Session { shared: &shared, node_id, heartbeats, welcomed: false, last_ack: None };
+        let mut session = Session {
+            shared: &shared,
+            node_id,
+            heartbeats,
+            trials: JoinSet::new(),
+            welcomed: false,
+            last_ack: None,
+        };
         let began = Instant::now();
         let Err(end) = session.run(older.take()).await;
         shared.open.set(node_id, false);
@@ -245,6 +268,7 @@ struct Session<'a> {
     shared: &'a Shared,
     node_id: u64,
     heartbeats: Heartbeats,
+    trials: JoinSet<v1::TrialResult>,
     /// Whether the node has accepted this session.
     welcomed: bool,
     /// `None`: no heartbeat was acknowledged yet.
@@ -330,6 +354,11 @@ impl Session<'_> {
                     event.and_then(|event| self.receive(event))?;
                     false
                 }
+                Some(Ok(result)) = self.trials.join_next() => {
+                    let further = std::iter::from_fn(|| self.trials.try_join_next()?.ok());
+                    self.heartbeats.trials.extend([result].into_iter().chain(further));
+                    true
+                }
                 _ = ticks.tick() => !self.heartbeats.can_wait(heartbeat_interval),
                 changed = self.heartbeats.changes.changed(), if !must_look => {
                     changed.map_err(|_| SessionEnd::ShuttingDown)?;
@@ -358,15 +387,27 @@ impl Session<'_> {
                 self.last_ack = Some(Instant::now());
                 self.heartbeats.set_rest(ack.rest_ms);
                 // Only the leader's own message counts, because followers may repeat an old state.
-                if ack.leader == Some(self.node_id) {
+                if self.shared.open.record_claim(self.node_id, ack.leader == Some(self.node_id)) {
                     self.shared.leader.remember(self.node_id);
                     self.shared.open.record_leader(Instant::now());
                 }
             }
             Some(session_event::Kind::KeyUpdate(update)) => self.update(&update)?,
             Some(session_event::Kind::Drain(drain)) => self.drain(&drain)?,
+            Some(session_event::Kind::Trial(trial)) => self.start_trial(&trial)?,
             // An event of a newer server, which this release cannot use.
             Some(session_event::Kind::Welcome(_)) | None => {}
+        }
+        Ok(())
+    }
+
+    fn start_trial(&mut self, asked: &v1::Trial) -> Result<(), SessionEnd> {
+        let key = interlock_proto::key_id(&asked.key_id)?;
+        let keys = self.shared.keys.borrow();
+        if let Some(trial) = keys.get(&key).and_then(|news| news.trial.get())
+            && self.trials.len() + self.heartbeats.trials.len() < REPORT_KEYS_MAX
+        {
+            self.trials.spawn(trial.run(asked));
         }
         Ok(())
     }

@@ -4,7 +4,7 @@
 //! metrics, the webhook and the probes only select and print them.
 //!
 //! A part is healthy if work went through it recently. If there was no work, it is idle. No result of this crate
-//! decides what may be signed, or when a lease moves.
+//! decides what may be signed. Only [`allowed_wait`] has an effect on leases.
 //!
 //! | Facts about | Gathered by | Judged by |
 //! |---|---|---|
@@ -25,6 +25,7 @@ mod report;
 mod rhythm;
 mod shares;
 mod signers;
+mod slow;
 mod support;
 
 pub use answers::{AnswerFacts, Confirmation, NodeAnswer, assess_answers};
@@ -43,4 +44,5 @@ pub use report::{
 };
 pub use rhythm::LOOK_EVERY;
 pub use signers::{Link, SignerFacts};
+pub use slow::{Part, SlowPart, TRIAL_PART_MAX, allowed_wait};
 pub use support::{Feature, Release};

@@ -81,6 +81,8 @@ kinds! {
     NodeBehind "node_behind" None "InterlockNodeBehind",
     DiskAlmostFull "disk_almost_full" Warning "InterlockDiskAlmostFull",
     MajorityAtRisk "majority_at_risk" Warning "InterlockMajorityAtRisk",
+    TooSlow "too_slow" Warning "docs/operating/failover.md",
+    Slow "slow" Advice "docs/operating/failover.md",
     TooFewVoters "too_few_voters" None "InterlockTooFewVoters",
     NoKeys "no_keys" None "docs/operating/keys.md",
     OlderRelease "older_release" None "docs/operating/upgrading.md",

@@ -22,6 +22,8 @@ pub struct SignerReport {
     /// The release of the signer. Its session fills this in.
     pub version: Option<String>,
     pub fork: ForkReport,
+    /// It measures its parts when the leader asks.
+    pub takes_trials: bool,
 }
 
 /// What an Ethereum signer has found out about the next fork of its network.
@@ -40,6 +42,8 @@ pub struct KeyReport {
     pub shares: Option<Shares>,
     /// The signer has no validator node on purpose. It only gives its share.
     pub is_cosigner_only: bool,
+    /// For several blocks, its validator node has waited longer than [`crate::allowed_wait`].
+    pub is_late: bool,
 }
 
 impl SignerReport {

@@ -20,6 +20,7 @@ mod random;
 #[cfg(feature = "simulation")]
 pub mod simulation;
 mod slots;
+mod stopwatch;
 mod worker;
 
 pub use blocking::try_blocking;
@@ -29,6 +30,7 @@ pub use net::listen;
 #[cfg(feature = "simulation")]
 pub use simulation::items::*;
 pub use slots::{AddressSlots, Slot, Slots};
+pub use stopwatch::Stopwatch;
 #[cfg(not(feature = "simulation"))]
 pub use {
     blocking::blocking,

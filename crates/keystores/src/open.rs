@@ -14,6 +14,7 @@ use tokio::sync::watch;
 pub struct StoredKey {
     key: Key,
     works: Option<watch::Receiver<bool>>,
+    worker: Option<Arc<Worker>>,
     split: Option<Arc<SplitKey>>,
 }
 
@@ -27,7 +28,7 @@ impl Deref for StoredKey {
 
 impl From<Key> for StoredKey {
     fn from(key: Key) -> Self {
-        Self { key, works: None, split: None }
+        Self { key, works: None, worker: None, split: None }
     }
 }
 
@@ -46,7 +47,13 @@ impl StoredKey {
             Opened::Outside(store) => {
                 let (worker, public_key) = Worker::start(store, timeout, known).map_err(failed)?;
                 let works = Some(worker.works());
-                Ok(Self { key: Key::outside(Arc::new(worker), public_key, chain), works, split: None })
+                let worker = Arc::new(worker);
+                Ok(Self {
+                    key: Key::outside(worker.clone(), public_key, chain),
+                    works,
+                    worker: Some(worker),
+                    split: None,
+                })
             }
             Opened::Split(split) => Ok(Self::of_share(split, chain)),
         }
@@ -65,7 +72,7 @@ impl StoredKey {
     /// Takes the public key from the share file. So it does not wait for other signers, which may wait for this one.
     fn of_share(split: Arc<SplitKey>, chain: &ChainIdentity) -> Self {
         let key = Key::outside(split.clone(), SchemeKey::Ed25519(split.public_key()), chain);
-        Self { key, works: Some(split.works.subscribe()), split: Some(split) }
+        Self { key, works: Some(split.works.subscribe()), worker: None, split: Some(split) }
     }
 
     /// Whether the key store signs, now and after each change. `None`: the key is in memory.
@@ -73,6 +80,15 @@ impl StoredKey {
         let mut works = self.works.clone()?;
         works.mark_unchanged();
         Some(works)
+    }
+
+    /// How long one signature takes now. It may sign a trial message. `None`: that failed.
+    pub async fn signature_time(self) -> Option<Duration> {
+        match (&self.worker, &self.split) {
+            (Some(worker), _) => worker.signature_time().await,
+            (_, Some(split)) => split.signature_time().await,
+            (None, None) => Some(Duration::ZERO),
+        }
     }
 
     /// The share of this signer, if the key is split.

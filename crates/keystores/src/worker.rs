@@ -1,14 +1,15 @@
 //! The thread of one key that is in a key store.
 //!
 //! A store may be slow, hang or return wrong signatures. So only its own thread waits for it, and no caller waits
-//! longer than the timeout. Within that time, a request whose failure may pass is repeated with the same bytes. A
-//! signature is returned only if the public key verifies it. If the store fails, the key is not healthy, and a standby
+//! longer than twice the timeout. Within the timeout, a request whose failure may pass is repeated with the same bytes.
+//! A signature is returned only if the public key verifies it. If the store fails, the key is not healthy, and a standby
 //! takes over. The key is healthy again when the store signs in time again.
 
 use super::KeyStore;
 use super::repeat::repeated;
 use interlock_gate::{Authorized, OutsideKey, SchemeKey, Signatures, StoreError, TRIAL};
-use std::pin::Pin;
+use interlock_host::Mutex;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::thread;
@@ -21,6 +22,10 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_EVERY: Duration = Duration::from_secs(1);
 /// How often a store without requests is tried. A standby must notice that it could not take over.
 pub(super) const CHECK_EVERY: Duration = Duration::from_secs(30);
+/// A request waits this many timeouts. After the first one, a standby takes over, but there may be none.
+pub(super) const TIMEOUTS_WAITED: u32 = 2;
+/// For this long, the time of a signature needs no trial. A trial would delay the votes of a slow store.
+const TIMED_FOR: Duration = Duration::from_secs(15);
 /// Most requests that wait for one key.
 const WAITING_MAX: usize = 64;
 
@@ -32,11 +37,21 @@ pub struct Known {
     pub until: Instant,
 }
 
+/// The newest signature of a store.
+#[derive(Debug, Clone, Copy)]
+struct Timed {
+    at: Instant,
+    /// Without the wait behind other requests.
+    took: Duration,
+    is_trial: bool,
+}
+
 /// Sends requests to the thread of a key store.
 #[derive(Debug)]
 pub(super) struct Worker {
     requests: SyncSender<Request>,
     works: Arc<watch::Sender<bool>>,
+    timed: Arc<Mutex<Option<Timed>>>,
     timeout: Duration,
 }
 
@@ -44,7 +59,7 @@ pub(super) struct Worker {
 struct Request {
     /// They are signed together.
     messages: Vec<Vec<u8>>,
-    /// When the caller stops waiting.
+    /// The end of the timeout.
     until: Instant,
     answer: oneshot::Sender<Result<Vec<Vec<u8>>, StoreError>>,
 }
@@ -54,6 +69,7 @@ struct StoreThread {
     store: Box<dyn KeyStore>,
     public_key: SchemeKey,
     works: Arc<watch::Sender<bool>>,
+    timed: Arc<Mutex<Option<Timed>>>,
     timeout: Duration,
     /// Set if an operator must correct something. Then the store is not used again. For example, a token locks itself
     /// after a few wrong PINs.
@@ -72,6 +88,8 @@ impl Worker {
         let (requests, received) = mpsc::sync_channel(WAITING_MAX);
         let (opened, opening) = mpsc::sync_channel(1);
         let of_thread = Arc::clone(&works);
+        let timed = Arc::default();
+        let timed_by_thread = Arc::clone(&timed);
         let serve = move || {
             // If the public key is known, the store is tried again later. So it takes no time from other stores.
             let until = if known.is_some() { Instant::now() } else { Instant::now() + timeout };
@@ -84,8 +102,15 @@ impl Worker {
             let is_waited_for = opened.send(found.clone()).is_ok();
             let found = found.ok().filter(|_| is_waited_for);
             if let Some(public_key) = known.map(|known| known.public_key).or(found) {
-                StoreThread { store, public_key, works: of_thread, timeout, refused: None }
-                    .run(&received, Instant::now());
+                StoreThread {
+                    store,
+                    public_key,
+                    works: of_thread,
+                    timed: timed_by_thread,
+                    timeout,
+                    refused: None,
+                }
+                .run(&received, Instant::now());
             }
         };
         let no_thread =
@@ -102,7 +127,7 @@ impl Worker {
             }
             (opened, _) => opened?,
         };
-        Ok((Self { requests, works, timeout }, public_key))
+        Ok((Self { requests, works, timed, timeout }, public_key))
     }
 
     /// Whether the store signs, as far as this process knows.
@@ -110,27 +135,27 @@ impl Worker {
         self.works.subscribe()
     }
 
+    /// How long the store takes for one signature now. `None`: it fails.
+    pub(super) async fn signature_time(&self) -> Option<Duration> {
+        let is_current =
+            self.timed.lock().is_some_and(|timed| !timed.is_trial && timed.at.elapsed() < TIMED_FOR);
+        if !is_current {
+            self.sign_messages(vec![TRIAL.to_vec()]).await.ok()?;
+        }
+        self.timed.lock().map(|timed| timed.took)
+    }
+
     /// Signs messages that belong together.
     async fn sign_messages(&self, messages: Vec<Vec<u8>>) -> Signatures {
         let (answer, answered) = oneshot::channel();
         let until = Instant::now() + self.timeout;
-        let sent = self.requests.try_send(Request { messages, until, answer });
-        let signed = match sent {
-            Ok(()) => tokio::time::timeout(self.timeout, answered).await,
-            Err(_) => return Err(StoreError::Unavailable("no answer".to_owned())),
-        };
-        match signed {
-            Ok(Ok(signed)) => signed,
-            Ok(Err(_)) => {
-                publish(&self.works, Err("its thread stopped"));
-                Err(StoreError::Refused("its thread stopped".to_owned()))
-            }
-            Err(_) => {
-                let problem = format!("no signature within {} ms", self.timeout.as_millis());
-                publish(&self.works, Err(&problem));
-                Err(StoreError::Unavailable(problem))
-            }
+        if self.requests.try_send(Request { messages, until, answer }).is_err() {
+            return Err(StoreError::Unavailable("no answer".to_owned()));
         }
+        wait_for_store(&self.works, self.timeout, answered).await?.unwrap_or_else(|_| {
+            publish(&self.works, Err("its thread stopped"));
+            Err(StoreError::Refused("its thread stopped".to_owned()))
+        })
     }
 }
 
@@ -180,6 +205,8 @@ impl StoreThread {
         let since = Instant::now();
         let signed = repeated(until, || sign(&mut *self.store, &self.public_key, messages));
         let took = since.elapsed();
+        let each = took / messages.len().max(1) as u32;
+        *self.timed.lock() = Some(Timed { at: since, took: each, is_trial: messages == [TRIAL] });
         match &signed {
             Ok(_) if took < self.timeout => publish(&self.works, Ok(())),
             Ok(_) => publish(&self.works, Err(&format!("one signature took {} ms", took.as_millis()))),
@@ -205,6 +232,23 @@ fn sign(
         _ => Err(StoreError::Refused("it signed with another key than at the start".to_owned())),
     };
     messages.iter().map(checked).collect()
+}
+
+/// Waits for a signature. After `timeout`, the key is not healthy, but a late signature still counts.
+pub(super) async fn wait_for_store<T>(
+    works: &watch::Sender<bool>,
+    timeout: Duration,
+    signing: impl Future<Output = T>,
+) -> Result<T, StoreError> {
+    let problem = |waited: Duration| format!("no signature within {} ms", waited.as_millis());
+    let mut signing = pin!(signing);
+    if let Ok(signed) = tokio::time::timeout(timeout, &mut signing).await {
+        return Ok(signed);
+    }
+
+    publish(works, Err(&problem(timeout)));
+    let late = tokio::time::timeout(timeout * (TIMEOUTS_WAITED - 1), signing).await;
+    late.map_err(|_| StoreError::Unavailable(problem(timeout * TIMEOUTS_WAITED)))
 }
 
 /// Sets whether the key store signs, and logs each change.

@@ -81,6 +81,7 @@ pub struct Started {
     pub lost: Arc<watch::Sender<Option<WatermarkLost>>>,
     /// Never empty.
     boards: Arc<interlock_host::Mutex<Vec<KeyBoard>>>,
+    disk: Arc<interlock_host::Stopwatch>,
     metrics: Arc<SignMetrics>,
     me: Holder,
     guard: GuardClient,
@@ -101,6 +102,7 @@ impl Start<'_> {
         let cluster = guard.cluster();
         let ids: Vec<KeyId> = keys.iter().map(|key| key.key.id()).collect();
         let reporter = Reporter::default();
+        reporter.sender().send_modify(|report| report.takes_trials = true);
         let (boards, health) = boards(&ids, &reporter);
         let probe =
             Probe::open(disk, state_dir, boards.clone(), timing.probe_interval(), timing.probe_timeout())?;
@@ -117,6 +119,7 @@ impl Start<'_> {
             ),
             lost: Arc::default(),
             boards: Arc::clone(&probe.boards),
+            disk: Arc::clone(&probe.stopwatch),
             metrics: Arc::default(),
             me: me.clone(),
             guard: guard.clone(),
@@ -147,6 +150,7 @@ impl Started {
         let KeyToStart { name, chain_id, key, watermark, is_split, has_nodes, undecided } = key;
         let view = self.sessions.view(key.id()).expect("a view exists for every key given to the sessions");
         let orders = self.sessions.drain(key.id()).expect("every key given to the sessions can be drained");
+        self.sessions.take_trials(key.id(), board.trial(Arc::clone(&self.disk)));
         let window = Window::new(self.guard.cluster(), key.id(), self.me.clone());
         let protocol = key.protocol();
         let signer = Arc::new(LeasedSigner {

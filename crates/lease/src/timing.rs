@@ -21,7 +21,7 @@ pub struct Timing {
     pub hold_ms: u64,
     /// The signer answers every request of a node within this time.
     pub answer_deadline_ms: u64,
-    /// How long the signer waits for one guard node before it asks the next one.
+    /// How long the signer waits for one guard node before it asks the next one too.
     pub attempt_timeout_ms: u64,
     /// Pause before the signer dials a validator node again.
     pub redial_ms: u64,
@@ -29,7 +29,7 @@ pub struct Timing {
     pub probe_interval_ms: u64,
     /// If a test write takes longer, the signer reports its keys as not healthy.
     pub probe_timeout_ms: u64,
-    /// How long a key store outside this process may take for one signature.
+    /// If a key store takes longer for one signature, the key is not healthy. The request waits as long again.
     pub key_store_timeout_ms: u64,
     /// If a watermark could not be written while other keys sign, the process waits at least this long before it ends.
     pub restart_after_ms: u64,

@@ -58,6 +58,10 @@ impl Cluster {
         members.voter_ids().filter_map(|id| Some((id, members.get_node(&id)?.clone()))).collect()
     }
 
+    pub(crate) fn other_voters(&self) -> Vec<(u64, GuardNode)> {
+        self.voters().into_iter().filter(|(id, _)| *id != self.local.node_id).collect()
+    }
+
     /// Visits all keys in the order of their IDs. It reads in parts, because `apply` must wait for each read.
     pub(crate) async fn for_each_key(&self, mut visit: impl FnMut(KeyId, &KeyRecord)) {
         let mut after = None;

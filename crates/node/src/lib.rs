@@ -24,6 +24,7 @@ mod revocations;
 mod run;
 mod service;
 mod sessions;
+mod slow;
 mod status_page;
 mod stopping;
 #[cfg(test)]

@@ -324,6 +324,27 @@ pub struct KnownRulesResponse {
     pub presence: ::core::option::Option<Presence>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrialRequest {
+    #[prost(message, optional, tag = "1")]
+    pub sender: ::core::option::Option<Sender>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrialResponse {
+    #[prost(message, optional, tag = "1")]
+    pub presence: ::core::option::Option<Presence>,
+    /// Until enough voters for a quorum had answered it.
+    #[prost(uint32, tag = "2")]
+    pub round_trip_ms: u32,
+    #[prost(uint32, tag = "3")]
+    pub sync_ms: u32,
+    /// As in RegionResponse.
+    #[prost(uint64, tag = "4")]
+    pub heard_keys: u64,
+    /// It gave up the leadership lately, because it was slow.
+    #[prost(bool, tag = "5")]
+    pub was_slow: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionRequest {
     #[prost(message, optional, tag = "1")]
     pub sender: ::core::option::Option<Sender>,
@@ -687,6 +708,28 @@ pub mod raft_client {
                 .insert(GrpcMethod::new("interlock.raft.v1.Raft", "Region"));
             self.inner.unary(req, path, codec).await
         }
+        /// How fast the asked node could commit as the leader. It measures that now.
+        pub async fn trial(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TrialRequest>,
+        ) -> std::result::Result<tonic::Response<super::TrialResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.raft.v1.Raft/Trial",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.raft.v1.Raft", "Trial"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -778,6 +821,11 @@ pub mod raft_server {
             &self,
             request: tonic::Request<super::RegionRequest>,
         ) -> std::result::Result<tonic::Response<super::RegionResponse>, tonic::Status>;
+        /// How fast the asked node could commit as the leader. It measures that now.
+        async fn trial(
+            &self,
+            request: tonic::Request<super::TrialRequest>,
+        ) -> std::result::Result<tonic::Response<super::TrialResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct RaftServer<T> {
@@ -1322,6 +1370,49 @@ pub mod raft_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RegionSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.raft.v1.Raft/Trial" => {
+                    #[allow(non_camel_case_types)]
+                    struct TrialSvc<T: Raft>(pub Arc<T>);
+                    impl<T: Raft> tonic::server::UnaryService<super::TrialRequest>
+                    for TrialSvc<T> {
+                        type Response = super::TrialResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TrialRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Raft>::trial(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = TrialSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -785,6 +785,9 @@ pub struct Heartbeat {
     /// Until the next heartbeat, a KeyUpdate whose only news is an approval may wait for the next HeartbeatAck.
     #[prost(bool, tag = "7")]
     pub approvals_can_wait: bool,
+    /// The answers to trials, at most 1000.
+    #[prost(message, repeated, tag = "8")]
+    pub trials: ::prost::alloc::vec::Vec<TrialResult>,
 }
 /// Why a signer does not sign. It is only shown to operators: no failover depends on it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -807,6 +810,9 @@ pub struct SignerReport {
     /// Why the epoch of that fork may be wrong, for people.
     #[prost(string, optional, tag = "6")]
     pub fork_conflict: ::core::option::Option<::prost::alloc::string::String>,
+    /// This process answers each Trial.
+    #[prost(bool, tag = "7")]
+    pub takes_trials: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyDetails {
@@ -825,6 +831,9 @@ pub struct KeyDetails {
     /// The signer has no validator node on purpose. It only gives its share.
     #[prost(bool, tag = "6")]
     pub cosigner_only: bool,
+    /// For several blocks, its validator node has waited too long for signatures.
+    #[prost(bool, tag = "7")]
+    pub late: bool,
 }
 /// The requests that were refused since the signer last signed a new height.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -900,7 +909,7 @@ pub struct HolderSignature {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SessionEvent {
-    #[prost(oneof = "session_event::Kind", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "session_event::Kind", tags = "1, 2, 3, 4, 5")]
     pub kind: ::core::option::Option<session_event::Kind>,
 }
 /// Nested message and enum types in `SessionEvent`.
@@ -915,7 +924,46 @@ pub mod session_event {
         KeyUpdate(super::KeyUpdate),
         #[prost(message, tag = "4")]
         Drain(super::Drain),
+        #[prost(message, tag = "5")]
+        Trial(super::Trial),
     }
+}
+/// The leader asks how long the parts of a vote take at this signer. The signer measures them, and then answers
+/// immediately. Only a process with `takes_trials` is asked.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Trial {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    #[prost(bytes = "vec", tag = "2")]
+    pub key_id: ::prost::alloc::vec::Vec<u8>,
+    /// Only requests under this lease epoch count.
+    #[prost(uint64, tag = "3")]
+    pub epoch: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TrialResult {
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// From the Trial to this answer. The leader counts the rest as the round trip.
+    #[prost(uint32, tag = "2")]
+    pub took_ms: u32,
+    #[prost(uint32, tag = "3")]
+    pub sync_ms: u32,
+    /// One signature of the key store, or of the cosigners.
+    #[prost(uint32, tag = "4")]
+    pub signature_ms: u32,
+    /// The usual time between two blocks. Absent: unknown.
+    #[prost(uint32, optional, tag = "5")]
+    pub block_ms: ::core::option::Option<u32>,
+    /// How long the validator node waits for the signatures of one block. Absent: it is not late.
+    #[prost(uint32, optional, tag = "6")]
+    pub late_wait_ms: ::core::option::Option<u32>,
+    /// The longest such wait in the newest blocks, late or not.
+    #[prost(uint32, tag = "7")]
+    pub longest_wait_ms: u32,
+    /// From this height on, no block was late. Absent: the newest one was, or there is none.
+    #[prost(uint64, optional, tag = "8")]
+    pub on_time_since: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Welcome {

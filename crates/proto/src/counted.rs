@@ -42,6 +42,7 @@ fn bounds(message: TypeId) -> &'static [Bound] {
             (&[2, 2, 20], HEARTBEAT_SIGNATURES_MAX),
             (&[2, 5, 3], REPORT_KEYS_MAX),
             (&[2, 5, 3, 5], REPORT_KEYS_MAX * COSIGNERS_MAX),
+            (&[2, 8], REPORT_KEYS_MAX),
         ]
     } else if message == TypeId::of::<v1::ReleaseRequest>() {
         &[(&[5, 2, 3], TEZOS_APPROVALS_MAX)]

@@ -46,9 +46,11 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
         threshold: report.shares.as_ref().map_or(0, |shares| shares.threshold.into()),
         cosigners: report.shares.iter().flat_map(|shares| &shares.cosigners).map(cosigner).collect(),
         cosigner_only: report.is_cosigner_only,
+        late: report.is_late,
     };
     v1::SignerReport {
         disk_failed: report.disk_failed,
+        takes_trials: report.takes_trials,
         load_error: report.load_error.clone(),
         version: report.version.clone(),
         fork_advice: report.fork.advice.clone(),
@@ -62,6 +64,7 @@ pub fn signer_report_from_wire(wire: &v1::SignerReport) -> Result<SignerReport, 
     let keys = wire.keys.iter().map(|key| Ok((key_id(&key.key_id)?, key_report(key)?)));
     Ok(SignerReport {
         disk_failed: wire.disk_failed,
+        takes_trials: wire.takes_trials,
         load_error: wire.load_error.as_deref().map(one_line),
         version: wire.version.as_deref().map(one_line),
         fork: ForkReport {
@@ -90,6 +93,7 @@ fn key_report(wire: &v1::KeyDetails) -> Result<KeyReport, ConversionError> {
         refusals: wire.refusals.as_ref().map(refusals).transpose()?,
         shares,
         is_cosigner_only: wire.cosigner_only,
+        is_late: wire.late,
     })
 }
 
@@ -107,6 +111,11 @@ pub fn problem_to_wire(problem: &Problem) -> v1::Problem {
 /// A duration as fields in milliseconds have it.
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// The same for a field of 32 bits. No sum of such durations can overflow.
+pub fn short_millis(duration: Duration) -> u32 {
+    u32::try_from(duration.as_millis()).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

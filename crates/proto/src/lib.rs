@@ -48,7 +48,7 @@ pub use convert::{
     share_to_wire, timestamp_from_wire, timestamp_to_wire,
 };
 pub use counted::{CountingCodec, CountingDecoder};
-pub use health::{millis, problem_to_wire, signer_report_from_wire, signer_report_to_wire};
+pub use health::{millis, problem_to_wire, short_millis, signer_report_from_wire, signer_report_to_wire};
 pub use holder_signature::{HOLDER_SIGNATURES_MAX, HolderSignature, HolderSignatures};
 pub use identity::{Identity, IdentityError, Role};
 pub use interlock_core::text::word;

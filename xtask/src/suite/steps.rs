@@ -83,6 +83,7 @@ fn full() -> Vec<Step> {
         chain("chain-1.0", "1.0.1 --short"),
         step("chain-split-0.38", task("real-chain --split")).needing(GO),
         chain("chain-split-1.0", "1.0.1 --split"),
+        step("chain-slow", task("real-chain --slow")).needing(&["go", "strace"]),
         chain("chain-horcrux", "0.38.25 --from-horcrux"),
         step("witness", Work::Alone("witness runs --runs 3 --jobs 1".to_owned()))
             .needing(GO)
@@ -96,6 +97,7 @@ fn full() -> Vec<Step> {
         step("planted-bugs", background("mutation --jobs 4")).within_minutes(300),
         step("simulation", background(&format!("simulate --seeds 1..{FIRST_NEW_SEED} --jobs 2 --optimized")))
             .within_minutes(240),
+        step("slow-parts", background("simulate --slow --jobs 2 --optimized")).within_minutes(90),
         step("solana", Work::Alone("solana".to_owned())).within_minutes(300),
     ]
 }

@@ -28,6 +28,8 @@ const MACHINE: usize = 6;
 const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/docs a_validator_signs_again", Tier::Full, MACHINE),
     ("chaos/run each_lasting_fault", Tier::Full, MACHINE),
+    ("chaos/run each_slow_part", Tier::Full, MACHINE),
+    ("chaos-tests/processes slow::long::", Tier::Full, CLUSTER),
     ("testkit/plain_network ", Tier::Full, MACHINE),
     ("lease/outside ", Tier::Full, MACHINE),
     ("cli/agent systemd::each_shipped", Tier::Quick, LIGHT),
@@ -53,6 +55,7 @@ const RULES: &[(&str, Tier, usize)] = &[
     ("cli/cli demo::", Tier::Ci, CLUSTER),
     ("cli/cli flood::", Tier::Ci, CLUSTER),
     ("turmoil/seeds a_seed_makes_one_trace", Tier::Ci, BUSY),
+    ("turmoil/slow ", Tier::Ci, BUSY),
     ("turmoil/seeds ", Tier::Quick, BUSY),
     ("signer/ethereum_keys ", Tier::Quick, BUSY),
     ("model/follower_commit it_also", Tier::Full, BUSY),

@@ -22,6 +22,7 @@ const ORDERS: [Order; 2] = [
             &["cluster", "proposer", "restore"],
             &["failover"],
             &["divergence", "health", "leader_follows", "webhook"],
+            &["slow"],
             &["service"],
             &["status_page"],
             &["http"],

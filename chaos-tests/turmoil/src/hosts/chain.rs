@@ -1,10 +1,11 @@
 //! The chain of one key on a host of its own: a node for each signer, which asks it for every step, and now and then
 //! for what must be refused.
 
+use crate::hosts::{Votes, now};
 use crate::keys::Key;
 use crate::plan::{Plan, chain_port};
 use crate::trace;
-use interlock_toychain::{Address, Chain, ChainConfig, Event};
+use interlock_toychain::{Address, Chain, ChainConfig, Event, Step};
 use std::cell::RefCell;
 use std::rc::Rc;
 use tokio::sync::broadcast::error::RecvError;
@@ -17,6 +18,7 @@ const BLOCK_INTERVAL_MS: u64 = 250;
 pub(crate) struct ChainHost {
     pub(crate) name: String,
     pub(crate) config: ChainConfig,
+    pub(crate) votes: Votes,
     chain: Rc<RefCell<Option<Rc<Chain>>>>,
     tempt: UnboundedSender<usize>,
     tempted: Rc<RefCell<Option<UnboundedReceiver<usize>>>>,
@@ -33,7 +35,7 @@ impl ChainHost {
         config.block_interval_ms = BLOCK_INTERVAL_MS;
         let (tempt, tempted) = unbounded_channel();
         let tempted = Rc::new(RefCell::new(Some(tempted)));
-        ChainHost { name, config, chain: Rc::default(), tempt, tempted }
+        ChainHost { name, config, votes: Votes::default(), chain: Rc::default(), tempt, tempted }
     }
 
     /// What the host runs. A chain is never restarted.
@@ -41,10 +43,11 @@ impl ChainHost {
         &self,
     ) -> impl Fn() -> std::pin::Pin<Box<dyn Future<Output = turmoil::Result>>> + use<> {
         let (config, slot, tempted) = (self.config.clone(), Rc::clone(&self.chain), Rc::clone(&self.tempted));
+        let votes = self.votes.clone();
         move || {
             let (config, slot) = (config.clone(), Rc::clone(&slot));
             let tempted = tempted.borrow_mut().take();
-            Box::pin(run(config, slot, tempted))
+            Box::pin(run(config, slot, tempted, votes.clone()))
         }
     }
 
@@ -72,6 +75,7 @@ async fn run(
     config: ChainConfig,
     slot: Rc<RefCell<Option<Rc<Chain>>>>,
     tempted: Option<UnboundedReceiver<usize>>,
+    votes: Votes,
 ) -> turmoil::Result {
     let chain = Rc::new(Chain::start(config).await?);
     let events = chain.events();
@@ -80,7 +84,7 @@ async fn run(
     if let Some(tempted) = tempted {
         tokio::task::spawn_local(give_in(Rc::clone(&chain), tempted));
     }
-    tell(events).await;
+    tell(events, votes).await;
     Ok(())
 }
 
@@ -93,10 +97,19 @@ async fn give_in(chain: Rc<Chain>, mut tempted: UnboundedReceiver<usize>) {
     }
 }
 
-async fn tell(mut events: tokio::sync::broadcast::Receiver<Event>) {
+async fn tell(mut events: tokio::sync::broadcast::Receiver<Event>, votes: Votes) {
     loop {
         match events.recv().await {
-            Ok(event) => tracing::info!("{event:?}"),
+            Ok(event) => {
+                tracing::info!("{event:?}");
+                match event {
+                    Event::HeightStarted { height } => votes.began(height.unsigned_abs(), now()),
+                    Event::Signed { height, step: Step::Precommit, .. } => {
+                        votes.signed(height.unsigned_abs())
+                    }
+                    _ => {}
+                }
+            }
             Err(RecvError::Lagged(count)) => trace::note(format_args!("{count} events of a chain are lost")),
             Err(RecvError::Closed) => std::future::pending().await,
         }

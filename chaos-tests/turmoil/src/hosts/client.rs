@@ -1,6 +1,7 @@
 //! Validator clients of Ethereum: one for each signer, on a host of its own, with the same keys and so the same duties
 //! at the same time. Each has its own beacon node, and these do not always agree.
 
+use crate::hosts::{Votes, now};
 use crate::plan::{Plan, client_host};
 use interlock_disk::sim::SplitMix;
 use interlock_http::{Client as Http, Request, Settings, StatusCode};
@@ -41,6 +42,8 @@ pub(crate) struct Duties {
     /// Requests that were refused because of what was signed before.
     pub(crate) refused: u64,
     proofs: u64,
+    /// Of any validator, by epoch.
+    pub(crate) votes: Votes,
 }
 
 impl Duties {
@@ -53,6 +56,7 @@ impl Duties {
         match (status, work) {
             (StatusCode::OK, Work::Vote { epoch }) => {
                 self.voted[validator].insert(epoch);
+                self.votes.signed(epoch);
                 self.of_client[client] += 1;
             }
             (StatusCode::OK, Work::Block) => self.blocks += 1,
@@ -85,6 +89,8 @@ impl Duties {
 #[derive(Clone)]
 pub(crate) struct ClientHost {
     pub(crate) name: String,
+    /// Its beacon node is never behind or on a fork, and an epoch is this long. `None`: the usual client.
+    pub(crate) steady_epoch: Option<Duration>,
     number: usize,
     seed: u64,
     signer: String,
@@ -117,6 +123,7 @@ impl ClientHost {
         let keys = Rc::new(keys.collect());
         let one = |number| ClientHost {
             name: client_host(number),
+            steady_epoch: None,
             number,
             seed: plan.seed,
             signer: plan.signer_of_client(number),
@@ -141,10 +148,11 @@ impl ClientHost {
             reuse: true,
         };
         let http = Rc::new(Http::new(format!("http://{}:{PORT}", self.signer).parse()?, &settings)?);
-        let mut epochs = tokio::time::interval(EPOCH);
+        let mut epochs = tokio::time::interval(self.steady_epoch.unwrap_or(EPOCH));
         for epoch in FIRST_EPOCH.. {
             epochs.tick().await;
             self.duties.borrow_mut().newest_epoch = epoch;
+            self.duties.borrow().votes.began(epoch, now());
             for duty in self.duties_of(epoch) {
                 tokio::task::spawn_local(self.clone().fulfil(Rc::clone(&http), duty));
             }
@@ -172,7 +180,7 @@ impl ClientHost {
     /// As the beacon node of this client sees the chain: mostly like the others.
     fn vote(&self, epoch: u64) -> Attestation {
         let mut random = SplitMix::new(self.seed << 32 ^ epoch << 8 ^ self.number as u64);
-        let is_behind = random.one_in(16);
+        let is_behind = random.one_in(16) && self.steady_epoch.is_none();
         let epoch = epoch - u64::from(is_behind);
         let block = |epoch: u64| epoch as u8;
         let (source, other) = (epoch - 1, u8::MAX - self.number as u8);
@@ -183,6 +191,7 @@ impl ClientHost {
             target: (epoch, block(epoch)),
         };
         match random.below(16) {
+            _ if self.steady_epoch.is_some() => {}
             0 | 1 => vote.head = other,
             2 => vote.target.1 = other,
             // It has seen no newer checkpoint.

@@ -3,12 +3,14 @@
 
 use crate::hosts::guard::{client_address, peer_address};
 use crate::hosts::other_client::OtherClient;
+use crate::hosts::program;
 use crate::keys::{Key, Validator};
 use crate::plan::{Plan, signer_name};
 use interlock_client::{Channels, GuardEndpoint, KeySelector, OperatorClient, TlsFiles};
 use interlock_core::book::RULES_NEWEST;
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::EthereumClaim;
+use interlock_core::generic::GenericClaim;
 use interlock_core::{Claim, KeyId};
 use interlock_proto::v1::change_members_request::Goal;
 use interlock_proto::{claim_to_wire, v1};
@@ -58,6 +60,8 @@ pub(crate) enum Order {
         signers: Vec<String>,
     },
     SaveBackup,
+    /// Reads the status of the leader into this place.
+    Status(Rc<RefCell<Option<v1::NodeStatusResponse>>>),
     LiftQuarantine {
         key: String,
     },
@@ -102,11 +106,22 @@ impl Operator {
             claim: Some(claim_to_wire(&Claim::Ethereum(EthereumClaim::default()))),
             ..v1::AddKeyRequest::default()
         };
+        let add_generic = || v1::AddKeyRequest {
+            name: program::KEY.to_owned(),
+            protocol: "generic".to_owned(),
+            chain_id: program::KEY.to_owned(),
+            public_key: program::PUBLIC_KEY.to_vec(),
+            signers: signers.clone(),
+            claim: Some(claim_to_wire(&Claim::Generic(GenericClaim::default()))),
+            ..v1::AddKeyRequest::default()
+        };
         Operator {
             files,
             guards: (1..=plan.guards + u64::from(plan.joiner)).collect(),
             is_split: plan.threshold.is_some(),
-            keys: Rc::new(keys.iter().zip(&plan.windows).map(add).collect()),
+            keys: Rc::new(
+                keys.iter().zip(&plan.windows).map(add).chain(plan.has_program.then(add_generic)).collect(),
+            ),
             validators: Rc::new(validators.iter().map(add_validator).collect()),
             orders,
             inbox: Rc::new(RefCell::new(Some(inbox))),
@@ -210,6 +225,14 @@ async fn obey(
             "saved".to_owned()
         }),
         Order::LiftQuarantine { key } => lift_quarantine(&client, key).await,
+        Order::Status(place) => {
+            let reports =
+                client.node_status_with(v1::NodeStatusRequest { with_health: true, brief: true }).await;
+            let answers = reports.into_iter().filter_map(|report| report.status.ok());
+            *place.borrow_mut() =
+                answers.max_by_key(|answer| (answer.term, answer.leader == Some(answer.node_id)));
+            return;
+        }
         Order::Lend => match other_client {
             Some(other) => other.borrow(&client).await,
             None => Err("this world has no validator".to_owned()),

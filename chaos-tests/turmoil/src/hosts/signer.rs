@@ -1,7 +1,7 @@
 //! A signer on a simulated host: the product's own, enrolled once, restarted on the same disk.
 
 use crate::hosts::guard::client_address;
-use crate::hosts::{Clock, Health, client};
+use crate::hosts::{Clock, Health, Votes, client, program};
 use crate::keys::Key;
 use crate::pki::Authority;
 use crate::plan::{COSIGNER_PORT, Plan, chain_host, chain_port, signer_name};
@@ -31,6 +31,8 @@ pub(crate) struct SignerHost {
     pub(crate) clock: Clock,
     /// The operator pins the cluster that answers, before the signer starts.
     pub(crate) repins: Rc<Cell<bool>>,
+    /// Of the generic key, for all signers together.
+    pub(crate) votes: Votes,
 }
 
 /// Why the signers were not made.
@@ -48,11 +50,13 @@ pub(crate) fn create(
     authority: &Authority,
     directory: &Path,
 ) -> Result<Vec<SignerHost>, CreateError> {
+    let votes = Votes::default();
     let one = |index| {
         let name = signer_name(index);
         let mut text = process_text(plan, authority, &name)?;
         text += &if index < plan.signers {
-            cosigners_text(plan, index) + &keys_text(plan, keys, index)
+            let program = if plan.has_program { program::config_text() } else { String::new() };
+            cosigners_text(plan, index) + &keys_text(plan, keys, index) + &program
         } else {
             let folder = directory.join(VALIDATORS);
             format!(
@@ -63,7 +67,16 @@ pub(crate) fn create(
         };
         let tap = directory.join(format!("{name}.tap"));
         let (disk, health, clock, repins) = Default::default();
-        Ok(SignerHost { name, disk, config: toml::from_str(&text)?, tap, health, clock, repins })
+        Ok(SignerHost {
+            name,
+            disk,
+            config: toml::from_str(&text)?,
+            tap,
+            health,
+            clock,
+            repins,
+            votes: votes.clone(),
+        })
     };
     (0..plan.signers + plan.clients()).map(one).collect()
 }
@@ -117,6 +130,9 @@ fn keys_text(plan: &Plan, keys: &[Key], signer: usize) -> String {
 pub(crate) async fn run(signer: SignerHost) {
     signer.health.begin();
     signer.clock.begin();
+    if signer.config.generic.is_some() {
+        tokio::task::spawn_local(program::run(signer.votes.clone()));
+    }
     while signer.repins.get() {
         match signer.enroll(true).await {
             Ok(()) => signer.repins.set(false),

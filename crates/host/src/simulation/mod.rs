@@ -7,8 +7,9 @@ mod mailbox;
 mod net;
 mod work;
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
+use tokio::runtime::{Handle, Id};
 
 /// The replacements of the crate's items. Outside a simulated host, each calls the real one.
 pub(crate) mod items {
@@ -21,6 +22,7 @@ pub(crate) mod items {
 
 thread_local! {
     static DISK_TIME: Cell<Duration> = const { Cell::new(Duration::from_millis(1)) };
+    static SLOW_DISKS: RefCell<(Vec<Id>, Duration)> = RefCell::default();
     static REPEATS_RANDOM_BYTES: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -34,6 +36,11 @@ pub fn set_disk_time(time: Duration) {
     DISK_TIME.set(time);
 }
 
+/// Adds this time to the disks of some hosts, instead of the last call. Each host is named by its runtime.
+pub fn set_slow_disks(hosts: Vec<Id>, delay: Duration) {
+    SLOW_DISKS.set((hosts, delay));
+}
+
 /// From now on, [`crate::random_bytes`] always gives the same bytes, on all simulated hosts.
 pub fn repeat_random_bytes() {
     REPEATS_RANDOM_BYTES.set(true);
@@ -44,7 +51,9 @@ fn repeats_random_bytes() -> bool {
 }
 
 async fn work_takes_time() {
-    tokio::time::sleep(DISK_TIME.get()).await;
+    let host = Handle::current().id();
+    let delay = SLOW_DISKS.with_borrow(|(hosts, delay)| hosts.contains(&host).then_some(*delay));
+    tokio::time::sleep(DISK_TIME.get() + delay.unwrap_or_default()).await;
 }
 
 /// Time until a caller learns that its connection was refused.

@@ -6,7 +6,7 @@
 use super::cosigner::{Cosigner, NoParts, Outcome};
 use super::give::{Caller, Link, SplitKey};
 use super::requests::{Answer, Requests};
-use crate::worker::{CHECK_EVERY, publish};
+use crate::worker::{CHECK_EVERY, publish, wait_for_store};
 use interlock_gate::cosign::{APPROVAL_TIMEOUT, Allowed, NoShare, Parts};
 use interlock_gate::watermark::LocalRefusal;
 use interlock_gate::{Authorized, OutsideKey, Prepared, Signatures, StoreError, TRIAL};
@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Pause before the sets are asked again, if none was reachable. Each further pause is twice as long.
 const ASK_PAUSE: Duration = Duration::from_millis(50);
@@ -66,14 +66,22 @@ impl SplitKey {
     /// healthy.
     pub(super) async fn sign_messages(&self, messages: &[Vec<u8>]) -> Signatures {
         let link = self.link().map_err(own_failure)?;
-        let signed = self.sign_in_time(link, messages).await;
+        let began = Instant::now();
+        let signed = wait_for_store(&self.works, link.timeout, self.sign_in_time(link, messages)).await?;
         match &signed {
+            Ok(_) if began.elapsed() > link.timeout => {}
             Ok(_) => publish(&self.works, Ok(())),
             // The reason may be this one message, and then a standby would be refused too. A trial shows it.
             Err(StoreError::Declined(_)) if messages[..] != [TRIAL] => self.declined.notify_one(),
             Err(error) => publish(&self.works, Err(&error.to_string())),
         }
         signed
+    }
+
+    /// How long the fastest cosigners take for a signature now. `None`: they give none.
+    pub(crate) async fn signature_time(&self) -> Option<Duration> {
+        let began = Instant::now();
+        self.sign_messages(&[TRIAL.to_vec()]).await.ok().map(|_| began.elapsed())
     }
 
     /// Makes trial signatures until its task is aborted. So a standby knows whether it reaches enough cosigners.
@@ -95,15 +103,10 @@ impl SplitKey {
         let until = Instant::now() + link.timeout;
         let mut pause = ASK_PAUSE;
         loop {
-            match timeout_at(until, self.sign_once(link, messages)).await {
-                Ok(Err(StoreError::Interrupted(_))) if Instant::now() + pause < until => sleep(pause).await,
-                Ok(Err(StoreError::Interrupted(problem))) => return Err(StoreError::Unavailable(problem)),
-                Ok(signed) => return signed,
-                Err(_) => {
-                    let waited = link.timeout.as_millis();
-                    let problem = format!("too few cosigners answer: no signature within {waited} ms");
-                    return Err(StoreError::Unavailable(problem));
-                }
+            match self.sign_once(link, messages).await {
+                Err(StoreError::Interrupted(_)) if Instant::now() + pause < until => sleep(pause).await,
+                Err(StoreError::Interrupted(problem)) => return Err(StoreError::Unavailable(problem)),
+                signed => return signed,
             }
             pause *= 2;
         }

@@ -5,6 +5,7 @@
 use super::ask::EarlyRequests;
 use super::cosigner::{Asked, Cosigner};
 use super::survey::Answers;
+use crate::worker::TIMEOUTS_WAITED;
 use interlock_client::KeyView;
 use interlock_core::{ChainId, KeyId, KeyName, SignerId};
 use interlock_disk::DirectoryLock;
@@ -126,7 +127,7 @@ impl Link {
     /// How long the signer at this place of a set waits for the next one. Each waits less than the one before it, so
     /// that the first learns which signer did not answer.
     pub(super) fn timeout_at_place(&self, place: usize) -> Duration {
-        (0..place).fold(self.timeout, |timeout, _| timeout.mul_f64(0.9))
+        (0..place).fold(self.timeout * TIMEOUTS_WAITED, |timeout, _| timeout.mul_f64(0.9))
     }
 
     /// False if the last report already contradicts the messages. The cosigners would only log a refusal.

@@ -6,10 +6,13 @@
 //!
 //! Failover depends on that one value. Its cause, and the refused requests, go into the report for operators.
 
+mod pace;
 mod presence;
 mod probe;
 mod reporter;
+mod trial;
 
+pub(crate) use pace::Wait;
 pub use presence::Presence;
 pub use probe::Probe;
 pub use reporter::Reporter;
@@ -32,6 +35,7 @@ pub struct KeyBoard {
     pub reporter: Reporter,
     connections: Arc<AtomicIsize>,
     faults: Arc<Faults>,
+    timings: Arc<trial::Timings>,
 }
 
 /// Reasons why a key is not healthy.
@@ -77,6 +81,7 @@ pub fn boards(keys: &[KeyId], reporter: &Reporter) -> (Vec<KeyBoard>, watch::Rec
         reporter: reporter.clone(),
         connections: Arc::default(),
         faults: Arc::default(),
+        timings: Arc::default(),
     };
     ((0..keys.len()).map(of).collect(), receiver)
 }
@@ -86,7 +91,14 @@ impl KeyBoard {
     pub(crate) fn another(&self, key: KeyId) -> Self {
         let index = self.board.borrow().len();
         self.board.send_modify(|keys| keys.push(KeyHealth::fresh(key)));
-        let new = Self { index, key, connections: Arc::default(), faults: Arc::default(), ..self.clone() };
+        let new = Self {
+            index,
+            key,
+            connections: Arc::default(),
+            faults: Arc::default(),
+            timings: Arc::default(),
+            ..self.clone()
+        };
         new.set_fault(&new.faults.disk, self.faults.disk.load(Ordering::Acquire));
         new
     }

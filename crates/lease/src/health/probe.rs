@@ -2,7 +2,7 @@
 //! is noticed before a signature needs it.
 //!
 //! If a write fails or takes too long, all keys of the signer are reported as not healthy, until a write succeeds
-//! again. That is safe, because the probe says nothing about the watermarks, and its file has nothing that could differ
+//! in time. That is safe, because the probe says nothing about the watermarks, and its file has nothing that could differ
 //! from memory.
 //!
 //! If the write of a watermark itself failed, that watermark stays unusable until the process ends, whatever the probe
@@ -11,11 +11,11 @@
 
 use super::KeyBoard;
 use interlock_disk::{Disk, DiskError, DiskFile};
-use interlock_host::{Mutex, try_blocking};
+use interlock_host::{Mutex, Stopwatch, try_blocking};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 const PROBE_FILE: &str = "probe";
 
@@ -24,6 +24,7 @@ const PROBE_FILE: &str = "probe";
 pub struct Probe {
     file: Arc<dyn DiskFile>,
     pub(crate) boards: Arc<Mutex<Vec<KeyBoard>>>,
+    pub(crate) stopwatch: Arc<Stopwatch>,
     every: Duration,
     /// A write that takes longer makes the keys not healthy.
     patience: Duration,
@@ -47,7 +48,15 @@ impl Probe {
             opened => opened?,
         };
         let boards = Arc::new(Mutex::new(boards));
-        Ok(Self { file: Arc::from(file), boards, every, patience, written: 0, works: true })
+        Ok(Self {
+            file: Arc::from(file),
+            boards,
+            stopwatch: Arc::default(),
+            every,
+            patience,
+            written: 0,
+            works: true,
+        })
     }
 
     /// Probes until its task is aborted.
@@ -55,7 +64,10 @@ impl Probe {
         let mut ticks = interval(self.every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            ticks.tick().await;
+            tokio::select! {
+                _ = ticks.tick() => {}
+                () = self.stopwatch.wanted() => {}
+            }
             self.probe_once().await;
         }
     }
@@ -67,14 +79,20 @@ impl Probe {
             file.write_at(0, &number.to_le_bytes())?;
             file.sync_data()
         }));
-        let written = match timeout(self.patience, &mut writing).await {
-            Ok(written) => written,
+        let began = Instant::now();
+        match timeout(self.patience, &mut writing).await {
+            Ok(written) => {
+                if written.is_ok() {
+                    self.stopwatch.record(began.elapsed());
+                }
+                self.report_result(written);
+            }
             Err(_) => {
                 self.report_result(Err(format!("a write took longer than {} ms", self.patience.as_millis())));
-                writing.await
+                // A disk that is always this slow must not look healthy between two writes.
+                let _too_late = writing.await;
             }
-        };
-        self.report_result(written);
+        }
     }
 
     fn report_result(&mut self, works: Result<(), String>) {

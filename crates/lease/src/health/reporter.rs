@@ -36,6 +36,13 @@ impl Reporter {
         }
     }
 
+    pub(super) fn set_late(&self, key: KeyId, is_late: bool) {
+        let was_late = self.0.borrow().keys.get(&key).is_some_and(|report| report.is_late);
+        if was_late != is_late {
+            self.change_key(key, |report| report.is_late = is_late);
+        }
+    }
+
     /// The facts for a probe, without those about keys and certificates.
     pub fn probe_facts(&self, sessions: &GuardSessions) -> SignerProbeFacts {
         let (nodes, report) = (sessions.read(), self.0.borrow());

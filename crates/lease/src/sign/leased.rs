@@ -8,7 +8,7 @@ use super::signature_log::{SignatureLog, kind_of};
 use super::signing_state::{Asking, SigningState};
 use super::window::{Extending, HeldLease};
 use super::{ANSWER_MARGIN, Refused, finish_by, is_about_the_lease};
-use crate::health::{AskedLater, KeyBoard, WatermarkLost};
+use crate::health::{AskedLater, KeyBoard, Wait, WatermarkLost};
 use crate::timing::{Timing, Undecided};
 use interlock_client::{GuardClient, KeyView, Permit};
 use interlock_core::cometbft::Position;
@@ -82,6 +82,8 @@ pub struct SignedReport {
     made: Option<HolderSignature>,
     /// The request itself, if it is not reported yet.
     unreported: Option<AskedLater>,
+    /// `None`: no guard node had described the key.
+    wait: Option<Wait>,
 }
 
 impl SignedReport {
@@ -98,6 +100,7 @@ impl LeasedSigner {
         message: Arc<BftMessage>,
     ) -> (Result<HolderSignature, Refused>, SignedReport) {
         let since = Instant::now();
+        let epoch = self.view.borrow().as_ref().map(|view| view.epoch);
         let intent = message.intent();
         let mark = Mark::from(&*message);
         let position = mark.position;
@@ -114,8 +117,9 @@ impl LeasedSigner {
         };
         self.metrics.decided(position, &found, since.elapsed());
         self.report_refusal(asked, &found);
+        let wait = epoch.map(|epoch| Wait { asked, position, epoch, began: since, ended: Instant::now() });
         let made = found.as_ref().ok().filter(|found| found.is_own).map(|found| found.signature.clone());
-        (found.map(|found| found.signature), SignedReport { asked: position, made, unreported })
+        (found.map(|found| found.signature), SignedReport { asked: position, made, unreported, wait })
     }
 
     fn report_refusal(&self, asked: interlock_core::Position, found: &Result<SignatureFound, Refused>) {
@@ -168,6 +172,9 @@ impl LeasedSigner {
         tracing::debug!(key = %self.name, asked = %report.asked, signed = report.made.is_some(), "answered");
         if let Some(made) = report.made {
             self.health.signed(made);
+        }
+        if let Some(wait) = report.wait {
+            self.health.record_wait(wait);
         }
     }
 

@@ -35,7 +35,7 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 58] = [
+pub(crate) const METHODS: [Method; 59] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
@@ -49,6 +49,7 @@ pub(crate) const METHODS: [Method; 58] = [
     method("/interlock.raft.v1.Raft/Region", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/SnapshotOffset", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/TransferLeader", NODE, Kind::Plain),
+    method("/interlock.raft.v1.Raft/Trial", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/Vote", NODE, Kind::Plain),
     method("/interlock.v1.Guard/Acquire", SIGNER, Kind::Plain),
     method("/interlock.v1.Guard/Approve", SIGNER, Kind::Plain),

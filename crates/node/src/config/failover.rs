@@ -28,6 +28,8 @@ pub struct Failover {
     /// one request was refused by then, and a vote was lost. The default is also longer than an election of a new
     /// leader takes.
     pub stalled_ms: u64,
+    /// Whether the leadership and leases move away from slow parts. Health names these in any case.
+    pub slow: bool,
     /// Wait before the second automatic failover of a key. The wait doubles with each further one. The first failover
     /// never waits. Zero: no failover waits.
     pub backoff_ms: u64,
@@ -54,6 +56,7 @@ impl Default for Failover {
             node_grace_ms: 500,
             catching_up_grace_ms: 3_000,
             stalled_ms: 1_300,
+            slow: true,
             backoff_ms: 1_000,
             backoff_max_ms: 300_000,
             backoff_dead_max_ms: 10_000,
@@ -67,6 +70,11 @@ impl Default for Failover {
 const BACKOFF_MAX_MS: u64 = 300_000;
 
 impl Failover {
+    /// If even a holder that signs nothing is not replaced, a slow one is not either.
+    pub(crate) fn replaces_slow_holders(&self) -> bool {
+        self.slow && self.stalled_ms > 0
+    }
+
     /// Longest time before the lease of a holder with a problem should move.
     pub(crate) fn longest_wait(&self) -> Duration {
         let grace = self.session_grace_ms.max(self.node_grace_ms).max(self.catching_up_grace_ms);

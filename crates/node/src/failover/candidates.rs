@@ -46,7 +46,7 @@ impl<'a> View<'a> {
     }
 
     /// The index of the session's region in `region_order`. Other regions come last.
-    fn region_rank(&self, session: &Session) -> usize {
+    pub(crate) fn region_rank(&self, session: &Session) -> usize {
         let order = &self.settings.region_order;
         order.iter().position(|region| *region == session.region).unwrap_or(order.len())
     }

@@ -19,6 +19,11 @@ pub(crate) enum Cause {
     /// A standby's own validator node requested a position that the holder does not sign.
     #[display("holder stalled")]
     Stalled,
+    #[display("holder slow")]
+    Slow,
+    /// The holder signs in time, but the commits of the chain lack its votes.
+    #[display("votes not included")]
+    NotIncluded,
     #[display("no signer of the shared key is ready")]
     NoSigner,
 }
@@ -26,13 +31,15 @@ pub(crate) enum Cause {
 impl Cause {
     /// Metrics show these causes from the start. If a counter first appears with the value 1, Prometheus sees no
     /// increase.
-    pub(crate) const COUNTED: [Self; 6] = [
+    pub(crate) const COUNTED: [Self; 8] = [
         Self::SessionClosed,
         Self::HeartbeatsMissed,
         Self::Unfit,
         Self::NodeGone,
         Self::CatchingUp,
         Self::Stalled,
+        Self::Slow,
+        Self::NotIncluded,
     ];
 
     /// The label in metrics.
@@ -45,6 +52,8 @@ impl Cause {
             Self::NodeGone => "node_gone",
             Self::CatchingUp => "node_catching_up",
             Self::Stalled => "holder_stalled",
+            Self::Slow => "holder_slow",
+            Self::NotIncluded => "votes_not_included",
             Self::NoSigner => "no_signer",
         }
     }

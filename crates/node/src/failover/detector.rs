@@ -174,7 +174,11 @@ impl<'a> View<'a> {
         if let Some(health) = session.keys.get(&key) {
             self.health_of_key(&mut signals, health, session);
             let drained = health.drained_epoch == Some(record.epoch);
-            let since = memory.unsigned.as_ref().filter(|_| !drained).map(|unsigned| unsigned.since);
+            let since = memory
+                .unsigned
+                .as_ref()
+                .filter(|_| !drained)
+                .map(|it| it.stalled_since(self, session, health));
             self.grace(&mut signals, Cause::Stalled, since, self.settings.stalled_ms);
         } else {
             // The process is alive, but maybe only for other keys. It is unknown whether it can sign with this one.

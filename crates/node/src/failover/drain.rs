@@ -1,14 +1,15 @@
 //! Drains for planned failovers: the leader asks the holder to finish its height, and waits for the result.
 //!
-//! This data is in the leader's memory, only during the operator's call. In that time the failure detector ignores the
+//! This data is in the leader's memory, only during the failover. In that time the failure detector ignores the
 //! key, because a holder that returns its lease looks like a dead one. A drain only makes a failover smoother. The
 //! failover is safe at any time, whatever the holder answers.
 
 use crate::failover::attention::Attention;
 use crate::failover::watch::TICK;
-use interlock_core::{Epoch, Holder, KeyId};
+use interlock_core::{Epoch, Holder, KeyId, KeyRecord};
 use interlock_host::Mutex;
 use interlock_proto::v1::DrainOutcome;
+use interlock_store::StateHandle;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -146,6 +147,21 @@ impl Moving {
             _ = heard.changed() => heard.borrow().unwrap_or(DrainOutcome::Gone),
             () = gave_back => DrainOutcome::GaveBack,
             () = tokio::time::sleep(DRAIN) => DrainOutcome::TimedOut,
+        }
+    }
+}
+
+/// Waits until this holder no longer has the lease.
+pub(crate) async fn given_back(state: &StateHandle, key: KeyId, holder: &Holder) {
+    let mut progress = state.progress();
+    let held = || {
+        let of = |record: &KeyRecord| record.holder.as_ref() == Some(holder);
+        state.read(|applied| applied.state.key(key).is_some_and(of))
+    };
+    while held() {
+        if progress.changed().await.is_err() {
+            // The node stops. The drain ends with its time limit.
+            return std::future::pending().await;
         }
     }
 }

@@ -5,6 +5,7 @@ use crate::config::Failover;
 use crate::failover::Findings;
 use crate::failover::alarms::AlarmKind;
 use crate::failover::cause::Cause;
+use crate::failover::commit_wait::CommitWait;
 use crate::failover::drain::Drains;
 use crate::failover::outcome::{Event, FailedMoves, log_moves, log_stuck_keys};
 use crate::failover::overrun::{Freeze, ReportedSignature, confirm};
@@ -16,6 +17,7 @@ use crate::proposer::{Proposer, not_proposed};
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{Command, Grounds, Verdict};
 use interlock_store::AppliedEntry;
+use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -44,7 +46,15 @@ pub(crate) async fn run(driver: Driver, settings: Failover) -> String {
     let applied = driver.cluster.state.subscribe();
     let detector = Detector::new(settings, Instant::now());
     let (seeking, failed_moves) = (JoinSet::new(), FailedMoves::default());
-    let mut running = Running { driver: Arc::new(driver), applied, events, detector, seeking, failed_moves };
+    let mut running = Running {
+        driver: Arc::new(driver),
+        applied,
+        events,
+        detector,
+        seeking,
+        failed_moves,
+        commit_wait: CommitWait::default(),
+    };
     let mut consensus = running.driver.cluster.raft.server_metrics();
     loop {
         let last_tick = Instant::now();
@@ -76,6 +86,7 @@ struct Running {
     /// Searches for a node that more signers can reach. At most one task, which ends with the driver.
     seeking: JoinSet<()>,
     failed_moves: FailedMoves,
+    commit_wait: CommitWait,
 }
 
 impl Running {
@@ -84,6 +95,7 @@ impl Running {
         if !is_leader {
             self.failed_moves = FailedMoves::default();
         }
+        let commits_in_time = !is_leader || self.check_commits(now);
         let driver = &self.driver;
         // If this is still unknown, the first answers are on their way.
         let has_majority =
@@ -95,7 +107,7 @@ impl Running {
             identity: Some(driver.proposer.identity()),
             alarms: &driver.findings.alarms,
             is_leader,
-            hears_majority: has_majority.unwrap_or(true),
+            hears_majority: has_majority.unwrap_or(true) && commits_in_time,
             is_complete,
         };
         let Decisions { checked, transfer_leadership, seek_signers } = self.detector.tick(&input, now).await;
@@ -111,6 +123,25 @@ impl Running {
         if !checked.lease_moves.is_empty() {
             self.move_leases(checked.lease_moves);
         }
+    }
+
+    /// Whether this leader commits fast enough to blame a holder for an unsigned position. At the first sign of a
+    /// delay, it asks for a trial of the guard nodes.
+    fn check_commits(&mut self, now: Instant) -> bool {
+        let raft = &self.driver.cluster.raft;
+        let (appended, applied, answered_at) = {
+            let metrics = raft.metrics();
+            let metrics = metrics.borrow_watched();
+            (metrics.last_log_index, metrics.last_applied.map(|at| at.index), metrics.last_quorum_acked)
+        };
+        let sync_wait = self.driver.seeker.asker.peers.flushed.sync_wait().unwrap_or_default();
+        let waited = self.commit_wait.look(appended, applied, now).max(sync_wait);
+
+        let lease = Duration::from_millis(raft.config().election_timeout_max);
+        if waited > lease || answered_at.is_some_and(|at| at.elapsed() > lease) {
+            self.driver.findings.cluster_may_be_slow.notify_one();
+        }
+        waited * 3 <= Duration::from_millis(self.detector.settings.stalled_ms)
     }
 
     /// Processes the entries that were applied since the last tick. Returns false if some were missed.

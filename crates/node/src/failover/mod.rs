@@ -2,6 +2,7 @@
 //! only on the leader.
 //!
 //! - `detector`, `stall`: signals that a holder has a problem
+//! - `commit_wait`: whether the guard cluster keeps the holders waiting
 //! - `candidates`: the new holder
 //! - `backoff`: delays repeated failovers
 //! - `suspicion`: delays failovers while the leader itself may be disconnected
@@ -25,6 +26,7 @@ mod backoff;
 mod blocked;
 mod candidates;
 mod cause;
+mod commit_wait;
 mod counts;
 mod denials;
 pub(crate) mod detector;
@@ -60,9 +62,11 @@ mod worlds_tests;
 
 pub(crate) use alarm_news::AlarmNews;
 pub(crate) use alarms::{Alarm, AlarmKind, Alarms, FoundProblem, HeardAlarm, News, cluster_name};
+pub(crate) use cause::Cause;
 pub(crate) use counts::FailoverCounts;
 pub(crate) use driver::{Driver, run};
 pub(crate) use seek::Seeker;
+pub(crate) use signer_health::AUTOMATIC;
 
 use interlock_core::KeyId;
 use interlock_health::Refusals;
@@ -75,4 +79,6 @@ pub(crate) struct Findings {
     pub(crate) alarms: Alarms,
     pub(crate) counts: FailoverCounts,
     pub(crate) denials: Mutex<HashMap<KeyId, Refusals>>,
+    /// Asks for a trial of the guard nodes, because votes or commits are late.
+    pub(crate) cluster_may_be_slow: tokio::sync::Notify,
 }

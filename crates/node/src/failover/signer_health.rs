@@ -21,7 +21,7 @@ use std::time::{Duration, Instant};
 
 /// The reason of each automatic failover starts with this text. So every node recognizes automatic failovers in the
 /// log.
-const AUTOMATIC: &str = "automatic: ";
+pub(crate) const AUTOMATIC: &str = "automatic: ";
 
 /// A lease that should move.
 #[derive(Debug, Clone)]

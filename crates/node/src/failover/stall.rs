@@ -8,6 +8,7 @@
 //!
 //! Positions do not count if the holder cannot sign them:
 //! - those that were approved before it got the lease
+//! - those that its own validator node requested before that, and does not repeat
 //! - those up to the floor
 //! - those too far ahead for an approval
 //!
@@ -16,7 +17,7 @@
 
 use crate::failover::candidates::is_ready;
 use crate::failover::detector::View;
-use crate::sessions::{KeyHealth, of_signer};
+use crate::sessions::{KeyHealth, Session, of_signer};
 use interlock_core::cometbft::{Position, Step};
 use interlock_core::{Epoch, Holder, KeyId, KeyRecord};
 use std::time::{Duration, Instant};
@@ -47,6 +48,14 @@ pub(crate) struct Unsigned {
 }
 
 impl Unsigned {
+    /// Since when the holder counts as stalled. While it still signs, it is only slow, and a trial must show that the
+    /// standby is faster. Older signers take no trials.
+    pub(crate) fn stalled_since(&self, view: &View<'_>, holder: &Session, health: &KeyHealth) -> Instant {
+        let standby_takes_trials = view.sessions.get(&self.by).is_some_and(|it| it.report.takes_trials);
+        let has_trials = view.settings.slow && holder.report.takes_trials && standby_takes_trials;
+        health.signed_at.filter(|_| has_trials).map_or(self.since, |signed_at| signed_at.max(self.since))
+    }
+
     /// Whether this process's own validator node has reached the position.
     pub(crate) fn is_asked_by(&self, health: &KeyHealth, record: &KeyRecord) -> bool {
         health.asked.is_some_and(|asked| asked >= self.position && is_in_reach(asked, record))
@@ -67,13 +76,20 @@ pub(crate) fn unsigned(
     before: Option<Unsigned>,
     blame: &Blame,
 ) -> Option<Unsigned> {
-    record.holder.as_ref()?;
+    let of_holder = view.sessions.get(record.holder.as_ref()?).and_then(|session| session.keys.get(&key));
+    let asked_too_early = |health: &&KeyHealth| health.asked_at.is_some_and(|at| at < blame.since);
+    let passed = of_holder.filter(asked_too_early).and_then(|health| health.asked);
+    let is_passed =
+        |position: Position| passed.is_some_and(|at| at.height == position.height && position <= at);
     // A Tezos key without a floor can sign level 0, which is never requested.
     let floor_height = record.watermark.floor_height().unwrap_or(0);
     let signed = signed(view, key, record);
     let must_be_signed = |position: Position| {
         let settled = signed.max(blame.granted_above);
-        Some(position) > settled && position.height > floor_height && is_in_reach(position, record)
+        Some(position) > settled
+            && !is_passed(position)
+            && position.height > floor_height
+            && is_in_reach(position, record)
     };
     let still = before.filter(|unsigned| {
         unsigned.epoch == record.epoch

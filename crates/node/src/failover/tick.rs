@@ -46,7 +46,7 @@ pub(super) struct TickInput<'a, S> {
     pub(super) identity: Option<&'a IdentityLeases>,
     pub(super) alarms: &'a Alarms,
     pub(super) is_leader: bool,
-    /// Whether a majority has answered this leader recently.
+    /// Whether a majority has answered this leader recently, and commits in time.
     pub(super) hears_majority: bool,
     /// Whether all entries since the last tick were processed.
     pub(super) is_complete: bool,

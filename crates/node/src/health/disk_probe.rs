@@ -2,7 +2,7 @@
 //! the quorum needs it.
 
 use interlock_disk::{Disk, DiskError};
-use interlock_host::Mutex;
+use interlock_host::{Mutex, Stopwatch};
 use interlock_store::identity::PROBE_FILE;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,6 +16,7 @@ pub(crate) struct DiskProbe {
     disk: Arc<dyn Disk>,
     data_dir: PathBuf,
     state: Mutex<State>,
+    pub(crate) stopwatch: Stopwatch,
 }
 
 #[derive(Default)]
@@ -28,7 +29,12 @@ struct State {
 impl DiskProbe {
     pub(crate) fn new(disk: Arc<dyn Disk>, data_dir: &Path) -> Self {
         let state = State { free_bytes: free_bytes(data_dir), ..State::default() };
-        Self { disk, data_dir: data_dir.to_owned(), state: Mutex::new(state) }
+        Self {
+            disk,
+            data_dir: data_dir.to_owned(),
+            state: Mutex::new(state),
+            stopwatch: Stopwatch::default(),
+        }
     }
 
     /// Why the disk does not work. Anyone may read the text, so it has no path.
@@ -46,17 +52,21 @@ impl DiskProbe {
 
     pub(super) async fn run(&self) {
         for number in 0_u64.. {
-            tokio::time::sleep(PROBE_EVERY).await;
+            let _is_due = tokio::time::timeout(PROBE_EVERY, self.stopwatch.wanted()).await;
             self.probe(number).await;
         }
     }
 
     pub(super) async fn probe(&self, number: u64) {
-        self.state.lock().running_since = Some(Instant::now());
+        let began = Instant::now();
+        self.state.lock().running_since = Some(began);
         let (disk, dir) = (Arc::clone(&self.disk), self.data_dir.clone());
         let probe = move || (write(&*disk, &dir.join(PROBE_FILE), number).err(), free_bytes(&dir));
         // The task fails only while the node stops.
         let Ok((error, free_bytes)) = interlock_host::blocking(probe).await else { return };
+        if error.is_none() {
+            self.stopwatch.record(began.elapsed());
+        }
         let mut state = self.state.lock();
         if let Some(error) = error.as_ref().filter(|_| state.error.is_none()) {
             tracing::error!("cannot write to the data directory: {error}");

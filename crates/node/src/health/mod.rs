@@ -8,6 +8,7 @@ mod disk_probe;
 mod keys;
 mod members;
 mod processes;
+pub(crate) mod slow_parts;
 #[cfg(test)]
 mod tests;
 pub(crate) mod witnessed;
@@ -60,6 +61,7 @@ pub(crate) struct Memory {
     /// Lock it after the sessions and the state.
     keys: Mutex<HashMap<KeyId, KeyHistory>>,
     pub(crate) witnesses: witnessed::Witnesses,
+    pub(crate) slow_parts: Mutex<slow_parts::SlowParts>,
     /// Only one look runs at a time.
     looks: tokio::sync::Mutex<Looks>,
     /// The last result, and until when readers get it instead of a new look.
@@ -140,6 +142,7 @@ impl Monitor {
         let mut others = [of_cluster.problems, assess_node(&node)].concat();
         others.extend(signers.iter().flat_map(assess_signer));
         others.extend(assess_rules(self.cluster.state.read(|applied| applied.state.rule_version())));
+        others.extend(self.memory.slow_parts.lock().problems(now));
         let found = keys.problems(others, &mut looks.first_seen, now);
         let (advice, problems) = found.into_iter().partition(Problem::is_advice);
         let health = Arc::new(Health {

@@ -2,7 +2,7 @@
 
 use crate::wall_clock::unix_ms;
 use interlock_core::cometbft::Timestamp;
-use interlock_core::witness::{Approvals, Block, Judgement, Sighting};
+use interlock_core::witness::{Approvals, Block, Judgement, Outcome, Sighting};
 use interlock_core::{KeyId, KeyRecord, SignerId};
 use interlock_health::{ChainFacts, Standing};
 use interlock_host::Mutex;
@@ -18,6 +18,9 @@ const BLOCKS_SHOWN: usize = 100;
 const VIEW_LASTS: Duration = Duration::from_secs(10);
 /// How long a foreign signature is a problem, and a key without reports is remembered.
 const MEMORY_LASTS: Duration = Duration::from_secs(600);
+
+/// Votes keep missing the commits if they miss this many of so many newest ones.
+const NOT_INCLUDED_MIN: [(usize, usize); 2] = [(3, 3), (6, 40)];
 
 /// Lock it after the state.
 pub(crate) type Witnesses = Mutex<HashMap<KeyId, WitnessedKey>>;
@@ -77,6 +80,22 @@ impl WitnessedKey {
         }
         self.blocks.drain(..self.blocks.len().saturating_sub(BLOCKS_KEPT));
         unrecorded
+    }
+
+    /// How many of how many newest commits from this height on lack a vote that was signed. `None`: only few do, or
+    /// the newest one has it.
+    pub(crate) fn not_included(&self, from_height: u64) -> Option<(usize, usize)> {
+        let newest =
+            self.blocks.iter().rev().map(|(block, _)| block).take_while(|block| block.height >= from_height);
+        let lacks_vote = |block: &&Block| block.outcome == Outcome::NotIncluded;
+        // The witness of a standby may report a block first. It does not know that the vote was signed.
+        let newest = newest.skip_while(|block| block.outcome == Outcome::Missed);
+        newest.clone().next().filter(lacks_vote)?;
+
+        NOT_INCLUDED_MIN.into_iter().find_map(|(least, of)| {
+            let lacking = newest.clone().take(of).filter(lacks_vote).count();
+            (lacking >= least).then(|| (lacking, newest.clone().take(of).count()))
+        })
     }
 
     pub(crate) fn set_recorded(&mut self, blocks: &[Block]) {

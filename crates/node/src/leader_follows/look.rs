@@ -7,7 +7,6 @@ use crate::failover::drain::Drains;
 use crate::leader_follows::decide::{Memory, View};
 use crate::sessions::Session;
 use interlock_core::{Holder, KeyRecord, KeyState};
-use interlock_store::GuardNode;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::{BTreeMap, HashMap};
@@ -83,7 +82,7 @@ type Regions = BTreeMap<u64, (String, Instant)>;
 
 impl Follower {
     async fn ask_regions(&self, regions: &mut Regions) {
-        let voters = self.other_voters();
+        let voters = self.seeker.cluster.other_voters();
         regions.retain(|id, (_, asked_at)| {
             asked_at.elapsed() < ASK_AGAIN && voters.iter().any(|(voter, _)| voter == id)
         });
@@ -104,16 +103,11 @@ impl Follower {
     /// Whether the other voter has sessions for fewer keys. Then leadership would soon come back (see
     /// `failover::seek`).
     async fn reaches_fewer(&self, to: u64) -> bool {
-        let voters = self.other_voters();
+        let voters = self.seeker.cluster.other_voters();
         let Some((_, node)) = voters.iter().find(|(id, _)| *id == to) else { return false };
         // An older release does not count its keys. Such a voter may still become the leader.
         let Some(theirs) = self.seeker.heard_keys_of(to, node).await else { return false };
         theirs < self.seeker.heard_keys().await
-    }
-
-    fn other_voters(&self) -> Vec<(u64, GuardNode)> {
-        let cluster = &self.seeker.cluster;
-        cluster.voters().into_iter().filter(|(id, _)| *id != cluster.local.node_id).collect()
     }
 
     /// Returns how many keys each process holds, and the sum of all lease epochs.
@@ -136,7 +130,9 @@ impl Follower {
     async fn view(&self, leading_since: Instant, regions: &Regions) -> View {
         let region_of = |id: u64| regions.get(&id).map_or_else(String::new, |(region, _)| region.clone());
         let (held, epochs) = self.count_leases().await;
-        let candidates = self.seeker.cluster.leadership.candidates();
+        let leadership = &self.seeker.cluster.leadership;
+        let mut candidates = leadership.candidates();
+        candidates.retain(|voter| !leadership.was_slow(*voter));
         let (now, silent) =
             (Instant::now(), Duration::from_millis(self.seeker.settings.heartbeat_timeout_ms));
         let mut holders: BTreeMap<String, usize> = BTreeMap::new();

@@ -8,7 +8,7 @@
 
 mod present;
 
-pub(crate) use present::{hears_majority, present_leader};
+pub(crate) use present::{hears_majority, present_leader, wait_for_quorum};
 
 use crate::membership::{behind, listed, silence};
 use interlock_host::Mutex;
@@ -17,6 +17,7 @@ use interlock_store::{Raft, TypeConfig};
 use openraft::async_runtime::WatchReceiver;
 use openraft::metrics::WaitError;
 use openraft::{RaftMetrics, ServerState};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -33,6 +34,8 @@ const SILENT_HEARTBEATS_MAX: u32 = 4;
 /// A transfer has failed after this many of the longest election timeouts. The voters start an election after at most
 /// two.
 const TRANSFER_TIMEOUTS: u32 = 3;
+/// A node that was slow is no candidate for this long. So one that is slow every other minute stays a follower.
+const SLOW_FOR: Duration = Duration::from_mins(10);
 
 /// Why the transfer failed, or may have failed. Nothing was done, except after `NotTaken` and `Stopped`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -79,11 +82,18 @@ pub(crate) struct Leadership {
     /// A running transfer has the only permit.
     turn: Arc<Semaphore>,
     transferred_at: Arc<Mutex<Option<Instant>>>,
+    /// When each node was last found slow.
+    slow_at: Arc<Mutex<BTreeMap<u64, Instant>>>,
 }
 
 impl Leadership {
     pub(crate) fn new(raft: Raft) -> Self {
-        Self { raft, turn: Arc::new(Semaphore::new(1)), transferred_at: Arc::default() }
+        Self {
+            raft,
+            turn: Arc::new(Semaphore::new(1)),
+            transferred_at: Arc::default(),
+            slow_at: Arc::default(),
+        }
     }
 
     /// Records the time of a transfer. Call this for the transfers of other leaders too: they tell all voters.
@@ -102,9 +112,26 @@ impl Leadership {
         self.turn.available_permits() == 0
     }
 
+    pub(crate) fn record_slow(&self, node_id: u64) {
+        self.slow_at.lock().insert(node_id, Instant::now());
+    }
+
+    /// Whether a node was slow lately.
+    pub(crate) fn was_slow(&self, node_id: u64) -> bool {
+        self.slow_at.lock().get(&node_id).is_some_and(|at| at.elapsed() < SLOW_FOR)
+    }
+
     /// The voters that could lead immediately, best first. Empty if this node is not the leader.
     pub(crate) fn candidates(&self) -> Vec<u64> {
-        ready_voters(&self.raft.metrics().borrow_watched(), self.silent_max())
+        let mut ready = ready_voters(&self.raft.metrics().borrow_watched(), self.silent_max());
+        ready.sort_by_key(|node_id| self.was_slow(*node_id));
+        ready
+    }
+
+    /// Like [`Self::transfer`], to a voter that has just answered a trial. A slow leader has no newer answer of it.
+    pub(crate) async fn transfer_after_trial(&self, to: u64) -> Result<u64, TransferError> {
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        self.give_to(choose(&metrics, Some(to), Duration::MAX)?, metrics.current_term).await
     }
 
     /// Transfers the leadership to `to`, or to the best candidate. Returns the new leader. That is usually `to`, but
@@ -114,6 +141,7 @@ impl Leadership {
         let until = Instant::now() + self.silent_max() * 2;
         loop {
             let metrics = self.raft.metrics().borrow_watched().clone();
+            let to = to.or_else(|| self.candidates().first().copied());
             match choose(&metrics, to, self.silent_max()) {
                 Err(TransferError::NoCandidate | TransferError::NotReady { .. })
                     if Instant::now() < until =>

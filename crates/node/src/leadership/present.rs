@@ -31,6 +31,19 @@ pub(crate) fn hears_majority(metrics: &RaftMetrics<TypeConfig>, patience: Durati
     Some(metrics.last_quorum_acked?.elapsed() <= patience)
 }
 
+/// If the last answer of a quorum has just become too old for openraft, waits briefly for the next one. A caller that
+/// is refused would first ask the other nodes, which takes longer.
+pub(crate) async fn wait_for_quorum(raft: &Raft) {
+    let lease = Duration::from_millis(raft.config().election_timeout_max);
+    let overdue = |metrics: &RaftMetrics<TypeConfig>| {
+        metrics.last_quorum_acked.filter(|_| !is_sole_voter(metrics))?.elapsed().checked_sub(lease)
+    };
+    let left = overdue(&raft.metrics().borrow_watched()).and_then(|overdue| lease.checked_sub(overdue));
+    if left.is_some() {
+        let _still_late = raft.wait(left).metrics(|metrics| overdue(metrics).is_none(), "a quorum").await;
+    }
+}
+
 fn is_sole_voter(metrics: &RaftMetrics<TypeConfig>) -> bool {
     metrics.membership_config.membership().voter_ids().all(|voter| voter == metrics.id)
 }

@@ -14,7 +14,7 @@ mod trace;
 pub(crate) use identity::IdentityLeases;
 pub(crate) use trace::nanos;
 
-use crate::leadership::Leadership;
+use crate::leadership::{Leadership, wait_for_quorum};
 use crate::metrics::ProposalMetrics;
 use crate::proposer::own_disk::OwnDisk;
 use crate::proposer::reply::{PendingVerdict, VerdictSender};
@@ -381,6 +381,7 @@ fn settle_all(identity: &IdentityLeases, sent: &[SentCommand], outcome: &Result<
 }
 
 async fn write(raft: &Raft, batch: Batch, in_term: Option<LeaderId>) -> Result<Vec<Verdict>, ProposeError> {
+    wait_for_quorum(raft).await;
     let written = match in_term {
         Some(leader) => write_in_term(raft, batch, leader).await,
         None => raft.client_write(batch).await,

@@ -31,6 +31,9 @@ use tonic::{Request, Status, Streaming};
 /// Longest wait for an answer. After that, the stream ends, and openraft sends the entries again on another one.
 pub(super) const STALL: Duration = Duration::from_secs(2);
 
+/// Pings for one overdue heartbeat, within the longest election timeout.
+const PINGS_MAX: u32 = 3;
+
 pub(super) type AppendAnswers<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 /// One request without an answer.
@@ -122,7 +125,7 @@ impl Peer {
         let used = self.heartbeats.take().filter(|open| open.requests.try_send(request.clone()).is_ok());
         let answered = match used {
             // If this stream has ended, the peer may have restarted.
-            Some(mut open) => open.answers.receive().await.ok().flatten().zip(Some(open)),
+            Some(mut open) => self.with_pings(open.answers.receive()).await.ok().flatten().zip(Some(open)),
             None => None,
         };
         let ((result, is_complete), open) = match answered {
@@ -139,6 +142,19 @@ impl Peer {
         };
         self.heartbeats = is_complete.then_some(open);
         Ok(Box::pin(stream::iter([Ok(result)])))
+    }
+
+    /// Waits for the answer to a heartbeat, and sends pings while it is overdue. TCP repeats a lost packet quickly only
+    /// if a later one arrives. Otherwise, two losses in a row would cause an election.
+    async fn with_pings<T>(&self, answer: impl Future<Output = T>) -> T {
+        let mut answer = std::pin::pin!(answer);
+        for _ in 0..PINGS_MAX {
+            if let Ok(answer) = tokio::time::timeout(self.lanes.patience / PINGS_MAX, &mut answer).await {
+                return answer;
+            }
+            tokio::spawn(tokio::time::timeout(STALL, self.ping()));
+        }
+        answer.await
     }
 }
 

@@ -31,7 +31,7 @@ type PeerChannel = (String, RaftClient<Channel>);
 #[derive(Clone)]
 pub(crate) struct Lanes {
     tls: TlsMaterial,
-    patience: Duration,
+    pub(super) patience: Duration,
     clients: Arc<Mutex<BTreeMap<(u64, Lane), PeerChannel>>>,
 }
 

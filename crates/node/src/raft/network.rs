@@ -97,7 +97,7 @@ pub(super) fn lazy_channel(
 
 /// Calls one peer. If its address changes, openraft creates another client.
 pub(crate) struct Peer {
-    lanes: Lanes,
+    pub(super) lanes: Lanes,
     pub(super) target: u64,
     address: String,
     pub(super) peers: Arc<Peers>,
@@ -160,6 +160,24 @@ impl Peer {
         let response = self.peers.answer(answer)?;
         self.accept_presence(response.presence.as_ref())?;
         wire::vote_response_from_wire(response)
+    }
+
+    /// One round trip on the open channel, with a question that costs the peer nothing. The caller limits the wait.
+    pub(crate) fn ping(&self) -> impl Future<Output = Result<(), Status>> + use<> {
+        let question = proto::KnownRulesRequest { sender: Some(self.sender()) };
+        let (client, peers, target) = (self.client(Lane::Talk), Arc::clone(&self.peers), self.target);
+        async move {
+            let known = peers.answer(client?.known_rules(question).await)?;
+            peers.accept_presence(target, known.presence.as_ref())
+        }
+    }
+
+    /// Asks how fast the peer could commit. The caller limits the wait.
+    pub(crate) async fn trial(&self) -> Result<proto::TrialResponse, Status> {
+        let question = proto::TrialRequest { sender: Some(self.sender()) };
+        let measured = self.peers.answer(self.client(Lane::Talk)?.trial(question).await)?;
+        self.accept_presence(measured.presence.as_ref())?;
+        Ok(measured)
     }
 
     /// Asks whether the peer accepts this node's data.

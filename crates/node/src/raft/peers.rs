@@ -34,7 +34,7 @@ pub(crate) struct Peers {
     pub(crate) concluded: Counter,
     /// Whether the newest entries came with the notice of a sync. The leader sends these only to distant followers.
     pub(crate) is_distant: AtomicBool,
-    pub(super) flushed: Flushed,
+    pub(crate) flushed: Flushed,
     pub(crate) book: PeerBook,
     refusals: Mutex<BTreeMap<u64, proto::Refusal>>,
     members: Mutex<Members>,

@@ -21,6 +21,7 @@ use crate::revocations;
 use crate::run::RunningNode;
 use crate::run::serving::{Listeners, client_router, listen_everywhere, peer_router, serve};
 use crate::service::{PeerService, Shared, describe, raise_once, raise_to};
+use crate::slow::{self, KeyTrials};
 use crate::status_page::{self, Scraped, StatusPage};
 use crate::stopping::until;
 use crate::tls;
@@ -166,7 +167,9 @@ pub async fn start_on(
     let address = |listener: &Listener, asked| listener.local_addr().unwrap_or(asked);
     let at = (address(&peers, config.listen.peers), address(&clients, config.listen.clients));
     let mut tasks = JoinSet::new();
-    let service = PeerService { shared: Arc::clone(&shared), heard: outlook.heard, inbox: store.inbox };
+    let trials = shared.node_trials(network.clone());
+    let service =
+        PeerService { shared: Arc::clone(&shared), heard: outlook.heard, inbox: store.inbox, trials };
     let admission_control = Arc::new(AdmissionCounts::default());
     let port = |name, listener| Port::new(name, listener, &tls, config.limits, &admission_control);
     serve(&mut tasks, port("peer server", peers), ready(()), peer_router(service), stopping.clone());
@@ -312,7 +315,7 @@ fn local_node(store: &Store, founders: &BTreeMap<u64, GuardNode>) -> Result<Loca
     })
 }
 
-/// Starts the tasks that Raft needs while the node runs.
+/// Starts the tasks that Raft needs while the node runs, and the trials.
 fn start_raft_tasks(tasks: &mut JoinSet<String>, shared: &Shared, network: PeerNetwork) {
     let Shared { stopping, peers, .. } = shared;
     let raft = &shared.raft;
@@ -323,6 +326,12 @@ fn start_raft_tasks(tasks: &mut JoinSet<String>, shared: &Shared, network: PeerN
     ));
     tasks.spawn(until(stopping.clone(), save_marks(Arc::clone(peers))));
     tasks.spawn(until(stopping.clone(), finish_changes(raft.clone())));
+    let keys = KeyTrials {
+        health: Arc::clone(&shared.health),
+        proposer: shared.proposer.clone(),
+        drains: Arc::clone(&shared.drains),
+    };
+    tasks.spawn(until(stopping.clone(), slow::run(shared.node_trials(network.clone()), keys)));
     tasks.spawn(until(stopping.clone(), join(network, raft.clone())));
 }
 

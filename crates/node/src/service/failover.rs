@@ -4,7 +4,7 @@
 //! The failover is safe when it is applied, whatever the holder does. The drain only avoids a missed height, and its
 //! time is limited.
 
-use crate::failover::drain::Moving;
+use crate::failover::drain::{Moving, given_back};
 use crate::service::answer::{no_verdict, unexpected_verdict};
 use crate::service::{Shared, automation, candidates, keys, operator};
 use interlock_core::{Action, Command, Denial, Epoch, Holder, KeyId, KeyRecord, KeyState, Verdict};
@@ -119,7 +119,7 @@ async fn drain(
 ) -> (DrainOutcome, Duration) {
     let started = Instant::now();
     let drained = if is_reachable(shared, holder) {
-        moving.drain(holder, record.epoch, given_back(shared, key, holder)).await
+        moving.drain(holder, record.epoch, given_back(&shared.state, key, holder)).await
     } else {
         DrainOutcome::Gone
     };
@@ -139,21 +139,6 @@ fn is_reachable(shared: &Shared, holder: &Holder) -> bool {
         let session = sessions.get(holder).filter(|session| session.closed_at.is_none());
         session.is_some_and(|session| session.heard_at.elapsed() < patience)
     })
-}
-
-/// Waits until this holder no longer has the lease.
-async fn given_back(shared: &Shared, key: KeyId, holder: &Holder) {
-    let mut progress = shared.state.progress();
-    let held = || {
-        let of = |record: &KeyRecord| record.holder.as_ref() == Some(holder);
-        shared.state.read(|applied| applied.state.key(key).is_some_and(of))
-    };
-    while held() {
-        if progress.changed().await.is_err() {
-            // The node stops. The drain ends with its time limit.
-            return std::future::pending().await;
-        }
-    }
 }
 
 fn answer(

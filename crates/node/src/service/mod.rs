@@ -58,8 +58,9 @@ use crate::failover::drain::Drains;
 use crate::failover::{Findings, Seeker};
 use crate::health::Monitor;
 use crate::proposer::Proposer;
-use crate::raft::{PeerAsker, Peers};
+use crate::raft::{PeerAsker, PeerNetwork, Peers};
 use crate::sessions::Sessions;
+use crate::slow::NodeTrials;
 use interlock_core::KeyId;
 use interlock_store::{AuditReader, RevocationFile};
 use interlock_tls::{TlsMaterial, unix_seconds};
@@ -102,6 +103,10 @@ impl Deref for Shared {
 }
 
 impl Shared {
+    pub(crate) fn node_trials(&self, network: PeerNetwork) -> NodeTrials {
+        NodeTrials { health: Arc::clone(&self.health), seeker: Arc::clone(&self.seeker), network }
+    }
+
     /// Starts the proposer. The services use the same parts as `health`.
     pub(crate) fn new(
         health: Monitor,

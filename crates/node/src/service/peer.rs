@@ -8,6 +8,7 @@ use crate::failover::HeardAlarm;
 use crate::raft::{append_in, snapshot_in, wire};
 use crate::service::Shared;
 use crate::service::answer::Reply;
+use crate::slow::NodeTrials;
 use interlock_core::book::RULES_NEWEST;
 use interlock_proto::Role;
 use interlock_proto::raft as proto;
@@ -22,6 +23,7 @@ pub(crate) struct PeerService {
     pub(crate) shared: Arc<Shared>,
     pub(crate) heard: PeerReports,
     pub(crate) inbox: SnapshotInbox,
+    pub(crate) trials: NodeTrials,
 }
 
 fn calling_node<T>(request: &Request<T>) -> Result<u64, Status> {
@@ -132,6 +134,11 @@ impl Raft for PeerService {
         let heard_keys = Some(self.shared.seeker.heard_keys().await);
         let (region, presence) = (self.shared.region.clone(), Some(self.shared.peers.presence()));
         Ok(Response::new(proto::RegionResponse { region, presence, heard_keys }))
+    }
+
+    async fn trial(&self, request: Request<proto::TrialRequest>) -> Reply<proto::TrialResponse> {
+        self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        Ok(Response::new(self.trials.measure_self().await))
     }
 
     /// Works even while this node is not admitted itself, because it still remembers the data of its peers.

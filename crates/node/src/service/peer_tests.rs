@@ -38,11 +38,12 @@ enum Call {
     CompareChain,
     KnownRules,
     Region,
+    Trial,
     TransferLeader,
 }
 
 /// The answer to a transfer does not describe the disk of the peer.
-const CALLS_WITH_PRESENCE: [Call; 10] = [
+const CALLS_WITH_PRESENCE: [Call; 11] = [
     Call::Append,
     Call::AppendStream,
     Call::Vote,
@@ -53,6 +54,7 @@ const CALLS_WITH_PRESENCE: [Call; 10] = [
     Call::CompareChain,
     Call::KnownRules,
     Call::Region,
+    Call::Trial,
 ];
 
 const OLDER_DISK: &str = "is an older copy";
@@ -181,6 +183,13 @@ impl Raft for FakePeer {
         Ok(Response::new(proto::KnownRulesResponse { newest: 1, presence: self.presence(Call::KnownRules)? }))
     }
 
+    async fn trial(&self, _: Request<proto::TrialRequest>) -> Answer<proto::TrialResponse> {
+        Ok(Response::new(proto::TrialResponse {
+            presence: self.presence(Call::Trial)?,
+            ..Default::default()
+        }))
+    }
+
     async fn region(&self, _: Request<proto::RegionRequest>) -> Answer<proto::RegionResponse> {
         Ok(Response::new(proto::RegionResponse {
             presence: self.presence(Call::Region)?,
@@ -226,6 +235,7 @@ async fn send(node: &LoneNode, to: &GuardNode, call: Call) -> Option<String> {
             error_text(asker.ask(1, to, &StoredMembership::default(), 0, chain).await)
         }
         Call::KnownRules => error_text(node.asker.rules_of(1, to).await),
+        Call::Trial => error_text(peer.trial().await),
         Call::Region => error_text(node.asker.region(1, to).await),
         Call::TransferLeader => unreachable!("its answer has nothing to check"),
     }
@@ -318,7 +328,12 @@ fn request<T>(message: T) -> Request<T> {
 }
 
 fn service(node: &LoneNode) -> PeerService {
-    PeerService { shared: Arc::clone(&node.shared), heard: PeerReports::default(), inbox: store(None).inbox }
+    PeerService {
+        shared: Arc::clone(&node.shared),
+        heard: PeerReports::default(),
+        inbox: store(None).inbox,
+        trials: node.node_trials(node.network()),
+    }
 }
 
 /// The node gets a request that has only a sender. Returns its error.
@@ -351,6 +366,7 @@ async fn receive(node: &LoneNode, sender: proto::Sender, call: Call) -> Option<S
         Call::KnownRules => {
             error_text(client.known_rules(request(proto::KnownRulesRequest { sender })).await)
         }
+        Call::Trial => error_text(client.trial(request(proto::TrialRequest { sender })).await),
         Call::Region => error_text(client.region(request(proto::RegionRequest { sender })).await),
         Call::TransferLeader => {
             let transfer = proto::TransferLeaderRequest { sender, ..Default::default() };

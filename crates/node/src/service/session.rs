@@ -159,6 +159,7 @@ impl Session {
         self.update(&self.key_updates.keys()).await?;
         let mut stopped = std::pin::pin!(stopped(self.shared.stopping.clone()));
         let mut signatures = self.shared.sessions.signatures();
+        let mut trials = self.shared.sessions.trials.subscribe();
         let mut consensus = self.shared.raft.server_metrics();
         loop {
             tokio::select! {
@@ -169,6 +170,9 @@ impl Session {
                     Ok(drain) => self.pass_on(&drain).await?,
                     // The signer does not get this request, so it does not answer. The failover continues without it.
                     Err(error) => debug!(holder = %self.holder, %error, "drain requests lost"),
+                },
+                Ok(asked) = trials.recv() => if asked.0 == self.holder {
+                    self.send(v1::session_event::Kind::Trial(asked.1.clone())).await?;
                 },
                 () = &mut stopped => return Err("the node stops".to_owned()),
                 request = requests.message() => match request {
@@ -257,6 +261,9 @@ impl Session {
         for part in parts {
             tokio::task::yield_now().await;
             self.note_health(part).map_err(|error| error.to_string())?;
+        }
+        for result in heartbeat.trials {
+            self.shared.sessions.trials.answer(&self.holder, result);
         }
         self.shared.sessions.certificate(&self.holder, heartbeat.certificate_expires_at);
         self.shared.sessions.token(&self.holder, heartbeat.key_store_token_expires_at);

@@ -58,8 +58,7 @@ impl Call<'_> {
                 block.outcome = Outcome::Foreign;
             }
         }
-        let unrecorded =
-            self.shared.health.memory.witnesses.lock().entry(key).or_default().add_blocks(&blocks);
+        let unrecorded = self.add_blocks(key, &blocks);
         if let Some((wire, vote)) = foreign.first() {
             self.raise_foreign(key, &record, wire, vote, report.freeze).await?;
         }
@@ -72,6 +71,18 @@ impl Call<'_> {
             active: record.state == KeyState::Active,
             starting: record.is_starting,
         })
+    }
+
+    /// Returns the blocks that the audit trail lacks.
+    fn add_blocks(&self, key: KeyId, blocks: &[Block]) -> Vec<Block> {
+        let mut keys = self.shared.health.memory.witnesses.lock();
+        let witnessed = keys.entry(key).or_default();
+        let were_included = witnessed.not_included(0).is_none();
+        let unrecorded = witnessed.add_blocks(blocks);
+        if were_included && witnessed.not_included(0).is_some() {
+            self.shared.sessions.trials.suspect(key);
+        }
+        unrecorded
     }
 
     /// The usual report has no consequence, so the applied state is enough. Anything else needs a confirmed read,

@@ -19,6 +19,8 @@ pub(crate) struct KeyHealth {
     pub(crate) asked: Option<Position>,
     /// When this node learned of that request. `None`: it was already in the first report.
     pub(crate) asked_at: Option<Instant>,
+    /// The same for the first request of its height.
+    pub(crate) height_at: Option<Instant>,
     /// Newest position that the process signed.
     pub(crate) signed: Option<Position>,
     /// When this node learned of that signature. `None`: it was already in the first report.
@@ -48,6 +50,8 @@ impl KeyReport {
     /// The health after this report. If a condition is unchanged, its start time stays the same.
     pub(super) fn after(&self, before: Option<&KeyHealth>, now: Instant) -> KeyHealth {
         let since = |is_true: bool, since: Option<Instant>| is_true.then(|| since.unwrap_or(now));
+        let is_same_height =
+            |old: &KeyHealth| old.asked.map(|at| at.height) == self.asked.map(|at| at.height);
         KeyHealth {
             fit: self.fit,
             node_gone_since: since(!self.node_connected, before.and_then(|health| health.node_gone_since)),
@@ -55,6 +59,7 @@ impl KeyReport {
             chain_height: self.chain_height,
             asked: self.asked,
             asked_at: before.and_then(|old| if old.asked == self.asked { old.asked_at } else { Some(now) }),
+            height_at: before.and_then(|old| if is_same_height(old) { old.height_at } else { Some(now) }),
             signed: self.signed,
             signed_at: before
                 .and_then(|old| if old.signed == self.signed { old.signed_at } else { Some(now) }),

@@ -11,6 +11,7 @@ mod health;
 mod reports_tests;
 #[cfg(test)]
 mod tests;
+pub(crate) mod trials;
 
 pub(crate) use health::{KeyHealth, KeyReport};
 
@@ -89,6 +90,11 @@ impl Session {
         (!self.keys.is_empty() && !self.only_renews()).then(|| Release::of(&self.report))
     }
 
+    pub(crate) fn late_keys(&self) -> impl Iterator<Item = KeyId> {
+        let late = self.report.keys.iter().filter(|(_, report)| report.is_late);
+        late.map(|(key, _)| *key).filter(|key| self.keys.contains_key(key))
+    }
+
     fn has(&self, stream: u64) -> bool {
         match stream {
             NO_STREAM => self.streams.is_empty(),
@@ -164,6 +170,7 @@ pub(crate) fn side_by_side<'a>(
 
 #[derive(Debug)]
 pub(crate) struct Sessions {
+    pub(crate) trials: trials::Trials,
     inner: Mutex<Inner>,
     changed: Notify,
     /// Keys with a new signature, as reported by any process.
@@ -178,6 +185,7 @@ impl Default for Sessions {
     fn default() -> Self {
         let signed = broadcast::channel(SIGNED_WAITING_MAX).0;
         Self {
+            trials: trials::Trials::default(),
             inner: Mutex::default(),
             changed: Notify::new(),
             signed,
@@ -298,7 +306,9 @@ impl Sessions {
     /// A process reports why it does not sign.
     pub(crate) fn report(&self, holder: &Holder, report: SignerReport) {
         if let Some(session) = self.inner().table.get_mut(holder) {
-            session.report = Arc::new(report);
+            let before = std::mem::replace(&mut session.report, Arc::new(report));
+            let is_news = |key: &KeyId| !before.keys.get(key).is_some_and(|it| it.is_late);
+            session.late_keys().filter(is_news).for_each(|key| self.trials.suspect(key));
         }
     }
 

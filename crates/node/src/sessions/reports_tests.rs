@@ -37,6 +37,7 @@ fn each_value_of_a_report_is_kept_and_each_condition_keeps_its_start() {
         chain_height: Some(4),
         asked: Some(position(6)),
         asked_at: Some(world.at(20)),
+        height_at: Some(world.at(20)),
         signed: Some(position(1)),
         signed_at: None,
         waiting: Some(position(2)),
@@ -48,6 +49,7 @@ fn each_value_of_a_report_is_kept_and_each_condition_keeps_its_start() {
         session(&world, &alpha).keys[&KEY],
         KeyHealth {
             asked_at: Some(world.at(40)),
+            height_at: Some(world.at(40)),
             signed_at: Some(world.at(40)),
             ..report(None).after(None, world.at(40))
         }

@@ -30,6 +30,7 @@ const MATRIX: &str = "
     interlock.raft.v1.Raft/Region                                    n
     interlock.raft.v1.Raft/SnapshotOffset                            n
     interlock.raft.v1.Raft/TransferLeader                            n
+    interlock.raft.v1.Raft/Trial                                     n
     interlock.raft.v1.Raft/Vote                                      n
     interlock.v1.Guard/Acquire                                       s
     interlock.v1.Guard/Approve                                       s

@@ -149,6 +149,8 @@ impl Signer {
         let background = &mut self.process.background;
         if let Some(works) = stored.store_works() {
             background.spawn(signer.health.clone().follow_store(works));
+            let store = stored.clone();
+            signer.health.time_store_with(Box::new(move || Box::pin(store.clone().signature_time())));
             let board = signer.health.clone();
             background.spawn(keep_token(signer.name.clone(), section.place.clone(), move |at| {
                 board.token_expires(at)

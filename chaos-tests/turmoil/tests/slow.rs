@@ -1,0 +1,39 @@
+//! A few cases of `cargo xtask simulate --slow`: one for each kind of move, and one in which nothing may move.
+#![allow(clippy::unwrap_used)]
+
+use interlock_turmoil::slow::{SlowOutcome, sweep};
+use std::path::Path;
+
+fn passed(case: &str) -> SlowOutcome {
+    let program = Path::new(env!("CARGO_BIN_EXE_interlock-turmoil"));
+    let (_, outcome) = sweep(program, &[case.parse().unwrap()], 1).remove(0);
+    assert!(outcome.violations.is_empty(), "{outcome:#?}");
+    outcome
+}
+
+fn has(lines: &[String], text: &str) -> bool {
+    lines.iter().any(|line| line.contains(text))
+}
+
+#[test]
+fn a_holder_with_a_slow_disk_loses_its_leases_and_is_named() {
+    let outcome = passed("disk holder 550 sudden");
+    let text = "a sync on alpha takes 550 ms; blocks take 1 s";
+    assert!(has(&outcome.lease_moves, text) && has(&outcome.problems, text), "{outcome:#?}");
+}
+
+#[test]
+fn a_slow_site_loses_the_leadership_and_its_leases() {
+    let outcome = passed("link leader-and-holder 290 sudden");
+    assert!(
+        has(&outcome.problems, "a round trip from guard node 1 to a quorum takes 330 ms"),
+        "{outcome:#?}"
+    );
+}
+
+#[test]
+fn without_a_better_place_slow_approvals_still_count() {
+    let outcome = passed("disk last-follower 450 sudden");
+    assert!(has(&outcome.problems, "a sync on guard node 2 takes 450 ms"), "{outcome:#?}");
+    assert_eq!(outcome.missed["whole-6s"], 0);
+}

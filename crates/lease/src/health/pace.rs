@@ -1,0 +1,123 @@
+//! Measures how long the validator node waits for the signatures of each block. It is pure, with time as data.
+//!
+//! A standby measures this too. It waits for the holder, so its figure includes the holder's validator node.
+
+use interlock_core::Epoch;
+use interlock_core::cometbft::Position;
+use interlock_health::allowed_wait;
+use std::collections::VecDeque;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Enough to know the block time from before a slow part.
+const BLOCKS_KEPT: usize = 16;
+const NEWEST_BLOCKS: usize = 4;
+/// A proposal and two votes. If a program asks for more at one height, these count as further blocks.
+const REQUESTS_PER_BLOCK: u8 = 3;
+/// A key is late if late blocks in a row have together waited this long. So the worse it is, the sooner it shows.
+const LATE_AFTER: Duration = Duration::from_millis(1_800);
+/// It is also late after one request of this length.
+const REQUEST_MAX: Duration = Duration::from_secs(1);
+/// After this time without a new request, the chain stands still, or the newest request had a wrong height.
+const CURRENT_FOR: Duration = Duration::from_secs(30);
+
+/// One request that was answered.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Wait {
+    pub(crate) asked: interlock_core::Position,
+    /// The same, in the form of heartbeats.
+    pub(crate) position: Position,
+    /// The lease epoch when the request arrived.
+    pub(crate) epoch: Epoch,
+    pub(crate) began: Instant,
+    pub(crate) ended: Instant,
+}
+
+#[derive(Debug)]
+struct Block {
+    first: Wait,
+    requests: u8,
+    waited: Duration,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    /// The newest one first. It may get further requests.
+    blocks: VecDeque<Block>,
+    newest: Option<Wait>,
+    pub(super) block_time: Option<Duration>,
+    on_time_since: Option<u64>,
+}
+
+impl Pace {
+    pub(super) fn record(&mut self, wait: Wait) {
+        // A second validator node repeats the requests of the first one.
+        if self
+            .newest
+            .is_some_and(|newest| wait.asked <= newest.asked && wait.ended < newest.ended + CURRENT_FOR)
+        {
+            return;
+        }
+        if self.newest.replace(wait).is_some_and(|before| before.epoch != wait.epoch) {
+            self.on_time_since = None;
+        }
+
+        let id = |wait: &Wait| (wait.position.height, wait.position.round);
+        let continues = |block: &Block| id(&block.first) == id(&wait) && block.requests < REQUESTS_PER_BLOCK;
+        if !self.blocks.front().is_some_and(continues) {
+            self.blocks.truncate(BLOCKS_KEPT - 1);
+            self.blocks.push_front(Block { first: wait, requests: 0, waited: Duration::ZERO });
+            self.block_time = self.median_interval();
+            self.on_time_since.get_or_insert(wait.position.height);
+        }
+
+        let block = &mut self.blocks[0];
+        block.requests += 1;
+        block.waited += wait.ended - wait.began;
+        if block.waited > allowed_wait(self.block_time) {
+            self.on_time_since = None;
+        }
+    }
+
+    fn median_interval(&self) -> Option<Duration> {
+        let interval = |(newer, older): (&Block, &Block)| {
+            // A node that waits too long skips a few heights. The positions of a program can jump by any number.
+            let heights = match newer.first.position.height.saturating_sub(older.first.position.height) {
+                few @ 1..=4 => few as u32,
+                _ => 1,
+            };
+            (newer.first.began - older.first.began) / heights
+        };
+        let mut intervals: Vec<Duration> =
+            self.blocks.iter().zip(self.blocks.iter().skip(1)).map(interval).collect();
+        intervals.sort_unstable();
+        intervals.get(intervals.len() / 2).copied()
+    }
+
+    /// The wait of the newest late block. `None`: the key is not late under this lease.
+    pub(super) fn late_wait(&self, epoch: Epoch, now: Instant) -> Option<Duration> {
+        let newest = self.newest.filter(|newest| now < newest.ended + CURRENT_FOR)?;
+        let allowed = allowed_wait(self.block_time);
+        let is_late = |block: &&Block| block.first.epoch == epoch && block.waited > allowed;
+
+        // The newest block may still become late.
+        let undecided = usize::from(!is_late(&self.blocks.front()?));
+        let waits = self.blocks.iter().skip(undecided).take_while(is_late).map(|block| block.waited);
+        let has_lasted =
+            waits.clone().sum::<Duration>() >= LATE_AFTER || newest.ended - newest.began > REQUEST_MAX;
+        waits.take(2).max().filter(|_| has_lasted)
+    }
+
+    pub(super) fn longest_wait(&self) -> Duration {
+        self.blocks.iter().take(NEWEST_BLOCKS).map(|block| block.waited).max().unwrap_or_default()
+    }
+
+    /// The height from which no block under this lease was late.
+    pub(super) fn on_time_since(&self, epoch: Epoch) -> Option<u64> {
+        self.on_time_since.filter(|_| self.newest.is_some_and(|newest| newest.epoch == epoch))
+    }
+}
+
+#[cfg(test)]
+#[path = "pace_tests.rs"]
+mod tests;

@@ -1,0 +1,57 @@
+use super::*;
+use interlock_core::cometbft::Step;
+
+const EPOCH: Epoch = Epoch(1);
+
+fn ms(ms: u64) -> Duration {
+    Duration::from_millis(ms)
+}
+
+/// A chain on which each vote of a block takes the given time, with two validator nodes. Also returns its end.
+fn after(block_ms: u64, vote_ms: &[u64]) -> (Pace, Instant) {
+    let (mut pace, start) = (Pace::default(), Instant::now());
+    let mut now = start;
+    for (height, vote_ms) in (1..).zip([&[10; 16], vote_ms].concat()) {
+        now = now.max(start + ms(height * block_ms));
+        for step in [Step::Prevote, Step::Precommit] {
+            let position = Position { height, round: 0, step };
+            let asked = interlock_core::Position::Cometbft(position);
+            let wait = Wait { asked, position, epoch: EPOCH, began: now, ended: now + ms(vote_ms) };
+            pace.record(wait);
+            pace.record(wait);
+            now = wait.ended;
+        }
+    }
+    (pace, now)
+}
+
+#[test]
+fn a_key_is_late_if_long_waits_last_and_its_block_time_decides_what_is_long() {
+    let cases: [(u64, &[u64], Option<u64>); 10] = [
+        (1_000, &[240; 8], None),
+        (1_000, &[260; 3], None),
+        (1_000, &[260; 4], Some(520)),
+        (1_000, &[550; 2], Some(1_100)),
+        (1_000, &[850], None),
+        (1_000, &[400, 400, 10, 400, 400], None),
+        (1_000, &[550, 550, 10, 10], None),
+        (6_000, &[450; 8], None),
+        (6_000, &[950], Some(1_900)),
+        (400, &[150; 7], Some(300)),
+    ];
+    for (block_ms, vote_ms, expected) in cases {
+        let (pace, now) = after(block_ms, vote_ms);
+        assert_eq!(pace.late_wait(EPOCH, now), expected.map(ms), "{block_ms}: {vote_ms:?}");
+        assert_eq!(pace.block_time, Some(ms(block_ms)));
+    }
+}
+
+#[test]
+fn waits_count_neither_against_the_next_holder_nor_on_a_halted_chain() {
+    let (pace, now) = after(1_000, &[550; 4]);
+    assert_eq!(pace.late_wait(Epoch(2), now), None);
+    assert_eq!(pace.late_wait(EPOCH, now + CURRENT_FOR), None);
+
+    let (pace, _) = after(1_000, &[550, 10, 10]);
+    assert_eq!((pace.on_time_since(EPOCH), pace.on_time_since(Epoch(2))), (Some(18), None));
+}
