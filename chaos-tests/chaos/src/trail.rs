@@ -166,6 +166,7 @@ fn changed(command: &Command) -> Result<Item, UnsupportedProtocol> {
         }
         Action::LiftQuarantine { .. } => change("quarantine lifted"),
         Action::DiscardJump { .. } => change("jump discarded"),
+        Action::CheckHistory => change("history checked"),
         Action::Report { claim: None, .. } => change("reported"),
         Action::SetShare { .. } => Item::Other { what: "share set".to_owned() },
         Action::Witness { .. } => Item::Other { what: "witnessed".to_owned() },

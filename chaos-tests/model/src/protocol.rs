@@ -64,7 +64,9 @@ impl Chain {
     pub(crate) fn floor(self, height: u64) -> Claim {
         match self {
             Self::Cometbft => Claim::Cometbft(CometbftClaim::floor(height)),
-            Self::Generic => Claim::Generic(GenericClaim { floor_height: Some(height), newest: None }),
+            Self::Generic => {
+                Claim::Generic(GenericClaim { floor_height: Some(height), newest: None, pending: None })
+            }
             Self::Ethereum => {
                 let epochs = Some(ClaimedEpochs { source_epoch: 0, target_epoch: height / 32 });
                 Claim::Ethereum(EthereumClaim { slot: Some(height), epochs })

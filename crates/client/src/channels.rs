@@ -196,7 +196,12 @@ impl Channels {
 
     /// Whether a node may get requests.
     pub(crate) fn is_usable(&self, node_id: u64) -> bool {
-        self.nodes.borrow().get(&node_id).is_some_and(|node| !node.barred.load(Ordering::Relaxed))
+        self.is_allowed(&self.members.borrow(), node_id)
+            && self.nodes.borrow().get(&node_id).is_some_and(|node| !node.barred.load(Ordering::Relaxed))
+    }
+
+    pub(crate) fn is_allowed(&self, members: &Members, node_id: u64) -> bool {
+        members.allows(node_id, || self.address(node_id).unwrap_or_default())
     }
 }
 

@@ -130,8 +130,9 @@ impl LeaderClient {
         F: Fn(Channel) -> Fut,
         Fut: Future<Output = Result<Response<T>, Status>>,
     {
-        // After the deadline, the search asks no node.
-        let _late = tokio::time::timeout_at(limits.deadline, self.channels.ready()).await;
+        if let Err(message) = self.channels.wait_for_cluster(limits.deadline).await {
+            return CallOutcome::NotCommitted { message };
+        }
         let mut search = Search::new(self);
         let mut attempts = Attempts { client: self, open: Vec::new(), failures: Failures::default() };
 

@@ -1,5 +1,7 @@
-//! The file in which a client remembers the members. It is a hint: a problem with it is reported, and stops nothing.
+//! The file in which a client remembers the members, and the replaced clusters.
+//! It is a hint: a problem with it is reported, and stops nothing.
 
+use crate::channels::Channels;
 use crate::members::Members;
 use crate::watch_members::check_list;
 use interlock_disk::{Disk, ReadFileError, RealDisk, checksummed, read_checked, replace_file};
@@ -16,16 +18,45 @@ const BYTES_MAX: u64 = 64 * 1024;
 /// A disk that hangs must not keep a client from its guard nodes.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
-#[derive(PartialEq, Message)]
+#[derive(Clone, PartialEq, Message)]
 struct Content {
     #[prost(message, required, tag = 1)]
     list: MemberList,
     /// The `[[guard]]` sections that led to this list.
     #[prost(btree_map = "uint64, string", tag = 2)]
     configured: BTreeMap<u64, String>,
+    /// The clusters that a restore has replaced.
+    #[prost(bytes = "vec", repeated, tag = 3)]
+    replaced: Vec<Vec<u8>>,
 }
 
-/// Where [`Channels::following`](crate::Channels::following) remembers the members.
+impl Content {
+    /// Without a list of the own cluster, the saved one stays.
+    fn of(members: &Members, saved: Option<&Self>) -> Self {
+        let replaced = members.replaced.iter().map(|cluster| cluster.0.to_vec()).collect();
+        match members.own_list().filter(|list| list.version > 0) {
+            Some(list) => Self { list: list.clone(), configured: members.configured.clone(), replaced },
+            None => Self { replaced, ..saved.cloned().unwrap_or_default() },
+        }
+    }
+}
+
+impl Channels {
+    /// For an enrollment: notes in the state directory which clusters a restore has replaced. Blocks.
+    pub fn remember_replaced(&self, disk: &dyn Disk, state_dir: &Path) {
+        let content = Content::of(&self.members.borrow(), None);
+        if !content.replaced.is_empty()
+            && let Err(error) =
+                replace_file(disk, &state_dir.join(NAME), &checksummed(content.encode_to_vec()))
+        {
+            tracing::warn!(
+                "replaced guard clusters not remembered: {error}; remove their nodes from [[guard]]"
+            );
+        }
+    }
+}
+
+/// Where [`Channels::following`] remembers the members.
 #[derive(Debug)]
 pub struct MemberFile {
     disk: Arc<dyn Disk>,
@@ -34,6 +65,7 @@ pub struct MemberFile {
     report: fn(&str),
     /// What the file has, or should have. Empty: it is damaged. `None`: there is no file.
     saved: Option<Content>,
+    has_warned: bool,
 }
 
 impl MemberFile {
@@ -46,6 +78,7 @@ impl MemberFile {
             is_read_only: false,
             report,
             saved: None,
+            has_warned: false,
         }
     }
 
@@ -77,16 +110,26 @@ impl MemberFile {
         let content = checked.inspect_err(report).unwrap_or_default();
         members.is_hint = content.configured == members.configured;
         members.list = content.list.clone();
+        members.note_replaced(&content.replaced);
         self.saved = Some(content);
     }
 
-    /// Writes each change once. While the configuration has exactly the members, there is nothing to remember.
+    /// Says once that nodes of a replaced cluster run.
+    pub(crate) fn warn_of_old_nodes(&mut self, members: &Members) {
+        if let Some(text) = members.old_nodes().filter(|_| !self.has_warned && !members.is_searching) {
+            self.has_warned = true;
+            (self.report)(&text);
+        }
+    }
+
+    /// Writes each change once. While the configuration has exactly the members of a first cluster, there is nothing to remember.
     pub(crate) async fn save(&mut self, members: &Members) {
-        let Some(list) = members.own_list().filter(|list| list.version > 0 && !self.is_read_only) else {
+        let content = Content::of(members, self.saved.as_ref());
+        if self.is_read_only || content == Content::default() {
             return;
-        };
-        let is_configured = BTreeMap::from_iter(list.client_addresses.clone()) == members.configured;
-        let content = Content { list: list.clone(), configured: members.configured.clone() };
+        }
+        let is_configured = content.replaced.is_empty()
+            && BTreeMap::from_iter(content.list.client_addresses.clone()) == members.configured;
         if self.saved.as_ref().map_or(is_configured, |saved| *saved == content) {
             return;
         }

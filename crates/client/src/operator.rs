@@ -205,6 +205,13 @@ impl OperatorClient {
             let address = channels.address(node_id)?;
             Some(async move {
                 let status = within(STATUS_TIMEOUT, rpc.node_status(request)).await;
+                let status = status.and_then(|answer| {
+                    // Alone, a replaced cluster would look healthy.
+                    let members = channels.members.borrow();
+                    let is_alone =
+                        members.is_replaced(&answer.cluster_id) && members.answering_node().is_none();
+                    if is_alone { Err(Status::unavailable(members.refusal())) } else { Ok(answer) }
+                });
                 NodeReport {
                     node_id,
                     address,

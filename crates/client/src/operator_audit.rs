@@ -61,6 +61,10 @@ impl OperatorClient {
         let mut failure = OperatorError::Invalid { message };
         for id in channels.node_ids().filter(|id| node_id.is_none_or(|wanted| wanted == *id)) {
             let Some(channel) = channels.channel(id) else { continue };
+            if node_id.is_none() && !channels.is_usable(id) {
+                failure = OperatorError::Unavailable { message: channels.members.borrow().refusal() };
+                continue;
+            }
             match within(timeout, ask(channel)).await {
                 Ok(response) => return Ok((id, response)),
                 Err(status) => failure = read_failure(id, &status),

@@ -36,6 +36,7 @@ impl OperatorClient {
         F: Fn(Rpc<Channel>, T) -> Fut,
         Fut: Future<Output = Result<Response<v1::ChangeResponse>, Status>>,
     {
+        self.leader.channels().all_asked().await;
         let limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);
         change_of(self.leader.call(limits, |channel| call(Rpc::new(channel), request.clone())).await)
     }

@@ -37,6 +37,7 @@ impl OperatorClient {
         F: Fn(Rpc<Channel>, Vec<T>) -> Fut,
         Fut: Future<Output = Result<Response<v1::ChangesResponse>, Status>>,
     {
+        self.leader.channels().all_asked().await;
         let mut outcomes: Changes = Vec::with_capacity(changes.len());
         for chunk in changes.chunks(CHANGES_MAX) {
             let mut limits = self.limits(ATTEMPT_TIMEOUT, Repeat::Always);

@@ -2,9 +2,9 @@
 
 use crate::guard::GetKeyError;
 use crate::leader::{CallLimits, CallOutcome, LeaderClient, Repeat};
-use interlock_core::{Claim, ClusterId, KeyId};
+use interlock_core::{Claim, ClusterId, KeyId, LocalHistory};
 use interlock_proto::v1::guard_client::GuardClient as Rpc;
-use interlock_proto::{CHANGES_MAX, report_to_wire, v1};
+use interlock_proto::{CHANGES_MAX, history_to_wire, v1};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -32,6 +32,20 @@ pub async fn report(
     cluster: ClusterId,
     watermarks: &BTreeMap<KeyId, Option<Claim>>,
 ) -> Result<Vec<String>, GetKeyError> {
+    let history = |claim| LocalHistory { claim, clusters: Vec::new() };
+    let histories = watermarks.iter().map(|(key, claim)| (*key, claim.clone().map(history))).collect();
+    report_histories(leader, cluster, &histories).await
+}
+
+/// Like [`report`], with the clusters that each watermark was enrolled in.
+///
+/// # Errors
+/// As [`report`].
+pub async fn report_histories(
+    leader: &LeaderClient,
+    cluster: ClusterId,
+    watermarks: &BTreeMap<KeyId, Option<LocalHistory>>,
+) -> Result<Vec<String>, GetKeyError> {
     let send = async |keys: &[v1::KeyReport]| {
         let request = v1::ReportRequest {
             cluster_id: cluster.0.to_vec(),
@@ -45,7 +59,8 @@ pub async fn report(
         let message = format!("not all guard nodes are of cluster {cluster}: check the [[guard]] addresses");
         Err(GetKeyError::Refused { message, is_key_missing: false })
     };
-    let keys: Vec<_> = watermarks.iter().map(|(key, claim)| report_to_wire(*key, claim.as_ref())).collect();
+    let keys: Vec<_> =
+        watermarks.iter().map(|(key, history)| history_to_wire(*key, history.as_ref())).collect();
     let mut refusals = Vec::new();
     for chunk in keys.chunks(CHANGES_MAX) {
         refusals.extend(send(chunk).await?);

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tonic::transport::Channel;
 use tonic::{Code, Streaming};
 
@@ -21,7 +21,7 @@ use tonic::{Code, Streaming};
 const MEMBERS_MAX: usize = 64;
 /// Longest wait for the first list of a node.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// After the first answer, a client without a cluster waits this long for the other nodes.
+/// After the first answer, an operator waits this long for the other nodes. Enrollments and changes of keys wait for all.
 const GRACE: Duration = Duration::from_millis(200);
 /// First pause before a node is asked again. It doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -39,6 +39,7 @@ impl Channels {
         }
         self.update(|members| {
             members.cluster = cluster.map(|cluster| cluster.0.to_vec());
+            members.chooses = cluster.is_none();
             members.is_searching = cluster.is_none();
             members.holds_calls = cluster.is_none();
             file.iter_mut().for_each(|file| file.load(members));
@@ -52,6 +53,28 @@ impl Channels {
     /// Waits for the choice of a cluster. Until then, a remembered node could belong to a replaced one.
     pub(crate) async fn ready(&self) {
         self.wait_for(|members| !members.holds_calls).await;
+    }
+
+    /// Like [`Self::ready`], until the deadline. Fails if only a replaced cluster answers, or two others.
+    pub(crate) async fn wait_for_cluster(&self, deadline: Instant) -> Result<(), String> {
+        let has_node = |members: &Members| {
+            !members.chooses && members.replaced.is_empty()
+                || self.node_ids().any(|id| self.is_allowed(members, id))
+        };
+        let is_decided = |members: &Members| {
+            let can_start = members.chooses && members.answering_node().is_none();
+            !members.holds_calls && (!can_start || has_node(members))
+        };
+        let _late = timeout_at(deadline, self.wait_for(is_decided)).await;
+
+        let members = self.members.borrow();
+        if has_node(&members) { Ok(()) } else { Err(members.refusal()) }
+    }
+
+    /// Waits until each node has answered or failed once. The slowest one can be that of a restored cluster.
+    pub(crate) async fn all_asked(&self) {
+        let _late =
+            timeout(OPEN_TIMEOUT, self.wait_for(|members| !members.chooses || members.is_complete())).await;
     }
 
     /// Like [`Self::ready`]. Also waits until each address that the cluster told was tried.
@@ -82,9 +105,10 @@ pub(crate) fn check_list(list: &MemberList) -> Result<(), String> {
 }
 
 async fn end_search(channels: Channels) {
-    let is_complete = |members: &Members| members.answers.len() == members.addresses().len();
-    channels.wait_for(|members| members.answering_node().is_some() || is_complete(members)).await;
-    let _incomplete = timeout(GRACE, channels.wait_for(is_complete)).await;
+    let is_signer = channels.tls.as_ref().is_some_and(|tls| tls.identity().role == Role::Signer);
+    let grace = if is_signer { OPEN_TIMEOUT } else { GRACE };
+    channels.wait_for(|members| members.answering_node().is_some() || members.is_complete()).await;
+    let _incomplete = timeout(grace, channels.wait_for(Members::is_complete)).await;
     channels.update(|members| members.is_searching = false);
 }
 
@@ -102,9 +126,12 @@ async fn keep_watching(channels: Channels, mut file: Option<MemberFile>) {
             watchers.entry((id, addresses)).or_insert_with(|| JoinSet::from_iter([watcher]));
         }
         if let Some(file) = &mut file {
+            file.warn_of_old_nodes(&members);
             file.save(&members).await;
         }
-        channels.update(|now| now.holds_calls = members.is_searching);
+        channels.update(|now| {
+            now.holds_calls = members.is_searching || now.chooses && now.replaced != members.replaced
+        });
         // `channels` has the sender, so this cannot fail.
         let _open = changes.changed().await;
     }
@@ -117,18 +144,20 @@ async fn watch(channels: Channels, id: u64, addresses: Vec<String>) {
         let answer = list.zip(channels.address(id)).map(|(list, address)| Answer { list, address });
         channels.update(|members| drop(members.answers.insert(id, answer)));
     };
+    let is_ours = |(list, _): &(MemberList, _)| channels.members.borrow().is_ours(list);
     let mut lost_at: Option<Instant> = None;
     let mut pause = PAUSE_MIN;
     while let Some((channel, address)) = channels.channel(id).zip(channels.address(id)) {
         let mut opened = open(&channels, channel).await;
         let stays = address == addresses[0] && lost_at.is_some_and(|at| at.elapsed() < ROUTE_PATIENCE);
-        let other = addresses.iter().find(|other| **other != address && opened.is_none() && !stays);
+        let is_found = opened.as_ref().is_some_and(is_ours);
+        let other = addresses.iter().find(|other| **other != address && !is_found && !stays);
         if let Some(Ok(node)) = other.map(|other| channels.dial(id, other)) {
-            opened = open(&channels, node.channel.clone()).await.inspect(|_| channels.replace(id, node));
+            let there = open(&channels, node.channel.clone()).await.filter(is_ours);
+            opened = there.inspect(|_| channels.replace(id, node)).or(opened);
         }
-        let (first, later) = opened.unzip();
-        record(first);
-        if let Some(mut later) = later.flatten() {
+        record(opened.as_ref().map(|(first, _)| first.clone()));
+        if let Some((_, Some(mut later))) = opened.filter(is_ours) {
             while let Some(list) = next(&mut later).await {
                 record(Some(list));
                 pause = PAUSE_MIN;
@@ -140,7 +169,7 @@ async fn watch(channels: Channels, id: u64, addresses: Vec<String>) {
     }
 }
 
-/// The list of a node, and its later lists. `None`: no node of this client's cluster tells one.
+/// The list of a node, and its later lists. `None`: it tells none.
 async fn open(channels: &Channels, channel: Channel) -> Option<(MemberList, Option<Streaming<MemberList>>)> {
     let mut rpc = MembershipClient::new(channel);
     let is_signer = channels.tls.as_ref()?.identity().role == Role::Signer;
@@ -160,8 +189,9 @@ async fn open(channels: &Channels, channel: Channel) -> Option<(MemberList, Opti
         }
     };
     let (first, later) = timeout(OPEN_TIMEOUT, ask).await.ok()??;
-    let is_ours = channels.members.borrow().cluster.as_ref().is_none_or(|ours| *ours == first.cluster_id);
-    is_ours.then_some((first, later))
+    // This counts even if the node at the other address is used.
+    channels.update(|members| members.note_replaced(&first.ancestor_ids));
+    Some((first, later))
 }
 
 async fn next(lists: &mut Streaming<MemberList>) -> Option<MemberList> {

@@ -2,10 +2,11 @@
 //! saw (an epoch or a record version) and an absolute target, so a duplicate is harmless.
 
 use crate::book::{
-    RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_MAINTENANCE, RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL,
-    RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS, RULES_WITH_SPLITS, RULES_WITH_STORED_LIFTS,
-    RULES_WITH_TESTNET_RUNS, RULES_WITH_WITNESS,
+    RULES_OLDEST, RULES_WITH_GROUNDS, RULES_WITH_KEPT_REPORTS, RULES_WITH_MAINTENANCE,
+    RULES_WITH_OLD_CLUSTER, RULES_WITH_REMOVAL, RULES_WITH_REPORTS, RULES_WITH_SEEN_REMOVALS,
+    RULES_WITH_SPLITS, RULES_WITH_STORED_LIFTS, RULES_WITH_TESTNET_RUNS, RULES_WITH_WITNESS,
 };
+use crate::generic::GenericClaim;
 use crate::ids::{ClusterId, Epoch, Holder, KeyId};
 use crate::intent::{Claim, Intent, Watermark};
 use crate::key::{ChainIdentity, Policy, PublicKey};
@@ -211,6 +212,9 @@ pub enum Action {
         /// `None`: the signer has no watermark of this key from an old cluster.
         #[n(1)]
         claim: Option<Claim>,
+        /// See [`crate::LocalHistory::clusters`].
+        #[cbor(n(2), skip_if = "is_empty")]
+        clusters: Vec<ClusterId>,
     },
     /// A signer says which share of the key it has (R28).
     #[n(17)]
@@ -242,7 +246,7 @@ pub enum Action {
         #[n(3)]
         reason: Reason,
     },
-    /// Withdraws a mistyped position that a restore has not applied. The key then needs another statement (R39).
+    /// Withdraws a position that was not applied: a mistyped statement, or a false report (R39).
     #[n(20)]
     DiscardJump {
         /// The record version that the sender saw.
@@ -251,10 +255,13 @@ pub enum Action {
         #[n(1)]
         reason: Reason,
     },
+    /// Applies to this key what the reports about other keys have shown (R39). The leader proposes it.
+    #[n(21)]
+    CheckHistory,
 }
 
-fn is_empty(signers: &&Vec<SignerId>) -> bool {
-    signers.is_empty()
+fn is_empty<T>(list: &&Vec<T>) -> bool {
+    list.is_empty()
 }
 
 /// The encoder passes a reference to a reference for a field of an enum variant.
@@ -296,6 +303,7 @@ impl Action {
             | Self::Remove { .. }
             | Self::Report { .. }
             | Self::DiscardJump { .. }
+            | Self::CheckHistory
             | Self::SetShare { .. }
             | Self::Witness { .. } => None,
         }
@@ -309,6 +317,9 @@ impl Action {
             Self::Remove { .. } => RULES_WITH_REMOVAL,
             Self::SetMaintenance { .. } => RULES_WITH_MAINTENANCE,
             Self::AddKey(add) => add.rules_needed(),
+            Self::Report { clusters, .. } if !clusters.is_empty() => RULES_WITH_KEPT_REPORTS,
+            Self::Report { claim: Some(Claim::Generic(GenericClaim { pending: Some(_), .. })), .. }
+            | Self::CheckHistory => RULES_WITH_KEPT_REPORTS,
             Self::Report { .. } => RULES_WITH_REPORTS,
             Self::DiscardJump { .. } => RULES_WITH_STORED_LIFTS,
             Self::SetShare { .. } => RULES_WITH_SPLITS,

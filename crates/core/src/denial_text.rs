@@ -180,6 +180,12 @@ texts! {
     Self::JumpUnconfirmed { name, stated_height } =>
         "the restore was told to exclude everything up to height {stated_height} for {name}, far above its record. Check the number: nothing \
             lowers it later. If it is correct, add --confirm-jump. If not, add --discard-jump and --cluster-id";
+    Self::ReportUnconfirmed { name, signer, reported_height } =>
+        "signer {signer} reports that {name} signed up to height {reported_height} in the old cluster. Compare this with the chain: nothing \
+            lowers it later. If it can be true, add --confirm-jump. If not, add --discard-jump and --cluster-id";
+    Self::TwoProtocols { name, protocol } =>
+        "the {protocol} key {name} has this public key and chain ID, and both keys could sign at one height: retire {name} first, and state \
+            what it signed";
     Self::ReportsMissing { name, signers } =>
         "{name} waits for what these signers signed in the old cluster:{}. Run `interlock signer enroll --repin` on each. If the state \
             directory of a signer is lost, add --lost-signer NAME and --cluster-id", Signers(signers);

@@ -50,6 +50,23 @@ pub struct GenericClaim {
     /// Highest position; `None` claims that the key never signed.
     #[n(1)]
     pub newest: Option<[u64; 3]>,
+    /// The payload at `newest`, from a local watermark. The chain may wait for this message, so it can be repeated.
+    #[n(2)]
+    pub pending: Option<Digest>,
+}
+
+impl GenericClaim {
+    /// The claim that covers both claims. If they differ at one position, nothing can be repeated there.
+    pub(crate) fn joined(self, other: Self) -> Self {
+        let mut both = GenericRecord::default();
+        both.raise(&self);
+        both.raise(&other);
+        Self {
+            floor_height: both.floor_height,
+            newest: both.newest.map(|mark| mark.position),
+            pending: both.newest.and_then(|mark| mark.payload),
+        }
+    }
 }
 
 impl GenericRecord {
@@ -95,7 +112,7 @@ impl GenericRecord {
         Ok(())
     }
 
-    /// Takes the maximum of each part. The payload is kept only if the claim does not reach its position.
+    /// Takes the maximum of each part. A payload is kept only if no other one may have been signed at its position.
     pub(crate) fn raise(&mut self, claim: &GenericClaim) {
         self.floor_height = self.floor_height.max(claim.floor_height);
         if let Some(newest) = &mut self.newest
@@ -106,7 +123,13 @@ impl GenericRecord {
         if let Some(position) = claim.newest
             && self.newest.is_none_or(|newest| position >= newest.position)
         {
-            self.newest = Some(GenericMark { position, payload: None });
+            let payload = match self.newest {
+                Some(known) if known.position == position => {
+                    known.payload.filter(|_| known.payload == claim.pending)
+                }
+                _ => claim.pending.filter(|_| Some(position[0]) > self.floor_height),
+            };
+            self.newest = Some(GenericMark { position, payload });
         }
     }
 

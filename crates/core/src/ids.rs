@@ -1,6 +1,6 @@
 //! Identities and counters: cluster, key, signer process, lease epoch, position in the log.
 
-use crate::key::{ChainIdentity, PublicKey};
+use crate::key::{ChainIdentity, Protocol, PublicKey};
 use crate::text::SignerId;
 use core::cmp::Ordering;
 use core::fmt;
@@ -94,10 +94,14 @@ impl KeyId {
     }
 
     pub(crate) fn without_run(chain: &ChainIdentity, public_key: &PublicKey) -> Self {
+        Self::under(chain.protocol(), &chain.name(), public_key)
+    }
+
+    /// The ID of a key on the chain with this protocol and name.
+    pub(crate) fn under(protocol: Protocol, name: &str, public_key: &PublicKey) -> Self {
         let mut hash = Sha256::new();
         hash.update(b"interlock key v1");
-        let name = chain.name();
-        let parts = [chain.protocol().name().as_bytes(), name.as_bytes(), public_key.as_bytes()];
+        let parts = [protocol.name().as_bytes(), name.as_bytes(), public_key.as_bytes()];
         for part in parts {
             hash.update((part.len() as u64).to_be_bytes());
             hash.update(part);

@@ -97,10 +97,7 @@ impl Claim {
                 ours.preattestation = ours.preattestation.max(theirs.preattestation);
                 ours.attestation = ours.attestation.max(theirs.attestation);
             }
-            (Self::Generic(ours), Self::Generic(theirs)) => {
-                ours.floor_height = ours.floor_height.max(theirs.floor_height);
-                ours.newest = ours.newest.max(theirs.newest);
-            }
+            (Self::Generic(ours), Self::Generic(theirs)) => *ours = ours.joined(*theirs),
             _ => {}
         }
     }
@@ -118,7 +115,7 @@ impl Claim {
                 let levels = [*block, *preattestation, *attestation].map(|at| at.map(|at| at.level));
                 u64::from(levels.into_iter().max().flatten().max(*floor_level).unwrap_or(0))
             }
-            Self::Generic(GenericClaim { floor_height, newest }) => {
+            Self::Generic(GenericClaim { floor_height, newest, .. }) => {
                 newest.map(|newest| newest[0]).max(*floor_height).unwrap_or(0)
             }
         }
@@ -369,6 +366,20 @@ impl Watermark {
             Self::Tezos(record) => record.attested_level().map(u64::from),
             Self::Cometbft(_) | Self::Generic(_) => Some(self.height()),
         }
+    }
+
+    /// Whether this watermark already refuses everything that conflicts with the claim.
+    pub(crate) fn excludes(&self, claim: &Claim, rules: u32) -> bool {
+        let mut raised = self.clone();
+        if raised.raise(claim, rules).is_err() {
+            return false;
+        }
+
+        // A Tezos mark excludes only lower messages of its own kind.
+        let is_floor_passed =
+            self.protocol() != Protocol::Tezos && raised.floor_height() < Some(self.height());
+        let has_floor = is_floor_passed || raised.floor_height() == self.floor_height();
+        Some(claim.reach_height()) <= self.floor_height() || has_floor && raised.marks().eq(self.marks())
     }
 
     /// Whether any message could be approved again.

@@ -135,6 +135,31 @@ pub(crate) fn raise_by_report(
 /// Why a key is quarantined after a report.
 const DISPROVED: &str = "a signer has signed more than the restore excluded";
 
+/// Why a key is quarantined after a report that has not raised it.
+const REPORTED_LATE: &str =
+    "a signer has reported after the lift: the key may have signed more in the old cluster";
+
+/// Quarantines a key again, because a report puts its history in doubt.
+pub(crate) fn stop_by_report(record: &mut KeyRecord) {
+    let state = quarantined_again(&record.state, REPORTED_LATE);
+    if state != record.state {
+        record.state = state;
+        finish_change(record);
+    }
+}
+
+impl KeyRecord {
+    /// Why a report has stopped this key after its quarantine had ended. `None`: no report has.
+    pub fn stopped_by_report(&self) -> Option<&Reason> {
+        match &self.state {
+            KeyState::Quarantined { reason, .. } if [DISPROVED, REPORTED_LATE].contains(&reason.as_str()) => {
+                Some(reason)
+            }
+            _ => None,
+        }
+    }
+}
+
 fn lacks_old_history(record: &KeyRecord) -> bool {
     record.old_history.is_some_and(OldHistory::is_missing)
 }

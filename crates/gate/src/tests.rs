@@ -261,8 +261,12 @@ async fn no_order_of_calls_signs_two_attestations_for_one_target_or_one_that_the
     let network = Network::named("mainnet").unwrap();
     let genesis_validators_root = network.genesis_validators_root();
     let ours = Key::in_memory(secret(1), &ChainIdentity::Ethereum { genesis_validators_root });
-    let owner =
-        validators::Owner { cluster: CLUSTER, signer: "alpha".parse().unwrap(), genesis_validators_root };
+    let owner = validators::Owner {
+        cluster: CLUSTER,
+        signer: "alpha".parse().unwrap(),
+        genesis_validators_root,
+        clusters: Vec::new(),
+    };
     let mut random = SplitMix::new(1);
     let disk = SimDisk::new();
     let root = Path::new("/");

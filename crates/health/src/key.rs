@@ -41,6 +41,8 @@ pub struct Signature {
 pub struct KeyFacts<'a> {
     pub key: KeyId,
     pub record: &'a KeyRecord,
+    /// A key of another protocol with the same public key and chain ID.
+    pub duplicate: Option<&'a KeyRecord>,
     pub viewpoint: Viewpoint,
     /// The rule version in force.
     pub rules: u32,
@@ -179,6 +181,8 @@ impl KeyHistory {
             KeyState::Active => self.assess_active(facts, &key, &mut activity, now),
         };
         problems.extend(facts.unapproved.map(|text| Problem::critical(Kind::SignedUnapproved, &key, text)));
+        let late_report = facts.record.stopped_by_report();
+        problems.extend(late_report.map(|reason| Problem::critical(Kind::LateReport, &key, reason.as_str())));
         let explains = |problem: &Problem| {
             let is_cause = !matches!(problem.kind, Kind::ForeignSignature | Kind::MissingBlocks);
             problem.severity == Severity::Critical && is_cause || problem.kind == Kind::HolderNotHeard
@@ -219,6 +223,13 @@ impl KeyHistory {
         }
         found.extend(assess_reserve(facts, key));
         found.extend(assess_defaults(facts, key));
+        found.extend(facts.duplicate.map(|other| {
+            let text = format!(
+                "key {} has the same public key and chain ID, so both can sign at one height: retire one",
+                other.name
+            );
+            Problem::warning(Kind::TwoProtocols, key, text)
+        }));
         if let Some((shares, problem)) = assess_shares(facts, key) {
             activity.shares = Some(shares);
             found.extend(problem);
@@ -227,7 +238,14 @@ impl KeyHistory {
         if !found.iter().any(|problem| problem.severity == Severity::Critical) {
             let refused = refusals(facts).find(|(_, refusals)| self.loses_votes(facts, refusals, now));
             found.extend(refused.map(|(by, refusals)| {
-                Problem::critical(Kind::Refused, key, format!("{by} refuses its requests: {}", refusals.text))
+                let is_skipped =
+                    |floor: &u64| refusals.position.is_some_and(|asked| asked.height() <= *floor);
+                let floor = record.watermark.floor_height().filter(|_| record.is_starting).filter(is_skipped);
+                let until =
+                    floor.map(|floor| format!("; it signs again at height {}", floor.saturating_add(1)));
+                let text =
+                    format!("{by} refuses its requests: {}{}", refusals.text, until.unwrap_or_default());
+                Problem::critical(Kind::Refused, key, text)
             }));
         }
         let signed = activity.last_signature.map_or(record.watermark.height(), Position::height);

@@ -90,6 +90,7 @@ kinds! {
     // The kinds of keys: see `Kind::is_about_key`.
     SignedUnapproved "signed_unapproved" None "InterlockAlarm",
     ForeignSignature "foreign_signature" Alarm "InterlockForeignSignature",
+    LateReport "late_report" Alarm "InterlockKeyStopped",
     Frozen "frozen" None "InterlockKeyStopped",
     Quarantined "quarantined" None "InterlockKeyStopped",
     FutureWatermark "future_watermark" None "docs/operating/on-call.md",
@@ -112,6 +113,7 @@ kinds! {
     WitnessBlind "witness_blind" Warning "InterlockWitnessBlind",
     SharesMissing "shares_missing" Warning "InterlockSharesMissing",
     NoStandby "no_standby" Warning "InterlockNoStandby",
+    TwoProtocols "two_protocols" Warning "docs/operating/on-call.md",
     OldDefaults "old_defaults" Advice "docs/operating/tezos.md",
     Paused "paused" None "InterlockAutomationPaused",
     SignerDisconnected "signer_disconnected" Warning "InterlockSignerWithoutGuard",

@@ -14,6 +14,7 @@ pub struct SignerFacts<'a> {
     pub link: Link,
     /// The answer of the failure detector: this signer would get the lease now.
     pub is_ready: bool,
+    pub is_in_maintenance: bool,
     pub disk_failed: bool,
     pub report: Option<&'a KeyReport>,
     /// `None`: unknown.
@@ -178,6 +179,9 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
             return problem(Kind::SignerBehind, "its validator node is catching up", lasted);
         }
         Link::Open { .. } if signer.is_ready || !facts.is_active() => return None,
+        Link::Open { .. } if signer.is_in_maintenance => {
+            return problem(Kind::SignerBehind, "it is in maintenance", None);
+        }
         Link::Open { .. } => return problem(Kind::SignerBehind, "its validator node is behind", None),
     };
     let text = match facts.viewpoint {

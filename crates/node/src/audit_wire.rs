@@ -110,10 +110,13 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
                 lost_signers.iter().map(|signer| format!(", signer {signer} is lost")).collect();
             format!("lift quarantine{never}{} ({attestation})", lost.concat())
         }
-        Action::Report { signer, claim: Some(claim) } => {
+        Action::Report { signer, claim: Some(claim), .. } => {
             format!("report of {signer}: signed up to height {}", claim.reach_height())
         }
-        Action::Report { signer, claim: None } => format!("report of {signer}: no further local watermark"),
+        Action::CheckHistory => "check the history against the reports about other keys".to_owned(),
+        Action::Report { signer, claim: None, .. } => {
+            format!("report of {signer}: no further local watermark")
+        }
         Action::SetShare { signer, share: Some(share) } => format!("signer {signer} has share {}", share.id),
         Action::SetShare { signer, share: None } => format!("signer {signer} has the whole key"),
         Action::Witness { signer, seen } => format!("witness {signer} saw {}", witnessed(seen)),

@@ -1344,9 +1344,12 @@ pub struct KeyReport {
     /// Absent: the caller has no local watermark of this key from an old cluster.
     #[prost(message, optional, tag = "2")]
     pub claim: ::core::option::Option<Claim>,
-    /// CometBFT: the payload of the message in the claim, 32 bytes. This message can then be approved once more.
+    /// CometBFT and generic keys: the payload of the message in the claim, 32 bytes. This message can then be approved once more.
     #[prost(bytes = "vec", optional, tag = "3")]
     pub pending_payload: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// The clusters that the local watermark was enrolled in, at most 16. Empty: unknown.
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    pub cluster_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportResponse {
@@ -5934,6 +5937,9 @@ pub struct MemberList {
     /// A node up to this ID that is not in the list is no member, and never will be.
     #[prost(uint64, tag = "4")]
     pub highest_id: u64,
+    /// The clusters that this one continues after restores. A client must not use them any more.
+    #[prost(bytes = "vec", repeated, tag = "10")]
+    pub ancestor_ids: ::prost::alloc::vec::Vec<::prost::alloc::vec::Vec<u8>>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MembersRequest {

@@ -92,7 +92,7 @@ fn generic(wire: &v1::GenericClaim) -> Result<GenericClaim, ConversionError> {
         Newest::Position(position) => Some(generic_from_wire(position)),
         Newest::NoPosition(v1::Nothing {}) => None,
     };
-    Ok(GenericClaim { floor_height, newest })
+    Ok(GenericClaim { floor_height, newest, pending: None })
 }
 
 pub fn claim_to_wire(claim: &Claim) -> v1::Claim {
@@ -233,7 +233,7 @@ mod tests {
                 attestation: at,
             }),
             Claim::Generic(GenericClaim::default()),
-            Claim::Generic(GenericClaim { floor_height: Some(1), newest: Some([2, 0, 1]) }),
+            Claim::Generic(GenericClaim { floor_height: Some(1), newest: Some([2, 0, 1]), pending: None }),
         ] {
             assert_eq!(claim_from_wire(Some(&claim_to_wire(&claim))), Ok(claim));
         }

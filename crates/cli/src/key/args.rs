@@ -305,10 +305,10 @@ pub(crate) struct KeyLiftArgs {
     /// A signer whose state directory is lost, so that it cannot report what it signed; repeat for each
     #[arg(long = "lost-signer", value_name = "NAME", requires = "cluster_id")]
     pub(crate) lost_signers: Vec<String>,
-    /// The position that the restore called too far ahead is correct: apply it. Watermarks never decrease again
+    /// The unconfirmed position, from the restore or from a report, is correct: apply it. Watermarks never decrease again
     #[arg(long)]
     pub(crate) confirm_jump: bool,
-    /// That position was wrong. The key then needs the watermarks of all its signers, or `key import`
+    /// That position was wrong. If you stated it, the key then needs the watermarks of all its signers, or `key import`
     #[arg(long, requires = "cluster_id", conflicts_with = "confirm_jump")]
     pub(crate) discard_jump: bool,
     #[command(flatten)]

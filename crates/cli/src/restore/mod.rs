@@ -4,6 +4,7 @@
 //! confirmed it.
 
 mod next_steps;
+pub(crate) mod old_cluster;
 mod origin;
 mod sources;
 pub(crate) mod survey;
@@ -35,6 +36,9 @@ pub(crate) struct RestoreArgs {
     /// Create the cluster, once every key is covered; for the quarantine and the audit trail
     #[arg(long)]
     pub(crate) reason: Option<String>,
+    /// Practice: restore into a temporary directory, and delete it. The old cluster can run, and nothing changes there
+    #[arg(long)]
+    pub(crate) rehearse: bool,
     #[command(flatten)]
     pub(crate) confirm: ConfirmArgs,
     #[command(flatten)]
@@ -64,6 +68,7 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
         true => Origin::survivor(interlock_node::survivor(&config.data_dir, &args.from).await?, &args.from),
         false => Origin::backup(&args.from)?,
     };
+    let running = origin.running_nodes(&config).await;
     let (evidence, survey) = origin.survey(&config, &args.floors).await?;
     let before = &origin.view;
     let configuration = required_changes(&config);
@@ -80,12 +85,25 @@ pub(crate) async fn run(args: &RestoreArgs) -> Result<(), CliError> {
     if is_for_people {
         output::data(&render(before, &survey, &configuration))?;
     }
-    let Some(reason) = args.reason.as_deref().filter(|_| survey.uncovered() == 0) else {
+    let is_ready = survey.require_covered().is_ok();
+    if args.rehearse && is_ready {
+        let restored = origin.rehearse(&config, &evidence).await?;
+        output::note(
+            "the rehearsal passed; nothing was created. A real restore prints these steps. Do not follow them now",
+        );
+        let view = view(None, next_steps(restored.cluster, &args.config, &config, &origin.roster, &survey));
+        return output::show(args.output, &view, |view| next_steps::render(&view.next_steps));
+    }
+    let Some(reason) = args.reason.as_deref().filter(|_| is_ready) else {
         output::show(args.output, &view(None, Vec::new()), |_| String::new())?;
         survey.require_covered()?;
-        output::note("every key is covered; nothing was created. To create the cluster, add --reason TEXT");
+        let skipped = if survey.uncovered() > 0 { " or skipped" } else { "" };
+        output::note(&format!(
+            "every key is covered{skipped}; nothing was created. To create the cluster, add --reason TEXT"
+        ));
         return Ok(());
     };
+    old_cluster::require_no_quorum(&running)?;
     args.confirm.require_yes(&confirmation(before, &survey))?;
     let restored = origin.create(&config, &evidence, reason)?;
     let steps = next_steps(restored.cluster, &args.config, &config, &origin.roster, &survey);

@@ -1,11 +1,14 @@
 //! The state that a restore continues: a backup, or the data of a surviving guard node. All three commands that restore
 //! read it, gather their sources and create the cluster here.
 
+use super::old_cluster;
 use super::sources::{Evidence, FloorFlags};
 use super::survey::Survey;
-use crate::error::CliError;
+use crate::error::{CliError, codes};
 use crate::output;
+use interlock_client::{GuardEndpoint, RunningNodes};
 use interlock_core::State;
+use interlock_core::text::word;
 use interlock_disk::RealDisk;
 use interlock_node::{Backup, FloorSource, NodeConfig, Restored, Roster, Survivor};
 use serde::Serialize;
@@ -71,6 +74,13 @@ impl Origin {
         }
     }
 
+    pub(super) async fn running_nodes(&self, config: &NodeConfig) -> RunningNodes {
+        let members = config.member.iter();
+        let configured =
+            members.map(|member| GuardEndpoint { id: member.id, address: member.client_address.clone() });
+        old_cluster::find(&self.roster, configured.collect(), &config.tls).await
+    }
+
     /// Reads the sources that the operator names, and says what they show. Creates nothing.
     pub(super) async fn survey(
         &self,
@@ -84,6 +94,12 @@ impl Origin {
             );
         } else {
             output::note(&revocations.to_string());
+        }
+        for signer in self.state.book().settings().in_maintenance() {
+            output::note(&format!(
+                "signer {signer} stays in maintenance, and gets no lease. To end that, run `interlock failover --allow {} --reason TEXT`",
+                word(signer)
+            ));
         }
 
         let mut evidence = flags.gather(&self.state, self.view.saved_at_unix_seconds).await?;
@@ -107,6 +123,21 @@ impl Origin {
         Ok(restored)
     }
 
+    /// Creates the cluster in a temporary directory, reads it back, and deletes it. So no client can ever meet it.
+    pub(super) async fn rehearse(
+        &self,
+        config: &NodeConfig,
+        evidence: &Evidence,
+    ) -> Result<Restored, CliError> {
+        let scratch = tempfile::tempdir().map_err(|error| {
+            CliError::caused(&codes::RECOVERY_FAILED, "cannot create a temporary directory", error)
+        })?;
+        let config = NodeConfig { data_dir: scratch.path().join("node"), cluster_id: None, ..config.clone() };
+        let restored = self.create(&config, evidence, "rehearsal")?;
+        interlock_node::survivor(&config.data_dir, &config.data_dir).await?;
+        Ok(restored)
+    }
+
     /// The restore for scripts: it asks no question, and shows one line for each key.
     pub(crate) async fn restore(
         &self,
@@ -116,6 +147,7 @@ impl Origin {
     ) -> Result<Restored, CliError> {
         let (evidence, survey) = self.survey(config, flags).await?;
         survey.require_covered()?;
+        old_cluster::require_no_quorum(&self.running_nodes(config).await)?;
         let restored = self.create(config, &evidence, reason)?;
         for (row, (_, record)) in survey.keys.iter().zip(restored.after.keys()) {
             output::note(&row.restored(&record.state));

@@ -54,6 +54,9 @@ pub(crate) struct FloorFlags {
     /// Accept a stated position that is further above the known one than a chain can grow since then
     #[arg(long)]
     pub(crate) confirm_jump: bool,
+    /// Restore the other keys even if nothing covers this one. It stays quarantined until its history is known
+    #[arg(long = "skip-key", value_name = "NAME")]
+    pub(crate) skipped_keys: Vec<String>,
 }
 
 /// The sources that were read.
@@ -79,6 +82,7 @@ impl FloorFlags {
             && self.comet_rpc.is_empty()
             && self.chain_heights.is_empty()
             && self.chain_epochs.is_empty()
+            && self.skipped_keys.is_empty()
             && !self.clock
             && self.bump_heights.is_none()
     }
@@ -112,6 +116,10 @@ impl FloorFlags {
         }
         if let Some(heights) = self.bump_heights {
             found.push(FloorSource::Bump { heights }, "--bump-heights".to_owned());
+        }
+        for name in &self.skipped_keys {
+            let key = argument("--skip-key", name, KeyName::parse(name))?;
+            found.push(FloorSource::Skip { key }, "--skip-key".to_owned());
         }
         Ok(found)
     }
@@ -182,10 +190,10 @@ fn clock(found: &mut Evidence, state: &State, saved_at: Option<u64>, now: u64) -
 
 fn add_watermarks(found: &mut Evidence, path: &Path) -> Result<(), CliError> {
     for watermark in read_watermarks(&RealDisk, path).map_err(|error| wrong(path, &error))? {
-        let FoundWatermark { file, key, signer, claim, chain, .. } = watermark;
+        let FoundWatermark { file, key, signer, claim, chain, clusters, .. } = watermark;
         let whose = signer.as_ref().map_or_else(|| file.display().to_string(), ToString::to_string);
         let file = file.canonicalize().map_err(|error| wrong(path, &error))?;
-        let source = FloorSource::Watermark { key, claim, signer, file, chain };
+        let source = FloorSource::Watermark { key, claim, signer, file, chain, clusters };
         found.push(source, format!("local watermark of {whose}"));
     }
     Ok(())

@@ -33,6 +33,10 @@ pub(crate) struct KeyRow {
     /// It has an identity lease, so its signers are agents.
     #[serde(skip)]
     pub(crate) is_identity: bool,
+    #[serde(skip)]
+    is_skipped: bool,
+    #[serde(skip)]
+    is_testnet: bool,
     pub(crate) signers: Vec<String>,
     /// How far it signed, according to the backup or the survivor.
     known_position: String,
@@ -130,15 +134,25 @@ impl Survey {
         signers.into_iter().cloned().collect()
     }
 
-    /// Fails if a key is not covered. The error names the options that would cover it.
+    /// Fails if a key is neither covered nor skipped. The error names the options that would cover it.
     pub(crate) fn require_covered(&self) -> Result<(), CliError> {
-        let Some(first) = self.keys.iter().find(|key| !key.covered) else { return Ok(()) };
+        let Some(first) = self.keys.iter().find(|key| !key.covered && !key.is_skipped) else { return Ok(()) };
         let KeyRow { key_name, not_enough, missing, .. } = first;
         let why: String = not_enough.iter().map(|doubt| format!("; {doubt}")).collect();
+        let skip = if first.is_testnet {
+            format!(
+                ". If its test network has restarted, add --skip-key={}, and retire the key later",
+                word(key_name)
+            )
+        } else if self.uncovered() < self.keys.len() {
+            format!(". To restore the other keys first, add --skip-key={}", word(key_name))
+        } else {
+            String::new()
+        };
         Err(CliError::Uncovered {
             uncovered: self.uncovered(),
             keys: self.keys.len(),
-            first: format!("{key_name}{why}; add {}", missing.join(", or ")),
+            first: format!("{key_name}{why}; add {}{skip}", missing.join(", or ")),
         })
     }
 
@@ -187,6 +201,8 @@ impl KeyRow {
             state: state(before),
             later_state: floor.later_state,
             is_identity: floor.is_identity,
+            is_skipped: floor.is_skipped,
+            is_testnet: before.chain.testnet_run().is_some(),
             signers: before.signers.iter().map(ToString::to_string).collect(),
             known_position: position(before),
             new_position: position(after),
@@ -212,6 +228,9 @@ impl KeyRow {
             return self.because.join("; ");
         }
         let doubts: String = self.not_enough.iter().map(|doubt| format!("{doubt}. ")).collect();
+        if self.is_skipped {
+            return format!("SKIPPED. {doubts}It stays quarantined until its history is known");
+        }
         format!("MISSING. {doubts}Add {}", self.missing.join(", or "))
     }
 

@@ -19,7 +19,9 @@ pub(in crate::restore) fn state(keys: &[(&str, ChainIdentity)]) -> State {
             Protocol::Cometbft => Claim::Cometbft(CometbftClaim::floor(7)),
             Protocol::Ethereum => Claim::Ethereum(EthereumClaim::default()),
             Protocol::Tezos => Claim::Tezos(TezosClaim { floor_level: Some(6), ..TezosClaim::default() }),
-            Protocol::Generic => Claim::Generic(GenericClaim { floor_height: Some(5), newest: None }),
+            Protocol::Generic => {
+                Claim::Generic(GenericClaim { floor_height: Some(5), newest: None, pending: None })
+            }
         };
         let add = AddKey {
             name: name.parse().unwrap(),
@@ -91,6 +93,7 @@ fn a_key_that_was_added_later_is_named_with_what_it_signed() {
         signer: None,
         file: file.into(),
         chain: None,
+        clusters: Vec::new(),
     };
     let evidence = Evidence {
         sources: vec![watermark(99, "a"), watermark(1000, "b"), watermark(5, "c")],
@@ -113,6 +116,7 @@ fn the_signers_of_a_shared_key_are_taken_together() {
         signer: None,
         file: "a".into(),
         chain: None,
+        clusters: Vec::new(),
     };
     let evidence = Evidence {
         sources: vec![watermark(Some(320), 51), watermark(Some(1605), 50)],
@@ -193,6 +197,7 @@ pub(in crate::restore) fn watermark(key: KeyId, signer: &str, height: u64) -> Fl
         signer: Some(signer.parse().unwrap()),
         file: signer.into(),
         chain: None,
+        clusters: Vec::new(),
     }
 }
 

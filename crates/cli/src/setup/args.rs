@@ -88,6 +88,9 @@ pub(crate) struct OneMachineArgs {
     /// For the first guard node of a restore: read the state from this backup
     #[arg(long, value_name = "FILE")]
     pub(crate) backup: Option<PathBuf>,
+    /// Practice with --backup: make all checks, but revoke and write nothing. The old cluster can run
+    #[arg(long, requires = "backup")]
+    pub(crate) rehearse: bool,
     /// Directory of the CA
     #[arg(long, value_name = "DIR", default_value = "cluster/authority")]
     pub(crate) authority: PathBuf,

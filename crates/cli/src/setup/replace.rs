@@ -14,6 +14,7 @@ use crate::input_file::wrong;
 use crate::operator::{OperatorArgs, connect, operator_config, wrong_argument};
 use crate::output;
 use crate::pki::{self, read_file};
+use crate::restore::old_cluster;
 use interlock_client::TlsFiles;
 use interlock_command::config::location::ConfigKind;
 use interlock_core::text::word;
@@ -41,7 +42,7 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
     if trusted(&ca) != trusted(&own_ca) {
         return Err(wrong(&ca, &"it has other CAs than your operator.toml trusts: correct --authority"));
     }
-    let (Backup { label, state }, running) = read_state(backup.as_deref(), &operator).await?;
+    let (Backup { label, state }, running) = read_state(&args.one, &operator).await?;
     let checked = check_revocations(&label.roster, &TlsFiles { ca: ca.clone(), ..tls })?;
     if checked == RevocationCheck::Unknown {
         output::note(&checked.to_string());
@@ -63,6 +64,14 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
     };
     let plan = Plan::new(&present).map_err(|problem| wrong_argument("--like", like, problem))?;
     plan.notes.iter().for_each(|note| output::note(note));
+    if args.one.rehearse {
+        let count = plan.revoked.len();
+        output::note(&format!(
+            "the rehearsal passed; nothing was changed. A real run revokes {count} certificate(s)"
+        ));
+        let view = serde_json::json!({ "directory": null, "revoked": [], "needs": plan.needs });
+        return output::show(args.output, &view, |_| String::new());
+    }
 
     pki::revoke_serials(authority, &plan.revoked)?;
     write(&own_ca, &read_file(&ca)?)?;
@@ -86,12 +95,19 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
 
 /// The state of the cluster, and the guard nodes and signers that answer.
 async fn read_state(
-    file: Option<&Path>,
+    args: &OneMachineArgs,
     operator: &OperatorArgs,
 ) -> Result<(Backup, BTreeSet<String>), CliError> {
     let mut running = BTreeSet::new();
-    if let Some(file) = file {
-        return Ok((Backup::read(&RealDisk, file).map_err(|error| CliError::backup(file, error))?, running));
+    if let Some(file) = &args.backup {
+        let backup = Backup::read(&RealDisk, file).map_err(|error| CliError::backup(file, error))?;
+        let (_, config) = operator_config(operator)?;
+        let nodes = old_cluster::find(&backup.label.roster, config.guard, &config.tls).await;
+        if !args.rehearse {
+            old_cluster::require_no_quorum(&nodes)?;
+            running.extend(nodes.ids.iter().map(u64::to_string));
+        }
+        return Ok((backup, running));
     }
     let client = connect(operator)?;
     let backup = Backup::decode(&client.save_backup().await?).map_err(CliError::answer)?;

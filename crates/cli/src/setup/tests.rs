@@ -22,6 +22,7 @@ pub(super) fn args(dir: PathBuf) -> SetupArgs {
         valid_days: 30,
         output: OutputFormat::Table,
         one: args::OneMachineArgs {
+            rehearse: false,
             like: None,
             lost: Vec::new(),
             cosigners: Vec::new(),

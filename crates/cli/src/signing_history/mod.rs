@@ -151,6 +151,7 @@ pub(crate) fn claim(protocol: Protocol, flags: &ClaimFlags) -> Result<Claim, Cli
         Protocol::Generic => Claim::Generic(GenericClaim {
             floor_height: flags.at_height,
             newest: flags.at_position.as_deref().map(parse_position).transpose()?,
+            pending: None,
         }),
     })
 }

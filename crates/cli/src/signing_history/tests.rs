@@ -65,7 +65,7 @@ fn a_claim_of_another_protocol_and_a_contradiction_are_refused() {
 fn a_short_position_excludes_everything_under_it() {
     let at = |text: &str| claim(Protocol::Generic, &flags(|flags| flags.at_position = Some(text.into())));
     let newest = |claim| match claim {
-        Ok(Claim::Generic(GenericClaim { newest, floor_height: None })) => newest,
+        Ok(Claim::Generic(GenericClaim { newest, floor_height: None, pending: None })) => newest,
         other => panic!("{other:?}"),
     };
     assert_eq!(newest(at("5")), Some([5, u64::MAX, u64::MAX]));
@@ -110,7 +110,7 @@ fn line(protocol: &str, fields: &str) -> KeyClaim {
 #[test]
 fn every_value_of_a_line_reaches_the_claim_and_contradicts_never_signed() {
     let ethereum = |slot, epochs| Claim::Ethereum(EthereumClaim { slot, epochs });
-    let generic = |floor_height, newest| Claim::Generic(GenericClaim { floor_height, newest });
+    let generic = |floor_height, newest| Claim::Generic(GenericClaim { floor_height, newest, pending: None });
     let epochs = Some(ClaimedEpochs { source_epoch: 3, target_epoch: 4 });
     for (protocol, fields, expected) in [
         ("cometbft", r#""at_height":7"#, Claim::Cometbft(CometbftClaim::floor(7))),

@@ -42,6 +42,8 @@ mod programs;
 mod recovery;
 mod reload;
 mod restore;
+mod restore_beside;
+mod restore_property;
 mod restore_revocations;
 mod restore_sources;
 mod second_cluster;

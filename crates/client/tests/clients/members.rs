@@ -3,7 +3,9 @@
 use crate::scripted::{Nodes, until};
 use futures::{FutureExt as _, StreamExt as _};
 use interlock_client::fake_guard::PATIENCE;
-use interlock_client::{Channels, GuardEndpoint, MemberFile, OperatorClient};
+use interlock_client::{
+    CallLimits, CallOutcome, Channels, GuardEndpoint, LeaderClient, MemberFile, OperatorClient, Repeat,
+};
 use interlock_core::ClusterId;
 use interlock_disk::sim::{Fault, FaultKind, SplitMix};
 use interlock_disk::{Disk as _, Operation, SimDisk};
@@ -197,8 +199,13 @@ async fn clients_use_the_present_members_of_their_own_cluster_after_any_history(
             // Two nodes tell what no client may take: an earlier list, and a later one of a stranger.
             let stranger = (STRANGER, world.endpoint(STRANGER).address);
             let client_addresses = [stranger].into();
-            let foreign =
-                v1::MemberList { cluster_id: vec![0; 16], version: 999, client_addresses, highest_id: 99 };
+            let foreign = v1::MemberList {
+                cluster_id: vec![0; 16],
+                version: 999,
+                client_addresses,
+                highest_id: 99,
+                ancestor_ids: Vec::new(),
+            };
             let members = world.members();
             world.tell(*members.first().unwrap(), &foreign);
             world.tell(*members.last().unwrap(), &earlier[random.below(earlier.len() as u64) as usize]);
@@ -264,4 +271,30 @@ async fn a_list_with_too_many_nodes_or_a_bad_address_changes_nothing() {
     world.add();
     world.commit();
     until("the next good list", || known(&signer) == world.expected()).await;
+}
+
+#[tokio::test]
+async fn a_signer_of_a_replaced_cluster_and_an_operator_between_two_clusters_send_nothing() {
+    let refusal = async |channels: &Channels| {
+        let deadline = tokio::time::Instant::now() + PATIENCE;
+        let limits = CallLimits { deadline, attempt_timeout: PATIENCE, repeat: Repeat::Always };
+        match LeaderClient::new(channels.clone())
+            .call(limits, |_| async { Ok(tonic::Response::new(())) })
+            .await
+        {
+            CallOutcome::NotCommitted { message } => message,
+            _ => String::new(),
+        }
+    };
+    let world = World::start(3).await;
+    world.running.lock().unwrap().get_mut(&3).unwrap().list.cluster_id = vec![2; 16];
+    let operator = world.nodes.channels(Role::Operator, &world.configured).following(None, None);
+    eventually("two clusters", async || refusal(&operator).await.contains("two guard clusters")).await;
+    let signer = world.signer();
+    assert_eq!(refusal(&signer).await, "", "a stranger does not stop a signer");
+
+    world.running.lock().unwrap().get_mut(&3).unwrap().list.ancestor_ids = vec![vec![1; 16]];
+    until("the memory of the restore", || world.disk.contents(Path::new(SIGNER_FILE)).is_some()).await;
+    world.running.lock().unwrap().remove(&3);
+    assert!(refusal(&world.signer()).await.contains("restored cluster"), "also after a restart");
 }

@@ -6,25 +6,23 @@
 //!
 //! A lift that lacks only reports is stored. Each report tries it again, with the same checks.
 //!
-//! Invariant: a signer raises only keys that it is registered for. For any other key, its report only delays the lift.
+//! `judge.rs` decides what one report changes. Invariant: a signer raises only keys that it is or was registered for.
 
-use super::{ADDED_LATER, Book, Jumps, RULES_WITH_STORED_LIFTS, Settings, quarantined};
+use super::judge::{StatedHeight, Unapplied};
+use super::reports::verdict;
+use super::{ADDED_LATER, Jumps, RULES_WITH_STORED_LIFTS, Settings, quarantined};
 use crate::command::{Action, AddKey, Command, OldCluster};
 use crate::denial::Denial;
-use crate::ids::{Epoch, KeyId};
+use crate::ids::{ClusterId, KeyId};
 use crate::intent::{Claim, Watermark};
 use crate::key::{ChainIdentity, KeyRecord, KeyState, OldHistory, Protocol, StateName};
 use crate::names::Records;
-use crate::rule::Rule;
+use crate::operator;
 use crate::text::SignerId;
 use crate::verdict::Verdict;
-use crate::{invariant, operator};
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
-
-/// Most keys that can wait for reports before a report about an unknown key is refused.
-const WAITING_KEYS_MAX: usize = 1_000_000;
 
 /// What the sources of a restore show, besides the positions of the restored keys.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -33,10 +31,15 @@ pub struct Findings {
     pub unknown_keys: BTreeMap<KeyId, Claim>,
     /// How far any key may have signed on a chain.
     pub chains: Vec<(ChainIdentity, Claim)>,
-    /// The local watermarks that the restore has read. Each counts as a report.
+    /// The local watermarks that the restore has read. Under rule version 7, each counts as a report. Later, the
+    /// restore applies each as a report, and its signer counts as registered for that.
     pub watermarks: Vec<(KeyId, SignerId)>,
     /// Must be empty unless the restore puts rule version 8 in force.
     pub jumps: Jumps,
+    /// Keys that no source covers, with what is known of them. Their history is missing.
+    pub skipped_keys: Vec<(KeyId, Vec<Claim>)>,
+    /// The restore puts at least this rule version in force.
+    pub rules: u32,
 }
 
 /// The evidence of all restores that led to this cluster.
@@ -44,41 +47,57 @@ pub struct Findings {
 pub(super) struct Evidence {
     /// See [`Findings`]. An entry stays after its key is added, because the key can be removed again.
     #[n(0)]
-    unknown_keys: BTreeMap<KeyId, Claim>,
+    pub(super) unknown_keys: BTreeMap<KeyId, Claim>,
     #[n(1)]
     chains: BTreeMap<ChainIdentity, Claim>,
-    /// Only for keys that are quarantined or unknown.
+    /// Under rule version 7, only for keys that are quarantined or unknown.
     #[n(2)]
-    reports: BTreeMap<KeyId, Reports>,
-    /// Signers that have reported all their watermarks to this cluster.
+    pub(super) reports: BTreeMap<KeyId, Reports>,
+    /// Signers that have reported a whole state directory to this cluster.
     #[n(3)]
-    finished: BTreeSet<SignerId>,
+    pub(super) finished: BTreeSet<SignerId>,
     #[cbor(n(4), skip_if = "Jumps::is_empty")]
-    jumps: Jumps,
+    pub(super) jumps: Jumps,
+    /// The clusters that this one continues, oldest first. Empty if it was restored under rule version 7.
+    #[cbor(n(5), skip_if = "Vec::is_empty")]
+    pub(super) ancestors: Vec<ClusterId>,
+    /// What the newest restore was told about each chain.
+    #[cbor(n(6), skip_if = "BTreeMap::is_empty")]
+    pub(super) stated: BTreeMap<ChainIdentity, StatedHeight>,
 }
 
 /// The reports about one key.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
-struct Reports {
+pub(super) struct Reports {
     #[n(0)]
-    signers: BTreeMap<SignerId, Report>,
+    pub(super) signers: BTreeMap<SignerId, Report>,
     /// An operator called the key new, without naming this cluster. It becomes active when its signers confirm that.
     #[n(1)]
-    is_called_new: bool,
+    pub(super) is_called_new: bool,
     #[n(2)]
-    lift: Option<StoredLift>,
+    pub(super) lift: Option<StoredLift>,
+    /// The oldest cluster in which the key may have signed more than the restored state shows. `None`: nothing shows
+    /// that the key was in an old cluster, or this one was restored under rule version 7.
+    #[n(3)]
+    pub(super) open_since: Option<ClusterId>,
+    /// A signer of the key has enrolled it. So its signers are no programs that use only gRPC.
+    #[cbor(n(4), skip_if = "core::ops::Not::not")]
+    pub(super) is_enrolled: bool,
+    /// The signers that have reported more than the record had.
+    #[cbor(n(5), skip_if = "BTreeMap::is_empty")]
+    pub(super) unapplied: BTreeMap<SignerId, Unapplied>,
 }
 
 /// A lift that waits for reports. Its attestation is in the audit trail.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
-struct StoredLift {
+pub(super) struct StoredLift {
     #[n(0)]
-    never_in_old_cluster: bool,
+    pub(super) never_in_old_cluster: bool,
 }
 
 impl StoredLift {
     /// `None`: this command is never stored.
-    fn of(command: &Command, settings: &Settings) -> Option<Self> {
+    pub(super) fn of(command: &Command, settings: &Settings) -> Option<Self> {
         let Action::LiftQuarantine { never_in_old_cluster, lost_signers, .. } = &command.action else {
             return None;
         };
@@ -89,14 +108,14 @@ impl StoredLift {
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
 #[cbor(index_only)]
-enum Report {
+pub(super) enum Report {
     /// The signer is or was registered for the key, and has said nothing about it.
     #[n(0)]
     Awaited,
     /// It has a watermark that was not accepted: the key was unknown, or the signer was not registered.
     #[n(1)]
     Deferred,
-    /// It has no watermark from an old cluster.
+    /// It has no watermark that reaches back to the old cluster, or was declared lost.
     #[n(2)]
     Empty,
     /// The record covers its watermark.
@@ -121,8 +140,9 @@ impl Evidence {
             let accepted = reports.signers.values_mut().filter(|report| **report != Report::Deferred);
             accepted.for_each(|report| *report = Report::Awaited);
         }
+        let report = if self.keeps_reports() { Report::Awaited } else { Report::Watermark };
         for (key, signer) in findings.watermarks {
-            self.reports.entry(key).or_default().signers.insert(signer, Report::Watermark);
+            self.reports.entry(key).or_default().signers.insert(signer, report);
         }
         for (key, record) in keys {
             self.follow(*key, record);
@@ -130,9 +150,14 @@ impl Evidence {
     }
 
     /// Waits for all signers of a quarantined key, and for no signer of another key.
-    fn follow(&mut self, key: KeyId, record: &KeyRecord) {
+    pub(super) fn follow(&mut self, key: KeyId, record: &KeyRecord) {
         if record.state.name() != StateName::Quarantined {
-            self.reports.remove(&key);
+            if !self.keeps_reports() {
+                self.reports.remove(&key);
+            } else if let Some(reports) = self.reports.get_mut(&key) {
+                reports.is_called_new = false;
+                reports.lift = None;
+            }
             self.jumps.remove_key(key);
             return;
         }
@@ -140,7 +165,10 @@ impl Evidence {
         if self.jumps.unconfirmed(key, record).is_none() {
             self.jumps.remove_key(key);
         }
+        self.await_signers(key, record);
+    }
 
+    fn await_signers(&mut self, key: KeyId, record: &KeyRecord) {
         let reports = self.reports.entry(key).or_default();
         for signer in record.signers.iter() {
             reports.signers.entry(signer.clone()).or_insert(Report::Awaited);
@@ -152,10 +180,30 @@ impl Evidence {
         signers.map(|(signer, report)| (signer, *report))
     }
 
+    pub(super) fn was_registered(&self, key: KeyId, signer: &SignerId) -> bool {
+        self.reports_of(key).any(|(known, report)| known == signer && report != Report::Deferred)
+    }
+
+    fn was_in_old_cluster(&self, key: KeyId) -> bool {
+        self.reports.get(&key).is_some_and(|reports| reports.open_since.is_some())
+    }
+
+    /// Whether the silence of this signer counts as its report. It does not for a key of an old cluster: the signer may
+    /// have that key in another state directory.
+    pub(super) fn has_nothing(&self, key: KeyId, signer: &SignerId) -> bool {
+        self.finished.contains(signer) && !self.was_in_old_cluster(key)
+    }
+
+    /// Agents and programs that use only gRPC have no local watermarks, and never report.
+    pub(super) fn needs_reports(&self, key: KeyId, record: &KeyRecord) -> bool {
+        let is_enrolled = self.reports.get(&key).is_some_and(|reports| reports.is_enrolled);
+        record.chain.protocol() != Protocol::Generic || is_enrolled && record.policy.lease_ttl_ms.is_none()
+    }
+
     /// The signers that may know more about the key than its record.
-    fn awaited(&self, key: KeyId) -> impl Iterator<Item = &SignerId> {
-        let is_awaited = |(signer, report): &(&SignerId, Report)| match report {
-            Report::Awaited => !self.finished.contains(*signer),
+    pub(super) fn awaited(&self, key: KeyId) -> impl Iterator<Item = &SignerId> {
+        let is_awaited = move |(signer, report): &(&SignerId, Report)| match report {
+            Report::Awaited => !self.has_nothing(key, signer),
             Report::Deferred => true,
             Report::Empty | Report::Watermark => false,
         };
@@ -169,7 +217,9 @@ impl Evidence {
     /// Whether a local watermark shows that the key was in an old cluster.
     pub(super) fn has_watermark(&self, key: KeyId) -> bool {
         let has_watermark = |(_, report)| matches!(report, Report::Deferred | Report::Watermark);
-        self.unknown_keys.contains_key(&key) || self.reports_of(key).any(has_watermark)
+        self.unknown_keys.contains_key(&key)
+            || self.was_in_old_cluster(key)
+            || self.reports_of(key).any(has_watermark)
     }
 
     /// Refuses the statement that a key never was in an old cluster, if it was.
@@ -181,7 +231,7 @@ impl Evidence {
     }
 
     /// The watermarks of all signers show everything that a key signed, so it needs no statement.
-    fn complete_history(&self, key: KeyId, record: &mut KeyRecord) {
+    pub(super) fn complete_history(&self, key: KeyId, record: &mut KeyRecord) {
         if self.reports_of(key).all(|(_, report)| report == Report::Watermark) {
             record.old_history = record.old_history.and_then(OldHistory::after_import);
         }
@@ -223,6 +273,10 @@ impl Evidence {
             record.state = quarantined(ADDED_LATER);
         }
 
+        // Even an active key notes its signers: another state directory can still disprove the statement.
+        if self.keeps_reports() && add.old_cluster == Some(OldCluster::Never) {
+            self.await_signers(key, record);
+        }
         self.follow(key, record);
         if let Some(reports) = self.reports.get_mut(&key) {
             reports.is_called_new = is_unconfirmed && !has_jump;
@@ -244,12 +298,16 @@ impl Evidence {
             && before.state != after.state
         {
             self.check_lift(key, after, *never_in_old_cluster, lost_signers)?;
+            let signers = self.reports.get_mut(&key).into_iter().flat_map(|reports| &mut reports.signers);
+            for (_, report) in signers.filter(|(signer, _)| lost_signers.contains(signer)) {
+                *report = Report::Empty.max(*report);
+            }
         }
         self.follow(key, after);
         Ok(())
     }
 
-    /// Checks for missing reports last. Signers of generic keys are other programs, which do not report.
+    /// Checks for missing reports last.
     fn check_lift(
         &self,
         key: KeyId,
@@ -266,10 +324,11 @@ impl Evidence {
                 stated_height: claim.reach_height(),
             });
         }
+        self.check_reports(key, record)?;
 
         let signers: Vec<SignerId> =
             self.awaited(key).filter(|signer| !lost_signers.contains(signer)).cloned().collect();
-        if !signers.is_empty() && record.chain.protocol() != Protocol::Generic {
+        if !signers.is_empty() && self.needs_reports(key, record) {
             return Err(Denial::ReportsMissing { name: record.name.clone(), signers });
         }
         Ok(())
@@ -291,7 +350,7 @@ impl Evidence {
     }
 
     /// The record after this lift.
-    fn lifted(
+    pub(super) fn lifted(
         &self,
         key: KeyId,
         record: &KeyRecord,
@@ -306,7 +365,7 @@ impl Evidence {
     }
 
     /// Tries the stored lift after a report. It stays stored only while further reports can make it pass.
-    fn retry_lift(&mut self, key: KeyId, after: &mut KeyRecord, settings: &Settings) {
+    pub(super) fn retry_lift(&mut self, key: KeyId, after: &mut KeyRecord, settings: &Settings) {
         let Some(lift) = self.reports.get_mut(&key).and_then(|reports| reports.lift.take()) else { return };
         let awaits_reports = self.awaited(key).next().is_some();
 
@@ -318,18 +377,25 @@ impl Evidence {
             Err(Denial::ReportsMissing { .. } | Denial::OldHistoryMissing { .. }) if awaits_reports => {
                 self.reports.entry(key).or_default().lift = Some(lift);
             }
+            Err(Denial::ReportUnconfirmed { .. }) => self.reports.entry(key).or_default().lift = Some(lift),
             Err(_) => {}
         }
     }
 
     /// Notes a watermark that cannot be accepted now. `false`: it was noted before.
-    fn defer(&mut self, key: KeyId, signer: &SignerId) -> bool {
+    pub(super) fn defer(&mut self, key: KeyId, signer: &SignerId) -> bool {
         let signers = &mut self.reports.entry(key).or_default().signers;
         signers.insert(signer.clone(), Report::Deferred) != Some(Report::Deferred)
     }
 
     /// Notes the report of a signer of this key, which `record` covers already. `false`: it says nothing new.
-    fn accept(&mut self, key: KeyId, signer: &SignerId, report: Report, record: &mut KeyRecord) -> bool {
+    pub(super) fn accept(
+        &mut self,
+        key: KeyId,
+        signer: &SignerId,
+        report: Report,
+        record: &mut KeyRecord,
+    ) -> bool {
         self.follow(key, record);
         let Some(reports) = self.reports.get_mut(&key) else { return false };
         let known = reports.signers.entry(signer.clone()).or_insert(Report::Awaited);
@@ -344,111 +410,5 @@ impl Evidence {
             self.follow(key, record);
         }
         is_news
-    }
-}
-
-impl Book {
-    /// Whether this cluster takes reports: it was restored under rule version 7 or later.
-    pub fn takes_reports(&self) -> bool {
-        self.evidence.is_some()
-    }
-
-    /// The signers that have not reported about this quarantined key.
-    pub fn awaited_signers(&self, key: KeyId) -> impl Iterator<Item = &SignerId> {
-        self.evidence.iter().flat_map(move |evidence| evidence.awaited(key))
-    }
-
-    /// The position that this key must import, or an operator must discard, before its quarantine can end.
-    pub fn unconfirmed_jump(&self, key: KeyId) -> Option<&Claim> {
-        self.evidence.as_ref()?.jumps.unconfirmed(key, self.key(key)?)
-    }
-
-    /// If this command is a lift that would only be stored: the refusal that names the missing reports.
-    pub fn why_lift_waits(&self, command: &Command) -> Option<Denial> {
-        self.check_cluster(command).ok()?;
-        let lift = StoredLift::of(command, &self.settings)?;
-        let lifted =
-            self.evidence.as_ref()?.lifted(command.key, self.key(command.key)?, lift, &self.settings);
-        lifted.err().filter(|denial| matches!(denial, Denial::ReportsMissing { .. }))
-    }
-
-    /// The reports that a finished signer has implied for keys with a stored lift: it has no watermark of them. A
-    /// command changes only one key, so these quarantines end only if the leader proposes these commands.
-    pub fn implied_reports(&self, signer: &SignerId) -> Vec<Command> {
-        let finished = self.evidence.iter().filter(|evidence| evidence.finished.contains(signer));
-        let waiting = finished.flat_map(|evidence| &evidence.reports).filter(|(_, reports)| {
-            reports.lift.is_some() && reports.signers.get(signer) == Some(&Report::Awaited)
-        });
-        let action = Action::Report { signer: signer.clone(), claim: None };
-        waiting.map(|(key, _)| Command { cluster: self.cluster, key: *key, action: action.clone() }).collect()
-    }
-
-    /// Without the position, the history of the key is missing, unless the watermarks of all its signers are known.
-    pub(super) fn discard_jump(&mut self, command: &Command, expected: u64) -> Result<Verdict, Denial> {
-        let key = command.key;
-        let mut next = self.record(command)?.clone();
-        self.settings.check_rules(command.action.rules_needed())?;
-        let waiting =
-            self.evidence.as_mut().filter(|evidence| evidence.jumps.unconfirmed(key, &next).is_some());
-        let Some(evidence) = waiting else { return Ok(operator::already_done(&next)) };
-        operator::check_version(&next, expected)?;
-
-        evidence.jumps.discard(key, &next.chain);
-        next.old_history = Some(OldHistory::MissingSince);
-        evidence.complete_history(key, &mut next);
-        let verdict = operator::finish_change(&mut next);
-        *self.record(command)? = next;
-        Ok(verdict)
-    }
-
-    /// Applies the report of a signer. With the ID of the cluster as its key, it says that the signer has finished.
-    pub(super) fn report(
-        &mut self,
-        command: &Command,
-        signer: &SignerId,
-        claim: Option<&Claim>,
-    ) -> Result<Verdict, Denial> {
-        self.check_cluster(command)?;
-        self.settings.check_rules(command.action.rules_needed())?;
-        let key = command.key;
-        let Some(evidence) = &mut self.evidence else { return Ok(verdict(false, None)) };
-        if key == KeyId::of_cluster(self.cluster) {
-            return Ok(verdict(evidence.finished.insert(signer.clone()), None));
-        }
-        let Some(record) = self.keys.get_mut(&key) else {
-            if evidence.reports.len() >= WAITING_KEYS_MAX {
-                return Err(Denial::UnknownKey { key });
-            }
-            return Ok(verdict(claim.is_some() && evidence.defer(key, signer), None));
-        };
-        if record.state.name() == StateName::Retired {
-            return Ok(verdict(false, Some(record)));
-        }
-        let mut next = KeyRecord::clone(record);
-        if let Some(claim) = claim {
-            operator::raise_by_report(&mut next, claim, &self.settings)?;
-        }
-        let was_registered =
-            evidence.reports_of(key).any(|(known, report)| known == signer && report != Report::Deferred);
-        if !record.is_registered(signer) && !was_registered {
-            let matters = record.state.name() == StateName::Quarantined && next.watermark != record.watermark;
-            return Ok(verdict(matters && evidence.defer(key, signer), Some(record)));
-        }
-        invariant::check(record, &next).map_err(|invariant| Denial::Broken { invariant })?;
-        let report = claim.map_or(Report::Empty, |_| Report::Watermark);
-        let is_news = evidence.accept(key, signer, report, &mut next);
-        evidence.retry_lift(key, &mut next, &self.settings);
-        let is_news = is_news || next != **record;
-        **record = next;
-        Ok(verdict(is_news, Some(record)))
-    }
-}
-
-fn verdict(is_news: bool, record: Option<&KeyRecord>) -> Verdict {
-    let (epoch, version) = record.map_or((Epoch::NONE, 0), |record| (record.epoch, record.version));
-    if is_news {
-        Verdict::Changed { version }
-    } else {
-        Verdict::AlreadyDone { rule: Rule::KeyChanged, epoch, version }
     }
 }

@@ -29,6 +29,10 @@ impl Jumps {
         self.chains.entry(chain).and_modify(|known| known.join(&claim)).or_insert(claim);
     }
 
+    pub(super) fn chains(&self) -> impl Iterator<Item = (&ChainIdentity, &Claim)> {
+        self.chains.iter()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.keys.is_empty() && self.chains.is_empty()
     }

@@ -7,8 +7,11 @@
 mod cluster;
 mod encoding;
 mod evidence;
+mod judge;
 mod jumps;
+mod protocols;
 mod removal;
+mod reports;
 mod restored;
 mod testnet;
 
@@ -18,6 +21,7 @@ use crate::ids::{ClusterId, Epoch, Holder, KeyId, LogPosition};
 use crate::intent::{Intent, Watermark};
 use crate::invariant;
 use crate::key::{KeyRecord, KeyState, OldHistory};
+use crate::local_history::LocalHistory;
 use crate::names::{Names, Records};
 use crate::rule::Rule;
 use crate::shared::Pool;
@@ -48,7 +52,8 @@ pub const RULES_OLDEST: u32 = 1;
 ///   returned watermark must be above the floor; Tezos keys can be shared, and begin at any level if they never signed;
 ///   witnesses are recorded, and a record says whether its key is starting; signers can be in maintenance;
 ///   test networks have runs.
-/// - 8: a lift that comes before the reports is stored; a quarantine can wait for the confirmation of a jump.
+/// - 8: a lift that comes before the reports is stored; a quarantine can wait for the confirmation of a jump; a restored
+///   cluster knows its ancestors, and keeps every report; a public key has one protocol on a chain.
 pub const RULES_NEWEST: u32 = 8;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
@@ -82,6 +87,9 @@ pub(crate) const RULES_WITH_MAINTENANCE: u32 = 7;
 pub(crate) const RULES_WITH_TESTNET_RUNS: u32 = 7;
 /// A restored cluster stores early lifts and unconfirmed jumps. A restore puts this rule version in force.
 pub const RULES_WITH_STORED_LIFTS: u32 = 8;
+/// A cluster that is restored under this rule version knows its ancestors, and keeps every report.
+pub const RULES_WITH_KEPT_REPORTS: u32 = 8;
+pub(crate) const RULES_WITH_ONE_PROTOCOL: u32 = 8;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -203,7 +211,11 @@ impl Book {
                 self.raise_rules(command.key, *expected_rules, *rules)
             }
             Action::Remove { expected_version, reason: _ } => self.remove_key(command, *expected_version),
-            Action::Report { signer, claim } => self.report(command, signer, claim.as_ref()),
+            Action::Report { signer, claim, clusters } => {
+                let history = claim.clone().map(|claim| LocalHistory { claim, clusters: clusters.clone() });
+                self.report(command, signer, history.as_ref())
+            }
+            Action::CheckHistory => self.check_history(command),
             Action::DiscardJump { expected_version, reason: _ } => {
                 self.discard_jump(command, *expected_version)
             }
@@ -278,6 +290,7 @@ impl Book {
         self.check_removal_seen(key, add)?;
         self.settings.check_rules(add.rules_needed())?;
         self.check_runs(key, add)?;
+        self.check_one_protocol(add)?;
         if let Some(evidence) = &self.evidence {
             evidence.raise(key, add, &mut watermark, self.rules())?;
         }
@@ -347,6 +360,7 @@ fn change(
         | Action::Remove { .. }
         | Action::SetMaintenance { .. }
         | Action::DiscardJump { .. }
+        | Action::CheckHistory
         | Action::Report { .. } => unreachable!("decided before"),
         Action::Acquire { holder, expected_epoch } => {
             check_active(record)?;

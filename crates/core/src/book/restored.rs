@@ -4,12 +4,14 @@
 //! were added. So every key starts quarantined, even a key that is added later (R39). Every lease epoch is higher than
 //! the old ones.
 
-use super::{Book, Findings, RULES_WITH_OLD_CLUSTER, RULES_WITH_REPORTS};
+use super::{Book, Findings, RULES_WITH_KEPT_REPORTS, RULES_WITH_OLD_CLUSTER, RULES_WITH_REPORTS};
 use crate::command::{AddKey, OldCluster};
 use crate::denial::Denial;
 use crate::ids::{ClusterId, Epoch, KeyId};
+use crate::intent::Claim;
 use crate::key::{KeyRecord, KeyState, OldHistory};
 use crate::text::Reason;
+use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 
 /// Why a key is quarantined that was added after a restore.
@@ -32,13 +34,32 @@ impl Book {
         self.continued.map(|continued| continued.cluster)
     }
 
+    /// All clusters that this one is known to continue, oldest first.
+    pub fn ancestors(&self) -> Vec<ClusterId> {
+        match &self.evidence {
+            Some(evidence) if evidence.keeps_reports() => evidence.ancestors.clone(),
+            _ => self.continues().into_iter().collect(),
+        }
+    }
+
     /// The book of a new cluster that continues this one after a restore or a forced recovery: [`Self::restored_as`],
     /// with the evidence. The new cluster starts with one node of this release, so the rules needed here are in force
     /// from the start.
     pub(crate) fn restored_with(&self, cluster: ClusterId, reason: &Reason, findings: Findings) -> Self {
         let mut restored = self.restored_as(cluster, reason);
-        restored.settings.raise_rules(self.rules().max(RULES_WITH_REPORTS));
-        restored.evidence.get_or_insert_default().restore(findings, &restored.keys);
+        let rules = self.rules().max(findings.rules).max(RULES_WITH_REPORTS);
+        restored.settings.raise_rules(rules);
+        for (key, claims) in &findings.skipped_keys {
+            if let Some(record) = restored.keys.get_mut(key) {
+                skip(record, claims, rules);
+            }
+        }
+
+        let evidence = restored.evidence.get_or_insert_default();
+        if rules >= RULES_WITH_KEPT_REPORTS {
+            evidence.inherit(self, &findings);
+        }
+        evidence.restore(findings, &restored.keys);
         restored
     }
 
@@ -105,6 +126,18 @@ impl Book {
             record.state = quarantined(ADDED_LATER);
         }
         self.evidence.as_mut().map_or(Ok(()), |evidence| evidence.add(key, add, record))
+    }
+}
+
+/// Raises a key that no source covers. An import would count as a statement, unless the record covers it already.
+fn skip(record: &mut KeyRecord, claims: &[Claim], rules: u32) {
+    record.old_history = Some(OldHistory::MissingSince);
+    for claim in claims {
+        let mut raised = record.watermark.clone();
+        // The restore imports each claim too, and reports a refusal then.
+        if raised.raise(claim, rules).is_ok() {
+            record.watermark = raised;
+        }
     }
 }
 

@@ -34,7 +34,11 @@ fn tezos(levels: [u32; 4]) -> Claim {
 }
 
 fn generic(floor_height: u64, newest: u64) -> Claim {
-    Claim::Generic(GenericClaim { floor_height: Some(floor_height), newest: Some([newest, 50, 60]) })
+    Claim::Generic(GenericClaim {
+        floor_height: Some(floor_height),
+        newest: Some([newest, 50, 60]),
+        pending: None,
+    })
 }
 
 fn under_rules(rules: u32) -> Machine {

@@ -165,8 +165,11 @@ fn rules_7() -> State {
     };
     let cluster = ClusterId([9; 16]);
     let mut state = rules_6().restored_with(cluster, &reason("lost again"), findings);
-    let report =
-        |key, by, claim| Command { cluster, key, action: Action::Report { signer: signer(by), claim } };
+    let report = |key, by, claim| Command {
+        cluster,
+        key,
+        action: Action::Report { signer: signer(by), claim, clusters: Vec::new() },
+    };
     let commands = [
         report(key_id(COMETBFT), 0, Some(claim())),
         report(key_id(COMETBFT), 1, None),
@@ -179,16 +182,16 @@ fn rules_7() -> State {
     state
 }
 
-/// Adds what is new in rule version 8: unconfirmed jumps, a discarded one, and a stored lift.
+/// Adds what is new in rule version 8: unconfirmed jumps, a discarded one, a stored lift, ancestors and a stored report.
 fn rules_8() -> State {
     let far = |height| Claim::Cometbft(CometbftClaim::floor(height));
-    let mut findings = Findings::default();
+    let mut findings = Findings { rules: 8, ..Findings::default() };
     findings.jumps.add_key(key_id(24), far(80_000));
     findings.jumps.add_chain(chain(COMETBFT), far(90_000));
     let cluster = ClusterId([10; 16]);
     let mut state = rules_7().restored_with(cluster, &reason("lost once more"), findings);
 
-    let raise = Action::RaiseRules { expected_rules: 7, rules: 8 };
+    let report = Action::Report { signer: signer(0), claim: Some(far(95_000)), clusters: vec![RESTORED] };
     let discard = Action::DiscardJump { expected_version: 2, reason: reason("typo") };
     let lift = Action::LiftQuarantine {
         expected_version: 1,
@@ -205,11 +208,12 @@ fn rules_8() -> State {
         .into_command(cluster)
     };
     let commands = [
-        Command { cluster, key: KeyId::of_cluster(cluster), action: raise },
         Command { cluster, key: key_id(24), action: discard },
         add(28, 5),
         add(32, 90_000),
         Command { cluster, key: key_id(32), action: lift },
+        Command { cluster, key: key_id(COMETBFT), action: report },
+        Command { cluster, key: key_id(32), action: Action::CheckHistory },
     ];
     state.apply_batch(2, &commands).into_iter().for_each(accepted);
     state

@@ -49,11 +49,11 @@ impl Restored {
     }
 
     fn report(&mut self, by: u8, claim: Claim) -> Verdict {
-        self.act(Action::Report { signer: signer(by), claim: Some(claim) })
+        self.act(Action::Report { signer: signer(by), claim: Some(claim), clusters: Vec::new() })
     }
 
     fn finish(&mut self, by: u8) {
-        let action = Action::Report { signer: signer(by), claim: None };
+        let action = Action::Report { signer: signer(by), claim: None, clusters: Vec::new() };
         self.machine.apply(&Command { cluster: RESTORED, key: KeyId::of_cluster(RESTORED), action });
     }
 
@@ -136,7 +136,7 @@ fn a_report_above_the_record_needs_all_watermarks_or_a_new_statement() {
         assert!(matches!(world.lift(&[BETA]), Err(Denial::OldHistoryMissing { above: 200, .. })));
         if is_beta_lost {
             // An enrollment with an empty directory shows no more than the word of the operator.
-            world.act(Action::Report { signer: signer(BETA), claim: None });
+            world.act(Action::Report { signer: signer(BETA), claim: None, clusters: Vec::new() });
             world.lift(&[]).unwrap_err();
             let expected_version = world.record().version;
             world.act(Action::Import {
@@ -217,7 +217,7 @@ fn a_key_is_new_if_the_statement_names_the_cluster_or_its_signers_confirm_it() {
         world.add_late(OldCluster::Never);
         assert!(matches!(world.add_late(OldCluster::Never), Verdict::AlreadyDone { .. }));
         assert_eq!(world.record().state.name(), StateName::Quarantined);
-        world.act(Action::Report { signer: signer(BETA), claim });
+        world.act(Action::Report { signer: signer(BETA), claim, clusters: Vec::new() });
         assert_eq!(world.record().state.name(), state);
     }
 
@@ -245,7 +245,7 @@ fn a_stored_lift_takes_effect_with_the_last_report_unless_the_history_is_missing
         world.lift(&[]).unwrap();
         for (by, height) in (0..).zip(heights) {
             assert_eq!(world.record().state.name(), StateName::Quarantined);
-            world.act(Action::Report { signer: signer(by), claim: height.map(floor) });
+            world.act(Action::Report { signer: signer(by), claim: height.map(floor), clusters: Vec::new() });
         }
         assert_eq!(
             (world.record().state.name(), world.record().is_starting),
@@ -284,8 +284,10 @@ fn a_jump_outlasts_restores_and_lower_imports_and_also_stops_added_keys() {
     findings.jumps.add_key(key_id(COMETBFT), floor(50_000));
     findings.jumps.add_chain(crate::build::chain(COMETBFT), floor(50_000));
     let mut world = Restored::under_rules_8(findings);
-    world.finish(ALPHA);
-    world.finish(BETA);
+    for by in [ALPHA, BETA] {
+        world.report(by, floor(0));
+        world.finish(by);
+    }
     for height in [49_999, 50_000] {
         assert!(matches!(world.lift(&[]), Err(Denial::JumpUnconfirmed { .. })));
         let expected_version = world.record().version;
@@ -307,3 +309,6 @@ fn a_jump_outlasts_restores_and_lower_imports_and_also_stops_added_keys() {
     assert!(matches!(world.lift(&[]), Err(Denial::OldHistoryMissing { .. })));
     assert_eq!(Restored::with(COMETBFT).act(discard(2)).rule(), Rule::RulesInForce);
 }
+
+#[path = "kept_reports.rs"]
+mod kept;

@@ -297,7 +297,7 @@ impl Message {
             }
             _ => {
                 let newest = (self.kind > 0).then_some([height, self.round.into(), 0]);
-                Claim::Generic(GenericClaim { floor_height: names.then_some(floor), newest })
+                Claim::Generic(GenericClaim { floor_height: names.then_some(floor), newest, pending: None })
             }
         }
     }

@@ -136,7 +136,14 @@ impl World {
             Event::Report if self.restores == 0 => {}
             Event::Report => {
                 for run in self.signed.clone() {
-                    self.act(run, Action::Report { signer: signer(0), claim: Some(claim.clone()) });
+                    self.act(
+                        run,
+                        Action::Report {
+                            signer: signer(0),
+                            claim: Some(claim.clone()),
+                            clusters: Vec::new(),
+                        },
+                    );
                     self.is_told |= run == 0;
                 }
             }

@@ -97,7 +97,7 @@ fn a_generic_position_is_compared_number_by_number() {
                 let mut machine = Machine::with(GENERIC, nothing_signed(GENERIC), Policy::default());
                 let generic = |position, payload| Intent::Generic(GenericIntent { position, payload });
                 if imported {
-                    let claim = GenericClaim { floor_height: None, newest: Some(last) };
+                    let claim = GenericClaim { floor_height: None, newest: Some(last), pending: None };
                     assert!(!machine.import(GENERIC, Claim::Generic(claim)).is_denied());
                 } else {
                     assert_eq!(machine.ask_key(GENERIC, generic(last, ROOT)).rule(), Rule::Advance);

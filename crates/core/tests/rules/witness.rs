@@ -208,7 +208,7 @@ impl World {
                 Some(ClaimedMessage { pending: Some(content.payload), ..ClaimedMessage::at(position) });
             let claim = Some(Claim::Cometbft(CometbftClaim { floor_height: 0, signed }));
             for signer in std::mem::take(&mut lost_signers) {
-                self.act(Action::Report { signer, claim: claim.clone() });
+                self.act(Action::Report { signer, claim: claim.clone(), clusters: Vec::new() });
             }
         }
         let (expected_version, attestation) = (self.record().version, reason("fenced"));

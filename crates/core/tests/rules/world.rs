@@ -317,7 +317,9 @@ fn claim_of(signed: &[Signed]) -> Claim {
         SignedAt::Tezos(_) => {
             Claim::Tezos(TezosClaim { floor_level: u32::try_from(height).ok(), ..TezosClaim::default() })
         }
-        SignedAt::Generic(_) => Claim::Generic(GenericClaim { floor_height: Some(height), newest: None }),
+        SignedAt::Generic(_) => {
+            Claim::Generic(GenericClaim { floor_height: Some(height), newest: None, pending: None })
+        }
         SignedAt::EthereumBlock { .. } | SignedAt::EthereumAttestation { .. } => {
             let mut claim = EthereumClaim::default();
             for (position, ..) in signed {

@@ -30,6 +30,7 @@ pub(crate) fn claim(protocol: Protocol, line: &mut Line, names: &mut Names) -> C
         Protocol::Generic => Claim::Generic(GenericClaim {
             floor_height: line.number_option("floor"),
             newest: line.parts("newest").map(|parts: [String; 3]| parts.map(|p| line.parsed("newest", &p))),
+            pending: None,
         }),
     }
 }

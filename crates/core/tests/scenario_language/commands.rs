@@ -38,7 +38,7 @@ impl World {
                     "report" => {
                         let signer = signers(&line.word("a signer")).remove(0);
                         let claim = claim(self.names.protocol_of(&name), line, &mut self.names);
-                        Action::Report { signer, claim: Some(claim) }
+                        Action::Report { signer, claim: Some(claim), clusters: Vec::new() }
                     }
                     "witness" => {
                         let signer = signers(&line.word("a signer")).remove(0);

@@ -95,6 +95,8 @@ refusals! {
     RunNotRetired { name: name(), previous: std::num::NonZeroU32::MIN },
     ReportsMissing { name: name(), signers: vec![holder().signer] },
     JumpUnconfirmed { name: name(), stated_height: 20_124 },
+    ReportUnconfirmed { name: name(), signer: holder().signer, reported_height: 500 },
+    TwoProtocols { name: name(), protocol: Protocol::Generic },
     EpochJump { settled_epoch: 7, asked_epoch: 9_999, max_jump_epochs: 8 },
     Broken { invariant: Invariant::WatermarkRises },
 }

@@ -2,6 +2,7 @@
 
 use super::file::{RECORD_MAX_BYTES, Record, Votes};
 use super::{Mark, Watermark, WatermarkError, path_of};
+use interlock_core::local_history::add_cluster;
 use interlock_core::{ChainId, ClusterId, KeyId, KeyName, Position, Protocol, SignerId};
 use interlock_disk::{Disk, RecordError, RecordFile};
 use std::path::Path;
@@ -67,6 +68,7 @@ impl Watermark {
             may_have_signed_height,
             votes: by_kind.then(Votes::default),
             is_generic: (protocol == Protocol::Generic).then_some(true),
+            clusters: vec![cluster],
         };
         let (version, bytes) = record.encode();
         match RecordFile::create(disk, path, version, &bytes, RECORD_MAX_BYTES) {
@@ -109,6 +111,8 @@ impl Watermark {
         // The new cluster may not know what the old one knew, and its newest position may replace a signature below. So
         // this height is kept separately.
         record.may_have_signed_height = Some(self.reach_height());
+        add_cluster(&mut record.clusters, record.cluster);
+        add_cluster(&mut record.clusters, new_watermark.cluster);
         record.cluster = new_watermark.cluster;
         record.signer = Some(new_watermark.signer);
         if let Some(approved) = new_watermark.approved.filter(|mark| mark.payload != Mark::NO_PAYLOAD)
@@ -177,6 +181,7 @@ impl Watermark {
             may_have_signed_height: Some(may_have_signed),
             votes: by_kind.then(Votes::default),
             is_generic: self.record.is_generic,
+            clusters: self.record.clusters.clone(),
         };
         self.replace(name, record)?;
         Ok(true)

@@ -56,6 +56,9 @@ pub(crate) struct Record {
     /// Absent in the files of all other keys, so that these stay as older releases wrote them.
     #[n(10)]
     pub(crate) is_generic: Option<bool>,
+    /// The clusters that it was enrolled in, oldest first. Older releases do not write this field.
+    #[cbor(n(11), skip_if = "Vec::is_empty")]
+    pub(crate) clusters: Vec<ClusterId>,
 }
 
 /// The newest marks of messages that have one order.
@@ -77,6 +80,12 @@ pub(crate) struct Votes {
 }
 
 impl Record {
+    /// Empty: unknown. Each `--repin` of an older release has set `may_have_signed_height`.
+    pub(crate) fn known_clusters(&self) -> Vec<ClusterId> {
+        let is_first = self.clusters.is_empty() && self.may_have_signed_height == Some(0);
+        if is_first { vec![self.cluster] } else { self.clusters.clone() }
+    }
+
     /// The marks that a message of this step is compared with.
     pub(crate) fn marks(&self, step: Step) -> Marks {
         match (&self.votes, step) {

@@ -8,6 +8,7 @@ use super::{Mark, WatermarkError, renamed};
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Step};
 use interlock_core::ethereum::EthereumRecord;
 use interlock_core::generic::GenericClaim;
+use interlock_core::local_history::join_clusters;
 use interlock_core::tezos::{LevelRound, TezosClaim};
 use interlock_core::{ChainIdentity, Claim, ClusterId, KeyId, SignerId};
 use interlock_disk::Disk;
@@ -20,6 +21,8 @@ pub struct FoundWatermark {
     pub file: PathBuf,
     /// The cluster that it was enrolled in.
     pub cluster: ClusterId,
+    /// All clusters that it was enrolled in. Empty: unknown.
+    pub clusters: Vec<ClusterId>,
     pub key: KeyId,
     /// The signer that it belongs to. Absent in files of older releases.
     pub signer: Option<SignerId>,
@@ -37,6 +40,7 @@ pub struct FoundWatermark {
 /// If the file is missing, damaged, or not a watermark.
 pub fn read_watermark(disk: &dyn Disk, path: &Path) -> Result<FoundWatermark, WatermarkError> {
     let record = read_file(disk, path)?;
+    let clusters = record.known_clusters();
     let (claim, chain) = match record.votes {
         Some(_) => (Claim::Tezos(tezos_claim(&record)), record.chain_id.map(ChainIdentity::Tezos)),
         None if record.is_generic == Some(true) => {
@@ -45,7 +49,16 @@ pub fn read_watermark(disk: &dyn Disk, path: &Path) -> Result<FoundWatermark, Wa
         None => (cometbft_claim(&record), record.chain_id.map(ChainIdentity::Cometbft)),
     };
     let Record { cluster, key, signer, .. } = record;
-    Ok(FoundWatermark { file: path.to_owned(), cluster, key, signer, claim, chain, is_left_out: false })
+    Ok(FoundWatermark {
+        file: path.to_owned(),
+        cluster,
+        clusters,
+        key,
+        signer,
+        claim,
+        chain,
+        is_left_out: false,
+    })
 }
 
 pub(super) fn read_file(disk: &dyn Disk, path: &Path) -> Result<Record, WatermarkError> {
@@ -66,11 +79,13 @@ fn cometbft_claim(record: &Record) -> Claim {
 }
 
 fn generic_claim(record: &Record) -> Claim {
-    let newest = record.all_marks().filter_map(|mark| mark.numbers).max();
-    Claim::Generic(GenericClaim {
-        floor_height: Some(record.floor_height).filter(|floor| *floor > 0),
-        newest,
-    })
+    let floor_height = Some(record.floor_height).filter(|floor| *floor > 0);
+    let mut claim = Claim::Generic(GenericClaim { floor_height, newest: None, pending: None });
+    for Mark { numbers, payload, .. } in record.all_marks() {
+        let pending = Some(payload).filter(|payload| *payload != Mark::NO_PAYLOAD);
+        claim.join(&Claim::Generic(GenericClaim { floor_height, newest: numbers, pending }));
+    }
+    claim
 }
 
 /// Each kind has its own position, so a chain that needs the key continues in the next round.
@@ -146,6 +161,7 @@ fn of_one_signer(all: Vec<FoundWatermark>) -> Result<Vec<FoundWatermark>, Waterm
             // The key is split, or its section was renamed.
             Some(known) => {
                 known.claim.join(&found.claim);
+                join_clusters(&mut known.clusters, &found.clusters);
                 known.chain = known.chain.take().or(found.chain);
                 known.signer = known.signer.take().or(found.signer);
             }
@@ -167,6 +183,7 @@ fn read_journal(disk: &dyn Disk, path: &Path) -> Result<Vec<FoundWatermark>, Wat
     let found = |(key, newest): (KeyId, EthereumRecord)| FoundWatermark {
         file: path.to_owned(),
         cluster: owner.cluster,
+        clusters: owner.clusters.clone(),
         key,
         signer: Some(owner.signer.clone()),
         claim: Claim::Ethereum(newest.claim()),

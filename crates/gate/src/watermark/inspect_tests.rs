@@ -46,6 +46,7 @@ fn whatever_a_signer_leaves_is_read_for_all_its_keys() {
         cluster: ClusterId([1; 16]),
         signer: SignerId::parse("beta").unwrap(),
         genesis_validators_root: Digest([2; 32]),
+        clusters: Vec::new(),
     };
     let attestation = AttestationMark { source_epoch: 7, target_epoch: 9, signing_root: None };
     let newest = |slot| EthereumRecord {
@@ -175,7 +176,7 @@ fn any_file_of_another_signer_is_noticed_and_an_older_file_has_none() {
 fn a_copy_of_a_journal_is_read_under_any_name() {
     let (disk, copy) = (SimDisk::new(), Path::new("/copy"));
     let (cluster, signer) = (ClusterId([3; 16]), SignerId::parse("beta").unwrap());
-    let owner = Owner { cluster, signer, genesis_validators_root: Digest([2; 32]) };
+    let owner = Owner { cluster, signer, genesis_validators_root: Digest([2; 32]), clusters: Vec::new() };
     let marks = Marks::from([(KeyId([1; 32]), EthereumRecord::default())]);
     Journal::create(&disk, root(), &owner, &marks).unwrap();
     disk.rename(&validators::journal_path(root()), copy).unwrap();

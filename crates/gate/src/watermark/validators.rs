@@ -33,6 +33,9 @@ pub struct Owner {
     pub signer: SignerId,
     #[n(2)]
     pub genesis_validators_root: Digest,
+    /// The clusters that the journal was enrolled in, oldest first. Older releases do not write this field.
+    #[cbor(n(3), skip_if = "Vec::is_empty")]
+    pub clusters: Vec<ClusterId>,
 }
 
 /// The marks of a key as enrollment writes them. Requests write an [`EthereumRecord`], which lacks the last three
@@ -362,6 +365,7 @@ mod tests {
             cluster: ClusterId([1; 16]),
             signer: SignerId::parse("alpha").unwrap(),
             genesis_validators_root: Digest([2; 32]),
+            clusters: Vec::new(),
         };
         Journal::create(&disk, state_dir, &owner, &Marks::new()).unwrap();
         let lock = Arc::new(disk.lock(lock_file).unwrap());
@@ -401,6 +405,7 @@ mod tests {
             cluster: ClusterId([1; 16]),
             signer: SignerId::parse("alpha").unwrap(),
             genesis_validators_root: Digest([2; 32]),
+            clusters: Vec::new(),
         };
         let [typed, approved, signed] = [1, 2, 3].map(|key| KeyId([key; 32]));
         let attestation = AttestationMark { source_epoch: 0, target_epoch: 9, signing_root: None };

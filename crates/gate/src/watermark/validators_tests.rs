@@ -95,7 +95,7 @@ fn root() -> &'static Path {
 
 fn owner(cluster: u8) -> Owner {
     let (cluster, signer) = (ClusterId([cluster; 16]), "alpha".parse().unwrap());
-    Owner { cluster, signer, genesis_validators_root: Digest([2; 32]) }
+    Owner { cluster, signer, genesis_validators_root: Digest([2; 32]), clusters: Vec::new() }
 }
 
 fn blocks(key: KeyId, slot: u8) -> Marks {

@@ -215,6 +215,7 @@ impl World {
         let (names, report) = (names(), self.report());
         let signers: Vec<SignerFacts<'_>> = (0..3)
             .map(|number| SignerFacts {
+                is_in_maintenance: false,
                 name: &names[number],
                 link: self.link(number),
                 is_ready: self.link(number) == OPEN || self.fault == Some(Fault::NoBakerAsks),
@@ -228,6 +229,7 @@ impl World {
             .collect();
         let has_holder = self.record.holder.is_some();
         let facts = KeyFacts {
+            duplicate: None,
             key: KeyId([7; 32]),
             record: &self.record,
             viewpoint: self.viewpoint,

@@ -9,7 +9,7 @@ use crate::failover::detector::View;
 use crate::failover::stall::Unsigned;
 use crate::sessions::{KeyHealth, Session, of_signer};
 use interlock_core::key::WINDOW_HEIGHTS_MAX;
-use interlock_core::{Holder, KeyId, KeyRecord, SignerId};
+use interlock_core::{Holder, KeyId, KeyRecord, Protocol, SignerId};
 use std::time::Instant;
 
 impl<'a> View<'a> {
@@ -123,6 +123,11 @@ pub(super) fn is_ready(health: &KeyHealth, record: &KeyRecord) -> bool {
 /// Inside its reserved window, a holder signs without approvals. Then its present height is unknown, but at most one
 /// whole window below the end.
 fn is_caught_up(health: &KeyHealth, record: &KeyRecord) -> bool {
+    // The program of a generic key may wait for the lease before its first request.
+    if record.chain.protocol() == Protocol::Generic {
+        return true;
+    }
+
     let approved = record.watermark.cometbft().and_then(|watermark| watermark.last);
     let approved = approved.map(|last| last.position.height);
     let in_window = record.window_height.map(|up_to| up_to.saturating_sub(WINDOW_HEIGHTS_MAX));

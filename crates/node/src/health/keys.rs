@@ -61,7 +61,10 @@ impl<'a> KeyLook<'a> {
                     }
                     let witnessed = witnesses.get(&key).filter(|_| self.viewpoint == Viewpoint::Leader);
                     let chain = witnessed.map(|witnessed| witnessed.facts(record, now));
-                    let facts = KeyFacts { denials: denials.get(&key), chain: chain.as_ref(), ..facts };
+                    let duplicate =
+                        applied.state.book().under_other_protocol(&record.chain, &record.public_key);
+                    let facts =
+                        KeyFacts { duplicate, denials: denials.get(&key), chain: chain.as_ref(), ..facts };
                     each(&facts, history.assess(&facts, now));
                 }
             });
@@ -73,6 +76,7 @@ impl<'a> KeyLook<'a> {
         let mut facts = KeyFacts {
             key,
             record,
+            duplicate: None,
             viewpoint: self.viewpoint,
             rules,
             is_all_paused: false,
@@ -157,6 +161,7 @@ fn signer<'a>(
         name,
         link,
         is_ready: false,
+        is_in_maintenance: view.in_maintenance.contains(name),
         release: session.and_then(Session::release),
         disk_failed: session.is_some_and(|session| session.report.disk_failed),
         report: session.and_then(|session| session.report.keys.get(&key)),

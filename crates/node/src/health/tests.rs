@@ -4,7 +4,9 @@ use super::*;
 use crate::failover::testing::{CLUSTER, acquire, holder, position, report};
 use crate::sessions::KeyReport;
 use crate::test_services::LoneNode;
-use interlock_core::Policy;
+use interlock_core::command::AddKey;
+use interlock_core::generic::GenericClaim;
+use interlock_core::{Action, ChainIdentity, Claim, Epoch, Policy};
 use interlock_disk::SimDisk;
 use interlock_health::{ForkReport, Refusals, Severity, SignerReport};
 use std::path::Path;
@@ -137,4 +139,40 @@ async fn advice_is_no_problem_and_that_about_a_fork_reaches_the_webhook() {
 
     let sent = alarms::select(&health.advice, KeyId::of_cluster(CLUSTER));
     assert_eq!(sent.values().map(|it| it.text.as_str()).collect::<Vec<_>>(), ["signer alpha: set it"]);
+}
+
+/// Bug: with an open window, a program that waits for the lease never counted as a ready standby.
+#[tokio::test]
+async fn a_second_protocol_is_a_problem_but_a_program_without_requests_is_none() {
+    let (node, first) = with_key().await;
+    let (record, rules) =
+        node.state.read(|applied| (applied.state.key(first).unwrap().clone(), applied.state.rule_version()));
+    if rules < 2 {
+        node.apply(KeyId::of_cluster(CLUSTER), Action::RaiseRules { expected_rules: 1, rules: 2 }).await;
+    }
+    let add = AddKey {
+        name: "own".parse().unwrap(),
+        chain: ChainIdentity::Generic(record.chain.name().parse().unwrap()),
+        public_key: record.public_key,
+        signers: record.signers.to_vec(),
+        claim: Claim::Generic(GenericClaim::default()),
+        policy: Policy { window_heights: 4, ..Policy::default() },
+        removed_version: None,
+        old_cluster: None,
+    };
+    let key = KeyId::of(&add.chain, &add.public_key);
+    node.apply(key, Action::AddKey(add)).await;
+    node.apply(key, acquire(&holder("alpha", 2))).await;
+    node.apply(
+        key,
+        Action::Reserve { holder: holder("alpha", 2), epoch: Epoch(1), height: 50, up_to_height: 54 },
+    )
+    .await;
+
+    let now = Instant::now();
+    for name in ["alpha", "beta"] {
+        node.connect(&holder(name, 2), &[key], report(None));
+    }
+    let kinds: Vec<Kind> = problems_at(&node, key, now).iter().map(|problem| problem.kind).collect();
+    assert_eq!(kinds, [Kind::TwoProtocols]);
 }

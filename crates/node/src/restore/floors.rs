@@ -7,13 +7,14 @@
 //! heights above the record. A statement covers nothing if any other source disproves it.
 
 use super::compare::{Compared, compare, is_older};
-use super::signatures::{Signature, Signatures, epoch_height, is_stated, jump_limit, signed_height};
+use super::signatures::{Signature, Signatures, epoch_height, is_stated, jump_limit};
 use super::sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
-use interlock_core::book::Findings;
+use interlock_core::book::{Findings, RULES_WITH_KEPT_REPORTS};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::generic::GenericClaim;
 use interlock_core::key::WINDOW_HEIGHTS_MAX;
+use interlock_core::local_history::{reaches_back, signed_height};
 use interlock_core::tezos::TezosClaim;
 use interlock_core::{
     ChainIdentity, Claim, ClusterId, Digest, KeyId, KeyName, KeyRecord, KeyState, Protocol, SignerId, State,
@@ -33,6 +34,8 @@ pub struct KeyFloor {
     pub is_retired: bool,
     /// A key with an identity lease has no heights, so it needs no source either.
     pub is_identity: bool,
+    /// No source covers it, and the operator restores the other keys first.
+    pub is_skipped: bool,
     /// Its state in the newest export of the old cluster, if that is newer than the restored state.
     pub later_state: Option<StateName>,
     /// Each source about this key, by its index in the list, and whether it covers the key.
@@ -41,7 +44,7 @@ pub struct KeyFloor {
     /// too.
     pub silent_signers: Vec<SignerId>,
     /// The signers whose watermarks count as their reports.
-    reporters: Vec<SignerId>,
+    pub(super) reporters: Vec<SignerId>,
     pub(super) claims: Vec<Claim>,
     /// Stated positions that are too far ahead, with the index of their source. They do not raise the key: its
     /// quarantine waits until an operator confirms or discards them.
@@ -94,7 +97,9 @@ pub(super) fn floors(state: &State, sources: &[FloorSource]) -> Result<Vec<KeyFl
     let mut for_many_keys = Vec::new();
     for (index, source) in sources.iter().enumerate() {
         let key = match source {
-            FloorSource::Claim { key, .. } => state.key_named(key).map(|(key, _)| key),
+            FloorSource::Claim { key, .. } | FloorSource::Skip { key } => {
+                state.key_named(key).map(|(key, _)| key)
+            }
             FloorSource::Watermark { key, .. } => Some(*key),
             FloorSource::Head { .. }
             | FloorSource::Epoch { .. }
@@ -110,7 +115,9 @@ pub(super) fn floors(state: &State, sources: &[FloorSource]) -> Result<Vec<KeyFl
     let floor = |(key, record): (KeyId, &KeyRecord)| {
         let own = for_one_key.get(&key).into_iter().flatten();
         let about: Vec<_> = own.chain(&for_many_keys).map(|index| (*index, &sources[*index])).collect();
-        floor(state, (key, record), &about, signatures.on(&record.chain))
+        let floor = floor(state, (key, record), &about, signatures.on(&record.chain))?;
+        let may_skip = about.iter().any(|(_, source)| matches!(source, FloorSource::Skip { .. }));
+        Ok(KeyFloor { is_skipped: may_skip && !floor.is_covered(), ..floor })
     };
     state.keys().map(floor).collect()
 }
@@ -150,9 +157,11 @@ fn floor(
             }
             FloorSource::Head { height, .. } => on_chain(height.saturating_add(SIGNED_AHEAD_HEIGHTS)),
             FloorSource::Epoch { epoch, .. } => on_chain(epoch_height(epoch.saturating_add(EPOCH_MARGIN))),
-            FloorSource::Bump { .. } | FloorSource::Age { .. } => Err(Doubt::FromRecord),
-            FloorSource::Watermark { claim: own, signer, file, .. } => {
-                watermarks.push(Given { index, claim: own, signer: signer.as_ref(), file });
+            FloorSource::Bump { .. } | FloorSource::Age { .. } | FloorSource::Skip { .. } => {
+                Err(Doubt::FromRecord)
+            }
+            FloorSource::Watermark { claim: own, signer, file, clusters, .. } => {
+                watermarks.push(Given { index, claim: own, signer: signer.as_ref(), file, clusters });
                 claims.push(claim);
                 continue;
             }
@@ -165,13 +174,14 @@ fn floor(
         heard.push((index, covers));
     }
     let are_old = is_older(watermarks.iter().map(|given| given.claim), record);
-    let covers = check_watermarks_cover(record, &watermarks, are_old);
+    let covers = check_watermarks_cover(record, &watermarks, are_old, state.book().history_open_since(key));
     heard.extend(watermarks.iter().map(|given| (given.index, covers.clone())));
     let named: Vec<SignerId> = watermarks.iter().filter_map(|given| given.signer.cloned()).collect();
     Ok(KeyFloor {
         key,
         is_retired: matches!(record.state, KeyState::Retired { .. }),
         is_identity: record.policy.lease_ttl_ms.is_some(),
+        is_skipped: false,
         later_state: later_state(state, about.iter().map(|(_, source)| *source)),
         heard,
         silent_signers: record.signers.iter().filter(|signer| !named.contains(signer)).cloned().collect(),
@@ -187,10 +197,23 @@ struct Given<'a> {
     claim: &'a Claim,
     signer: Option<&'a SignerId>,
     file: &'a Path,
+    clusters: &'a [ClusterId],
 }
 
 /// The watermark of one signer does not show what another signer signed, so it takes those of all.
-fn check_watermarks_cover(record: &KeyRecord, watermarks: &[Given<'_>], are_old: bool) -> Result<(), Doubt> {
+fn check_watermarks_cover(
+    record: &KeyRecord,
+    watermarks: &[Given<'_>],
+    are_old: bool,
+    since: ClusterId,
+) -> Result<(), Doubt> {
+    // The lost directory may have been found again.
+    let has_whole =
+        |signer| watermarks.iter().any(|given| given.signer == signer && reaches_back(given.clusters, since));
+    if let Some(new) = watermarks.iter().find(|given| !has_whole(given.signer)) {
+        return Err(Doubt::NewWatermark { file: new.file.to_owned(), since });
+    }
+
     // A copy of the file under another name is from the same signer.
     let named =
         watermarks.iter().filter_map(|given| given.signer.filter(|signer| record.is_registered(signer)));
@@ -220,6 +243,7 @@ fn claim_of(record: &KeyRecord, source: &FloorSource) -> Result<Option<Claim>, F
         FloorSource::Head { .. }
         | FloorSource::Epoch { .. }
         | FloorSource::Bump { .. }
+        | FloorSource::Skip { .. }
         | FloorSource::Age { .. } => None,
     })
 }
@@ -230,13 +254,14 @@ pub(super) fn findings(
     sources: &[FloorSource],
     keys: &[KeyFloor],
 ) -> Result<Findings, FloorError> {
-    let mut findings = Findings::default();
+    let mut findings = Findings { rules: RULES_WITH_KEPT_REPORTS, ..Findings::default() };
     let mut unconfirmed = BTreeSet::new();
     for key in keys {
         for (index, claim) in &key.jumps {
             unconfirmed.insert(*index);
             findings.jumps.add_key(key.key, claim.clone());
         }
+        findings.skipped_keys.extend(key.is_skipped.then(|| (key.key, key.claims.clone())));
         findings.watermarks.extend(key.reporters.iter().map(|signer| (key.key, signer.clone())));
     }
     let chains: BTreeMap<&ChainIdentity, &KeyRecord> =
@@ -332,6 +357,9 @@ fn check_sources(state: &State, sources: &[FloorSource]) -> Result<(), FloorErro
                     return Err(FloorError::UnknownChain(root.to_string()));
                 }
             }
+            FloorSource::Skip { key } => {
+                state.key_named(key).ok_or_else(|| FloorError::UnknownKey(key.to_string()))?;
+            }
             FloorSource::Bump { heights: 0 } => return Err(FloorError::NoBump),
             FloorSource::Bump { .. } | FloorSource::Age { .. } => {}
         }
@@ -394,7 +422,9 @@ fn up_to(record: &KeyRecord, height: u64) -> Result<Claim, FloorError> {
             let floor_level = Some(u32::try_from(height).map_err(|_| too_high())?);
             Claim::Tezos(TezosClaim { floor_level, ..TezosClaim::default() })
         }
-        Protocol::Generic => Claim::Generic(GenericClaim { floor_height: Some(height), newest: None }),
+        Protocol::Generic => {
+            Claim::Generic(GenericClaim { floor_height: Some(height), newest: None, pending: None })
+        }
         Protocol::Ethereum => return Err(too_high()),
     })
 }

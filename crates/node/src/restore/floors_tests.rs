@@ -28,12 +28,26 @@ fn watermark(command: &Command, file: &str) -> FloorSource {
     let position = CometbftPosition { height: 120, round: 0, step: Step::Prevote };
     let signed = Some(ClaimedMessage { position, content: None, block: None, pending: None });
     let claim = Claim::Cometbft(CometbftClaim { floor_height: 100, signed });
-    FloorSource::Watermark { key: command.key, claim, signer: None, file: file.into(), chain: None }
+    FloorSource::Watermark {
+        key: command.key,
+        claim,
+        signer: None,
+        file: file.into(),
+        chain: None,
+        clusters: Vec::new(),
+    }
 }
 
 fn watermark_of(command: &Command, signer: &str, file: &str) -> FloorSource {
     let FloorSource::Watermark { key, claim, file, .. } = watermark(command, file) else { unreachable!() };
-    FloorSource::Watermark { key, claim, signer: Some(signer.parse().unwrap()), file, chain: None }
+    FloorSource::Watermark {
+        key,
+        claim,
+        signer: Some(signer.parse().unwrap()),
+        file,
+        chain: None,
+        clusters: Vec::new(),
+    }
 }
 
 fn head(chain: &str, height: u64) -> FloorSource {

@@ -4,7 +4,8 @@
 //! watermark is lower than before. Nothing is created before sources show how far each key signed.
 //!
 //! All decisions of a restore are here: `sources` lists what can be known, `signatures` checks statements against it,
-//! and `floors` decides for each key. After the restore, `book/evidence.rs` of the approval rules continues.
+//! and `floors` decides for each key. Each local watermark then goes to `book/judge.rs` of the approval rules, like a later
+//! report.
 
 mod compare;
 mod floors;
@@ -16,7 +17,6 @@ pub use sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEI
 
 use crate::config::{ConfigError, NodeConfig};
 use crate::data::random;
-use interlock_core::book::RULES_WITH_STORED_LIFTS;
 use interlock_core::text::TextError;
 use interlock_core::{Action, ClusterId, Command, KeyId, LogPosition, Reason, State, StateName, Verdict};
 use interlock_disk::RealDisk;
@@ -104,7 +104,7 @@ pub fn restored_record(
 ) -> Result<State, RestoreError> {
     let reason = Reason::parse(reason)?;
     let keys = floors::floors(record, sources)?;
-    if let Some(open) = keys.iter().find(|key| !key.is_covered())
+    if let Some(open) = keys.iter().find(|key| !key.is_covered() && !key.is_skipped)
         && let Some(uncovered) = record.key(open.key)
     {
         let doubts = open.doubts().cloned().collect();
@@ -157,7 +157,6 @@ fn new_record(
     reason: &Reason,
 ) -> Result<State, RestoreError> {
     let mut state = record.restored_with(cluster, reason, floors::findings(record, sources, keys)?);
-    let missing_rules = state.rule_version()..RULES_WITH_STORED_LIFTS;
     let mut item = 0;
     let mut apply = |key: KeyId, action: &dyn Fn(u64, Reason) -> Action| {
         let action = action(state.key(key).map_or(0, |record| record.version), reason.clone());
@@ -168,12 +167,6 @@ fn new_record(
             _ => Ok(()),
         }
     };
-    for expected_rules in missing_rules {
-        apply(KeyId::of_cluster(cluster), &|_, _| Action::RaiseRules {
-            expected_rules,
-            rules: expected_rules + 1,
-        })?;
-    }
     for floor in keys.iter().filter(|key| !key.is_retired) {
         for claim in &floor.claims {
             let import = |expected_version, reason| Action::Import {
@@ -195,7 +188,23 @@ fn new_record(
             Some(StateName::Active | StateName::Quarantined) | None => {}
         }
     }
+    for (key, report) in reports(sources, keys) {
+        apply(key, &|_, _| report.clone())?;
+    }
     Ok(state)
+}
+
+/// The local watermarks among the sources, as the reports of their signers. `keys` is sorted by ID.
+fn reports(sources: &[FloorSource], keys: &[KeyFloor]) -> impl Iterator<Item = (KeyId, Action)> {
+    sources.iter().filter_map(|source| {
+        let FloorSource::Watermark { key, claim, signer: Some(signer), clusters, .. } = source else {
+            return None;
+        };
+        let known = keys.binary_search_by_key(key, |floor| floor.key).ok();
+        let report =
+            Action::Report { signer: signer.clone(), claim: Some(claim.clone()), clusters: clusters.clone() };
+        known.is_none_or(|at| keys[at].reporters.contains(signer)).then_some((*key, report))
+    })
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ fn level(level: u32) -> Claim {
 }
 
 fn newest(position: [u64; 3]) -> Claim {
-    Claim::Generic(GenericClaim { floor_height: None, newest: Some(position) })
+    Claim::Generic(GenericClaim { floor_height: None, newest: Some(position), pending: None })
 }
 
 fn ethereum(name: &str, network: u8, claim: Claim) -> Command {
@@ -51,6 +51,7 @@ fn watermark(of: &Command, signer: &str, claim: Claim) -> FloorSource {
         signer: Some(signer.parse().unwrap()),
         file: signer.into(),
         chain: None,
+        clusters: Vec::new(),
     }
 }
 
@@ -104,7 +105,7 @@ fn a_position_by_hand_covers_only_if_no_part_is_lower_and_one_is_higher() {
 
 #[test]
 fn a_position_by_hand_below_the_floor_of_a_generic_key_covers_nothing() {
-    let claim = Claim::Generic(GenericClaim { floor_height: Some(200), newest: None });
+    let claim = Claim::Generic(GenericClaim { floor_height: Some(200), newest: None, pending: None });
     let add = add("val", ChainIdentity::Generic("gen".parse().unwrap()), claim, &["alpha"]);
     let state = state(std::slice::from_ref(&add));
     assert_eq!(result(&state, &add, &[by_hand("val", newest([150, 0, 0]))]), (false, 200));

@@ -305,6 +305,7 @@ impl World {
                     signer: name.parse().ok(),
                     file: name.into(),
                     chain: None,
+                    clusters: Vec::new(),
                 });
                 Self::tell(&mut told, *key, mark.height());
             }
@@ -346,7 +347,7 @@ impl World {
                 continue;
             }
             let claim = mark.map(|mark| key.claim(mark.newest));
-            if !self.apply(key.id(), Action::Report { signer: name.clone(), claim })
+            if !self.apply(key.id(), Action::Report { signer: name.clone(), claim, clusters: Vec::new() })
                 && self.state.book().takes_reports()
             {
                 is_refused = true;
@@ -359,7 +360,10 @@ impl World {
             }
         }
         if !is_refused {
-            self.apply(KeyId::of_cluster(cluster), Action::Report { signer: name, claim: None });
+            self.apply(
+                KeyId::of_cluster(cluster),
+                Action::Report { signer: name, claim: None, clusters: Vec::new() },
+            );
         }
         self.lost[signer] = false;
     }

@@ -3,9 +3,9 @@
 //! A chain is at least as far as any signature on it, so a lower statement is wrong. And a chain cannot grow faster
 //! than its fastest kind, so a much higher one is a typing error, unless the key was idle.
 
-use super::sources::{ClaimOrigin, FloorSource, HEAD_MARGIN_HEIGHTS};
-use interlock_core::key::WINDOW_HEIGHTS_MAX;
-use interlock_core::{ChainIdentity, Claim, ClusterId, KeyId, KeyRecord, Position, State, StateName};
+use super::sources::{ClaimOrigin, FloorSource};
+use interlock_core::local_history::signed_height;
+use interlock_core::{ChainIdentity, ClusterId, KeyId, KeyRecord, Position, State, StateName};
 use std::collections::BTreeMap;
 
 /// Above the pace of any chain: the fastest ones make a block in 0.4 s.
@@ -65,21 +65,6 @@ impl<'a> Signatures<'a> {
     }
 }
 
-/// A height that the chain has reached, according to a local watermark. Its floor can be above the chain: by a window,
-/// or by the margin of an earlier restore.
-pub(super) fn signed_height(claim: &Claim) -> u64 {
-    let (floor, mark) = match claim {
-        Claim::Cometbft(claim) => (claim.floor_height, claim.signed.map(|message| message.position.height)),
-        Claim::Tezos(claim) => {
-            let marks = [claim.block, claim.preattestation, claim.attestation].into_iter().flatten();
-            (claim.floor_level.map_or(0, u64::from), marks.map(|mark| u64::from(mark.level)).max())
-        }
-        Claim::Ethereum(claim) => (0, claim.epochs.map(|epochs| epoch_height(epochs.target_epoch))),
-        Claim::Generic(claim) => (claim.floor_height.unwrap_or(0), claim.newest.map(|newest| newest[0])),
-    };
-    mark.unwrap_or(0).max(floor.saturating_sub(WINDOW_HEIGHTS_MAX + HEAD_MARGIN_HEIGHTS))
-}
-
 pub(super) fn epoch_height(target_epoch: u64) -> u64 {
     Position::EthereumAttestation { source_epoch: 0, target_epoch }.height()
 }
@@ -91,7 +76,10 @@ pub(super) fn is_stated(source: &FloorSource, restored: ClusterId) -> bool {
         FloorSource::Claim { origin: ClaimOrigin::Export { cluster, .. }, .. } => *cluster != restored,
         FloorSource::Claim { .. } => true,
         FloorSource::Head { is_typed, .. } | FloorSource::Epoch { is_typed, .. } => *is_typed,
-        FloorSource::Watermark { .. } | FloorSource::Bump { .. } | FloorSource::Age { .. } => false,
+        FloorSource::Watermark { .. }
+        | FloorSource::Skip { .. }
+        | FloorSource::Bump { .. }
+        | FloorSource::Age { .. } => false,
     }
 }
 

@@ -26,7 +26,14 @@ fn watermark(key: KeyId, floor_height: u64, signed: Option<u64>) -> FloorSource 
         Claim::Cometbft(CometbftClaim { floor_height, signed }),
         "a".parse().ok().map(ChainIdentity::Cometbft),
     );
-    FloorSource::Watermark { key, claim, signer: "alpha".parse().ok(), file: "file".into(), chain }
+    FloorSource::Watermark {
+        key,
+        claim,
+        signer: "alpha".parse().ok(),
+        file: "file".into(),
+        chain,
+        clusters: Vec::new(),
+    }
 }
 
 #[test]

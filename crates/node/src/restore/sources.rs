@@ -3,10 +3,9 @@
 use interlock_core::{ChainIdentity, Claim, ClusterId, Digest, KeyId, KeyName, SignerId, StateName};
 use std::path::PathBuf;
 
-/// A floor from the newest height of a chain also excludes the largest reserved window, and this many heights more. The
-/// chain may grow by this much between the look at its height and the fencing of the last old signer.
-pub const HEAD_MARGIN_HEIGHTS: u64 = 16;
-/// The same margin for Ethereum, in epochs above the present one.
+pub use interlock_core::local_history::HEAD_MARGIN_HEIGHTS;
+
+/// Like [`HEAD_MARGIN_HEIGHTS`] for Ethereum, in epochs above the present one.
 pub const EPOCH_MARGIN: u64 = 1;
 
 /// A source that shows what keys may have signed.
@@ -26,6 +25,12 @@ pub enum FloorSource {
         file: PathBuf,
         /// The chain of the key, if the file names it.
         chain: Option<ChainIdentity>,
+        /// See [`interlock_core::LocalHistory::clusters`].
+        clusters: Vec<ClusterId>,
+    },
+    /// The restore does not wait for a source of this key. If it has none, its history is missing in the new cluster.
+    Skip {
+        key: KeyName,
     },
     /// The newest height of a chain other than Ethereum, looked up after the loss.
     Head {
@@ -120,4 +125,7 @@ pub enum Doubt {
         "the local watermarks are older than this state: copy them again from the state directories of the stopped signers"
     )]
     OldWatermarks,
+    /// The watermark replaces one that was lost.
+    #[error("{} was never enrolled in cluster {since}, so it does not show what its signer signed there", file.display())]
+    NewWatermark { file: PathBuf, since: ClusterId },
 }

@@ -9,6 +9,7 @@ use crate::service::answer::Reply;
 use crate::service::change_members::{retry, step};
 use crate::service::outlet::{EventSender, Events};
 use crate::stopping::stopped;
+use interlock_core::book::{Book, RULES_WITH_REPORTS};
 use interlock_proto::v1::change_members_request::Goal as WireGoal;
 use interlock_proto::v1::membership_server::Membership;
 use interlock_proto::{NotCommitted, Role, millis, not_committed, v1};
@@ -69,11 +70,20 @@ async fn send_members(cluster: Arc<Cluster>, mut events: EventSender<v1::MemberL
                     .map(|(id, node)| (*id, node.client_address.clone()))
                     .collect(),
                 highest_id: highest_id(members),
+                ancestor_ids: cluster.state.read(|applied| ancestor_ids(applied.state.book())),
             };
             events.send(list).await.ok()?;
         }
         metrics.changed().await.ok()?;
     }
+}
+
+/// A client that knows of an ancestor uses only nodes that tell their members. Under older rules, a node may be unable to.
+fn ancestor_ids(book: &Book) -> Vec<Vec<u8>> {
+    if book.rules() < RULES_WITH_REPORTS {
+        return Vec::new();
+    }
+    book.ancestors().iter().map(|cluster| cluster.0.to_vec()).collect()
 }
 
 fn role(configs: &[BTreeSet<u64>], id: u64) -> v1::MemberRole {

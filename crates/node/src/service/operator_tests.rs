@@ -26,7 +26,7 @@ fn ops<T>(message: T) -> Request<T> {
 }
 
 fn floor(height: u64) -> v1::Claim {
-    claim_to_wire(&Claim::Generic(GenericClaim { floor_height: Some(height), newest: None }))
+    claim_to_wire(&Claim::Generic(GenericClaim { floor_height: Some(height), newest: None, pending: None }))
 }
 
 fn add(number: u8) -> v1::AddKeyRequest {

@@ -18,14 +18,15 @@ pub(super) async fn serve(
             "{count} keys: give at most {CHANGES_MAX}, and set `finished` in a later call without keys"
         )));
     }
-    let commands = reports_from_wire(signer, request)?;
     shared.linearizable().await?;
+    let commands =
+        reports_from_wire(signer, request, shared.state.read(|applied| applied.state.rule_version()))?;
     let takes_reports = shared.state.read(|applied| applied.state.book().takes_reports());
     let mut refusals = Vec::new();
     if takes_reports {
         refusals = propose(shared, &commands).await?;
     }
-    if request.finished {
+    if !commands.is_empty() {
         let implied = shared.state.read(|applied| applied.state.book().implied_reports(signer));
         refusals.extend(propose(shared, &implied).await?);
     }

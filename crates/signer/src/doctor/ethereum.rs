@@ -194,6 +194,7 @@ mod tests {
             cluster: CLUSTER,
             signer: SignerId::parse("alpha").unwrap(),
             genesis_validators_root: Network::named(network).unwrap().genesis_validators_root(),
+            clusters: Vec::new(),
         }
     }
 

@@ -1,10 +1,10 @@
 //! Each enrollment in a restored guard cluster reports all local watermarks from old clusters (R39).
 //!
 //! The report has the whole state directory, also keys that are no longer configured. So the guard cluster knows
-//! afterwards that this signer has nothing more.
+//! afterwards that this directory has nothing more.
 
 use interlock_client::{GetKeyError, LeaderClient, takes_reports};
-use interlock_core::{Claim, ClusterId, KeyId};
+use interlock_core::{ClusterId, KeyId, LocalHistory};
 use interlock_disk::Disk;
 use interlock_gate::watermark::{WatermarkError, read_state_dir};
 use std::collections::BTreeMap;
@@ -32,18 +32,20 @@ pub(crate) async fn report(
     enrolling: Vec<KeyId>,
 ) -> Result<(), ReportError> {
     let cluster = takes_reports(leader).await?;
+    leader.channels().remember_replaced(disk, state_dir);
     let Some(cluster) = cluster.filter(|cluster| pinned.is_none_or(|pinned| pinned == *cluster)) else {
         return Ok(());
     };
-    let mut watermarks: BTreeMap<KeyId, Option<Claim>> =
+    let mut watermarks: BTreeMap<KeyId, Option<LocalHistory>> =
         enrolling.into_iter().map(|key| (key, None)).collect();
     for found in read_state_dir(disk, state_dir)? {
         if found.cluster != cluster || found.is_left_out {
             let known = watermarks.entry(found.key).or_default();
-            known.get_or_insert_with(|| found.claim.clone()).join(&found.claim);
+            let history = LocalHistory { claim: found.claim, clusters: found.clusters };
+            known.get_or_insert_with(|| history.clone()).join(&history);
         }
     }
-    let refusals = interlock_client::report(leader, cluster, &watermarks).await?;
+    let refusals = interlock_client::report_histories(leader, cluster, &watermarks).await?;
     for refusal in refusals.iter().take(REFUSALS_SHOWN) {
         tracing::warn!(
             of = refusals.len(),

@@ -8,6 +8,7 @@ use crate::enroll::{ReportError, make_state_dir, report};
 use crate::open::{lock_state_dir, open_certificate};
 use interlock_client::{KeyState, LeaderClient};
 use interlock_core::ethereum::EthereumRecord;
+use interlock_core::local_history::add_cluster;
 use interlock_core::{ChainIdentity, ClusterId, Digest, KeyId, PublicKey, SignerId};
 use interlock_disk::{DirectoryLock, Disk, RealDisk};
 use interlock_gate::watermark::LocalRefusal;
@@ -100,7 +101,8 @@ pub async fn enroll_ethereum_on(
     let mut new_marks: Marks = guarded.iter().map(new_mark).collect();
     let enrolled = new_marks.keys().filter(|key| !is_enrolled(key)).count();
     note_left_out(&mut noted, &mut new_marks, &old_marks, pinned != Some(cluster));
-    let owner = Owner { cluster, signer, genesis_validators_root };
+    let owner =
+        Owner { cluster, signer, genesis_validators_root, clusters: clusters(known.as_ref(), cluster) };
     match known {
         None => Journal::create(&*disk, &config.state_dir, &owner, &new_marks)
             .map_err(|error| EthereumError::Watermarks { reason: error.to_string() })?,
@@ -110,6 +112,17 @@ pub async fn enroll_ethereum_on(
     }
     let already = keys.len() - enrolled - refused.len();
     Ok(EnrolledKeys { cluster, genesis_validators_root, enrolled, already, failures, refused })
+}
+
+/// The clusters of the journal after an enrollment in `cluster`.
+fn clusters(known: Option<&Opened>, cluster: ClusterId) -> Vec<ClusterId> {
+    let Some(Opened { owner, .. }) = known else { return vec![cluster] };
+    let mut clusters = owner.clusters.clone();
+    if owner.cluster != cluster {
+        add_cluster(&mut clusters, owner.cluster);
+        add_cluster(&mut clusters, cluster);
+    }
+    clusters
 }
 
 /// Notes which keys with old marks stay without a new one. A new cluster was not asked about keys without files, so

@@ -126,10 +126,11 @@ fn change(action: &Action) -> Option<Change> {
             let details: Vec<String> = never.into_iter().chain(lost).collect();
             signed("quarantine-lifted", attestation, (!details.is_empty()).then(|| details.join(", ")))
         }
-        Action::Report { signer, claim: Some(claim) } => unsigned(
+        Action::Report { signer, claim: Some(claim), .. } => unsigned(
             "history-reported",
             Some(format!("signer {signer}: up to height {}", claim.reach_height())),
         ),
+        Action::CheckHistory => unsigned("history-checked", None),
         Action::SetShare { signer, share } => {
             let what = share.map_or("the whole key".to_owned(), |share| format!("share {}", share.id));
             unsigned("share-reported", Some(format!("signer {signer}: {what}")))

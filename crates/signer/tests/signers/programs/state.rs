@@ -38,7 +38,10 @@ async fn a_key_is_enrolled_checked_and_pinned_like_any_other() {
     assert_eq!(program.permit([5, 1 << 40, 9], b"a").await, "sign");
     program.close().await;
     assert_eq!(world.guard.holder(world.key), None, "the lease was returned");
-    assert_eq!(claim(), Claim::Generic(GenericClaim { floor_height: None, newest: Some([5, 1 << 40, 9]) }));
+    assert_eq!(
+        claim(),
+        Claim::Generic(GenericClaim { floor_height: None, newest: Some([5, 1 << 40, 9]), pending: None })
+    );
 
     let enrolled = enroll(&read(&write_config(&world.guard, "beta", ""))).await.unwrap();
     assert_eq!(enrolled[0].approved, Some(Position::Generic([5, 1 << 40, 9])));

@@ -43,7 +43,11 @@ async fn the_newest_vote_can_be_signed_again_and_no_other_one() {
     world.restore_with_reports(&backup);
     assert!(matches!(world.lift("val"), Verdict::Denied(Denial::ReportsMissing { .. })));
     assert_eq!(names(&world.repin().await.unwrap().enrolled), ["val"]);
-    let action = Action::Report { signer: "beta".parse().unwrap(), claim: Some(super::floor(4)) };
+    let action = Action::Report {
+        signer: "beta".parse().unwrap(),
+        claim: Some(super::floor(4)),
+        clusters: Vec::new(),
+    };
     world.rig.guard.shared.apply(&Command { cluster: RESTORED, key: world.id("val"), action });
     assert!(!world.lift("val").is_denied());
     let _signer = world.start(&["val"]).await;

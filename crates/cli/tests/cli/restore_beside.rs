@@ -1,0 +1,101 @@
+//! Restores while the old cluster runs, and commands after it has returned.
+
+use crate::guard::{Guard, Running, guard_section, tls, write_node};
+
+const RESTORE: &str = "restore backup --config new.toml --chain-height c=20 --reason lost";
+
+/// A cluster with the generic key `own` and its backup. `new.toml` is for node 2, which the operator lists too.
+fn saved() -> Guard {
+    let guard = Guard::start();
+    let scratch = &guard.scratch;
+    let public_key = "ab".repeat(32);
+    guard.json("cluster raise-rules --newest");
+    guard.json(&format!("key add --name own --protocol generic --chain-id c --public-key {public_key} --at-height 9 --signer alpha"));
+    guard.json("backup save --out backup");
+
+    assert_eq!(scratch.run("pki issue --dir pki --role node --name 2").code, 0);
+    let second = write_node(scratch, "new", 2, "data-new", &[2]);
+    let guards = format!("{}[[guard]]\nid = 2\naddress = '{second}'\n", guard_section(&guard.clients));
+    scratch.write("operator.toml", &(tls("operator-ops") + &guards));
+    let key =
+        format!("[[key]]\nname = 'own'\nprotocol = 'generic'\nchain_id = 'c'\npublic_key = '{public_key}'\n");
+    scratch.write("signer.toml", &format!("state_dir = 'state'\n{}{guards}{key}", tls("signer-alpha")));
+    guard
+}
+
+#[test]
+fn beside_a_running_cluster_only_a_rehearsal_works_and_it_changes_nothing() {
+    let guard = saved();
+    let scratch = &guard.scratch;
+    let everything = || {
+        (
+            scratch.names(""),
+            std::fs::read_to_string(scratch.path("pki/ca.pem")).unwrap(),
+            guard.json("key show own")["version"].clone(),
+        )
+    };
+    guard.json("key list");
+    let before = everything();
+
+    let setup = "setup --dir new --like . --authority pki --backup backup --lost 1 --guard 1=127.0.0.1 --config operator.toml";
+    for line in [&format!("{RESTORE} --yes"), &format!("backup {RESTORE}"), setup] {
+        let ended = scratch.run(line);
+        assert!(ended.code == 1 && ended.stderr.contains("error IL-0086"), "{line}: {ended:?}");
+    }
+    for line in [RESTORE, setup] {
+        let ended = scratch.run(&format!("{line} --rehearse"));
+        assert!(ended.code == 0 && ended.stderr.contains("rehearsal passed"), "{line}: {ended:?}");
+    }
+    assert_eq!(everything(), before);
+}
+
+#[test]
+fn a_client_that_has_met_the_restored_cluster_never_uses_the_old_one() {
+    let mut guard = saved();
+    guard.node = None;
+    let scratch = &guard.scratch;
+    assert_eq!(scratch.run(&format!("{RESTORE} --yes")).code, 0);
+    let new = Running::start(scratch, "node start --config new.toml", "new.log");
+    guard.wait_for_leader();
+    assert_eq!(scratch.run("signer enroll --config signer.toml").code, 0);
+
+    let _old = Running::start(scratch, "node start --config node.toml", "node.log");
+    interlock_testkit::wait::until("both clusters in the status", || {
+        let ended = scratch.run("status --config operator.toml");
+        ended.stderr.contains("error IL-0182").then_some(()).ok_or_else(|| format!("{ended:?}"))
+    });
+    assert_eq!(guard.json("key show own")["state"], "quarantined");
+
+    drop(new);
+    std::thread::scope(|threads| {
+        for line in [
+            "key freeze own --reason stop --config operator.toml",
+            "backup save --out second --config operator.toml",
+            "cluster status --config operator.toml",
+            "signer enroll --repin --config signer.toml",
+        ] {
+            threads.spawn(move || {
+                let ended = scratch.run(line);
+                let cause =
+                    if line.starts_with("signer") { "guard node 2" } else { "a restore has replaced" };
+                assert!(ended.code == 3 && ended.stderr.contains(cause), "{line}: {ended:?}");
+            });
+        }
+    });
+}
+
+#[test]
+fn a_skipped_key_does_not_stop_the_restore_and_waits_for_its_history() {
+    let mut guard = saved();
+    guard.node = None;
+    let ended = guard.scratch.run("restore backup --config new.toml --skip-key own --reason lost --yes");
+    assert!(ended.code == 0 && ended.stdout.contains("SKIPPED"), "{ended:?}");
+    guard.node = Some(Running::start(&guard.scratch, "node start --config new.toml", "node.log"));
+    guard.wait_for_leader();
+
+    let lift = "key lift-quarantine own --attestation fenced";
+    assert!(guard.scratch.run(&format!("{lift} --config operator.toml")).stderr.contains("R39"));
+    guard.json("key import own --at-height 30 --reason looked-up");
+    guard.json(lift);
+    assert_eq!(guard.json("key show own")["state"], "active");
+}

@@ -1,0 +1,179 @@
+//! R39 in a cluster that was restored under rule version 8, and R30 across protocols.
+
+use super::*;
+use crate::build::{CLUSTER, chain};
+use interlock_core::generic::{GenericClaim, GenericIntent};
+use interlock_core::{ChainIdentity, Digest, State};
+use proptest::prelude::*;
+use std::num::NonZeroU32;
+
+impl Restored {
+    /// The keys `COMETBFT` and `LATE` are on one chain, which is stated at height 100.
+    fn keeping(key: u8) -> Self {
+        let mut machine = Machine::new();
+        for key in [COMETBFT, LATE, GENERIC] {
+            machine.apply(&add_key(key, Policy::default()).into_command(CLUSTER));
+            machine.import(key, floor(100));
+        }
+        let findings =
+            Findings { rules: 8, chains: vec![(chain(COMETBFT), floor(100))], ..Findings::default() };
+        machine.state = machine.state.restored_with(RESTORED, &reason("lost"), findings);
+        Self { machine, key }
+    }
+
+    fn is_active(&self) -> bool {
+        self.record().state.name() == StateName::Active
+    }
+
+    fn import(&mut self, height: u64) {
+        let expected_version = self.record().version;
+        self.act(Action::Import {
+            expected_version,
+            claim: floor(height),
+            jump_confirmed: true,
+            reason: reason(""),
+        });
+    }
+
+    /// As the leader does after each report.
+    fn apply_implied(&mut self, by: u8) {
+        for command in self.machine.state.book().implied_reports(&signer(by)) {
+            assert!(!self.machine.apply(&command).is_denied());
+        }
+    }
+}
+
+fn generic(payload: u8) -> Claim {
+    Claim::Generic(GenericClaim {
+        floor_height: None,
+        newest: Some([7, 0, 3]),
+        pending: Some(Digest([payload; 32])),
+    })
+}
+
+#[test]
+fn only_a_report_about_the_key_ends_its_wait() {
+    let mut world = Restored::keeping(COMETBFT);
+    world.finish(BETA);
+    assert!(matches!(world.lift(&[ALPHA]), Err(Denial::ReportsMissing { .. })));
+}
+
+#[test]
+fn a_disproved_height_stops_each_key_of_the_chain_that_relies_on_it() {
+    for is_exact in [false, true] {
+        let mut world = Restored::keeping(LATE);
+        world.report(ALPHA, floor(90));
+        let clusters = vec![if is_exact { CLUSTER } else { ClusterId([99; 16]) }];
+        world.act(Action::Report { signer: signer(BETA), claim: Some(floor(90)), clusters });
+        world.lift(&[]).unwrap();
+
+        world.key = COMETBFT;
+        world.report(ALPHA, pending(1));
+        world.apply_implied(ALPHA);
+        world.key = LATE;
+        assert_eq!(world.is_active(), is_exact);
+        world.import(120);
+        assert_eq!(world.lift(&[]).is_ok(), is_exact);
+        world.import(121);
+        world.lift(&[]).unwrap();
+        assert!(world.is_active());
+    }
+}
+
+#[test]
+fn a_generic_key_waits_once_a_signer_enrolls_and_then_repeats_only_an_undisputed_message() {
+    for of_beta in [1, 2] {
+        let mut world = Restored::keeping(GENERIC);
+        world.lift(&[]).unwrap();
+        assert!(world.is_active(), "programs that use only gRPC never report");
+        world.report(ALPHA, Claim::Generic(GenericClaim::default()));
+        assert!(world.record().stopped_by_report().is_some());
+        world.report(ALPHA, generic(1));
+        world.report(BETA, generic(of_beta));
+
+        world.act(Action::Acquire { holder: holder(BETA, 1), expected_epoch: world.record().epoch });
+        let approved = [1, 2].map(|payload| {
+            let intent =
+                Intent::Generic(GenericIntent { position: [7, 0, 3], payload: Digest([payload; 32]) });
+            !world
+                .act(Action::Approve { holder: holder(BETA, 1), epoch: world.record().epoch, intent })
+                .is_denied()
+        });
+        assert_eq!((world.is_active(), approved), (true, [of_beta == 1, false]));
+    }
+}
+
+#[test]
+fn a_stored_report_and_the_ancestors_outlast_another_restore() {
+    let mut world = Restored::keeping(COMETBFT);
+    world.lift(&[ALPHA, BETA]).unwrap();
+    world.report(GAMMA, floor(500));
+    world.machine.state =
+        world.machine.state.restored_with(ClusterId([9; 16]), &reason("again"), Findings::default());
+    assert_eq!(world.machine.state.book().ancestors(), [CLUSTER, RESTORED]);
+    assert_eq!(world.machine.state.book().history_open_since(key_id(COMETBFT)), CLUSTER);
+    assert!(matches!(world.lift(&[ALPHA, BETA]), Err(Denial::ReportUnconfirmed { .. })));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn each_late_report_counts_and_false_ones_cost_at_most_one_jump(
+        liar in BETA..=GAMMA,
+        steps in prop::collection::vec(1..15_000_u64, 1..8),
+    ) {
+        let mut world = Restored::keeping(COMETBFT);
+        world.lift(&[ALPHA, BETA]).unwrap();
+        for step in steps {
+            world.report(liar, floor(world.record().reach_height() + step));
+            prop_assert!(world.record().stopped_by_report().is_some());
+            prop_assert!(world.lift(&[]).is_err());
+        }
+        world.report(liar, floor(1 << 40));
+        world.apply_implied(liar);
+        world.machine.state = State::from_bytes(&world.machine.state.to_bytes()).unwrap();
+        let limit = if liar == GAMMA { 100 } else { 10_100 };
+        prop_assert!(world.record().reach_height() <= limit);
+
+        world.act(Action::DiscardJump { expected_version: world.record().version, reason: reason("false") });
+        world.import(limit + 1);
+        world.lift(&[]).unwrap();
+        world.report(liar, floor(1 << 40));
+        prop_assert!(world.is_active());
+        world.key = LATE;
+        world.lift(&[ALPHA, BETA]).unwrap();
+    }
+}
+
+#[test]
+fn a_public_key_gets_another_protocol_on_its_chain_only_after_it_was_retired() {
+    let id = || "one-chain".parse().unwrap();
+    let kinds = [
+        (ChainIdentity::Cometbft(id()), floor(1)),
+        (ChainIdentity::Testnet { chain_id: id(), run: NonZeroU32::MIN }, floor(1)),
+        (ChainIdentity::Tezos(id()), Claim::Tezos(interlock_core::tezos::TezosClaim::default())),
+        (ChainIdentity::Generic(id()), Claim::Generic(GenericClaim::default())),
+    ];
+    let add = |name: &str, (chain, claim): (ChainIdentity, Claim)| {
+        AddKey { name: name.parse().unwrap(), chain, claim, ..add_key(COMETBFT, Policy::default()) }
+            .into_command(RESTORED)
+    };
+
+    for first in &kinds {
+        for second in kinds.iter().filter(|second| second.0.protocol() != first.0.protocol()) {
+            let [first, second] = [add("first", first.clone()), add("second", second.clone())];
+            let mut old_rules = Restored::with(COMETBFT).machine;
+            assert!(!old_rules.apply(&first).is_denied() && !old_rules.apply(&second).is_denied());
+
+            let mut machine = Restored::keeping(COMETBFT).machine;
+            machine.apply(&first);
+            assert!(matches!(machine.apply(&second), Verdict::Denied(Denial::TwoProtocols { .. })));
+            machine.apply(&Command {
+                action: Action::Retire { expected_version: 1, reason: reason("moved") },
+                ..first
+            });
+            assert!(!machine.apply(&second).is_denied());
+        }
+    }
+}
