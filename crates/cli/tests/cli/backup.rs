@@ -225,7 +225,7 @@ fn other_nodes_join_a_restored_cluster() {
 
 #[test]
 fn nothing_is_restored_without_a_word_on_what_was_signed_since() {
-    let guard = Guard::start();
+    let mut guard = Guard::start();
     let scratch = &guard.scratch;
     let public = write_key(scratch, "key.json", 1);
     let add = format!("key add --config operator.toml --name val --chain-id {CHAIN} --public-key {public}");
@@ -249,6 +249,7 @@ fn nothing_is_restored_without_a_word_on_what_was_signed_since() {
     let counted = guard.refused(&format!("{restore} --bump-heights 1000000"), 2, "IL-0082");
     assert!(counted.contains(&format!("--chain-height {CHAIN}=HEIGHT")), "{counted}");
     let exported = scratch.run("key export val --config operator.toml").stdout;
+    drop(guard.node.take());
     let line: serde_json::Value = serde_json::from_str(&exported).unwrap();
     assert_eq!((&line["state"], &line["cluster_id"]), (&"active".into(), &guard.cluster_id.clone().into()));
     assert!(line["log_index"].as_u64() > Some(0), "{line}");
@@ -299,13 +300,14 @@ pub(crate) fn rpc(chain: &str, height: u64, catching_up: bool) -> (String, std::
 
 #[test]
 fn a_chains_head_becomes_a_floor_with_a_margin() {
-    let guard = Guard::start();
+    let mut guard = Guard::start();
     let scratch = &guard.scratch;
     let public = write_key(scratch, "key.json", 1);
     let add = format!("key add --config operator.toml --name val --chain-id {CHAIN} --public-key {public}");
     assert_eq!(scratch.run(&format!("{add} --signer alpha --at-height 7")).code, 0);
     guard.json("backup save --out backup");
     write_node(scratch, "restored", 1, "data-restored", &[1]);
+    drop(guard.node.take());
     let restore = "backup restore backup --config restored.toml --reason r --comet-rpc";
     for (chain, catching_up, exit, code) in [(CHAIN, true, 3, "IL-0083"), ("other", false, 2, "IL-0082")] {
         let (url, node) = rpc(chain, 1000, catching_up);
@@ -321,7 +323,7 @@ fn a_chains_head_becomes_a_floor_with_a_margin() {
 
 #[test]
 fn damage_to_a_backup_is_found_by_verify_and_by_restore() {
-    let guard = Guard::start();
+    let mut guard = Guard::start();
     let scratch = &guard.scratch;
     let saved = guard.json("backup save --out backup");
     let verified = scratch.run("backup verify backup --output json");
@@ -340,6 +342,7 @@ fn damage_to_a_backup_is_found_by_verify_and_by_restore() {
     std::fs::write(scratch.path("damaged"), bytes).unwrap();
     write_node(scratch, "restored", 1, "data-restored", &[1]);
     guard.refused("backup verify damaged", 5, "IL-0080");
+    drop(guard.node.take());
     let restore = "backup restore damaged --config restored.toml --reason r --bump-heights 1";
     guard.refused(restore, 5, "IL-0080");
     guard.refused("backup verify operator.toml", 5, "IL-0080");

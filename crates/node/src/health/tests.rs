@@ -144,12 +144,8 @@ async fn advice_is_no_problem_and_that_about_a_fork_reaches_the_webhook() {
 /// Bug: with an open window, a program that waits for the lease never counted as a ready standby.
 #[tokio::test]
 async fn a_second_protocol_is_a_problem_but_a_program_without_requests_is_none() {
-    let (node, first) = with_key().await;
-    let (record, rules) =
-        node.state.read(|applied| (applied.state.key(first).unwrap().clone(), applied.state.rule_version()));
-    if rules < 2 {
-        node.apply(KeyId::of_cluster(CLUSTER), Action::RaiseRules { expected_rules: 1, rules: 2 }).await;
-    }
+    let node = LoneNode::with_rules(7).await;
+    let record = node.record(node.add_keys(1, Policy::default()).await[0]);
     let add = AddKey {
         name: "own".parse().unwrap(),
         chain: ChainIdentity::Generic(record.chain.name().parse().unwrap()),

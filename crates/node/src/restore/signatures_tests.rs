@@ -105,3 +105,13 @@ fn a_key_that_a_newer_export_shows_as_stopped_is_stopped_again() {
     assert_eq!(restored(StateName::Frozen, 2), "quarantined (lost) and frozen (lost)");
     assert_eq!(restored(StateName::Frozen, 1), "quarantined (lost)");
 }
+
+#[test]
+fn the_watermark_of_an_unknown_key_raises_it_when_it_is_added() {
+    let cluster = interlock_core::ClusterId([2; 16]);
+    let add = interlock_core::Command { cluster, ..cometbft("late", "a") };
+    let mut restored =
+        restored_record(&state(&[]), cluster, &[watermark(add.key, 500, None)], "lost").unwrap();
+    restored.apply_batch(99, std::slice::from_ref(&add));
+    assert_eq!(restored.key(add.key).unwrap().reach_height(), 500);
+}

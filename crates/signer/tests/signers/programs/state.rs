@@ -38,9 +38,10 @@ async fn a_key_is_enrolled_checked_and_pinned_like_any_other() {
     assert_eq!(program.permit([5, 1 << 40, 9], b"a").await, "sign");
     program.close().await;
     assert_eq!(world.guard.holder(world.key), None, "the lease was returned");
+    let pending = Some(interlock_core::Digest(<sha2::Sha256 as sha2::Digest>::digest(b"a").into()));
     assert_eq!(
         claim(),
-        Claim::Generic(GenericClaim { floor_height: None, newest: Some([5, 1 << 40, 9]), pending: None })
+        Claim::Generic(GenericClaim { floor_height: None, newest: Some([5, 1 << 40, 9]), pending })
     );
 
     let enrolled = enroll(&read(&write_config(&world.guard, "beta", ""))).await.unwrap();
