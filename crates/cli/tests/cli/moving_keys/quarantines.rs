@@ -34,12 +34,15 @@ fn early_lifts_and_far_heights_delay_only_their_own_keys() {
     let column = |field| names.map(|name| guard.json(&format!("key show {name}"))[field].clone());
     assert_eq!(column("state"), ["quarantined"; 3]);
 
-    // This signer reports about one key, and then that it has no other watermark.
-    let key = "[[key]]\nname = 'val'\nchain_id = 'val'\nkey_file = 'key.json'\n[[key.node]]\nname = 'n'\naddress = 'unix:///unused'\n";
-    guard
-        .scratch
-        .write("alpha.toml", &format!("state_dir = 'state'\n{}{}{key}", tls("signer-alpha"), guard.guards()));
-    assert_eq!(guard.scratch.run("signer enroll --config alpha.toml").code, 0);
+    // Each key is in another state directory.
+    for name in names {
+        assert_eq!(guard.json(&format!("key show {name}"))["state"], "quarantined");
+        let key = format!("[[key]]\nname = '{name}'\nchain_id = '{name}'\nkey_file = 'key.json'\n");
+        let node = "[[key.node]]\nname = 'n'\naddress = 'unix:///unused'\n";
+        let head = format!("state_dir = '{name}'\n{}{}", tls("signer-alpha"), guard.guards());
+        guard.scratch.write("alpha.toml", &(head + &key + node));
+        assert_eq!(guard.scratch.run("signer enroll --config alpha.toml").code, 0);
+    }
     assert_eq!(column("state"), ["active"; 3]);
     assert_eq!(column("reach_height"), [134, 90_024, 140]);
 }

@@ -95,10 +95,8 @@ impl History {
             self.take(Step::OldNodesStop);
             self.enroll_the_rest();
             self.take(Step::Lift);
-            if !self.violations.is_empty() {
-                return;
-            }
-            if is_last || self.random.one_in(3) {
+            let recovers = is_last || self.random.one_in(3);
+            if recovers && self.violations.is_empty() {
                 self.recover();
             }
         }
@@ -252,9 +250,9 @@ impl History {
 
 #[test]
 fn nothing_that_a_restore_must_know_is_signed_twice_and_each_key_signs_again() {
-    let seeds = std::env::var("INTERLOCK_RESTORE_SEEDS").map_or(4, |count| count.parse().unwrap());
+    let seeds = std::env::var("INTERLOCK_RESTORE_SEEDS").map_or(3..7, |count| 0..count.parse().unwrap());
     let mut violations = BTreeSet::new();
-    for seed in 0..seeds {
+    for seed in seeds {
         let mut history = History::new(seed);
         history.run();
         violations.extend(history.violations.values().map(|text| format!("seed {seed}: {text}")));
