@@ -2,8 +2,8 @@
 //!
 //! A store may be slow, hang or return wrong signatures. So only its own thread waits for it, and no caller waits
 //! longer than twice the timeout. Within the timeout, a request whose failure may pass is repeated with the same bytes.
-//! A signature is returned only if the public key verifies it. If the store fails, the key is not healthy, and a standby
-//! takes over. The key is healthy again when the store signs in time again.
+//! A signature is returned only if the public key verifies it. If the store fails, the key is not healthy, and a
+//! standby takes over. The key is healthy again when the store signs in time again.
 
 use super::KeyStore;
 use super::repeat::repeated;

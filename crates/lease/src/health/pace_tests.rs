@@ -1,3 +1,5 @@
+//! When a key is late.
+
 use super::*;
 use interlock_core::cometbft::Step;
 

@@ -1,8 +1,8 @@
 //! The disk probe. Every few seconds, it writes and syncs a small file, also while the signer is idle. So a dead disk
 //! is noticed before a signature needs it.
 //!
-//! If a write fails or takes too long, all keys of the signer are reported as not healthy, until a write succeeds
-//! in time. That is safe, because the probe says nothing about the watermarks, and its file has nothing that could differ
+//! If a write fails or takes too long, all keys of the signer are reported as not healthy, until a write succeeds in
+//! time. That is safe, because the probe says nothing about the watermarks, and its file has nothing that could differ
 //! from memory.
 //!
 //! If the write of a watermark itself failed, that watermark stays unusable until the process ends, whatever the probe

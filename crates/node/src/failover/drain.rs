@@ -1,8 +1,8 @@
 //! Drains for planned failovers: the leader asks the holder to finish its height, and waits for the result.
 //!
-//! This data is in the leader's memory, only during the failover. In that time the failure detector ignores the
-//! key, because a holder that returns its lease looks like a dead one. A drain only makes a failover smoother. The
-//! failover is safe at any time, whatever the holder answers.
+//! This data is in the leader's memory, only during the failover. In that time the failure detector ignores the key,
+//! because a holder that returns its lease looks like a dead one. A drain only makes a failover smoother. The failover
+//! is safe at any time, whatever the holder answers.
 
 use crate::failover::attention::Attention;
 use crate::failover::watch::TICK;

@@ -1,4 +1,4 @@
-//! Runs the trials of the signers of each key, and moves its lease. Each key has its own task, so none waits for another.
+//! Runs the trials of the signers of each key, and moves its lease. Each key has its own task.
 //!
 //! Invariant: no fence is lifted here. Identity leases are left alone, and a lease with a reserved window moves only
 //! after its drain.
