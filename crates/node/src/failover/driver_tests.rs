@@ -25,7 +25,18 @@ fn running(node: &LoneNode) -> (Running, mpsc::UnboundedReceiver<Event>) {
     let (events, results) = mpsc::unbounded_channel();
     let (applied, detector) = (node.state.subscribe(), Detector::new(node.settings.clone(), Instant::now()));
     let (seeking, failed_moves) = (JoinSet::new(), FailedMoves::default());
-    (Running { driver, applied, events, detector, seeking, failed_moves }, results)
+    (
+        Running {
+            commit_wait: CommitWait::default(),
+            driver,
+            applied,
+            events,
+            detector,
+            seeking,
+            failed_moves,
+        },
+        results,
+    )
 }
 
 async fn next(results: &mut mpsc::UnboundedReceiver<Event>) -> Event {
