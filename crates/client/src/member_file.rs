@@ -122,7 +122,8 @@ impl MemberFile {
         }
     }
 
-    /// Writes each change once. While the configuration has exactly the members of a first cluster, there is nothing to remember.
+    /// Writes each change once. Without a restore, there is nothing to remember while the configuration has exactly the
+    /// members.
     pub(crate) async fn save(&mut self, members: &Members) {
         let content = Content::of(members, self.saved.as_ref());
         if self.is_read_only || content == Content::default() {

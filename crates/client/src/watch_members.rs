@@ -21,7 +21,8 @@ use tonic::{Code, Streaming};
 const MEMBERS_MAX: usize = 64;
 /// Longest wait for the first list of a node.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// After the first answer, an operator waits this long for the other nodes. Enrollments and changes of keys wait for all.
+/// After the first answer, an operator waits this long for the other nodes.
+/// Enrollments and changes of keys wait for all.
 const GRACE: Duration = Duration::from_millis(200);
 /// First pause before a node is asked again. It doubles up to [`PAUSE_MAX`].
 const PAUSE_MIN: Duration = Duration::from_millis(100);

@@ -139,7 +139,7 @@ const DISPROVED: &str = "a signer has signed more than the restore excluded";
 const REPORTED_LATE: &str =
     "a signer has reported after the lift: the key may have signed more in the old cluster";
 
-/// Quarantines a key again, because a report puts its history in doubt.
+/// Quarantines a key again, because a report shows that its history may be incomplete.
 pub(crate) fn stop_by_report(record: &mut KeyRecord) {
     let state = quarantined_again(&record.state, REPORTED_LATE);
     if state != record.state {

@@ -305,7 +305,7 @@ pub(crate) struct KeyLiftArgs {
     /// A signer whose state directory is lost, so that it cannot report what it signed; repeat for each
     #[arg(long = "lost-signer", value_name = "NAME", requires = "cluster_id")]
     pub(crate) lost_signers: Vec<String>,
-    /// The unconfirmed position, from the restore or from a report, is correct: apply it. Watermarks never decrease again
+    /// The unconfirmed position of the restore or of a report is correct: apply it. Watermarks never decrease again
     #[arg(long)]
     pub(crate) confirm_jump: bool,
     /// That position was wrong. If you stated it, the key then needs the watermarks of all its signers, or `key import`

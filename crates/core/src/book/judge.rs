@@ -224,7 +224,7 @@ impl Evidence {
         }
     }
 
-    /// Stops the key if the reports put its history in doubt. Otherwise tries its stored lift.
+    /// Stops the key if the reports contradict its history. Otherwise tries its stored lift.
     pub(super) fn settle(&mut self, key: KeyId, record: &mut KeyRecord, settings: &Settings) {
         if self.check_reports(key, record).is_err() {
             operator::stop_by_report(record);

@@ -52,8 +52,8 @@ pub const RULES_OLDEST: u32 = 1;
 ///   returned watermark must be above the floor; Tezos keys can be shared, and begin at any level if they never signed;
 ///   witnesses are recorded, and a record says whether its key is starting; signers can be in maintenance;
 ///   test networks have runs.
-/// - 8: a lift that comes before the reports is stored; a quarantine can wait for the confirmation of a jump; a restored
-///   cluster knows its ancestors, and keeps every report; a public key has one protocol on a chain.
+/// - 8: a lift that comes before the reports is stored; a quarantine can wait for the confirmation of a jump;
+///   a restored cluster knows its ancestors, and keeps every report; a public key has one protocol on a chain.
 pub const RULES_NEWEST: u32 = 8;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;

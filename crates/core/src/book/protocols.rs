@@ -1,6 +1,7 @@
 //! One public key on one chain ID is one key, whatever its protocol (R30).
 //!
-//! The ID of a key contains its protocol. So two such records would have two watermarks, and both could approve one height.
+//! The ID of a key contains its protocol. So two such records would have two watermarks, and both could approve
+//! one height.
 
 use super::{Book, RULES_WITH_ONE_PROTOCOL};
 use crate::command::AddKey;

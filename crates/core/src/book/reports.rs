@@ -94,7 +94,7 @@ impl Book {
         Ok(verdict(is_news, Some(record)))
     }
 
-    /// Without a stated position, the history of the key is missing, unless the watermarks of all its signers are known.
+    /// Without a stated position, the history is missing, unless the watermarks of all its signers are known.
     pub(super) fn discard_jump(&mut self, command: &Command, expected: u64) -> Result<Verdict, Denial> {
         let key = command.key;
         let mut next = self.record(command)?.clone();

@@ -182,7 +182,7 @@ fn rules_7() -> State {
     state
 }
 
-/// Adds what is new in rule version 8: unconfirmed jumps, a discarded one, a stored lift, ancestors and a stored report.
+/// Adds what is new in rule version 8: unconfirmed jumps, a discarded one, a stored lift, ancestors and a report.
 fn rules_8() -> State {
     let far = |height| Claim::Cometbft(CometbftClaim::floor(height));
     let mut findings = Findings { rules: 8, ..Findings::default() };

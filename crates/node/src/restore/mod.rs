@@ -4,8 +4,8 @@
 //! watermark is lower than before. Nothing is created before sources show how far each key signed.
 //!
 //! All decisions of a restore are here: `sources` lists what can be known, `signatures` checks statements against it,
-//! and `floors` decides for each key. Each local watermark then goes to `book/judge.rs` of the approval rules, like a later
-//! report.
+//! and `floors` decides for each key. Each local watermark then goes to `book/judge.rs` of the approval rules,
+//! like a later report.
 
 mod compare;
 mod floors;

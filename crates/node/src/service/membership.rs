@@ -78,7 +78,7 @@ async fn send_members(cluster: Arc<Cluster>, mut events: EventSender<v1::MemberL
     }
 }
 
-/// A client that knows of an ancestor uses only nodes that tell their members. Under older rules, a node may be unable to.
+/// A client that knows of an ancestor uses only nodes that tell their members. Older nodes cannot.
 fn ancestor_ids(book: &Book) -> Vec<Vec<u8>> {
     if book.rules() < RULES_WITH_REPORTS {
         return Vec::new();
