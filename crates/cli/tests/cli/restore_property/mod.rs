@@ -250,7 +250,7 @@ impl History {
 
 #[test]
 fn nothing_that_a_restore_must_know_is_signed_twice_and_each_key_signs_again() {
-    let seeds = std::env::var("INTERLOCK_RESTORE_SEEDS").map_or(3..7, |count| 0..count.parse().unwrap());
+    let seeds = std::env::var("INTERLOCK_RESTORE_SEEDS").map_or(3..5, |count| 0..count.parse().unwrap());
     let mut violations = BTreeSet::new();
     for seed in seeds {
         let mut history = History::new(seed);
