@@ -88,3 +88,10 @@ async fn no_step_is_planned_while_another_one_is_not_committed() {
     eventually("two voters", async || (voters() == 2).then_some(())).await;
     assert!(view(&node.raft, BTreeSet::new()).is_none());
 }
+
+#[tokio::test]
+async fn a_member_is_not_steady_just_because_it_answers() {
+    let node = LoneNode::leader().await;
+    let (view, _) = eventually("committed members", async || view(&node.raft, BTreeSet::new())).await;
+    assert_eq!((view.heard, view.steady), (BTreeSet::from([1]), BTreeSet::new()));
+}
