@@ -97,14 +97,13 @@ fn the_job_of_the_page_passes_with_the_python_example() {
 #[ignore = "installs Python packages"]
 fn a_program_with_the_library_passes() {
     let Some(project) = Project::with(&[]) else { return };
-    let folder = interlock().parent().unwrap();
-    if std::env::var_os("INTERLOCK_BIN").is_none() {
-        // With a test, cargo selects the features that the tests were built with.
-        let mut build = cargo();
-        build.args(["build", "--workspace", "--example", "votes", "--test", "examples", "--target-dir"]);
-        run_to_end(build.arg(folder.parent().unwrap())).unwrap();
-    }
-    let program = format!("'{}'", folder.join("examples/votes").display());
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap();
+    // With a test, cargo selects the features that the tests were built with.
+    let mut build = cargo();
+    build.args(["build", "--workspace", "--example", "votes", "--test", "examples", "--target-dir"]);
+    run_to_end(build.arg(target)).unwrap();
+
+    let program = format!("'{}'", target.join("debug/examples/votes").display());
     project.expect(
         run(&program).args(["--library", "--preset", "own-signer"]),
         0,
