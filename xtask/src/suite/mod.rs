@@ -1,6 +1,6 @@
 //! `cargo xtask test`: runs the steps of one or more tiers.
 //!
-//! Every test and every other check is a [`Job`]: a process of its own that passes, fails or is skipped.
+//! Every test and every other check is a [`job::Job`]: a process of its own that passes, fails or is skipped.
 
 mod deadline;
 mod job;
