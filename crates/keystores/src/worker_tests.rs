@@ -63,7 +63,14 @@ impl Device {
 
     fn thread(&self, timeout: Duration, works: bool) -> StoreThread {
         let (store, works) = (Box::new(self.clone()), Arc::new(watch::channel(works).0));
-        StoreThread { store, public_key: secret(1).public_key(), works, timeout, refused: None }
+        StoreThread {
+            store,
+            public_key: secret(1).public_key(),
+            works,
+            timed: Arc::default(),
+            timeout,
+            refused: None,
+        }
     }
 
     /// `known`: the expected key, and how long the start waits.

@@ -134,11 +134,18 @@ mod tests {
             let (refusals, shares) = (Some(refusals.clone()), Some(shares.clone()).filter(|_| number > 0));
             (
                 KeyId([number; 32]),
-                KeyReport { fault: Some(fault), refusals, shares, is_cosigner_only: number > 1 },
+                KeyReport {
+                    fault: Some(fault),
+                    refusals,
+                    shares,
+                    is_cosigner_only: number > 1,
+                    is_late: number > 0,
+                },
             )
         };
         let keys = (0..).zip(FAULTS).map(of_fault).collect();
         let report = SignerReport {
+            takes_trials: true,
             disk_failed: true,
             load_error: Some("a b".into()),
             keys,

@@ -273,6 +273,7 @@ impl World {
         };
         let cosigners = names().into_iter().skip(1).zip(answers.map(Some)).collect();
         KeyReport {
+            is_late: false,
             fault: matches!(self.fault, Some(Fault::KeyStoreFails | Fault::TwoCosignersGone))
                 .then_some(KeyFault::KeyStore),
             refusals: self.refusals.clone().filter(|refusals| refusals.text.starts_with('S')),
