@@ -170,7 +170,7 @@ async fn a_denial_after_an_unknown_attempt_says_so() {
 #[tokio::test]
 async fn an_answer_that_comes_too_late_is_not_used_twice() {
     let world = World::new().await;
-    world.fake.script(1, Answer::Late(ATTEMPT * 4));
+    world.fake.script(1, Answer::Late(ATTEMPT * 40));
     let permit = permitted(world.approve(5, 1).await);
     assert!(permit.is_repeat());
     let heights: Vec<_> = world.fake.shared.inner().asked.iter().map(|(_, r)| r.intent.clone()).collect();

@@ -466,6 +466,7 @@ async fn the_set_of_each_message_has_the_size_of_the_threshold() {
     let allowed = world.split.allow(Caller::ThisSigner, vec![raw_bytes(CHAIN)]).await.unwrap();
     allowed.check_set(&[vec![one, one]], 0).unwrap_err();
     let link = world.split.link().unwrap();
-    assert!(link.timeout > link.timeout_at_place(1) && link.timeout_at_place(1) > link.timeout_at_place(2));
-    assert!(link.timeout_at_place(6) > link.timeout / 2, "the last of seven signers has time too");
+    let waited = link.timeout * TIMEOUTS_WAITED;
+    assert!(waited > link.timeout_at_place(1) && link.timeout_at_place(1) > link.timeout_at_place(2));
+    assert!(link.timeout_at_place(6) > waited / 2, "the last of seven signers has time too");
 }
