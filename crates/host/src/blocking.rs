@@ -7,7 +7,8 @@ pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
     tokio::task::spawn_blocking(work).await
 }
 
-/// Like [`blocking`], for a caller that only reports a failure. The error of `work` and its panic are both a text.
+/// Like [`crate::blocking()`], for a caller that only reports a failure. The error of `work` and its panic are both a
+/// text.
 pub async fn try_blocking<T: Send + 'static, E: ToString>(
     work: impl FnOnce() -> Result<T, E> + Send + 'static,
 ) -> Result<T, String> {
