@@ -31,7 +31,7 @@ pub(crate) enum NodeCommand {
     /// Run the node until it is stopped
     Start(NodeStartArgs),
     /// Create the first node of a new cluster from a survivor, after the loss of a majority; prints the new cluster ID
-    Recover(NodeRecoverArgs),
+    Recover(Box<NodeRecoverArgs>),
     /// Send a test message to the webhook of this node
     TestWebhook {
         /// The node's configuration [default: $INTERLOCK_CONFIG, else /etc/interlock/node.toml]
@@ -79,7 +79,7 @@ pub(crate) async fn run(command: &NodeCommand) -> Result<(), CliError> {
     match command {
         NodeCommand::Format(args) => format(args),
         NodeCommand::Start(args) => start(args).await,
-        NodeCommand::Recover(args) => recover::run(args).await,
+        NodeCommand::Recover(args) => recover::run(*args).await,
         NodeCommand::TestWebhook { config, output } => test_webhook(config.as_deref(), *output).await,
     }
 }

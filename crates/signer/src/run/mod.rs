@@ -266,6 +266,10 @@ impl Adapters {
     }
 }
 
+/// Time for the heartbeat that reports the disconnected nodes. Without it, the leader would grant a returned lease to
+/// this process again.
+const HEARTBEAT_LEAD: Duration = Duration::from_millis(25);
+
 /// Ends the work for one key. Keys do not wait for each other. The validator nodes of this key are disconnected, so the
 /// guard cluster would soon move its lease, and exclude the rest of its window.
 async fn leave(signer: Arc<LeasedSigner>, Adapters { mut tasks, stop }: Adapters) {
@@ -275,6 +279,7 @@ async fn leave(signer: Arc<LeasedSigner>, Adapters { mut tasks, stop }: Adapters
         tracing::warn!(key = %signer.name, "request timeout at shutdown; connection dropped");
         tasks.shutdown().await;
     }
+    tokio::time::sleep(HEARTBEAT_LEAD).await;
     signer.leave().await;
 }
 

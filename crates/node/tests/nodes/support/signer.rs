@@ -50,6 +50,7 @@ pub(crate) fn generic_key_request() -> v1::AddKeyRequest {
     v1::AddKeyRequest {
         name: "bridge".into(),
         protocol: "generic".into(),
+        chain_id: "bridge".into(),
         claim: Some(claim_to_wire(&Claim::Generic(GenericClaim::default()))),
         ..add_key_request()
     }
