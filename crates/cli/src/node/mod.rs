@@ -79,7 +79,7 @@ pub(crate) async fn run(command: &NodeCommand) -> Result<(), CliError> {
     match command {
         NodeCommand::Format(args) => format(args),
         NodeCommand::Start(args) => start(args).await,
-        NodeCommand::Recover(args) => recover::run(*args).await,
+        NodeCommand::Recover(args) => recover::run(args).await,
         NodeCommand::TestWebhook { config, output } => test_webhook(config.as_deref(), *output).await,
     }
 }
