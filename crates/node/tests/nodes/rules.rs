@@ -1,7 +1,7 @@
 //! The rule version rises for the whole cluster, and only if every voter knows the new version.
 
 use crate::shared;
-use crate::support::signer::{add_generic_key, add_key, committed, generic_key_request};
+use crate::support::signer::{add_key, add_key_of, committed, generic_key_request};
 use crate::support::{Cluster, eventually};
 use interlock_proto::v1;
 use interlock_proto::v1::change_response::Outcome;
@@ -82,12 +82,12 @@ async fn rules_are_raised_when_every_voter_knows_them_and_not_before() {
 
 /// Bug: a repeated or delayed copy of the first request added a removed key again, with its old signing history.
 async fn a_late_copy_adds_no_removed_key(cluster: &Cluster) {
-    let key_id = add_generic_key(cluster).await;
+    let mut add = v1::AddKeyRequest { chain_id: "bridge".into(), ..generic_key_request() };
+    let key_id = add_key_of(cluster, add.clone()).await;
     let remove = v1::FreezeKeyRequest { key_id, expected_version: 1, reason: "mistyped".into() };
     let removed =
         committed(async || cluster.operator(cluster.leader().await).remove_key(remove.clone()).await).await;
     assert!(matches!(removed.outcome, Some(Outcome::Done(_))), "{removed:?}");
-    let mut add = generic_key_request();
     let again = |add: v1::AddKeyRequest| async move {
         committed(async || cluster.operator(cluster.leader().await).add_key(add.clone()).await).await.outcome
     };

@@ -50,13 +50,12 @@ pub(crate) fn generic_key_request() -> v1::AddKeyRequest {
     v1::AddKeyRequest {
         name: "bridge".into(),
         protocol: "generic".into(),
-        chain_id: "bridge".into(),
         claim: Some(claim_to_wire(&Claim::Generic(GenericClaim::default()))),
         ..add_key_request()
     }
 }
 
-async fn add_key_of(cluster: &Cluster, request: v1::AddKeyRequest) -> Vec<u8> {
+pub(crate) async fn add_key_of(cluster: &Cluster, request: v1::AddKeyRequest) -> Vec<u8> {
     let response = committed(async || {
         let leader = cluster.leader().await;
         cluster.operator(leader).add_key(request.clone()).await
