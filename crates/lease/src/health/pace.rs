@@ -14,14 +14,14 @@ const BLOCKS_KEPT: usize = 16;
 const NEWEST_BLOCKS: usize = 4;
 /// A proposal and two votes. If a program asks for more at one height, these count as further blocks.
 const REQUESTS_PER_BLOCK: u8 = 3;
-/// A key is late if late blocks in a row have together waited this long. So the worse it is, the sooner it shows.
+/// A key is late if a run of late blocks has together waited this long. So the worse it is, the sooner it shows.
 const LATE_AFTER: Duration = Duration::from_millis(1_800);
 /// It is also late after one request of this length.
 const REQUEST_MAX: Duration = Duration::from_secs(1);
 /// After this time without a new request, the chain stands still, or the newest request had a wrong height.
 const CURRENT_FOR: Duration = Duration::from_secs(30);
 
-/// One request that was answered.
+/// One request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Wait {
     pub(crate) asked: interlock_core::Position,
@@ -30,7 +30,14 @@ pub(crate) struct Wait {
     /// The lease epoch when the request arrived.
     pub(crate) epoch: Epoch,
     pub(crate) began: Instant,
+    /// Until it is answered, this is its start.
     pub(crate) ended: Instant,
+}
+
+impl Wait {
+    fn is_same_request(&self, other: &Self) -> bool {
+        self.asked == other.asked && self.epoch == other.epoch
+    }
 }
 
 #[derive(Debug)]
@@ -45,17 +52,32 @@ pub(super) struct Pace {
     /// The newest one first. It may get further requests.
     blocks: VecDeque<Block>,
     newest: Option<Wait>,
+    /// The first attempt of the request that has no answer yet.
+    open: Option<Wait>,
     pub(super) block_time: Option<Duration>,
     on_time_since: Option<u64>,
 }
 
 impl Pace {
-    pub(super) fn record(&mut self, wait: Wait) {
-        // A second validator node repeats the requests of the first one.
-        if self
-            .newest
+    pub(super) fn begin(&mut self, wait: Wait) {
+        if !self.is_repeat(&wait) && !self.open.is_some_and(|open| open.is_same_request(&wait)) {
+            self.open = Some(wait);
+        }
+    }
+
+    /// A second validator node repeats the requests of the first one.
+    fn is_repeat(&self, wait: &Wait) -> bool {
+        self.newest
             .is_some_and(|newest| wait.asked <= newest.asked && wait.ended < newest.ended + CURRENT_FOR)
+    }
+
+    pub(super) fn record(&mut self, mut wait: Wait) {
+        if let Some(open) = self.open.take_if(|open| open.asked <= wait.asked)
+            && open.is_same_request(&wait)
         {
+            wait.began = open.began;
+        }
+        if self.is_repeat(&wait) {
             return;
         }
         if self.newest.replace(wait).is_some_and(|before| before.epoch != wait.epoch) {
@@ -98,18 +120,27 @@ impl Pace {
     pub(super) fn late_wait(&self, epoch: Epoch, now: Instant) -> Option<Duration> {
         let newest = self.newest.filter(|newest| now < newest.ended + CURRENT_FOR)?;
         let allowed = allowed_wait(self.block_time);
-        let is_late = |block: &&Block| block.first.epoch == epoch && block.waited > allowed;
+        let wait_of = |age: usize| {
+            self.blocks.get(age).filter(|block| block.first.epoch == epoch).map(|block| block.waited)
+        };
 
         // The newest block may still become late.
-        let undecided = usize::from(!is_late(&self.blocks.front()?));
-        let waits = self.blocks.iter().skip(undecided).take_while(is_late).map(|block| block.waited);
+        let first = (0..2).find(|age| wait_of(*age) > Some(allowed))?;
+        // A long wait reaches into the next block, whose own wait is then short. That does not end the run.
+        let in_run = |age: usize| {
+            let before = wait_of(age + 1).unwrap_or_default();
+            wait_of(age).filter(|waited| *waited > allowed || *waited + before > allowed * 2)
+        };
+        let waits = (first..).map_while(in_run);
         let has_lasted =
             waits.clone().sum::<Duration>() >= LATE_AFTER || newest.ended - newest.began > REQUEST_MAX;
         waits.take(2).max().filter(|_| has_lasted)
     }
 
-    pub(super) fn longest_wait(&self) -> Duration {
-        self.blocks.iter().take(NEWEST_BLOCKS).map(|block| block.waited).max().unwrap_or_default()
+    /// Of the newest blocks, and of the open request.
+    pub(super) fn longest_wait(&self, now: Instant) -> Duration {
+        let answered = self.blocks.iter().take(NEWEST_BLOCKS).map(|block| block.waited);
+        answered.chain(self.open.map(|open| now - open.began)).max().unwrap_or_default()
     }
 
     /// The height from which no block under this lease was late.

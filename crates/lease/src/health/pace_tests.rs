@@ -29,7 +29,7 @@ fn after(block_ms: u64, vote_ms: &[u64]) -> (Pace, Instant) {
 
 #[test]
 fn a_key_is_late_if_long_waits_last_and_its_block_time_decides_what_is_long() {
-    let cases: [(u64, &[u64], Option<u64>); 10] = [
+    let cases: [(u64, &[u64], Option<u64>); 11] = [
         (1_000, &[240; 8], None),
         (1_000, &[260; 3], None),
         (1_000, &[260; 4], Some(520)),
@@ -37,6 +37,7 @@ fn a_key_is_late_if_long_waits_last_and_its_block_time_decides_what_is_long() {
         (1_000, &[850], None),
         (1_000, &[400, 400, 10, 400, 400], None),
         (1_000, &[550, 550, 10, 10], None),
+        (1_000, &[800, 100, 400], Some(800)),
         (6_000, &[450; 8], None),
         (6_000, &[950], Some(1_900)),
         (400, &[150; 7], Some(300)),
@@ -56,4 +57,20 @@ fn waits_count_neither_against_the_next_holder_nor_on_a_halted_chain() {
 
     let (pace, _) = after(1_000, &[550, 10, 10]);
     assert_eq!((pace.on_time_since(EPOCH), pace.on_time_since(Epoch(2))), (Some(18), None));
+}
+
+#[test]
+fn a_request_counts_from_its_first_attempt_also_while_it_is_open() {
+    let (mut pace, now) = after(1_000, &[]);
+    let position = Position { height: 17, round: 0, step: Step::Prevote };
+    let asked = interlock_core::Position::Cometbft(position);
+    let attempt = |began| Wait { asked, position, epoch: EPOCH, began, ended: began };
+    let second = attempt(now + ms(2_000));
+    pace.begin(attempt(now));
+    pace.begin(second);
+    assert_eq!(pace.longest_wait(second.began), ms(2_000));
+
+    pace.record(Wait { ended: now + ms(2_010), ..second });
+    pace.begin(attempt(now + ms(2_020)));
+    assert_eq!(pace.longest_wait(now + ms(9_000)), ms(2_010));
 }

@@ -40,6 +40,10 @@ impl Timings {
 }
 
 impl KeyBoard {
+    pub(crate) fn begin_wait(&self, wait: Wait) {
+        self.timings.pace.lock().begin(wait);
+    }
+
     /// Records an answered request, and reports whether the key is late.
     pub(crate) fn record_wait(&self, wait: Wait) {
         let mut pace = self.timings.pace.lock();
@@ -93,7 +97,7 @@ impl KeyTrial {
             signature_ms: short_millis(signature),
             block_ms: pace.block_time.map(short_millis),
             late_wait_ms: late_wait.map(short_millis),
-            longest_wait_ms: short_millis(pace.longest_wait()),
+            longest_wait_ms: short_millis(pace.longest_wait(Instant::now())),
             on_time_since: pace.on_time_since(epoch),
         }
     }

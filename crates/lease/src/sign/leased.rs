@@ -106,6 +106,10 @@ impl LeasedSigner {
         let position = mark.position;
         let asked = intent.position();
         let request = SignRequest { intent, mark, message };
+        let wait = epoch.map(|epoch| Wait { asked, position, epoch, began: since, ended: since });
+        if let Some(wait) = wait {
+            self.health.begin_wait(wait);
+        }
         // A heartbeat would delay the approval. So a holder reports the request with its answer, others do it now.
         let unreported = Some(self.health.asked_later(position)).filter(|_| self.may_sign());
         let found = match self.sign_at_once(&request).await {
@@ -117,7 +121,7 @@ impl LeasedSigner {
         };
         self.metrics.decided(position, &found, since.elapsed());
         self.report_refusal(asked, &found);
-        let wait = epoch.map(|epoch| Wait { asked, position, epoch, began: since, ended: Instant::now() });
+        let wait = wait.map(|wait| Wait { ended: Instant::now(), ..wait });
         let made = found.as_ref().ok().filter(|found| found.is_own).map(|found| found.signature.clone());
         (found.map(|found| found.signature), SignedReport { asked: position, made, unreported, wait })
     }

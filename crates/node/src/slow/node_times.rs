@@ -1,9 +1,31 @@
-//! Judges one trial of the guard nodes. It is pure.
+//! Judges the trials of the guard nodes. It is pure.
 
 use super::ms;
 use interlock_health::{Part, SlowPart, Subject, allowed_wait};
 use interlock_proto::raft::TrialResponse;
 use std::time::Duration;
+
+/// Trials must find a better leader for this long before the leadership moves. One lost packet delays less.
+const CONFIRMED_AFTER: Duration = Duration::from_millis(1_200);
+
+/// For how long trials have found a better leader. A full uplink is slow only in bursts, so one fast trial does not
+/// clear the leader.
+#[derive(Debug, Default)]
+pub(super) struct Suspicion(Duration);
+
+impl Suspicion {
+    /// Adds a trial that found a better leader. One is never enough.
+    pub(super) fn is_confirmed_by(&mut self, slow_for: Duration) -> bool {
+        self.0 += slow_for.min(CONFIRMED_AFTER * 3 / 4);
+        self.0 >= CONFIRMED_AFTER
+    }
+
+    /// Subtracts a time in which no voter was better. It counts a quarter.
+    pub(super) fn is_cleared_by(&mut self, fast_for: Duration) -> bool {
+        self.0 = self.0.saturating_sub(fast_for / 4);
+        self.0.is_zero()
+    }
+}
 
 /// How fast one voter could commit as the leader.
 #[derive(Debug, Clone)]

@@ -1,6 +1,6 @@
 //! Runs the trials of the guard nodes, and transfers the leadership if this leader is the slow one.
 
-use super::node_times::{NodeTime, NodeTimes};
+use super::node_times::{NodeTime, NodeTimes, Suspicion};
 use super::{ANSWER_MAX, ROUTINE};
 use crate::failover::Seeker;
 use crate::health::Monitor;
@@ -19,8 +19,8 @@ use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-/// Trials in a row must agree for this long before the leadership moves. One lost packet delays less.
-const AGREE_FOR: Duration = Duration::from_millis(1_200);
+/// Between two trials while the leader is suspected, but fast at the moment.
+const SUSPECTED_PAUSE: Duration = Duration::from_millis(100);
 /// Shortest pause after a trial that found no better leader.
 const PAUSE: Duration = Duration::from_millis(500);
 
@@ -47,18 +47,26 @@ impl NodeTrials {
         }
     }
 
-    /// Repeats the trial while it finds a better leader. Returns the last one.
+    /// Repeats the trial while the leader is suspected. Returns the last one.
     async fn try_and_transfer(&self) -> NodeTimes {
-        let began = Instant::now();
-        let mut is_repeat = false;
+        let mut suspicion = Suspicion::default();
         loop {
+            let began = Instant::now();
             let times = self.measure_all().await;
-            let Some(to) = times.successor().filter(|_| self.health.settings.slow) else { return times };
-            if is_repeat && began.elapsed() >= AGREE_FOR {
-                self.transfer(&times, to).await;
-                return times;
+            match times.successor().filter(|_| self.health.settings.slow) {
+                Some(to) => {
+                    if suspicion.is_confirmed_by(began.elapsed()) {
+                        self.transfer(&times, to).await;
+                        return times;
+                    }
+                }
+                None => {
+                    if suspicion.is_cleared_by(began.elapsed() + SUSPECTED_PAUSE) {
+                        return times;
+                    }
+                    sleep(SUSPECTED_PAUSE).await;
+                }
             }
-            is_repeat = true;
         }
     }
 

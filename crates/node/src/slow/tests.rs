@@ -3,7 +3,7 @@
 use super::key_times::{KeyTimes, NodeLead, SignerTime};
 use super::moves::Moves;
 use super::ms;
-use super::node_times::{NodeTime, NodeTimes};
+use super::node_times::{NodeTime, NodeTimes, Suspicion};
 use crate::failover::Cause;
 use crate::failover::testing::{KEY, holder};
 use crate::health::slow_parts::{MEASURE_AGAIN, SlowParts};
@@ -121,6 +121,19 @@ fn the_leadership_moves_only_to_a_fast_voter_that_hears_the_signers() {
         };
         assert_eq!(times.successor(), expected, "{times:?}");
     }
+}
+
+#[test]
+fn bursts_of_slow_trials_move_the_leadership_and_one_stall_does_not() {
+    let mut suspicion = Suspicion::default();
+    assert!(!suspicion.is_confirmed_by(ms(5_000)));
+    assert!(suspicion.is_cleared_by(ms(4_000)));
+
+    for _ in 0..2 {
+        assert!(!suspicion.is_confirmed_by(ms(500)));
+        assert!(!suspicion.is_cleared_by(ms(500)));
+    }
+    assert!(suspicion.is_confirmed_by(ms(500)));
 }
 
 #[test]
