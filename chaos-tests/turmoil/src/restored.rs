@@ -29,8 +29,6 @@ const SAVED_MS: u64 = 10_000;
 /// Heights that are signed after the backup, and how long that may take, ms.
 const MISSED_HEIGHTS: u64 = 8;
 const MISSED_MS: u64 = 20_000;
-/// Until an approval is in the audit trails, ms.
-const AUDITED_MS: u64 = 50;
 /// How long it may take until every key signs again, ms: first the heights pass that the heads exclude.
 const BACK_MS: u64 = 60_000;
 /// How much later than the others a signer is pinned anew, ms.
@@ -49,22 +47,13 @@ impl World<'_> {
             self.violation(format!("not every key signed {MISSED_HEIGHTS} heights in {MISSED_MS} ms"));
         }
         trace::note(format_args!("all guard nodes are lost for good"));
-        for index in 0..self.signers.len() {
-            self.stop_signer(index, None);
-        }
-        // What was approved at last is in the logs, from which no node completes its audit trail any more.
-        for _ in 0..AUDITED_MS {
-            self.step()?;
-        }
+        self.stop_signers_then_guards()?;
         for index in 0..self.signers.len() {
             let tap = &self.signers[index].tap;
             if tap.exists() {
                 std::fs::rename(tap, tap.with_extension(OLD_TAP))?;
             }
             self.signers[index].repins.set(true);
-        }
-        for index in 0..self.guards.len() {
-            self.stop_guard(index, None);
         }
         let is_careless = self.random.next_u64().is_multiple_of(2);
         self.found_anew(is_careless)?;

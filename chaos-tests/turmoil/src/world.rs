@@ -33,6 +33,8 @@ const HEALING_MS: u64 = 40_000;
 const SIGNED_MIN: u64 = 3;
 /// At the end, until what was asked for is applied and written down everywhere, ms.
 const QUIET_MS: u64 = 2_000;
+/// Until an approval is in the audit trails, ms.
+const AUDITED_MS: u64 = 50;
 /// A host whose process stopped by itself is started again after this time, ms.
 const RESTART_MS: u64 = 400;
 /// How long faults begin, ms.
@@ -264,14 +266,23 @@ impl World<'_> {
         outcome.faults = self.faults;
         outcome.lost = self.lost;
         outcome.refusals = self.refused_by_signers();
-        for index in 0..self.guards.len() {
-            self.stop_guard(index, None);
-        }
+        self.stop_signers_then_guards()?;
+        outcome.violations.append(&mut self.violations);
+        Ok(Healing { at_ns, within_ns: HEALING_MS * 1_000_000 })
+    }
+
+    /// A node writes its audit trail after its answer, and no restart will complete the trail from the log.
+    pub(crate) fn stop_signers_then_guards(&mut self) -> Result<(), Box<dyn std::error::Error>> {
         for index in 0..self.signers.len() {
             self.stop_signer(index, None);
         }
-        outcome.violations.append(&mut self.violations);
-        Ok(Healing { at_ns, within_ns: HEALING_MS * 1_000_000 })
+        for _ in 0..AUDITED_MS {
+            self.step()?;
+        }
+        for index in 0..self.guards.len() {
+            self.stop_guard(index, None);
+        }
+        Ok(())
     }
 
     fn signed(&self) -> Vec<u64> {
