@@ -1,4 +1,4 @@
-//! Returns a lease after a drain, and when the process ends.
+//! Returns a lease after a drain, at a reload, and when the process ends.
 //!
 //! Invariant: before a lease is returned, its window is closed permanently, and the file on disk covers everything that
 //! was signed in it. The lease is returned once, with what was approved in the window, even if the request is sent
@@ -61,23 +61,32 @@ impl LeasedSigner {
             return;
         }
         let closed = self.close(epoch, self.deadline()).await;
-        while self.lease() == Some(epoch) {
+        self.give_back_until_gone(&closed).await;
+    }
+
+    /// Repeats the return of a lease under which this process signs nothing more.
+    pub async fn give_back_until_gone(&self, closed: &Closed) {
+        while self.lease() == Some(closed.epoch()) {
             let deadline = self.deadline();
-            if self.give_back(&closed, deadline).await {
+            if self.give_back(closed, deadline).await {
                 break;
             }
             sleep(GIVE_BACK_AGAIN).await;
         }
     }
 
-    /// Returns the lease, if this process holds it, because the process ends.
-    pub async fn leave(self: Arc<Self>) {
-        if let Some(epoch) = self.lease() {
-            self.give_back_at_exit(epoch, Instant::now() + RELEASE_TIMEOUT).await;
-        }
+    /// Returns the lease, if this process holds it. `Some`: the guard cluster did not answer. A process that continues
+    /// must then call [`Self::give_back_until_gone`].
+    pub async fn leave(self: Arc<Self>) -> Option<Closed> {
+        let epoch = self.lease()?;
+        self.give_back_at_exit(epoch, Instant::now() + RELEASE_TIMEOUT).await
     }
 
-    pub(super) async fn give_back_at_exit(self: Arc<Self>, epoch: Epoch, deadline: Instant) {
+    pub(super) async fn give_back_at_exit(
+        self: Arc<Self>,
+        epoch: Epoch,
+        deadline: Instant,
+    ) -> Option<Closed> {
         if self.drain_gate.has_left(epoch) {
             // A drain returns it already, and knows what was signed in the window.
             let mut view = self.view.clone();
@@ -87,14 +96,16 @@ impl LeasedSigner {
             if timeout_at(deadline, left).await.is_err() {
                 tracing::warn!(key = %self.name, "the lease may still be held");
             }
-            return;
+            return None;
         }
         match timeout_at(deadline, self.close(epoch, deadline)).await {
             Ok(closed) => {
-                self.give_back(&closed, deadline).await;
+                let is_returned = self.give_back(&closed, deadline).await;
+                (!is_returned).then_some(closed)
             }
             Err(_) => {
-                tracing::warn!(key = %self.name, "lease not returned: a request is still running")
+                tracing::warn!(key = %self.name, "lease not returned: a request is still running");
+                None
             }
         }
     }

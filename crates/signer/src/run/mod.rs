@@ -20,7 +20,7 @@ use crate::open::{self, KeyParts, OpenKey, StartError, noise_key, one_cluster, o
 use crate::sign::LeasedSigner;
 use bakers::BakerPort;
 use ed25519_dalek::SigningKey;
-use interlock_client::Channels;
+use interlock_client::{Channels, Closed};
 use interlock_core::Holder;
 use interlock_disk::{Disk, RealDisk};
 use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
@@ -249,7 +249,9 @@ impl Signer {
     async fn stop_keys(&mut self, must_stop: impl Fn(&KeyConfig) -> bool) {
         let keys = self.keys.iter_mut().filter(|key| must_stop(&key.section));
         let leaving = keys.filter_map(|key| Some(leave(Arc::clone(&key.signer), key.adapters.take()?)));
-        leaving.collect::<JoinSet<()>>().join_all().await;
+        for (signer, closed) in leaving.collect::<JoinSet<_>>().join_all().await.into_iter().flatten() {
+            self.process.background.spawn(async move { signer.give_back_until_gone(&closed).await });
+        }
     }
 }
 
@@ -271,8 +273,11 @@ impl Adapters {
 const HEARTBEAT_LEAD: Duration = Duration::from_millis(25);
 
 /// Ends the work for one key. Keys do not wait for each other. The validator nodes of this key are disconnected, so the
-/// guard cluster would soon move its lease, and exclude the rest of its window.
-async fn leave(signer: Arc<LeasedSigner>, Adapters { mut tasks, stop }: Adapters) {
+/// guard cluster would soon move its lease, and exclude the rest of its window. `Some`: the lease is not returned yet.
+async fn leave(
+    signer: Arc<LeasedSigner>,
+    Adapters { mut tasks, stop }: Adapters,
+) -> Option<(Arc<LeasedSigner>, Closed)> {
     stop.send_replace(true);
     let drained = timeout(DRAIN_TIMEOUT, async { while tasks.join_next().await.is_some() {} }).await;
     if drained.is_err() {
@@ -280,7 +285,7 @@ async fn leave(signer: Arc<LeasedSigner>, Adapters { mut tasks, stop }: Adapters
         tasks.shutdown().await;
     }
     tokio::time::sleep(HEARTBEAT_LEAD).await;
-    signer.leave().await;
+    Arc::clone(&signer).leave().await.map(|closed| (signer, closed))
 }
 
 /// Whether a new process could start now.
