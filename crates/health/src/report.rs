@@ -24,6 +24,8 @@ pub struct SignerReport {
     pub fork: ForkReport,
     /// It measures its parts when the leader asks.
     pub takes_trials: bool,
+    /// It signs only with shared keys.
+    pub takes_no_lease: bool,
 }
 
 /// What an Ethereum signer has found out about the next fork of its network.

@@ -813,6 +813,9 @@ pub struct SignerReport {
     /// This process answers each Trial.
     #[prost(bool, tag = "7")]
     pub takes_trials: bool,
+    /// This process takes no lease, so it signs only with shared keys.
+    #[prost(bool, tag = "8")]
+    pub takes_no_lease: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyDetails {

@@ -51,6 +51,7 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
     v1::SignerReport {
         disk_failed: report.disk_failed,
         takes_trials: report.takes_trials,
+        takes_no_lease: report.takes_no_lease,
         load_error: report.load_error.clone(),
         version: report.version.clone(),
         fork_advice: report.fork.advice.clone(),
@@ -65,6 +66,7 @@ pub fn signer_report_from_wire(wire: &v1::SignerReport) -> Result<SignerReport, 
     Ok(SignerReport {
         disk_failed: wire.disk_failed,
         takes_trials: wire.takes_trials,
+        takes_no_lease: wire.takes_no_lease,
         load_error: wire.load_error.as_deref().map(one_line),
         version: wire.version.as_deref().map(one_line),
         fork: ForkReport {
@@ -146,6 +148,7 @@ mod tests {
         let keys = (0..).zip(FAULTS).map(of_fault).collect();
         let report = SignerReport {
             takes_trials: true,
+            takes_no_lease: true,
             disk_failed: true,
             load_error: Some("a b".into()),
             keys,

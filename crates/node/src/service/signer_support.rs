@@ -1,10 +1,10 @@
-//! Refuses an operator's command that gives a key a [`Feature`] which one of its signers is known to lack.
+//! Refuses an operator's command that gives a key a [`Feature`] or a lease which one of its signers cannot use.
 //!
 //! This is no approval rule, because only the sessions know the releases. A signer that is not connected stops no
 //! command. If it returns with an old release, the health of the key names it.
 
 use crate::service::Shared;
-use crate::sessions::release_of;
+use crate::sessions::{Session, of_signer, release_of};
 use interlock_core::{Action, Command, KeyRecord, SignerId};
 use interlock_health::Feature;
 use std::time::Instant;
@@ -12,17 +12,39 @@ use tonic::Status;
 
 /// Passes on a follower, so that the proposer can name the leader.
 pub(super) fn check(shared: &Shared, command: &Command) -> Result<(), Status> {
-    let needs = shared.state.read(|applied| new_needs(applied.state.key(command.key), &command.action));
-    if needs.is_empty() || !shared.raft.is_leader() {
+    if !shared.raft.is_leader() {
         return Ok(());
     }
+    check_lease(shared, command)?;
 
+    let needs = shared.state.read(|applied| new_needs(applied.state.key(command.key), &command.action));
     for (signer, feature) in needs {
         let release = shared.sessions.read(|table| release_of(table, &signer, command.key, Instant::now()));
         if release.is_some_and(|release| !release.supports(feature)) {
             return Err(Status::failed_precondition(format!(
                 "signer {signer} is too old to sign with {feature}: first upgrade it to release {} or later",
                 feature.since()
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn check_lease(shared: &Shared, Command { key, action, .. }: &Command) -> Result<(), Status> {
+    if !matches!(action, Action::SetPolicy { policy, .. } if !policy.shared) {
+        return Ok(());
+    }
+    let signers = shared.state.read(|applied| {
+        applied.state.key(*key).filter(|record| record.policy.shared).map(|record| record.signers.clone())
+    });
+
+    let would_stop = |session: &Session| {
+        session.report.takes_no_lease && session.keys.contains_key(key) && session.is_there(Instant::now())
+    };
+    for signer in signers.as_deref().unwrap_or_default() {
+        if shared.sessions.read(|table| of_signer(table, signer).any(|(_, session)| would_stop(session))) {
+            return Err(Status::failed_precondition(format!(
+                "signer {signer} signs only with shared keys: first remove this key from it"
             )));
         }
     }

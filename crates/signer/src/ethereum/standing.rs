@@ -51,13 +51,15 @@ impl Standing {
         let cluster = process.guard.cluster();
         let incarnation = process.me.incarnation;
         let region = config.region.clone().unwrap_or_default();
+        let reporter = Reporter::default();
+        reporter.sender().send_modify(|report| report.takes_no_lease = true);
         Self {
             disk,
             state_dir: config.state_dir.clone(),
             leader: process.leader.clone(),
             identity: SessionIdentity { cluster, incarnation, keys: Vec::new(), region },
             timing: config.timing,
-            reporter: Reporter::default(),
+            reporter,
             running: Mutex::new(None),
             stopped: Mutex::default(),
         }
