@@ -312,9 +312,18 @@ impl KeyView {
     /// The newest signature. An approval counts only if no signer reports its signatures.
     pub(crate) fn signed_text(&self) -> String {
         match self.activity.as_ref().filter(|activity| activity.reports_signatures) {
-            Some(ActivityView { signed: Some(position), .. }) => position.to_string(),
+            Some(ActivityView { signed: Some(position), .. }) => self.reported_text(*position),
             Some(_) if !self.marks.is_empty() => "unknown".to_owned(),
             _ => self.approved_text(),
+        }
+    }
+
+    /// Signers report all positions in the form of CometBFT. Other protocols share only its height.
+    pub(crate) fn reported_text(&self, position: PositionView) -> String {
+        match self.protocol.as_str() {
+            "tezos" => format!("level {}", position.height),
+            "generic" => format!("position {}", position.height),
+            _ => position.to_string(),
         }
     }
 

@@ -194,7 +194,7 @@ impl KeyView {
             state: key.state.clone(),
             holder_signer: key.holder.clone(),
             standbys: standbys.clone(),
-            last_signature: signed.map_or_else(|| key.signed_text(), |position| position.to_string()),
+            last_signature: signed.map_or_else(|| key.signed_text(), |position| key.reported_text(position)),
             activity: key.activity.clone(),
             cells: [key.state_short(), key.holder_text()],
         }

@@ -88,6 +88,9 @@ pub(crate) struct NodeView {
     /// It had no contact with a leader or a quorum lately.
     #[serde(skip)]
     is_cut_off: bool,
+    /// It is configured, but the newest answer lists other members, as after a restore.
+    #[serde(skip)]
+    is_outside: bool,
     #[serde(skip)]
     health: Option<v1::Health>,
 }
@@ -321,6 +324,7 @@ fn read_disconnected(signer: &v1::DisconnectedSigner) -> DisconnectedView {
 
 fn read_node(report: &NodeReport, all: &[NodeReport]) -> NodeView {
     let answer = report.status.as_ref().ok();
+    let members = newest(all).map_or(&[][..], |newest| &newest.members);
     NodeView {
         id: report.node_id,
         node_id: report.node_id,
@@ -337,6 +341,7 @@ fn read_node(report: &NodeReport, all: &[NodeReport]) -> NodeView {
         certificates: answer.iter().flat_map(|answer| &answer.certificates).map(read_certificate).collect(),
         certificate_problem: answer.and_then(|answer| non_empty(&answer.certificate_problem)),
         revocations: answer.and_then(|answer| RevocationsView::of(answer, all)),
+        is_outside: !members.is_empty() && members.iter().all(|member| member.node_id != report.node_id),
         is_cut_off: answer.is_some_and(|answer| answer.leader_heard == Some(false)),
         health: answer.and_then(|answer| answer.health.clone()),
     }

@@ -108,7 +108,8 @@ fn facts(cluster: &ClusterView, local_signer: Option<&str>) -> AnswerFacts {
     let registered = cluster.disconnected_signers.iter().map(|signer| signer.signer.as_str());
     let disconnected: BTreeSet<&str> =
         registered.chain(local_signer.filter(|name| !is_connected(name))).collect();
-    let nodes = cluster.nodes.iter().map(|node| (node.id, node.reachable.then(|| node_answer(node))));
+    let nodes = cluster.nodes.iter().filter(|node| node.reachable || !node.is_outside);
+    let nodes = nodes.map(|node| (node.id, node.reachable.then(|| node_answer(node))));
     AnswerFacts {
         confirmation: cluster.confirmation.clone(),
         nodes: nodes.collect(),
