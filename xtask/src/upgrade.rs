@@ -2,6 +2,7 @@
 //! signs.
 //!
 //! It builds the older program in a separate work tree. The test itself is `chaos-tests/tests/processes/upgrade.rs`.
+//! From the newest release, each kind of key in `crates/cli/tests/table` is upgraded too.
 
 use crate::mutation::{any_passed, borrow_dependencies};
 use crate::{Outcome, cargo, workspace_root};
@@ -34,7 +35,12 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
 fn upgrade_from(commit: &str) -> Outcome<()> {
     let older = older(commit)?;
     let mut command = cargo();
-    command.args(["test", "--workspace", "--test", "processes", "--", "upgrade::", "--nocapture"]);
+    command.args(["test", "--workspace", "--test", "processes", "--test", "table"]);
+    command.args(["--", "upgrade::", "--nocapture", "--test-threads", "6"]);
+    // Earlier releases lack some kinds of keys.
+    if commit == NEWEST_RELEASE {
+        command.arg("all_cells::");
+    }
     command.env("INTERLOCK_UPGRADE_FROM", older).current_dir(workspace_root()).stderr(Stdio::inherit());
     let tests = command.output()?;
     let printed = String::from_utf8_lossy(&tests.stdout);
