@@ -25,7 +25,7 @@ pub use adapter::cometbft::rpc as comet_rpc;
 pub use config::{
     AwsSecretsConfig, AzureSecretsConfig, BeaconWitnessConfig, ConfigError, CosignerConfig, EthereumConfig,
     GenericConfig, GoogleSecretsConfig, HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol, Listen, LocalAddress,
-    Metrics, NODES_PER_KEY_MAX, NodeConfig, OnForeign, SignerConfig, TezosConfig, Timing, TimingError,
+    Metrics, NODES_PER_KEY_MAX, NodeConfig, OnForeign, SignerConfig, Taken, TezosConfig, Timing, TimingError,
     Undecided, WitnessConfig,
 };
 pub use doctor::{Finding, Severity, Surroundings, check_examined, examine, fork_warning};
@@ -47,7 +47,7 @@ pub use interlock_keystores::{
     NewShare, SharesError, TrialError, Wanted, check_share_files, encrypt_key_file, join_share_files,
     open_encrypted_key_file, split_key_file,
 };
-pub use open::{StartError, StateDirError, check_start};
-pub use run::{CheckedSet, Signer, SplitKeyError, check_shares, make_shares};
+pub use open::{KeyFailures, StartError, StateDirError, check_start};
+pub use run::{CheckedSet, ReloadError, Signer, SplitKeyError, check_shares, make_shares};
 pub use sign::SignatureLogError;
 pub use validator::{PublicKeyError, Validator, ValidatorError, comet_address, parse_public_key};

@@ -18,6 +18,7 @@ mod demo;
 mod doctor;
 mod explain;
 mod failover;
+mod fails_alone;
 mod flood;
 mod guard;
 mod help;

@@ -46,7 +46,7 @@ fn start_signer(guard: &Guard, signer: &str, keys: &[u8]) -> (Running, Vec<Valid
 }
 
 /// Reloads alpha. Returns the line of its log with the result.
-fn reload(guard: &Guard, signer: &Running) -> String {
+pub(crate) fn reload(guard: &Guard, signer: &Running) -> String {
     let results = || -> Vec<String> {
         let log = std::fs::read_to_string(guard.scratch.path("alpha.log")).unwrap();
         log.lines()
@@ -59,7 +59,7 @@ fn reload(guard: &Guard, signer: &Running) -> String {
     until("the result of a reload", || results().get(before).cloned())
 }
 
-fn status(guard: &Guard) -> Value {
+pub(crate) fn status(guard: &Guard) -> Value {
     serde_json::from_str(&guard.scratch.run("status --config operator.toml --output json").stdout).unwrap()
 }
 
@@ -79,7 +79,7 @@ impl Drop for SetOnDrop<'_> {
 }
 
 /// Whatever happens to the files of other keys, `k1` keeps its lease and gets each signature. After each reload,
-/// exactly the keys of the last correct directory sign, and none signs a second block at an old height.
+/// exactly the keys of the correct files sign, and none signs a second block at an old height.
 #[test]
 fn keys_come_and_go_and_the_others_miss_no_vote() {
     let guard = Guard::start();
@@ -138,7 +138,7 @@ fn change_files(guard: &Guard, signer: &Running) {
             let result = reload(guard, signer);
             assert!(result.contains("not reloaded") && result.contains(cause), "{cause}: {result}");
             until("the problem", || status(guard)["problems"].to_string().contains("keys not reloaded"));
-            vote(&mut nodes, &mut heights);
+            vote(&mut nodes[1 - at..=1 - at], &mut heights[1 - at..=1 - at]);
             std::fs::remove_file(path("wrong")).unwrap();
         }
         let result = reload(guard, signer);

@@ -1,14 +1,12 @@
-//! The directory with one file for each chain, and its reload.
+//! The directory with one file for each chain.
 
 use crate::config::{ConfigError, ConfigFile};
-use crate::error::CommandError;
-use interlock_signer::{KEYS_MAX, KeyConfig, Signer};
+use interlock_signer::{KEYS_MAX, KeyConfig};
 use serde::Deserialize;
 use std::path::{Path, PathBuf};
-use tokio::signal::unix::Signal;
 
 /// The `chain_dir` that `interlock setup` writes.
-const OF_SETUP: &str = "chains";
+pub(super) const OF_SETUP: &str = "chains";
 
 /// A file without a key is an error: it may be half written.
 #[derive(Deserialize)]
@@ -17,8 +15,10 @@ struct ChainFile {
     key: Vec<KeyConfig>,
 }
 
-/// The sections of all files `*.toml`, in the order of their names. Lock files of editors do not count.
-pub(super) fn read(config: &ConfigFile, directory: &Path) -> Result<Vec<KeyConfig>, ConfigError> {
+/// The chain files, in the order of their names.
+pub(super) fn list(config: &ConfigFile, chain_dir: Option<&Path>) -> Result<Vec<PathBuf>, ConfigError> {
+    let Some(chain_dir) = chain_dir else { return Ok(Vec::new()) };
+    let directory = &*config.directory().join(chain_dir);
     // `interlock setup` names this directory before the first chain file exists. Any other name may be a typing error.
     let is_absent =
         directory.symlink_metadata().is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound);
@@ -30,39 +30,23 @@ pub(super) fn read(config: &ConfigFile, directory: &Path) -> Result<Vec<KeyConfi
         std::fs::read_dir(directory).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());
     let mut paths: Vec<PathBuf> =
         entries.map_err(|source| ConfigError::Unreadable { path: directory.into(), source })?;
-    paths.retain(|path| {
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        name.ends_with(".toml") && !name.starts_with(".#")
-    });
+    paths.retain(|path| is_chain_file(path));
     if paths.len() > KEYS_MAX {
         return Err(config.wrong(format!("chain_dir has {} files: give at most {KEYS_MAX}", paths.len())));
     }
     paths.sort();
-    let mut keys = Vec::new();
-    for path in paths {
-        keys.extend(ConfigFile::read::<ChainFile>(&path)?.1.key);
-    }
+    Ok(paths)
+}
+
+/// The sections of one file. Their paths start in `base`.
+pub fn read(path: &Path, base: &Path) -> Result<Vec<KeyConfig>, ConfigError> {
+    let mut keys = ConfigFile::read::<ChainFile>(path)?.1.key;
+    keys.iter_mut().for_each(|key| key.place.resolve_paths(base));
     Ok(keys)
 }
 
-/// Reloads the keys at each of the `hangups`, until the signer must end.
-pub(super) async fn follow(signer: &mut Signer, path: &Path, mut hangups: Option<Signal>) -> CommandError {
-    let directory = path.with_file_name(OF_SETUP);
-    let mut existed = directory.exists();
-    loop {
-        tokio::select! {
-            lost = signer.lost() => return CommandError::SignerStopped(lost),
-            Some(()) = async { hangups.as_mut()?.recv().await } => {}
-        }
-        let mut sections =
-            super::read(path).map(|(_, config)| config.keys).map_err(|error| error.to_string());
-        let exists = directory.exists();
-        if existed && !exists {
-            sections = Err(format!("{} is gone: put it back, or create it empty", directory.display()));
-        }
-        existed |= exists;
-        if let Err(problem) = signer.reload(sections).await {
-            tracing::error!("keys not reloaded, the old ones stay: {problem}");
-        }
-    }
+/// Lock files of editors do not count, and neither do the files that macOS adds to archives.
+pub fn is_chain_file(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    name.ends_with(".toml") && !name.starts_with(".#") && !name.starts_with("._")
 }

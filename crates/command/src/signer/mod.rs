@@ -1,8 +1,9 @@
 //! `interlock signer`: enrolls and runs a signer.
 
 pub mod args;
-mod chain_dir;
+pub mod chain_dir;
 mod doctor;
+mod loaded;
 mod refused;
 
 use crate::config::location::ConfigKind;
@@ -17,7 +18,8 @@ use args::{SignerCommand, SignerEnrollArgs, SignerStartArgs};
 use interlock_client::Channels;
 use interlock_core::Position;
 use interlock_proto::Role;
-use interlock_signer::{Enrolled, EthereumSigner, Repinned, Signer, SignerConfig};
+use interlock_signer::{Enrolled, EthereumSigner, Repinned, SignerConfig};
+use loaded::Loaded;
 use serde::Serialize;
 use std::path::Path;
 use std::pin::{Pin, pin};
@@ -152,14 +154,13 @@ pub(crate) async fn run_signer(
     if config.ethereum.is_none() {
         // Before the start, so that no reload is lost.
         let hangups = signal(SignalKind::hangup()).map_err(CommandError::Signals)?;
-        let hangups = config.chain_dir.as_ref().map(|_| hangups);
-        let mut signer = Signer::start(&config, tap).await.map_err(at_start)?;
+        let (loaded, mut signer) = Loaded::start(path, tap).await?;
         logging::note(
             log_format,
-            &format!("signer {} runs with {} key(s)", signer.holder(), config.keys.len()),
+            &format!("signer {} runs with {} key(s)", signer.holder(), signer.key_count()),
         );
         let channels = signer.channels().clone();
-        let ended = run(channels, Box::pin(chain_dir::follow(&mut signer, path, hangups)).as_mut()).await;
+        let ended = run(channels, Box::pin(loaded.follow(&mut signer, hangups)).as_mut()).await;
         signer.shutdown().await;
         return ended;
     }
@@ -181,17 +182,21 @@ pub(crate) async fn run_signer(
 async fn start(args: &SignerStartArgs) -> Result<(), CommandError> {
     survive_hangup().map_err(CommandError::Signals)?;
     let path = ConfigKind::Signer.path(args.config.as_deref()).map_err(at_start)?;
-    let (_, config) = read(&path).map_err(at_start)?;
+    let (_, mut config) = ConfigFile::read::<SignerConfig>(&path).map_err(at_start)?;
+    // Other keys are checked one by one, when they start.
+    if config.ethereum.is_some() {
+        (_, config) = read(&path).map_err(at_start)?;
+    }
     run_signer(&path, config, args).await
 }
 
 /// Reads a `signer.toml`, without the checks of a start.
 pub fn read_unchecked(path: &Path) -> Result<(ConfigFile, SignerConfig), CommandError> {
     let (file, mut config) = ConfigFile::read::<SignerConfig>(path)?;
-    if let Some(directory) = &config.chain_dir {
-        config.keys.extend(chain_dir::read(&file, &file.directory().join(directory))?);
-    }
     config.resolve_paths(file.directory());
+    for path in chain_dir::list(&file, config.chain_dir.as_deref())? {
+        config.keys.extend(chain_dir::read(&path, file.directory())?);
+    }
     Ok((file, config))
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a request for a permit gets the status 200 only after [`Answer::Sign`].
 
+use super::served::Served;
 use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
 use crate::sign::LeasedSigner;
 use axum::http::{Method, StatusCode};
@@ -10,16 +11,17 @@ use interlock_lease::{Answer, Lease};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 const MESSAGE_BYTES_MAX: usize = 1024 * 1024;
 const PROGRAM_BYTES_MAX: usize = 64;
 
 pub(crate) struct LocalApi {
-    keys: BTreeMap<String, ServedKey>,
+    keys: Served<ServedKey>,
 }
 
 struct ServedKey {
@@ -45,15 +47,21 @@ struct LeaseRequest {
 }
 
 impl LocalApi {
-    pub(crate) fn new<'a>(
-        signers: impl Iterator<Item = &'a Arc<LeasedSigner>>,
-        program_timeout: Duration,
-    ) -> Self {
-        let key = |signer: &Arc<LeasedSigner>| {
-            let lease = Lease::of(Arc::clone(signer));
-            (signer.name.to_string(), ServedKey { lease, program_timeout, program: Mutex::default() })
-        };
-        Self { keys: signers.map(key).collect() }
+    pub(crate) fn new() -> Self {
+        Self { keys: Served::new() }
+    }
+
+    /// Serves a generic key until `stop` is true.
+    pub(crate) fn add(
+        &self,
+        signer: &Arc<LeasedSigner>,
+        stop: watch::Receiver<bool>,
+        tasks: &mut JoinSet<()>,
+    ) {
+        let lease = Lease::of(Arc::clone(signer));
+        let key =
+            ServedKey { lease, program_timeout: signer.timing.program_timeout(), program: Mutex::default() };
+        tasks.spawn(self.keys.add(&signer.name, key, stop));
     }
 
     async fn route(&self, asked: HttpRequest) -> Result<Reply, Reply> {
@@ -62,8 +70,10 @@ impl LocalApi {
             || not_found("use GET /v1/keys/KEY, POST /v1/keys/KEY/permit or POST /v1/keys/KEY/lease");
         let path = asked.path.strip_prefix("/v1/keys/").ok_or_else(no_path)?;
         let (name, call) = path.split_once('/').unwrap_or((path, ""));
-        let key =
-            self.keys.get(name).ok_or_else(|| not_found("signer.toml has no generic key of this name"))?;
+        let key = self
+            .keys
+            .get(name)
+            .ok_or_else(|| not_found("no generic key of this name runs here: see `interlock status`"))?;
         match (&asked.method, call) {
             (&Method::POST, "permit") => key.permit(parse(&asked.body)?).await,
             (&Method::POST, "lease") => key.wait(parse(&asked.body)?).await,

@@ -6,4 +6,5 @@
 
 pub(crate) mod cometbft;
 pub(crate) mod generic;
+mod served;
 pub(crate) mod tezos;

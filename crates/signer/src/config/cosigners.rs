@@ -31,18 +31,20 @@ pub(super) fn is_split(key: &KeyConfig) -> bool {
     threshold_of(key).is_some()
 }
 
-/// Checks the settings of split keys together.
-pub(super) fn check(config: &SignerConfig) -> Result<(), ConfigError> {
+pub(super) fn check_used(config: &SignerConfig) -> Result<(), ConfigError> {
+    if config.keys.iter().any(is_split) || (config.cosigners.is_empty() && config.listen.cosigners.is_none())
+    {
+        return Ok(());
+    }
+    let problem = "[[cosigner]] and listen.cosigners are only for split keys, but no key has a [key.store] with kind = \"share\"";
+    Err(ConfigError::Split { problem: problem.to_owned() })
+}
+
+/// Checks the settings that a split key needs.
+pub(super) fn check_key(config: &SignerConfig, key: &KeyConfig) -> Result<(), ConfigError> {
+    let Some(threshold) = threshold_of(key) else { return Ok(()) };
     let wrong = |problem: String| Err(ConfigError::Split { problem });
     let cosigners = &config.cosigners;
-    let mut split = config.keys.iter().filter_map(|key| Some((&key.name, threshold_of(key)?))).peekable();
-    if split.peek().is_none() {
-        if cosigners.is_empty() && config.listen.cosigners.is_none() {
-            return Ok(());
-        }
-        let problem = "[[cosigner]] and listen.cosigners are only for split keys, but no key has a [key.store] with kind = \"share\"";
-        return wrong(problem.to_owned());
-    }
     let mut names = BTreeSet::new();
     for CosignerConfig { name, address } in cosigners {
         if !names.insert(name) {
@@ -60,8 +62,9 @@ pub(super) fn check(config: &SignerConfig) -> Result<(), ConfigError> {
             "give [listen] cosigners = \"0.0.0.0:7405\", where the other signers ask this one".to_owned(),
         );
     }
-    split.try_for_each(|(key, threshold)| match check_threshold(threshold, cosigners.len() + 1) {
+    let key = &key.name;
+    match check_threshold(threshold, cosigners.len() + 1) {
         Ok(_) => Ok(()),
         Err(error) => wrong(format!("key {key}: {error}: correct `threshold` or the [[cosigner]] sections")),
-    })
+    }
 }

@@ -7,6 +7,7 @@ mod cosigners;
 mod ethereum;
 mod generic;
 mod listen;
+mod taken;
 mod tezos;
 mod witness;
 
@@ -18,6 +19,7 @@ pub use interlock_keystores::{
 };
 pub use interlock_lease::timing::{Timing, TimingError, Undecided};
 pub use listen::{Listen, Metrics};
+pub use taken::Taken;
 pub use tezos::TezosConfig;
 pub use witness::{OnForeign, WitnessConfig};
 
@@ -29,7 +31,7 @@ use interlock_keystores::{KeyFile, KeyPlace, OctezKey, ProgramKey};
 use interlock_lease::open::GenericKey;
 use interlock_privval::Address;
 use serde::{Deserialize, Deserializer};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -171,6 +173,16 @@ impl TryFrom<KeyFields> for KeyConfig {
 }
 
 impl KeyConfig {
+    /// Checks this section by itself, without its files.
+    pub fn check(&self) -> Result<(), ConfigError> {
+        witness::check(self)?;
+        match self.protocol {
+            KeyProtocol::Cometbft => check_nodes(self),
+            KeyProtocol::Tezos => tezos::check_key(self),
+            KeyProtocol::Generic => Ok(()),
+        }
+    }
+
     pub(crate) fn chain(&self) -> ChainIdentity {
         let chain_id = self.chain_id.clone();
         match (self.protocol, self.testnet_run) {
@@ -284,33 +296,43 @@ impl SignerConfig {
             let problem = "this command needs [[key]] sections".to_owned();
             return Err(ConfigError::Ethereum { problem });
         }
-        if self.keys.is_empty() || self.keys.len() > KEYS_MAX {
-            return Err(ConfigError::KeyCount { count: self.keys.len() });
-        }
-        let mut keys = BTreeSet::new();
+        self.check_key_count()?;
+        let mut taken = Taken::default();
         for key in &self.keys {
-            if !keys.insert(&key.name) {
-                return Err(ConfigError::DuplicateKey { key: key.name.clone() });
-            }
-            witness::check(key)?;
-            match key.protocol {
-                KeyProtocol::Cometbft => check_nodes(key)?,
-                KeyProtocol::Tezos => tezos::check_key(key)?,
-                KeyProtocol::Generic => {}
-            }
+            self.check_key(key)?;
+            taken.add(key)?;
         }
-        check_shared_nodes(&self.keys)?;
-        let has_bakers = self.keys.iter().any(|key| key.protocol == KeyProtocol::Tezos);
-        tezos::check(self.tezos.as_ref(), has_bakers)?;
+        tezos::check_used(self)?;
         self.check_process()
     }
 
-    /// Checks the settings that every signer has.
+    pub fn check_key_count(&self) -> Result<(), ConfigError> {
+        match self.keys.len() {
+            1..=KEYS_MAX => Ok(()),
+            count => Err(ConfigError::KeyCount { count }),
+        }
+    }
+
+    /// Checks one key, and the sections that it needs.
+    pub(crate) fn check_key(&self, key: &KeyConfig) -> Result<(), ConfigError> {
+        key.check()?;
+        if key.protocol == KeyProtocol::Tezos {
+            self.baker_section()?.check()?;
+        }
+        cosigners::check_key(self, key)
+    }
+
+    /// Checks the settings that every signer has, and that no section lacks its keys.
     pub(crate) fn check_process(&self) -> Result<(), ConfigError> {
+        cosigners::check_used(self)?;
+        generic::check(self)?;
+        self.check_shared()
+    }
+
+    /// Checks the settings without which no key starts.
+    pub(crate) fn check_shared(&self) -> Result<(), ConfigError> {
         check_region(self.region.as_deref())?;
         self.listen.check()?;
-        cosigners::check(self)?;
-        generic::check(self)?;
         Ok(self.timing.check()?)
     }
 }
@@ -322,22 +344,6 @@ fn check_region(region: Option<&str>) -> Result<(), ConfigError> {
         Some(found) => Err(ConfigError::Region { found: found.to_owned() }),
         None => Ok(()),
     }
-}
-
-/// Checks that no two keys have a validator node at the same address.
-fn check_shared_nodes(keys: &[KeyConfig]) -> Result<(), ConfigError> {
-    let mut known = BTreeMap::new();
-    for key in keys {
-        for node in &key.nodes {
-            if let Some(other) =
-                known.insert(node.address.to_string(), &key.name).filter(|of| **of != key.name)
-            {
-                let (key, other, address) = (key.name.clone(), other.clone(), node.address.clone());
-                return Err(ConfigError::SharedNode { key, other, address });
-            }
-        }
-    }
-    Ok(())
 }
 
 fn check_nodes(key: &KeyConfig) -> Result<(), ConfigError> {

@@ -1,6 +1,6 @@
 //! `[tezos]` of `signer.toml`: the server for bakers.
 
-use super::{ConfigError, HttpsConfig, KeyConfig, Undecided};
+use super::{ConfigError, HttpsConfig, KeyConfig, KeyProtocol, SignerConfig, Undecided};
 use interlock_messages::tezos::{PublicKey, parse_chain_id};
 use interlock_telemetry::http::is_here;
 use serde::Deserialize;
@@ -40,17 +40,18 @@ fn wrong(problem: impl Into<String>) -> ConfigError {
     ConfigError::Tezos { problem: problem.into() }
 }
 
-/// Checks the section against the keys: one without the other is a mistake.
-pub(super) fn check(section: Option<&TezosConfig>, has_bakers: bool) -> Result<(), ConfigError> {
-    match section {
-        Some(section) if has_bakers => section.check(),
-        Some(_) => {
-            Err(wrong("no key has protocol = \"tezos\": add it to the [[key]], or remove this section"))
-        }
-        None if has_bakers => Err(wrong(
-            "this section is absent: add it, with listen = \"127.0.0.1:6732\" for a baker on this machine",
-        )),
-        None => Ok(()),
+pub(super) fn check_used(config: &SignerConfig) -> Result<(), ConfigError> {
+    if config.tezos.is_some() && config.keys.iter().all(|key| key.protocol != KeyProtocol::Tezos) {
+        return Err(wrong("no key has protocol = \"tezos\": add it to the [[key]], or remove this section"));
+    }
+    Ok(())
+}
+
+impl SignerConfig {
+    pub(crate) fn baker_section(&self) -> Result<&TezosConfig, ConfigError> {
+        let absent =
+            "this section is absent: add it, with listen = \"127.0.0.1:6732\" for a baker on this machine";
+        self.tezos.as_ref().ok_or_else(|| wrong(absent))
     }
 }
 

@@ -77,14 +77,14 @@ pub(super) fn check_key(config: &SignerConfig, key: &KeyConfig, findings: &mut V
         let place = &key.place;
         let message =
             format!("the watermark belongs to key {}, but {place} has key {}", watermark.key, ours.id());
-        let fix = "the signer cannot start: install the right key file or the right state directory";
+        let fix = "the key cannot start: install the right key file or the right state directory";
         findings.push(Finding::wrong(WATERMARK, &key.name, message, fix));
     }
     if watermark.is_some()
         && ours.as_ref().is_some_and(|ours| ours.split().is_some())
         && let Err(error) = read_record(&RealDisk, &share_path_of(&config.state_dir, &key.name))
     {
-        let fix = "the signer cannot start: if the key is newly split, run `interlock signer enroll`";
+        let fix = "the key cannot start: if the key is newly split, run `interlock signer enroll`";
         findings.push(Finding::wrong(WATERMARK, &key.name, error, fix));
     }
     OwnKey {
@@ -124,7 +124,7 @@ pub(super) fn check_sections(keys: &[OwnKey], findings: &mut Vec<Finding>) {
         let Some(public_key) = &key.public_key else { continue };
         if let Some(first) = known.insert((&key.chain_id, public_key.as_bytes()), &key.name) {
             let message =
-                format!("the [[key]] section {first} is for the same key, so the signer does not start");
+                format!("the [[key]] section {first} is for the same key, so this one does not start");
             let fix =
                 "remove one of the sections; a key with several validator nodes has several [[key.node]]";
             findings.push(Finding::wrong(KEY_FILE, &key.name, message, fix));

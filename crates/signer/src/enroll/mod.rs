@@ -156,7 +156,7 @@ pub(crate) async fn enroll_missing(
     report(disk, &config.state_dir, leader, pinned, enrolling).await?;
     // Operators need the peer ID of this key before the first start, for the configuration of the nodes. It is created
     // before the watermarks, because enrollment cannot be repeated once they exist.
-    noise_key::open(disk, config)?;
+    noise_key::open(disk, config, &config.keys)?;
     for (new_watermark, enrolled, lacks_watermark, lacks_shares) in &found {
         let key = &enrolled.key;
         if *lacks_watermark {

@@ -1,10 +1,13 @@
 //! Opens what a start needs. Enrollment, the doctor and `interlock config check` use the same code.
 
+mod keys;
 pub(crate) mod known_keys;
 pub(crate) mod noise_key;
 
 pub use interlock_lease::start::StateDirError;
 pub(crate) use interlock_lease::start::lock_state_dir;
+pub use keys::KeyFailures;
+pub(crate) use keys::{open_keys, open_whole};
 
 use crate::config::{ConfigError, HttpsConfig, KeyConfig, KeyProtocol, SignerConfig};
 use crate::http_server::HttpsError;
@@ -13,15 +16,13 @@ use interlock_client::{Channels, ChannelsError, TlsError, TlsMaterial};
 use interlock_core::text::word;
 use interlock_core::{ChainId, ClusterId, KeyId, KeyName, SignerId};
 use interlock_disk::Disk;
-use interlock_gate::watermark::{Watermark, WatermarkError, share_path_of};
+use interlock_gate::watermark::{Watermark, WatermarkError, path_of, read_record, share_path_of};
 use interlock_gate::{Key, SchemeKey};
 use interlock_keystores::{KeyError, KeyPlace, Known, ProgramKey, StoredKey};
 use interlock_lease::start::{KeyToStart, signer_name};
 use interlock_telemetry::http::{Token, TokenError};
-use known_keys::{note, recall};
 use std::collections::BTreeMap;
 use std::io;
-use std::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
 /// The newest signatures of all keys travel in one message of at most 4 MiB. Such a key has up to 26 KiB there.
@@ -108,6 +109,15 @@ pub(crate) fn open_key(config: &SignerConfig, key: &KeyConfig) -> Result<StoredK
     open_private_key(config, key, None).map_err(|source| StartError::Key { key: key.name.clone(), source })
 }
 
+/// Opens a key only if it is on this machine, like [`StoredKey::open_here`].
+pub(crate) fn open_here(config: &SignerConfig, key: &KeyConfig) -> Result<Option<StoredKey>, StartError> {
+    let opened = match &key.place {
+        KeyPlace::Program(_) => open_private_key(config, key, None).map(Some),
+        place => StoredKey::open_here(place, &key.chain()),
+    };
+    opened.map_err(|source| StartError::Key { key: key.name.clone(), source })
+}
+
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], StartError> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(StartError::Random)?;
@@ -141,11 +151,7 @@ pub fn check_start(config: &SignerConfig) -> Result<usize, StartError> {
     open_baker_https(config)?;
     let (mut sections, mut in_stores) = (Sections::default(), 0);
     for key in &config.keys {
-        let opened = match &key.place {
-            KeyPlace::Program(_) => open_private_key(config, key, None).map(Some),
-            place => StoredKey::open_here(place, &key.chain()),
-        };
-        match opened.map_err(|source| StartError::Key { key: key.name.clone(), source })? {
+        match open_here(config, key)? {
             Some(opened) => sections.add(&key.name, &opened)?,
             None => in_stores += 1,
         }
@@ -162,17 +168,27 @@ pub(crate) struct Sections<'a> {
 }
 
 impl<'a> Sections<'a> {
-    pub(crate) fn add(&mut self, name: &'a KeyName, key: &Key) -> Result<(), StartError> {
+    pub(crate) fn check(&self, name: &KeyName, key: &Key) -> Result<(), StartError> {
         let id = key.id();
-        self.ml_dsa_keys += usize::from(matches!(key.public_key(), SchemeKey::MlDsa65(_)));
-        match self.names.insert(id, name) {
-            Some(first) => Err(StartError::SameKey { first: first.clone(), second: name.clone(), id }),
-            None if self.ml_dsa_keys > ML_DSA_KEYS_MAX => {
+        match self.names.get(&id) {
+            Some(&first) => Err(StartError::SameKey { first: first.clone(), second: name.clone(), id }),
+            None if is_ml_dsa(key) && self.ml_dsa_keys == ML_DSA_KEYS_MAX => {
                 Err(StartError::TooManyMlDsaKeys { key: name.clone() })
             }
             None => Ok(()),
         }
     }
+
+    pub(crate) fn add(&mut self, name: &'a KeyName, key: &Key) -> Result<(), StartError> {
+        self.check(name, key)?;
+        self.names.insert(key.id(), name);
+        self.ml_dsa_keys += usize::from(is_ml_dsa(key));
+        Ok(())
+    }
+}
+
+fn is_ml_dsa(key: &Key) -> bool {
+    matches!(key.public_key(), SchemeKey::MlDsa65(_))
 }
 
 pub(crate) struct OpenKey<'a> {
@@ -243,28 +259,9 @@ pub(crate) fn open(
     Ok((ours, opened))
 }
 
-pub(crate) fn open_keys<'a>(
-    disk: &dyn Disk,
-    config: &'a SignerConfig,
-    signer: &SignerId,
-) -> Result<Vec<OpenKey<'a>>, StartError> {
-    // All key stores together have this much time.
-    let until = Instant::now() + config.timing.key_store_timeout();
-    let mut sections = Sections::default();
-    let open = |key_config: &'a KeyConfig| {
-        let known =
-            key_config.key_file().is_none().then(|| recall(disk, config, key_config, until)).flatten();
-        let (key, watermark) = open(disk, config, key_config, known)?;
-        sections.add(&key_config.name, &key)?;
-        let mut watermark = watermark?;
-        watermark.belong_to(&key_config.name, signer, &key_config.chain_id)?;
-        if key.store_works().is_some() {
-            note(disk, config, key_config, key.public_key());
-        }
-        let shares = open_shares(disk, config, key_config, &key)?;
-        Ok(OpenKey { config: key_config, key, watermark, shares })
-    };
-    config.keys.iter().map(open).collect()
+/// Whether the local watermark of the section `name` is one of this key.
+pub(crate) fn has_watermark(disk: &dyn Disk, config: &SignerConfig, name: &KeyName, key: KeyId) -> bool {
+    read_record(disk, &path_of(&config.state_dir, name)).is_ok_and(|found| found.key == key)
 }
 
 pub(crate) fn one_cluster(keys: &[OpenKey<'_>]) -> Result<ClusterId, StartError> {

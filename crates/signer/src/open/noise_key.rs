@@ -5,7 +5,7 @@
 //! configuration has its peer ID.
 
 use super::{StartError, StateDirError, random};
-use crate::config::SignerConfig;
+use crate::config::{KeyConfig, SignerConfig};
 use ed25519_dalek::SigningKey;
 use interlock_disk::{Disk, DiskError, read_all};
 use interlock_privval::Address;
@@ -13,8 +13,8 @@ use interlock_privval::Address;
 const FILE: &str = "noise.key";
 const KEY_BYTES: usize = 32;
 
-fn is_used(config: &SignerConfig) -> bool {
-    let mut nodes = config.keys.iter().flat_map(|key| &key.nodes);
+fn is_used(keys: &[KeyConfig]) -> bool {
+    let mut nodes = keys.iter().flat_map(|key| &key.nodes);
     nodes.any(|node| matches!(node.address, Address::Noise { .. }))
 }
 
@@ -27,11 +27,15 @@ pub(crate) fn read(disk: &dyn Disk, config: &SignerConfig) -> Result<Option<Sign
     }
 }
 
-/// Returns the key. Creates it if it is needed and missing. If no node uses `noise://`, any key works, and none is
-/// stored.
-pub(crate) fn open(disk: &dyn Disk, config: &SignerConfig) -> Result<SigningKey, StartError> {
+/// Returns the key. Creates it if it is needed and missing. If no node of `keys` uses `noise://`, any key works,
+/// and none is stored.
+pub(crate) fn open(
+    disk: &dyn Disk,
+    config: &SignerConfig,
+    keys: &[KeyConfig],
+) -> Result<SigningKey, StartError> {
     let fresh = SigningKey::from_bytes(&random()?);
-    if !is_used(config) {
+    if !is_used(keys) {
         return Ok(fresh);
     }
     let known = read(disk, config).map_err(StateDirError::Disk)?;

@@ -5,14 +5,16 @@ use super::split_keys::Cosigning;
 use crate::sign::{LeasedSigner, SignMetrics};
 use interlock_client::{GuardSessions, KeyHealth, TlsMaterial, unix_seconds};
 use interlock_health::{Check, Fault, KeyCounts, SignerProbeFacts, signer_probe};
+use interlock_lease::health::Reporter;
 use interlock_telemetry::metrics::{Kind, Page};
 use std::sync::Arc;
 use std::time::SystemTime;
 use tokio::sync::watch;
 
 pub(super) struct LeasedKeys {
-    /// Never empty. A reload changes them.
+    /// A reload changes them.
     pub(super) signers: watch::Receiver<Vec<Arc<LeasedSigner>>>,
+    pub(super) reporter: Reporter,
     pub(super) metrics: Arc<SignMetrics>,
     pub(super) sessions: GuardSessions,
     pub(super) cosigning: Cosigning,
@@ -49,8 +51,7 @@ impl KeysPage for LeasedKeys {
         let now = unix_seconds(SystemTime::now());
         let has_expired_certificate =
             tls.status().expiries.iter().any(|expiry| expiry.at_unix_seconds <= now);
-        // All keys share the report, and there is at least one key.
-        let facts = self.signers.borrow()[0].health.reporter.probe_facts(&self.sessions);
+        let facts = self.reporter.probe_facts(&self.sessions);
         signer_probe(&SignerProbeFacts { keys, has_expired_certificate, ..facts })
     }
 

@@ -3,6 +3,7 @@
 mod bakers;
 mod leased_keys;
 mod page;
+mod ports;
 mod process;
 mod programs;
 mod reload;
@@ -11,15 +12,13 @@ mod split_keys;
 
 pub(crate) use page::KeysPage;
 pub(crate) use process::{LocalState, Process};
+pub use reload::ReloadError;
 pub use share_commands::{CheckedSet, SplitKeyError, check_shares, make_shares};
 
-use crate::adapter::cometbft;
 use crate::config::{KeyConfig, SignerConfig};
 use crate::health::WatermarkLost;
-use crate::open::{self, KeyParts, OpenKey, StartError, noise_key, one_cluster, open_keys, open_private_key};
+use crate::open::{self, KeyFailures, KeyParts, StartError, one_cluster, open_keys, open_private_key};
 use crate::sign::LeasedSigner;
-use bakers::BakerPort;
-use ed25519_dalek::SigningKey;
 use interlock_client::{Channels, Closed};
 use interlock_core::Holder;
 use interlock_disk::{Disk, RealDisk};
@@ -27,15 +26,15 @@ use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_keystores::{StoredKey, keep_token};
 use interlock_lease::start::{Start, Started};
 use leased_keys::LeasedKeys;
-use programs::ProgramPort;
+use ports::{Adapters, Port, Ports};
 use split_keys::Cosigning;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// At shutdown, running requests get this much time.
 const DRAIN_TIMEOUT: Duration = Duration::from_millis(5_000);
@@ -57,8 +56,9 @@ pub struct Signer {
     shown: watch::Sender<Vec<Arc<LeasedSigner>>>,
     started: Started,
     cosigning: Cosigning,
-    connection_key: Arc<SigningKey>,
-    baker_address: Option<SocketAddr>,
+    ports: Ports,
+    /// When the first failed watermark was noticed.
+    lost_at: OnceLock<Instant>,
     process: Process,
 }
 
@@ -70,16 +70,27 @@ struct RunningKey {
     adapters: Option<Adapters>,
 }
 
-/// The connections to the validator nodes of one key.
-struct Adapters {
-    tasks: JoinSet<()>,
-    /// Tells them to finish their requests.
-    stop: watch::Sender<bool>,
+/// Which keys must start, so that the signer does.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Needed {
+    All,
+    Any,
+}
+
+impl Needed {
+    /// Fails with the first failure, unless enough keys are left.
+    fn check(self, left: usize, failures: &mut KeyFailures) -> Result<(), StartError> {
+        if failures.is_empty() || (self == Self::Any && left > 0) {
+            Ok(())
+        } else {
+            Err(failures.remove(0).1)
+        }
+    }
 }
 
 impl Signer {
-    /// Starts a signer on this machine's disk. If `signature_log` is given, every signature is appended to that file
-    /// before it leaves.
+    /// Starts all keys or none, on this machine's disk. If `signature_log` is given, every signature is appended to
+    /// that file before it leaves.
     ///
     /// # Errors
     /// See [`StartError`]. No validator node was dialed then.
@@ -97,16 +108,47 @@ impl Signer {
         signature_log: Option<&Path>,
     ) -> Result<Self, StartError> {
         config.check()?;
+        Ok(Self::start_keys(disk, config, signature_log, Needed::All).await?.0)
+    }
+
+    /// As [`Signer::start`], but a key with an error stops no other key. Also returns those errors.
+    ///
+    /// # Errors
+    /// If something is wrong that all keys share, or no key can start.
+    pub async fn start_whole_keys(
+        config: &SignerConfig,
+        signature_log: Option<&Path>,
+    ) -> Result<(Self, KeyFailures), StartError> {
+        config.check_key_count()?;
+        config.check_shared()?;
+        Self::start_keys(Arc::new(RealDisk), config, signature_log, Needed::Any).await
+    }
+
+    async fn start_keys(
+        disk: Arc<dyn Disk>,
+        config: &SignerConfig,
+        signature_log: Option<&Path>,
+        needed: Needed,
+    ) -> Result<(Self, KeyFailures), StartError> {
         let local = LocalState::open(&*disk, config)?;
-        let keys = open_keys(&*disk, config, &local.signer)?;
+        let (keys, mut failures) = open_keys(&*disk, config, &local.signer);
+        needed.check(keys.len(), &mut failures)?;
         let cluster = one_cluster(&keys)?;
         let mut process = local.connect(&disk, config, cluster, signature_log)?;
         tracing::info!(holder = %process.me, %cluster, keys = keys.len(), "signer starts");
-        let bakers = BakerPort::open(config).await?;
-        let programs = ProgramPort::open(config).await?;
-        let connection_key = Arc::new(noise_key::open(&*disk, config)?);
+
+        let mut ports = Ports::default();
+        let mut whole = Vec::new();
+        for key in keys {
+            match ports.open(&*disk, config, key.config, process.stop.subscribe()).await {
+                Ok(port) => whole.push((key.into_parts(), port)),
+                Err(error) => failures.push((key.config.name.clone(), error)),
+            }
+        }
+        needed.check(whole.len(), &mut failures)?;
+
         let cosigning = Cosigning::start(config, &mut process)?;
-        let (to_start, parts): (Vec<_>, Vec<_>) = keys.into_iter().map(OpenKey::into_parts).unzip();
+        let ((to_start, parts), key_ports): ((Vec<_>, Vec<_>), Vec<_>) = whole.into_iter().unzip();
         let Process { me, leader, guard, signature_log, state_lock, background, .. } = &mut process;
         let start = Start {
             me,
@@ -122,29 +164,25 @@ impl Signer {
         let shown = watch::Sender::new(signers.clone());
         let page = LeasedKeys {
             signers: shown.subscribe(),
+            reporter: signers[0].health.reporter.clone(),
             metrics: Arc::clone(&signers[0].metrics.all),
             sessions: started.sessions.open(),
             cosigning: cosigning.clone(),
         };
         process.serve_page(config, page);
-        let mut served: Vec<JoinSet<()>> = signers.iter().map(|_| JoinSet::new()).collect();
-        if let Some(port) = programs {
-            port.serve(config, &signers, &mut served, process.stop.subscribe());
-        }
-        let baker_address = bakers.map(|port| port.serve(&signers, &mut served, process.stop.subscribe()));
+
         let config = config.clone();
-        let keys = Vec::new();
-        let mut signer =
-            Self { disk, config, keys, shown, started, cosigning, connection_key, baker_address, process };
-        for ((leased, parts), served) in signers.into_iter().zip(parts).zip(served) {
-            signer.run_key(leased, parts, served);
+        let (keys, lost_at) = Default::default();
+        let mut signer = Self { disk, config, keys, shown, started, cosigning, ports, lost_at, process };
+        for ((leased, parts), port) in signers.into_iter().zip(parts).zip(key_ports) {
+            signer.run_key(leased, parts, port);
         }
         signer.show_keys();
-        Ok(signer)
+        Ok((signer, failures))
     }
 
-    /// Starts the tasks of a key. `served` has its tasks at the ports for bakers and programs.
-    fn run_key(&mut self, signer: Arc<LeasedSigner>, parts: KeyParts, served: JoinSet<()>) {
+    /// Starts the tasks of a key.
+    fn run_key(&mut self, signer: Arc<LeasedSigner>, parts: KeyParts, port: Port) {
         let KeyParts { section, stored, shares } = parts;
         let background = &mut self.process.background;
         if let Some(works) = stored.store_works() {
@@ -160,7 +198,7 @@ impl Signer {
             signer.health.set_cosigner_only();
         }
         self.cosigning.connect(&signer, &stored, shares, self.started.sessions.open(), background);
-        let adapters = Some(Adapters::start(&section, &signer, &self.connection_key, served));
+        let adapters = Some(port.connect(&section, &signer));
         self.keys.push(RunningKey { section, signer, stored, adapters });
     }
 
@@ -169,8 +207,9 @@ impl Signer {
         self.keys.iter().filter(|key| key.adapters.is_some())
     }
 
-    /// Gives the active keys to the page and to the other signers.
-    fn show_keys(&self) {
+    /// Gives the active keys to the ports, the page and the other signers.
+    fn show_keys(&mut self) {
+        self.ports.serve();
         self.shown.send_replace(self.active().map(|key| Arc::clone(&key.signer)).collect());
         let split = |key: &RunningKey| Some((key.signer.key.id(), Arc::clone(key.stored.split()?)));
         self.cosigning.served.send_replace(self.active().filter_map(split).collect());
@@ -178,7 +217,12 @@ impl Signer {
 
     /// The address for bakers. `None`: this signer has no Tezos key.
     pub fn baker_address(&self) -> Option<SocketAddr> {
-        self.baker_address
+        self.ports.bakers.as_ref().map(|(_, address)| *address)
+    }
+
+    /// The number of keys that run.
+    pub fn key_count(&self) -> usize {
+        self.active().count()
     }
 
     /// This process, as the guard cluster knows it.
@@ -218,7 +262,8 @@ impl Signer {
     }
 
     async fn could_start_again(&self) {
-        sleep(Duration::from_millis(self.config.timing.restart_after_ms)).await;
+        let lost_at = *self.lost_at.get_or_init(Instant::now);
+        sleep_until(lost_at + Duration::from_millis(self.config.timing.restart_after_ms)).await;
         // One healthy key shows that the disk works: the disk probe reports to all keys, and only those with a failed
         // watermark stay unhealthy.
         while !(self.active().any(|key| key.signer.health.is_fit()) && self.would_start().await) {
@@ -243,7 +288,8 @@ impl Signer {
     /// Finishes the running requests, returns the leases, then ends.
     pub async fn shutdown(mut self) {
         self.process.stop_adapters();
-        self.stop_keys(|_| true).await;
+        let servers = timeout(DRAIN_TIMEOUT, std::mem::take(&mut self.ports.servers).join_all());
+        let ((), _has_answered_all) = tokio::join!(self.stop_keys(|_| true), servers);
     }
 
     async fn stop_keys(&mut self, must_stop: impl Fn(&KeyConfig) -> bool) {
@@ -252,19 +298,6 @@ impl Signer {
         for (signer, closed) in leaving.collect::<JoinSet<_>>().join_all().await.into_iter().flatten() {
             self.process.background.spawn(async move { signer.give_back_until_gone(&closed).await });
         }
-    }
-}
-
-impl Adapters {
-    fn start(
-        section: &KeyConfig,
-        signer: &Arc<LeasedSigner>,
-        key: &Arc<SigningKey>,
-        mut tasks: JoinSet<()>,
-    ) -> Self {
-        let (stop, stopped) = watch::channel(false);
-        cometbft::start(section, signer, key, &stopped, &mut tasks);
-        Self { tasks, stop }
     }
 }
 

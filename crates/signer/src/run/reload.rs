@@ -1,109 +1,201 @@
-//! Changes the keys of a running signer. The other keys keep their connections and their leases.
+//! Changes the keys of a running signer, each by itself. The other keys keep their connections and their leases.
 //!
-//! A key that is removed only loses its validator nodes and its lease. Its signer stays until the process ends, and is
-//! used again if the key comes back: only it knows what the key signed in a reserved window.
+//! A key that is removed only loses its adapters and its lease. Its signer stays until the process ends, and is used
+//! again if the key comes back: only it knows what the key signed in a reserved window.
 
-use super::{Adapters, Signer};
-use crate::config::{KEYS_MAX, KeyConfig, KeyProtocol, SignerConfig};
-use crate::enroll::enroll_missing;
-use crate::open::{OpenKey, Sections, StartError, open_key, open_keys};
+use super::{Port, RunningKey, Signer};
+use crate::config::{ConfigError, KEYS_MAX, KeyConfig, SignerConfig, Taken};
+use crate::enroll::{EnrollError, enroll_missing};
+use crate::open::{
+    KeyFailures, OpenKey, Sections, StartError, has_watermark, open_here, open_key, open_whole,
+};
 use interlock_core::KeyName;
-use std::collections::BTreeMap;
-use std::error::Error;
-use tokio::task::JoinSet;
+use interlock_gate::watermark::{path_of, share_path_of};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::time::Instant;
+
+#[derive(Debug, thiserror::Error)]
+pub enum ReloadError {
+    #[error(transparent)]
+    Start(#[from] StartError),
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Enroll(#[from] EnrollError),
+    #[error("key {key}: restart needed for {setting}")]
+    RestartNeeded { key: KeyName, setting: &'static str },
+    #[error("the key runs, but would not start again: {0}")]
+    WouldNotStart(StartError),
+    #[error("key {key} runs, but would not start again: {} is gone", path.display())]
+    WatermarkGone { key: KeyName, path: PathBuf },
+    #[error("key {key} has a second local watermark as {other}: keep only the one that signed last")]
+    TwoWatermarks { key: KeyName, other: KeyName },
+    #[error("with its removed keys, this process would have more than {KEYS_MAX}: restart it")]
+    TooManyKeys,
+}
 
 impl Signer {
-    /// Makes the running keys match `sections`, and enrolls the new ones. `Err` is the reason why they could not be
-    /// read. After any error, the keys stay as they were, and the guard cluster shows the cause.
+    /// Makes the running keys match `sections`, and enrolls the new ones. A key with an error does not start, or keeps
+    /// its last good settings.
     ///
-    /// It blocks while new keys are opened, so call it outside the worker threads of the runtime.
-    pub async fn reload(&mut self, sections: Result<Vec<KeyConfig>, String>) -> Result<(), String> {
-        let reloaded = match sections {
-            Ok(sections) => self.change_keys(sections).await.map_err(|error| error.to_string()),
-            Err(problem) => Err(problem),
-        };
-        let error = reloaded.clone().err().map(|problem| format!("keys not reloaded: {problem}"));
-        let reporter = &self.keys[0].signer.health.reporter;
-        reporter.change(|report| std::mem::replace(&mut report.load_error, error) != report.load_error);
-        reloaded
-    }
+    /// It blocks while keys are opened, so call it outside the worker threads of the runtime.
+    pub async fn reload(&mut self, sections: &[KeyConfig]) -> KeyFailures<ReloadError> {
+        let mut failures = KeyFailures::new();
+        let mut wanted = BTreeMap::new();
+        for section in sections {
+            if wanted.insert(&section.name, section).is_some() {
+                let key = section.name.clone();
+                failures.push((key.clone(), ConfigError::DuplicateKey { key }.into()));
+            }
+        }
+        for key in &self.keys {
+            let checked = wanted.get(&key.section.name).map(|new| self.check_change(key, new, sections));
+            failures.extend(checked.and_then(Result::err).map(|error| (key.section.name.clone(), error)));
+        }
 
-    async fn change_keys(&mut self, keys: Vec<KeyConfig>) -> Result<(), Box<dyn Error>> {
-        let config = SignerConfig { keys, ..self.config.clone() };
-        config.check()?;
-        let mut wanted: BTreeMap<&KeyName, &KeyConfig> =
-            config.keys.iter().map(|key| (&key.name, key)).collect();
-        let new = self.new_sections(&wanted)?;
-        let opened = self.open_new(&new).await?;
-        // Nothing can fail from here on.
+        let failed: BTreeSet<KeyName> = failures.iter().map(|(name, _)| name.clone()).collect();
         self.stop_keys(|old| {
-            wanted.get(&old.name).is_none_or(|new| new.nodes != old.nodes || new.witness != old.witness)
+            let has_changed = |new: &&KeyConfig| new.nodes != old.nodes || new.witness != old.witness;
+            !failed.contains(&old.name) && wanted.get(&old.name).is_none_or(has_changed)
         })
         .await;
-        for key in self.keys.iter_mut().filter(|key| key.adapters.is_none()) {
-            let Some(section) = wanted.remove(&key.section.name) else { continue };
-            key.adapters = Some(Adapters::start(section, &key.signer, &self.connection_key, JoinSet::new()));
-            key.section = section.clone();
+        self.show_keys();
+
+        // Keys that ran here come first, so that a new key cannot take their validator nodes.
+        let mut whole: Vec<&KeyConfig> = sections.iter().filter(|it| !failed.contains(&it.name)).collect();
+        whole.sort_by_cached_key(|section| self.index_of(&section.name).is_none());
+        for section in whole {
+            if let Err(error) = self.start_key(section).await {
+                failures.push((section.name.clone(), error));
+            }
         }
-        for (to_start, parts) in opened.into_iter().map(OpenKey::into_parts) {
+        failures
+    }
+
+    /// Starts one key, unless it runs. It blocks like [`Self::reload`].
+    pub async fn start_key(&mut self, section: &KeyConfig) -> Result<(), ReloadError> {
+        let index = self.index_of(&section.name);
+        if index.is_some_and(|index| self.keys[index].adapters.is_some()) {
+            return Ok(());
+        }
+        self.config.check_key(section)?;
+        let mut taken = Taken::default();
+        self.active().map(|key| &key.section).chain([section]).try_for_each(|it| taken.add(it))?;
+
+        if let Some(index) = index {
+            let port = self.open_port(section).await?;
+            let key = &mut self.keys[index];
+            key.adapters = Some(port.connect(section, &key.signer));
+            key.section = section.clone();
+        } else {
+            let (to_start, parts) = self.open_new(section).await?.into_parts();
+            let port = self.open_port(section).await?;
             let signer = self.started.add(to_start, &mut self.process.background);
-            self.run_key(signer, parts, JoinSet::new());
+            self.run_key(signer, parts, port);
         }
         self.show_keys();
-        tracing::info!(keys = config.keys.len(), new = new.keys.len(), "keys reloaded");
         Ok(())
     }
 
-    /// The configuration of the keys that never ran here. It is an error if a change needs a new process.
-    fn new_sections(&self, wanted: &BTreeMap<&KeyName, &KeyConfig>) -> Result<SignerConfig, String> {
-        let mut new = wanted.clone();
-        let needs_restart = |name, what| Err(format!("key {name}: {what}: restart the signer"));
-        for old in self.keys.iter().map(|key| &key.section) {
-            match new.remove(&old.name) {
-                Some(section) if fixed_part(section) != fixed_part(old) => {
-                    return needs_restart(&old.name, "a reload changes only its nodes and its witness");
-                }
-                None if old.protocol != KeyProtocol::Cometbft => {
-                    return needs_restart(&old.name, "a reload removes only CometBFT keys");
-                }
-                _ => {}
-            }
-        }
-        if let Some(other) = new.values().find(|key| key.protocol != KeyProtocol::Cometbft) {
-            return needs_restart(&other.name, "a reload adds only CometBFT keys");
-        }
-        if self.keys.len() + new.len() > KEYS_MAX {
-            return Err(format!(
-                "with its removed keys, this process would have more than {KEYS_MAX}: restart it"
-            ));
-        }
-        Ok(SignerConfig { keys: new.into_values().cloned().collect(), ..self.config.clone() })
+    /// Lets the guard cluster show why keys are left out. `None`: none is.
+    pub fn report_load_error(&self, error: Option<String>) {
+        let reporter = &self.keys[0].signer.health.reporter;
+        reporter.change(|report| std::mem::replace(&mut report.load_error, error) != report.load_error);
     }
 
-    async fn open_new<'a>(&self, new: &'a SignerConfig) -> Result<Vec<OpenKey<'a>>, Box<dyn Error>> {
-        // Before the enrollment, which would give the watermark of a running key to a second section.
-        let mut sections = Sections::default();
-        self.keys.iter().try_for_each(|key| sections.add(&key.section.name, &key.signer.key))?;
-        new.keys.iter().try_for_each(|key| sections.add(&key.name, &*open_key(new, key)?))?;
-        let signer = &self.process.me.signer;
-        let pinned = self.process.guard.cluster();
-        enroll_missing(&*self.disk, new, signer, &self.process.leader, Some(pinned)).await?;
-        let opened = open_keys(&*self.disk, new, signer)?;
-        // Again, because a key file can change between two reads.
-        let mut sections = Sections::default();
-        self.keys.iter().try_for_each(|key| sections.add(&key.section.name, &key.signer.key))?;
-        for OpenKey { config, key, watermark, .. } in &opened {
-            sections.add(&config.name, key)?;
-            let found = watermark.cluster();
-            if found != pinned {
-                return Err(StartError::TwoClusters { key: config.name.clone(), pinned, found }.into());
+    async fn open_port(&mut self, section: &KeyConfig) -> Result<Port, StartError> {
+        self.ports.open(&*self.disk, &self.config, section, self.process.stop.subscribe()).await
+    }
+
+    fn index_of(&self, name: &KeyName) -> Option<usize> {
+        self.keys.iter().position(|key| key.section.name == *name)
+    }
+
+    /// Checks the `new` section of a key that ran here, among `all` new sections.
+    fn check_change(&self, key: &RunningKey, new: &KeyConfig, all: &[KeyConfig]) -> Result<(), ReloadError> {
+        self.config.check_key(new)?;
+        if let Some(setting) = needs_restart(&key.section, new) {
+            return Err(ReloadError::RestartNeeded { key: new.name.clone(), setting });
+        }
+        if new.nodes != key.section.nodes {
+            for other in all.iter().filter(|other| other.name != new.name) {
+                let mut taken = Taken::default();
+                taken.add(other)?;
+                taken.check(new)?;
             }
         }
-        Ok(opened)
+        self.check_files(key)
+    }
+
+    /// Whether the files of a running key would start it again.
+    fn check_files(
+        &self,
+        RunningKey { section, signer, stored, .. }: &RunningKey,
+    ) -> Result<(), ReloadError> {
+        let key = section.name.clone();
+        // A key store is not opened a second time, because many devices allow only one connection.
+        let is_in_store = stored.store_works().is_some() && !signer.is_split;
+        let found = if is_in_store { Ok(None) } else { open_here(&self.config, section) };
+        let found = found.map_err(ReloadError::WouldNotStart)?;
+        if let Some(other) = found.filter(|found| found.id() != signer.key.id()) {
+            let (place, public_key) = (section.place.to_string(), other.public_key().text());
+            return Err(ReloadError::WouldNotStart(StartError::WrongKey { key, place, public_key }));
+        }
+
+        // They are not read, because a write may be in progress.
+        let state_dir = &self.config.state_dir;
+        let shares = signer.is_split.then(|| share_path_of(state_dir, &key));
+        let mut watermarks = [path_of(state_dir, &key)].into_iter().chain(shares);
+        match watermarks.find(|path| self.disk.open(path).is_err()) {
+            Some(path) => Err(ReloadError::WatermarkGone { key, path }),
+            None => Ok(()),
+        }
+    }
+
+    async fn open_new<'a>(&self, section: &'a KeyConfig) -> Result<OpenKey<'a>, ReloadError> {
+        if self.keys.len() >= KEYS_MAX {
+            return Err(ReloadError::TooManyKeys);
+        }
+        let Self { disk, config, process, .. } = self;
+        let key = section.name.clone();
+        let pinned = process.guard.cluster();
+        let mut others = Sections::default();
+        self.keys.iter().try_for_each(|key| others.add(&key.section.name, &key.signer.key))?;
+
+        // A key that was configured at the start may have lost its watermark, so only an operator enrolls it (S6).
+        if config.keys.iter().all(|at_start| at_start.name != key) {
+            // Before the enrollment, which would give the watermark of a running key to a second section.
+            others.check(&key, &*open_key(config, section)?)?;
+            let alone = SignerConfig { keys: vec![section.clone()], ..config.clone() };
+            enroll_missing(&**disk, &alone, &process.me.signer, &process.leader, Some(pinned)).await?;
+        }
+
+        let until = Instant::now() + config.timing.key_store_timeout();
+        let opened = open_whole(&**disk, config, section, &process.me.signer, until, &others)?;
+        let mut idle =
+            config.keys.iter().map(|it| &it.name).filter(|it| **it != key && self.index_of(it).is_none());
+        if let Some(other) = idle.find(|other| has_watermark(&**disk, config, other, opened.key.id())) {
+            return Err(ReloadError::TwoWatermarks { key, other: other.clone() });
+        }
+        match opened.watermark.cluster() {
+            found if found == pinned => Ok(opened),
+            found => Err(StartError::TwoClusters { key, pinned, found }.into()),
+        }
     }
 }
 
-/// What the signer of a key is built from.
-fn fixed_part(key: &KeyConfig) -> impl PartialEq {
-    (key.chain(), key.place.to_string(), key.undecided, key.nodes.is_empty())
+/// The first changed setting that the signer of a key is built from.
+fn needs_restart(old: &KeyConfig, new: &KeyConfig) -> Option<&'static str> {
+    // Without `..`, so that a new setting does not compile until it is considered here.
+    let KeyConfig { name: _, chain_id, testnet_run, protocol, place, undecided, nodes, witness: _ } = old;
+    let changes = [
+        ("chain_id", *chain_id != new.chain_id),
+        ("testnet_run", *testnet_run != new.testnet_run),
+        ("protocol", *protocol != new.protocol),
+        ("key_file, public_key or [key.store]", format!("{place:?}") != format!("{:?}", new.place)),
+        ("undecided", *undecided != new.undecided),
+        ("its first or last [[key.node]]", nodes.is_empty() != new.nodes.is_empty()),
+    ];
+    changes.into_iter().find(|(_, has_changed)| *has_changed).map(|(setting, _)| setting)
 }

@@ -1,6 +1,7 @@
 //! The requests of bakers: parse, sign, render.
 
 use super::answer;
+use crate::adapter::served::Served;
 use crate::config::TezosConfig;
 use crate::health::Presence;
 use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
@@ -15,6 +16,8 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 
 /// A baker that asks for nothing for this long is gone. A small baker may have no rights for several minutes.
 const SILENCE_MAX: Duration = Duration::from_secs(600);
@@ -22,7 +25,7 @@ const SILENCE_MAX: Duration = Duration::from_secs(600);
 const AUTHENTICATION_PREFIX: [u8; 2] = [4, 1];
 
 pub(crate) struct BakerApi {
-    keys: Vec<BakersKey>,
+    keys: Served<BakersKey>,
     config: TezosConfig,
     /// Keys that must authenticate requests to sign. Empty: every client may sign.
     authorized: Vec<PublicKey>,
@@ -37,31 +40,31 @@ struct BakersKey {
 }
 
 impl BakerApi {
-    /// Serves the Tezos keys among these, in their order.
-    pub(crate) fn new<'a>(
-        signers: impl Iterator<Item = &'a Arc<LeasedSigner>>,
-        config: TezosConfig,
-        authorized: Vec<PublicKey>,
-    ) -> Self {
-        let key = |signer: &Arc<LeasedSigner>| {
-            let SchemeKey::Tezos(public_key) = *signer.key.public_key() else { return None };
-            let chain = parse_chain_id(signer.chain_id.as_str())?;
-            let presence = Presence::new(signer.health.clone(), SILENCE_MAX);
-            let address = public_key.address();
-            Some(BakersKey { signer: Arc::clone(signer), public_key, address, chain, presence })
-        };
-        Self { keys: signers.filter_map(key).collect(), config, authorized }
+    pub(crate) fn new(config: TezosConfig, authorized: Vec<PublicKey>) -> Self {
+        Self { keys: Served::new(), config, authorized }
     }
 
-    /// The presence of each key, in their order.
-    pub(crate) fn presences(&self) -> impl Iterator<Item = &Presence> {
-        self.keys.iter().map(|key| &key.presence)
+    /// Serves a Tezos key until `stop` is true.
+    pub(crate) fn add(
+        &self,
+        signer: &Arc<LeasedSigner>,
+        stop: watch::Receiver<bool>,
+        tasks: &mut JoinSet<()>,
+    ) {
+        let SchemeKey::Tezos(public_key) = *signer.key.public_key() else { return };
+        let Some(chain) = parse_chain_id(signer.chain_id.as_str()) else { return };
+        let presence = Presence::new(signer.health.clone(), SILENCE_MAX);
+        tasks.spawn(presence.follow());
+
+        let address = public_key.address();
+        let key = BakersKey { signer: Arc::clone(signer), public_key, address, chain, presence };
+        tasks.spawn(self.keys.add(&signer.name, key, stop));
     }
 
     /// The keys with this address: one for each chain.
-    fn keys(&self, address: &str) -> impl Iterator<Item = &BakersKey> {
+    fn keys(&self, address: &str) -> impl Iterator<Item = Arc<BakersKey>> {
         let address = address.parse().ok();
-        self.keys.iter().filter(move |key| Some(key.address) == address)
+        self.keys.matching(|key| Some(key.address) == address).into_iter()
     }
 
     fn authorized_keys(&self) -> Reply {
@@ -77,7 +80,8 @@ impl BakerApi {
             let text = "listing keys is not allowed: set allow_list_known_keys in [tezos]";
             return answer::error(StatusCode::FORBIDDEN, text);
         }
-        let addresses: BTreeSet<String> = self.keys.iter().map(|key| key.address.to_string()).collect();
+        let addresses: BTreeSet<String> =
+            self.keys.matching(|_| true).iter().map(|key| key.address.to_string()).collect();
         answer::found("known_keys", json!(addresses))
     }
 
@@ -173,7 +177,8 @@ impl Handler for BakerApi {
             (&Method::GET, ["known_keys"]) => self.known_keys(),
             (&Method::GET, ["keys", address]) => {
                 self.keys(address).for_each(|key| key.presence.note());
-                let found = |key: &BakersKey| answer::found("public_key", json!(key.public_key.to_string()));
+                let found =
+                    |key: Arc<BakersKey>| answer::found("public_key", json!(key.public_key.to_string()));
                 self.keys(address).next().map_or_else(answer::unknown_key, found)
             }
             (&Method::POST, ["keys", address]) => self.sign(address, &asked).await,

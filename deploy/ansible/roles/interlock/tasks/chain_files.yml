@@ -1,4 +1,4 @@
-# A signer with a wrong chain file cannot start again. So the command `interlock_check` first tries the new files, on a
+# A key with a wrong chain file cannot start again. So the command `interlock_check` first tries the new files, on a
 # copy of the configuration.
 - name: Write the chain files
   ansible.builtin.shell:

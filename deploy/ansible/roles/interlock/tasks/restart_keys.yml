@@ -1,4 +1,4 @@
-# A reload changes only CometBFT keys. For the others, the signer stops, enrolls the new keys, and starts again. The first such
+# A reload of 0.2.0 changes only CometBFT keys. For the others, the signer stops, enrolls the new keys, and starts again. The first such
 # key and its section in signer.toml are valid only together, so this comes before each other restart.
 - name: Look for changed Tezos and generic keys
   ansible.builtin.shell:
