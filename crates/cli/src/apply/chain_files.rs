@@ -1,30 +1,38 @@
 //! Writes the chain files of one signer from a keys file.
 
-use super::file::WantedKey;
+use super::file::{KeySection, WantedKey};
 use crate::error::CliError;
 use crate::input_file;
 use crate::new_files::{NewFile, replace_all};
 use interlock_command::error::CommandError;
-use interlock_signer::KeyConfig;
-use std::collections::BTreeMap;
+use interlock_command::signer::chain_dir;
+use interlock_signer::{KeyConfig, Taken};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 /// Only files that begin like this are ever deleted.
 pub(crate) const HEADER: &str = "# Written by `interlock apply`. Change the keys file instead.\n";
+/// The second line of a chain file begins like this, and names its keys file.
+const OWNER: &str = "# Keys file: ";
+/// A chain file without that line belongs to this keys file.
+const USUAL_OWNER: &str = "keys.toml";
 
-/// The text of each chain file of `signer`, by the name of its key. A key without `[key.on]` has none.
-pub(crate) fn render(keys: &[WantedKey], signer: &str) -> Result<BTreeMap<String, String>, String> {
-    let mut files = BTreeMap::new();
-    for section in keys.iter().map(|key| &key.section).filter(|section| !section.on.is_empty()) {
+/// Checks the result for each signer, as far as that needs none of its files.
+pub(super) fn check(keys: &[WantedKey]) -> Result<(), String> {
+    let signers: BTreeSet<&String> = keys.iter().flat_map(|key| key.section.on.keys()).collect();
+    signers.into_iter().try_for_each(|signer| sections(keys, signer).map(drop))
+}
+
+/// The checked `[[key]]` sections of `signer`, parsed and as they are written.
+fn sections(keys: &[WantedKey], signer: &str) -> Result<Vec<(KeyConfig, toml::Table)>, String> {
+    let mut sections = Vec::new();
+    for section in keys.iter().map(|key| &key.section) {
         let name = &section.name;
         if let Some(unknown) = section.on.keys().find(|on| !section.signers.contains(on)) {
             return Err(format!("key {name}: [key.on.{unknown}] is not for one of its signers"));
         }
-        if !section.signers.iter().any(|listed| listed == signer) {
-            continue;
-        }
+        let Some(mut table) = section.on.get(signer).cloned() else { continue };
         let wrong = |problem: &str| format!("key {name}: [key.on.{signer}]: {problem}");
-        let mut table = section.on.get(signer).ok_or_else(|| wrong("it is missing"))?.clone();
         let given = [
             ("name", Some(name.as_str().into())),
             ("chain_id", Some(section.chain_id.as_str().into())),
@@ -37,44 +45,119 @@ pub(crate) fn render(keys: &[WantedKey], signer: &str) -> Result<BTreeMap<String
             }
             table.extend(value.map(|value| (setting.to_owned(), value)));
         }
-        table.clone().try_into::<KeyConfig>().map_err(|error| wrong(error.message()))?;
-        let file = toml::Table::from_iter([("key".to_owned(), vec![table].into())]);
-        files.insert(name.clone(), format!("{HEADER}{file}"));
+        sections
+            .push((table.clone().try_into::<KeyConfig>().map_err(|error| wrong(error.message()))?, table));
     }
-    if files.is_empty() {
-        return Err(format!("no key has a section [key.on.{signer}]: correct --signer, or add one"));
+
+    let mut taken = Taken::default();
+    for (key, _) in &sections {
+        key.check().and_then(|()| taken.add(key)).map_err(|error| format!("[key.on.{signer}]: {error}"))?;
     }
-    Ok(files)
+    Ok(sections)
 }
 
-/// Makes `directory` match `files`, unless `check` is set. Returns the paths that differed.
-pub(super) fn write(
-    directory: &Path,
-    files: &BTreeMap<String, String>,
-    check: bool,
-) -> Result<Vec<PathBuf>, CliError> {
-    let failed = |path: &Path, source| CommandError::CannotWrite { path: path.to_owned(), source };
-    let mut ours = BTreeMap::new();
-    for entry in std::fs::read_dir(directory).map_err(|source| failed(directory, source))? {
-        let path = entry.map_err(|source| failed(directory, source))?.path();
-        let is_toml = path.extension().is_some_and(|extension| extension == "toml");
-        let text = is_toml.then(|| std::fs::read_to_string(&path).ok()).flatten();
-        ours.extend(text.filter(|text| text.starts_with(HEADER)).map(|text| (path, text)));
-    }
-    let mut new = Vec::new();
-    for (name, text) in files {
-        let path = directory.join(format!("{name}.toml"));
-        match ours.remove(&path) {
-            Some(old) if old == *text => {}
-            None if path.exists() => {
-                return Err(input_file::wrong(&path, &"`apply` did not write it: move it away"));
-            }
-            _ => new.push(NewFile { path, mode: 0o644, text }),
+/// The text of each chain file of `signer`, by the name of its key. A key without `[key.on]` has none.
+pub(crate) fn render(keys: &[WantedKey], signer: &str) -> Result<BTreeMap<String, String>, String> {
+    let sections = sections(keys, signer)?;
+    for KeySection { name, signers, on, .. } in keys.iter().map(|key| &key.section) {
+        if !on.is_empty() && !on.contains_key(signer) && signers.iter().any(|listed| listed == signer) {
+            return Err(format!("key {name}: [key.on.{signer}]: it is missing"));
         }
     }
-    if !check {
-        replace_all(directory, &new).map_err(|error| failed(directory, std::io::Error::other(error)))?;
-        ours.keys().try_for_each(|path| std::fs::remove_file(path).map_err(|source| failed(path, source)))?;
+    if sections.is_empty() {
+        return Err(format!("no key has a section [key.on.{signer}]: correct --signer, or add one"));
     }
-    Ok(new.into_iter().map(|file| file.path).chain(ours.into_keys()).collect())
+
+    let render = |(key, table): (KeyConfig, toml::Table)| {
+        let file = toml::Table::from_iter([("key".to_owned(), vec![table].into())]);
+        (key.name.to_string(), format!("{HEADER}{file}"))
+    };
+    Ok(sections.into_iter().map(render).collect())
+}
+
+/// The line that says that a chain file is from this keys file.
+fn owner_line(keys_file: &Path) -> String {
+    match keys_file.file_name().unwrap_or_default().to_string_lossy() {
+        name if name == USUAL_OWNER => String::new(),
+        name => format!("{OWNER}{}\n", name.escape_default()),
+    }
+}
+
+/// The result of [`render`], marked with its keys file.
+pub(crate) fn owned_by(keys_file: &Path, text: &str) -> String {
+    text.replacen(HEADER, &format!("{HEADER}{}", owner_line(keys_file)), 1)
+}
+
+/// The [`owner_line`] and the settings of a chain file. `None`: `apply` did not write it.
+fn parts_of(text: &str) -> Option<(&str, &str)> {
+    let rest = text.strip_prefix(HEADER)?;
+    Some(rest.split_at(if rest.starts_with(OWNER) { rest.find('\n')? + 1 } else { 0 }))
+}
+
+/// The chain files that differ from the keys file.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    pub(super) written: Vec<PathBuf>,
+    pub(super) deleted: Vec<PathBuf>,
+}
+
+/// Makes `directory` match the keys of `signer`, unless `check` is set. It deletes only files of this `keys_file`.
+pub(super) fn write(
+    directory: &Path,
+    (keys_file, keys): (&Path, &[WantedKey]),
+    signer: &str,
+    check: bool,
+) -> Result<Changes, CliError> {
+    let wrong = |problem: String| input_file::wrong(keys_file, &problem);
+    let failed = |path: &Path, source| CommandError::CannotWrite { path: path.to_owned(), source };
+    let files = render(keys, signer).map_err(wrong)?;
+    let mut found = BTreeMap::new();
+    for entry in std::fs::read_dir(directory).map_err(|source| failed(directory, source))? {
+        let path = entry.map_err(|source| failed(directory, source))?.path();
+        if chain_dir::is_chain_file(&path) {
+            found.insert(path.clone(), std::fs::read_to_string(&path).unwrap_or_default());
+        }
+    }
+
+    let mut changes = Changes::default();
+    let mut new = Vec::new();
+    for (name, text) in &files {
+        let path = directory.join(format!("{name}.toml"));
+        let old = found.remove(&path);
+        match old.as_deref().map(parts_of) {
+            Some(None) => return Err(input_file::wrong(&path, &"`apply` did not write it: move it away")),
+            // Another owner alone is no difference.
+            Some(Some((_, settings))) if Some(settings) == text.strip_prefix(HEADER) => {}
+            _ => changes.written.push(path.clone()),
+        }
+        let text = owned_by(keys_file, text);
+        if old.as_ref() != Some(&text) {
+            new.push((path, text));
+        }
+    }
+
+    let sections = sections(keys, signer).map_err(wrong)?;
+    let mut taken = Taken::default();
+    sections.iter().try_for_each(|(key, _)| taken.add(key)).map_err(|error| wrong(error.to_string()))?;
+    for (path, text) in found {
+        if parts_of(&text).is_some_and(|(owner, _)| owner == owner_line(keys_file)) {
+            changes.deleted.push(path);
+            continue;
+        }
+        // The signer reports a file that cannot be read, and it stops no other key.
+        for other in chain_dir::read(&path, directory).unwrap_or_default() {
+            taken.check(&other).map_err(|error| input_file::wrong(&path, &error))?;
+        }
+    }
+
+    if !check {
+        let new: Vec<_> =
+            new.iter().map(|(path, text)| NewFile { path: path.clone(), mode: 0o644, text }).collect();
+        replace_all(directory, &new).map_err(|error| failed(directory, std::io::Error::other(error)))?;
+        changes
+            .deleted
+            .iter()
+            .try_for_each(|path| std::fs::remove_file(path).map_err(|source| failed(path, source)))?;
+    }
+    Ok(changes)
 }

@@ -27,7 +27,8 @@ use std::path::Path;
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct KeysFile {
-    #[serde(default)]
+    /// No section can be appended to `key = []`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) key: Vec<KeySection>,
 }
 

@@ -62,11 +62,15 @@ pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
     reason(&args.reason)?;
     let wanted = file::read(path)?;
     let wrong = |problem| input_file::wrong(path, &problem);
+    chain_files::check(&wanted).map_err(wrong)?;
     if let (Some(signer), Some(directory)) = (&args.signer, &args.chain_dir) {
-        let files = chain_files::render(&wanted, signer).map_err(wrong)?;
-        let paths = chain_files::write(directory, &files, args.check)?;
-        let lines = |paths: &Vec<PathBuf>| paths.iter().map(|path| format!("{}\n", path.display())).collect();
-        output::show(args.output, &paths, lines)?;
+        let chain_files::Changes { written, deleted } =
+            chain_files::write(directory, (path, &wanted), signer, args.check)?;
+        let line = |path: &PathBuf| {
+            format!("{} {}\n", if deleted.contains(path) { "delete" } else { "write" }, path.display())
+        };
+        let paths = [written, deleted.clone()].concat();
+        output::show(args.output, &paths, |paths| paths.iter().map(line).collect())?;
         return remaining(if args.check { paths.len() } else { 0 });
     }
     let client = connect(&args.operator)?;

@@ -166,12 +166,15 @@ fn a_later_testnet_run_is_printed_and_reaches_its_signers() {
 fn chain_files_follow_the_keys_file_and_spare_other_files() {
     let on = "[key.on.alpha]\nkey_file = 'k.json'\nnode = [{ name = 'n', address = 'tcp://127.0.0.1:1' }]";
     let directory = tempfile::tempdir().unwrap();
-    let write = |text: &str, check| {
-        let files = chain_files::render(&parse(text).unwrap(), "alpha").unwrap();
-        chain_files::write(directory.path(), &files, check).map(|paths| paths.len())
+    let write_from = |file: &str, text: &str, check| {
+        let changes =
+            chain_files::write(directory.path(), (file.as_ref(), &parse(text).unwrap()), "alpha", check);
+        changes.map(|changes| changes.written.len() + changes.deleted.len())
     };
+    let write = |text: &str, check| write_from("keys.toml", text, check);
     let one = section(0, &["alpha"], on);
-    let two = one.clone() + &section(3, &["alpha"], on);
+    let other = section(3, &["alpha"], &on.replace(":1'", ":2'"));
+    let two = one.clone() + &other;
     std::fs::write(directory.path().join("k6.toml"), "# by hand").unwrap();
     assert_eq!(write(&two, true).unwrap(), 2);
     assert_eq!(write(&two, false).unwrap(), 2);
@@ -181,12 +184,23 @@ fn chain_files_follow_the_keys_file_and_spare_other_files() {
     let exists = ["k0.toml", "k3.toml", "k6.toml"].map(|name| directory.path().join(name).exists());
     assert_eq!(exists, [true, false, true]);
 
+    // A second keys file shares no validator node with the first one, and each deletes only its own chains.
+    write_from("test.toml", &section(3, &["alpha"], on), false).unwrap_err();
+    assert_eq!(write_from("test.toml", &other, false).unwrap(), 1);
+    assert_eq!(write(&one, false).unwrap(), 0);
+    assert_eq!(write_from("test.toml", &two, false).unwrap(), 0);
+    assert_eq!(write_from("test.toml", &other, false).unwrap(), 1);
+    assert!(!directory.path().join("k0.toml").exists());
+    assert_eq!(render_file(Vec::new()).unwrap(), "");
+
     for (text, cause) in [
         (section(0, &["alpha", "beta"], &on.replace("on.alpha", "on.beta")), "it is missing"),
         (section(0, &["beta"], on), "not for one of its signers"),
         (section(0, &["alpha"], &on.replace("key_file", "keyfile")), "unknown field `keyfile`"),
         (section(0, &["alpha"], &format!("{on}\nchain_id = 'x'")), "remove `chain_id`"),
         (section(0, &["alpha"], &format!("{on}\ntestnet_run = 1")), "remove `testnet_run`"),
+        (one + &section(3, &["alpha"], on), "both have a node"),
+        (section(0, &["alpha"], &format!("{on}\nwitness.wait_blocks = 500")), "wait_blocks is 500"),
         (section(0, &["alpha"], ""), "no key has a section"),
     ] {
         let error = chain_files::render(&parse(&text).unwrap(), "alpha").unwrap_err();

@@ -152,8 +152,12 @@ impl Plan {
         let applied = now.wanted.as_ref().map(|wanted| chain_files::render(wanted, name)).transpose()?;
         let (mut shares, mut cosigners) = (BTreeMap::new(), BTreeSet::new());
         for key in keys {
-            let content = match applied.as_ref().and_then(|files| files.get(&key.name)) {
-                Some(content) => content.clone(),
+            let content = match applied
+                .as_ref()
+                .and_then(|files| files.get(&key.name))
+                .zip(now.args.one.keys_file.as_ref())
+            {
+                Some((content, keys_file)) => chain_files::owned_by(keys_file, content),
                 None => like::chain_file(key, &now.like, (&model, name), &now.args.nodes)?.to_string(),
             };
             let file: Table = content.parse().map_err(|_| "a chain file is not TOML")?;
