@@ -7,6 +7,7 @@ use interlock_keystores::{
     AwsSecrets, AzureSecrets, CloudSecrets, CloudStore, GoogleSecrets, KeyFolder, Passwords,
 };
 use interlock_messages::ethereum::{ForkDate, Network};
+use std::collections::BTreeMap;
 
 const KEYS: &str = "[ethereum]\nkey_configurations = 'keys'\n";
 

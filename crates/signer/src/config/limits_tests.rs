@@ -1,6 +1,7 @@
 //! The limits of settings, and which settings fit together. Each check must reach every key, node and cosigner.
 
 use super::*;
+use std::collections::BTreeMap;
 
 const HEAD: &str =
     "state_dir = 'state'\nguard = []\ntls = { ca = 'ca.pem', cert = 'a.pem', key = 'a.key' }\n";

@@ -52,24 +52,24 @@ fn durable(disk: &SimDisk) -> SimDisk {
 #[test]
 fn a_noise_key_is_made_once_and_survives_a_power_cut() {
     let (disk, config) = (SimDisk::new(), over_noise());
-    noise_key::open(&disk, &plain()).unwrap();
+    noise_key::open(&disk, &plain(), &plain().keys).unwrap();
     assert_eq!(disk.contents(Path::new(NOISE_KEY)), None, "no node needs it");
-    let key = noise_key::open(&disk, &config).unwrap();
+    let key = noise_key::open(&disk, &config, &config.keys).unwrap();
     for _ in 0..2 {
         assert_eq!(noise_key::read(&durable(&disk), &config).unwrap().as_ref(), Some(&key));
-        assert_eq!(noise_key::open(&disk, &config).unwrap(), key);
+        assert_eq!(noise_key::open(&disk, &config, &config.keys).unwrap(), key);
     }
-    assert_ne!(noise_key::open(&SimDisk::new(), &config).unwrap(), key);
+    assert_ne!(noise_key::open(&SimDisk::new(), &config, &config.keys).unwrap(), key);
 }
 
 #[test]
 fn an_unfinished_noise_key_is_replaced_and_an_unreadable_one_is_not() {
     let (disk, config, path) = (SimDisk::new(), over_noise(), Path::new(NOISE_KEY));
     disk.create(path).unwrap().write_at(0, &[7; 31]).unwrap();
-    let key = noise_key::open(&disk, &config).unwrap();
+    let key = noise_key::open(&disk, &config, &config.keys).unwrap();
     assert_eq!(noise_key::read(&durable(&disk), &config).unwrap().as_ref(), Some(&key));
     disk.make_unreadable(path, 0..32);
-    noise_key::open(&disk, &config).unwrap_err();
+    noise_key::open(&disk, &config, &config.keys).unwrap_err();
     assert_eq!(disk.contents(path).unwrap(), key.as_bytes());
 }
 
@@ -78,7 +78,7 @@ fn a_noise_key_that_is_not_on_disk_is_not_used() {
     for operation in [Operation::Create, Operation::Write, Operation::SyncData, Operation::SyncDir] {
         let disk = SimDisk::new();
         disk.inject(Fault::from_now(operation, "", FaultKind::Io));
-        noise_key::open(&disk, &over_noise()).unwrap_err();
+        noise_key::open(&disk, &over_noise(), &over_noise().keys).unwrap_err();
     }
 }
 
