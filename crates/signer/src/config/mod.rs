@@ -173,7 +173,7 @@ impl TryFrom<KeyFields> for KeyConfig {
 }
 
 impl KeyConfig {
-    /// Checks this section by itself, without its files.
+    /// Checks this section alone, without its files.
     pub fn check(&self) -> Result<(), ConfigError> {
         witness::check(self)?;
         match self.protocol {

@@ -1,4 +1,4 @@
-//! Opens each key by itself, so that it fails alone. A start and a reload use the same steps.
+//! Opens each key separately, so that it fails alone. A start and a reload use the same steps.
 
 use super::known_keys::{note, recall};
 use super::{OpenKey, Sections, StartError, open, open_shares};

@@ -1,4 +1,4 @@
-//! Changes the keys of a running signer, each by itself. The other keys keep their connections and their leases.
+//! Changes the keys of a running signer, one by one. The other keys keep their connections and their leases.
 //!
 //! A key that is removed only loses its adapters and its lease. Its signer stays until the process ends, and is used
 //! again if the key comes back: only it knows what the key signed in a reserved window.
