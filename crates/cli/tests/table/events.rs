@@ -31,13 +31,16 @@ impl World {
         }
     }
 
+    /// An older leader may report problems that do not exist.
     fn upgrade(&mut self, outcome: Outcome) {
+        self.signs(Outcome::Signs);
         self.files.program = PROGRAM.into();
         for id in 1..=3 {
             self.nodes.remove(&id).unwrap().terminate(DEADLINE).unwrap();
             self.start_nodes();
-            self.is_well();
+            self.signs(Outcome::Signs);
         }
+        self.is_well();
         for index in self.running() {
             self.machines[index].stop();
             self.signs(outcome);

@@ -68,8 +68,11 @@ rows! {
 }
 
 fn run(kind: Kind, mode: Mode, events: &[Event]) {
-    let mut world = World::start(kind, mode, events.contains(&Event::Upgrade));
-    world.is_well();
+    let is_old = events.contains(&Event::Upgrade);
+    let mut world = World::start(kind, mode, is_old);
+    if !is_old {
+        world.is_well();
+    }
     for event in events {
         eprintln!("{kind:?}, {mode:?}: {event:?}");
         world.meet(*event, outcome(kind, mode, *event));
