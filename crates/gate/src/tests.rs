@@ -91,6 +91,19 @@ fn pending(key: &Key, message: &Arc<BftMessage>) -> Pending {
     open(&enrolled(key), key).begin(Arc::clone(message)).unwrap()
 }
 
+#[test]
+fn only_the_attempt_that_wrote_a_mark_can_withdraw_it() {
+    for attempts in [1, 2] {
+        let ours = key(1);
+        let disk = enrolled(&ours);
+        let mut watermark = open(&disk, &ours);
+        let mut begun: Vec<Pending> =
+            (0..attempts).map(|_| watermark.begin(vote(5, 1, 100)).unwrap()).collect();
+        watermark.withdraw(begun.pop().unwrap()).unwrap();
+        assert_eq!(open(&disk, &ours).begin(vote(5, 2, 100)).is_ok(), attempts == 1);
+    }
+}
+
 #[tokio::test]
 async fn a_permit_signs_its_own_message_with_the_approved_time_and_no_other() {
     let ours = key(1);

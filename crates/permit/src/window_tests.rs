@@ -47,7 +47,9 @@ fn prevote(height: u64, payload: u8) -> Intent {
 
 fn open() -> Window {
     let mut window = Window::new(CLUSTER, KEY, me());
-    window.open(Reservation::new(&asked(), reserved()).unwrap()).unwrap();
+    let reservation = Reservation::new(&asked(), reserved()).unwrap();
+    assert!(window.accepts(&reservation));
+    window.open(reservation).unwrap();
     window
 }
 
@@ -104,7 +106,7 @@ fn a_closed_window_gives_no_permit_and_is_not_opened_again() {
     window.permit(&prevote(10, 1)).unwrap().unwrap();
     let closed = window.close(Epoch(4));
     assert!(closed.had_window());
-    let given = closed.give_back.unwrap();
+    let given = give_back(&closed).unwrap();
     assert!(given.is_at_least(&reserved().watermark) && given.height() == 10);
     assert!(window.permit(&prevote(10, 1)).is_none());
     let late = Reservation::new(&asked(), reserved()).unwrap();

@@ -115,6 +115,66 @@ fn a_stored_report_and_the_ancestors_outlast_another_restore() {
     assert!(matches!(world.lift(&[ALPHA, BETA]), Err(Denial::ReportUnconfirmed { .. })));
 }
 
+#[test]
+fn a_signer_that_is_removed_during_the_quarantine_still_reports() {
+    let mut world = Restored::keeping(COMETBFT);
+    let expected_version = world.record().version;
+    world.act(Action::SetSigners { expected_version, signers: vec![signer(ALPHA)], reason: reason("") });
+    world.report(GAMMA, floor(120));
+    assert_eq!(world.record().reach_height(), 100, "a stranger raises nothing");
+    world.report(BETA, floor(130));
+    assert_eq!(world.record().reach_height(), 130);
+}
+
+#[test]
+fn a_watermark_disproves_that_a_key_is_new_before_and_after_it_is_added() {
+    let without_keys = |world: &mut Restored| {
+        world.machine.state = Machine::new().state.restored_with(
+            RESTORED,
+            &reason("lost"),
+            Findings { rules: 8, ..Findings::default() },
+        );
+    };
+    let mut world = Restored::keeping(LATE);
+    without_keys(&mut world);
+    world.report(ALPHA, floor(500));
+    assert!(matches!(
+        world.add_late(OldCluster::NeverNamed),
+        Verdict::Denied(Denial::SeenInOldCluster { .. })
+    ));
+    world.add_late(OldCluster::Covered);
+    assert!(matches!(world.lift(&[ALPHA, BETA]), Err(Denial::ReportUnconfirmed { .. })));
+
+    without_keys(&mut world);
+    world.finish(ALPHA);
+    world.finish(BETA);
+    world.add_late(OldCluster::Never);
+    assert!(world.is_active());
+    world.report(ALPHA, floor(0));
+    assert!(!world.is_active(), "beta may have the key in another state directory too");
+}
+
+#[test]
+fn a_skipped_key_keeps_what_is_known_and_needs_a_history() {
+    let mut world = Restored::keeping(COMETBFT);
+    let findings =
+        Findings { skipped_keys: [(key_id(COMETBFT), vec![floor(150)])].into(), ..Findings::default() };
+    world.machine.state = world.machine.state.restored_with(ClusterId([9; 16]), &reason("again"), findings);
+    assert_eq!(world.record().reach_height(), 150);
+    assert!(matches!(world.lift(&[ALPHA, BETA]), Err(Denial::OldHistoryMissing { .. })));
+}
+
+#[test]
+fn a_stored_lift_ends_if_the_last_report_leaves_the_history_missing() {
+    let mut world = Restored::keeping(COMETBFT);
+    world.lift(&[]).unwrap();
+    world.report(ALPHA, floor(120));
+    world.act(Action::Report { signer: signer(BETA), claim: None, clusters: Vec::new() });
+    world.import(130);
+    world.report(ALPHA, floor(120));
+    assert!(!world.is_active(), "the operator must lift it again");
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 200, failure_persistence: None, ..ProptestConfig::default() })]
 
