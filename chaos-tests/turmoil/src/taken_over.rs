@@ -10,6 +10,7 @@ use std::rc::Rc;
 const HOST: &str = "thief";
 /// How long the thief acts in each role, ms.
 const ROLE_MS: u64 = 1_500;
+const TURNS_MAX: usize = 5;
 /// The limit that `docs/spec/rules.md` promises: this many heights, and one more for each `HEIGHT_MS`.
 const HEIGHTS_SAVED: u64 = 100;
 const HEIGHT_MS: u64 = 60;
@@ -28,11 +29,16 @@ impl World<'_> {
         self.sim.host(HOST, move || thief::run(Rc::clone(&of_host)));
         let signers = |from| (from..self.plan.signers).map(signer_name).collect();
         let (others, all) = (signers(1), signers(0));
-        let lease = Order::Failover { key: key.clone(), to: Some(name), force: true };
-        for order in [lease, Order::SetSigners { key: key.clone(), signers: others }] {
+        self.step_until(ROLE_MS, |_, _| false)?;
+        // Its acts are random, so one turn as the holder may bring no vote.
+        for _ in 0..TURNS_MAX {
+            self.operator.order(Order::Failover { key: key.clone(), to: Some(name.clone()), force: true });
             self.step_until(ROLE_MS, |_, _| false)?;
-            self.operator.order(order);
+            if machine.loot.borrow().signed_votes > 0 {
+                break;
+            }
         }
+        self.operator.order(Order::SetSigners { key: key.clone(), signers: others });
         self.step_until(ROLE_MS, |_, _| false)?;
         self.sim.crash(HOST);
         let loot = machine.loot.take();
