@@ -288,6 +288,10 @@ async fn no_order_of_calls_signs_two_attestations_for_one_target_or_one_that_the
     let opened = validators::Journal::open(Arc::new(disk.clone()), root, Arc::downgrade(&lock), start_writer);
     let watermarks = SharedWatermarks::from(opened.unwrap());
     assert!(watermarks.get(ours.id()).is_none(), "only an enrolled key has a watermark");
+    watermarks.raise(ours.id(), Default::default()).await.unwrap();
+    let on_disk = crate::watermark::read_watermarks(&disk, root).unwrap();
+    assert_eq!(watermarks.enrolled(), [on_disk[0].key]);
+
     let mut held = Vec::new();
     let mut blocks = BTreeMap::new();
     for round in 0..60 {

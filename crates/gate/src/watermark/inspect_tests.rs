@@ -186,3 +186,30 @@ fn a_copy_of_a_journal_is_read_under_any_name() {
     let error = read_watermarks(&disk, copy).unwrap_err().to_string();
     assert!(error.contains("cut short"), "{error}");
 }
+
+#[test]
+fn a_generic_watermark_gives_its_floor_its_payload_and_only_the_clusters_that_are_certain() {
+    let (disk, state) = (SimDisk::new(), Path::new("/"));
+    let (cluster, payload) = (ClusterId([1; 16]), Digest([1; 32]));
+    let new = NewWatermark {
+        signer: SignerId::parse("alpha").unwrap(),
+        cluster,
+        key: KeyId([4; 32]),
+        floor_height: 5,
+        approved: Some(Mark::generic([7, 0, 3], payload)),
+        protocol: interlock_core::Protocol::Generic,
+    };
+    Watermark::create(&disk, state, &name(), new).unwrap();
+    let found = read_watermark(&disk, &path_of(state, &name())).unwrap();
+    let claim = GenericClaim { floor_height: Some(5), newest: Some([7, 0, 3]), pending: Some(payload) };
+    assert_eq!((found.claim, found.clusters), (Claim::Generic(claim), vec![cluster]));
+
+    // An older release lists no clusters. After its `--repin`, the first one is unknown.
+    for (may_have_signed_height, expected) in [(Some(0), vec![cluster]), (Some(7), vec![]), (None, vec![])] {
+        let record = read_file(&disk, &found.file).unwrap();
+        assert_eq!(
+            Record { clusters: Vec::new(), may_have_signed_height, ..record }.known_clusters(),
+            expected
+        );
+    }
+}

@@ -270,3 +270,19 @@ fn a_compacted_file_that_does_not_get_its_name_stops_all_writes() {
         assert_eq!(durable(&disk), [0, failed, 0]);
     }
 }
+
+#[test]
+fn a_copy_that_ends_inside_the_part_which_a_lost_write_added_is_cut_short() {
+    let expected = ExpectedLength { sizes: SMALL, end: 20_000, has_grown: false };
+    let lengths = [19_999, 20_000, 20_001, 24_191, 24_192];
+    let are_cut = lengths.map(|length| expected.is_cut_short(length, 16_000, Cut::IsAnError));
+    assert_eq!(are_cut, [true, false, true, true, false]);
+}
+
+#[test]
+fn a_journal_that_cannot_be_opened_is_not_replaced() {
+    let disk = SimDisk::new();
+    Journal::create(&disk, path(), &Records::new()).unwrap();
+    disk.inject(Fault { once: true, ..Fault::from_now(Operation::Open, "journal", FaultKind::Io) });
+    Journal::create(&disk, path(), &Records::new()).unwrap_err();
+}
