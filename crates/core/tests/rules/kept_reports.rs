@@ -3,7 +3,7 @@
 use super::*;
 use crate::build::{CLUSTER, chain};
 use interlock_core::generic::{GenericClaim, GenericIntent};
-use interlock_core::{ChainIdentity, Digest, State};
+use interlock_core::{ChainIdentity, Digest, HeldShare, LocalHistory, State};
 use proptest::prelude::*;
 use std::num::NonZeroU32;
 
@@ -173,6 +173,58 @@ fn a_stored_lift_ends_if_the_last_report_leaves_the_history_missing() {
     world.import(130);
     world.report(ALPHA, floor(120));
     assert!(!world.is_active(), "the operator must lift it again");
+}
+
+#[test]
+fn a_report_above_the_source_of_an_unknown_key_is_kept() {
+    for (height, is_covered) in [(200, true), (201, false)] {
+        let findings = Findings {
+            rules: 8,
+            unknown_keys: [(key_id(LATE), floor(200))].into(),
+            watermarks: vec![(key_id(LATE), signer(ALPHA))],
+            ..Findings::default()
+        };
+        let mut world = Restored { machine: Machine::new(), key: LATE };
+        world.machine.state = world.machine.state.restored_with(RESTORED, &reason("lost"), findings);
+        assert!(matches!(world.report(ALPHA, floor(height)), Verdict::Changed { .. }));
+        world.add_late(OldCluster::Covered);
+        assert_eq!(world.machine.state.book().unconfirmed_jump(key_id(LATE)).is_none(), is_covered);
+    }
+}
+
+#[test]
+fn one_signer_raises_a_split_key_only_before_the_lift() {
+    for (is_lifted, height) in [(false, 5_000), (true, 100)] {
+        let mut world = Restored::keeping(COMETBFT);
+        for by in [ALPHA, BETA] {
+            let share =
+                Some(HeldShare { threshold: 2, id: u16::from(by) + 1, public_half: Digest([by; 32]) });
+            world.act(Action::SetShare { signer: signer(by), share });
+        }
+        if is_lifted {
+            world.lift(&[ALPHA, BETA]).unwrap();
+        }
+        assert!(matches!(world.report(ALPHA, floor(5_000)), Verdict::Changed { .. }));
+        assert!(matches!(world.report(ALPHA, floor(5_000)), Verdict::AlreadyDone { .. }));
+        assert_eq!((world.record().reach_height(), world.is_active()), (height, false));
+    }
+}
+
+#[test]
+fn the_files_of_one_directory_count_together() {
+    let mut history = LocalHistory { claim: floor(5), clusters: vec![CLUSTER] };
+    history.join(&LocalHistory { claim: floor(9), clusters: vec![RESTORED] });
+    assert_eq!(history, LocalHistory { claim: floor(9), clusters: vec![CLUSTER, RESTORED] });
+    history.join(&LocalHistory { claim: floor(7), clusters: Vec::new() });
+    assert_eq!(history, LocalHistory { claim: floor(9), clusters: Vec::new() });
+}
+
+#[test]
+fn an_unconfirmed_jump_is_in_each_snapshot() {
+    let mut findings = Findings::default();
+    findings.jumps.add_key(key_id(COMETBFT), floor(50_000));
+    let state = State::from_bytes(&Restored::under_rules_8(findings).machine.state.to_bytes()).unwrap();
+    assert_eq!(state.book().unconfirmed_jump(key_id(COMETBFT)), Some(&floor(50_000)));
 }
 
 proptest! {
