@@ -8,6 +8,7 @@ pub mod error;
 pub mod logging;
 pub mod output;
 pub mod position;
+pub mod service;
 pub mod shutdown;
 pub mod signer;
 pub mod web3signer;

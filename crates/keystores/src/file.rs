@@ -12,7 +12,6 @@ use ed25519_dalek::SigningKey;
 use interlock_core::text::word;
 use interlock_document as document;
 use interlock_gate::{MlDsaKey, SchemeKey, SecretKey};
-use interlock_host::credentials;
 use interlock_shares::{Share, WholeKey};
 use k256::ecdsa;
 use serde::Deserialize;
@@ -63,8 +62,8 @@ pub enum KeyFileError {
 pub struct KeyFile(pub PathBuf);
 
 impl StoreFields for KeyFile {
-    fn resolve_paths(&mut self, directory: &Path) {
-        self.0 = credentials::resolve(directory, &self.0);
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        vec![&mut self.0]
     }
 
     fn open(&self) -> Result<Opened, KeyError> {

@@ -10,12 +10,11 @@ use crypto_secretbox::aead::{Aead as _, KeyInit as _};
 use crypto_secretbox::{Nonce, XSalsa20Poly1305};
 use interlock_document as document;
 use interlock_gate::{BakingKey, SecretKey};
-use interlock_host::credentials;
 use interlock_messages::tezos::SecretKeyText;
 use serde::Deserialize;
 use sha2::Sha512;
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use zeroize::Zeroizing;
 
 /// How Octez stretches passwords. The file does not say it.
@@ -54,10 +53,8 @@ struct NamedKey {
 }
 
 impl StoreFields for OctezKey {
-    fn resolve_paths(&mut self, directory: &Path) {
-        for path in [&mut self.file].into_iter().chain(&mut self.password_file) {
-            *path = credentials::resolve(directory, path);
-        }
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        [&mut self.file].into_iter().chain(&mut self.password_file).collect()
     }
 
     fn open(&self) -> Result<Opened, KeyError> {

@@ -5,15 +5,23 @@
 use super::file::KeyFile;
 use super::{KeyError, Opened};
 use interlock_gate::{SchemeKey, StoreError};
+use interlock_host::credentials;
 use serde::Deserialize;
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The settings of one type of key store. They are parsed when the configuration is read. Their text names the store in
 /// errors: "the key store pkcs11, token validators, key val".
 pub(crate) trait StoreFields: fmt::Debug + fmt::Display {
-    fn resolve_paths(&mut self, directory: &Path);
+    /// Each setting that names a file.
+    fn paths(&mut self) -> Vec<&mut PathBuf>;
+
+    fn resolve_paths(&mut self, directory: &Path) {
+        for path in self.paths() {
+            *path = credentials::resolve(directory, path);
+        }
+    }
 
     /// Reads a private key into memory, or prepares its key store. Waits only for files: a [`super::KeyStore`] connects
     /// at the first request.
@@ -43,7 +51,9 @@ pub struct Token {
 pub struct ProgramKey(pub SchemeKey);
 
 impl StoreFields for ProgramKey {
-    fn resolve_paths(&mut self, _: &Path) {}
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        Vec::new()
+    }
 
     fn open(&self) -> Result<Opened, KeyError> {
         let source = StoreError::Declined("only that program signs with it".to_owned());
@@ -74,12 +84,11 @@ macro_rules! stores {
                 }
             }
 
-            /// Makes relative paths start in `directory`, the folder of the configuration file.
-            pub fn resolve_paths(&mut self, directory: &Path) {
+            fn fields_mut(&mut self) -> &mut dyn StoreFields {
                 match self {
-                    Self::File(fields) => fields.resolve_paths(directory),
-                    Self::Program(_) => {}
-                    $($(#[$attribute])* Self::$kind(fields) => fields.resolve_paths(directory),)*
+                    Self::File(fields) => fields,
+                    Self::Program(fields) => fields,
+                    $($(#[$attribute])* Self::$kind(fields) => fields,)*
                 }
             }
         }
@@ -100,6 +109,16 @@ stores! {
 }
 
 impl KeyPlace {
+    /// Makes relative paths start in `directory`, the folder of the configuration file.
+    pub fn resolve_paths(&mut self, directory: &Path) {
+        self.fields_mut().resolve_paths(directory);
+    }
+
+    /// The files that these settings name.
+    pub fn files(&self) -> Vec<PathBuf> {
+        self.clone().fields_mut().paths().into_iter().map(std::mem::take).collect()
+    }
+
     /// What will stop the key later, if these settings stay.
     pub fn warning(&self) -> Option<String> {
         self.fields().warning()

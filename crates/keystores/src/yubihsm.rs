@@ -4,10 +4,9 @@ use super::credential::read_secret;
 use super::place::StoreFields;
 use super::{KeyError, KeyStore, Opened};
 use interlock_gate::{SchemeKey, StoreError};
-use interlock_host::credentials;
 use k256::ecdsa::Signature;
 use serde::Deserialize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use yubihsm::asymmetric::Algorithm;
 use yubihsm::client::{Error, ErrorKind};
@@ -80,8 +79,8 @@ impl TryFrom<String> for ConnectorAddress {
 }
 
 impl StoreFields for YubihsmKey {
-    fn resolve_paths(&mut self, directory: &Path) {
-        self.auth.password_file = credentials::resolve(directory, &self.auth.password_file);
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        vec![&mut self.auth.password_file]
     }
 
     fn open(&self) -> Result<Opened, KeyError> {
@@ -251,6 +250,7 @@ mod tests {
     use super::*;
     use crate::credential::tests::secret_file;
     use interlock_gate::SecretKey;
+    use std::path::Path;
     use yubihsm::{Capability, Domain};
 
     const FIELDS: &str = r#"

@@ -78,6 +78,7 @@ pub struct Start<'a> {
 #[derive(Debug)]
 pub struct Started {
     pub sessions: Sessions,
+    pub reporter: Reporter,
     pub lost: Arc<watch::Sender<Option<WatermarkLost>>>,
     /// Never empty.
     boards: Arc<interlock_host::Mutex<Vec<KeyBoard>>>,
@@ -91,7 +92,7 @@ pub struct Started {
 }
 
 impl Start<'_> {
-    /// Returns the signers in the order of `keys`, and adds their tasks to `background`.
+    /// Returns the signers in the order of `keys`. The caller runs [`Started::follow_drains`] for each.
     pub fn run(
         self,
         disk: &dyn Disk,
@@ -117,6 +118,7 @@ impl Start<'_> {
                 health,
                 reporter.sender(),
             ),
+            reporter,
             lost: Arc::default(),
             boards: Arc::clone(&probe.boards),
             disk: Arc::clone(&probe.stopwatch),
@@ -128,32 +130,43 @@ impl Start<'_> {
             signature_log,
         };
         background.spawn(probe.run());
-        let start = |(key, board)| started.start(key, board, background);
+        let start = |(key, board)| started.start(key, board);
         let signers = keys.into_iter().zip(boards).map(start).collect();
         Ok((started, signers))
     }
 }
 
 impl Started {
-    /// Starts a key that never ran in this process. A second signer for one key would not know what the first one
-    /// signed in its reserved window.
-    pub fn add(&self, key: KeyToStart, background: &mut JoinSet<()>) -> Arc<LeasedSigner> {
-        assert!(self.sessions.view(key.key.id()).is_none(), "a key starts once in a process");
+    /// Starts one more key. If it ran here before, its lease and its signer must be gone. A second signer for one key
+    /// would not know what the first one signed in its reserved window.
+    pub fn add(&self, key: KeyToStart) -> Arc<LeasedSigner> {
+        let id = key.key.id();
         let mut boards = self.boards.lock();
-        let board = boards[0].another(key.key.id());
+        if let Some(board) = boards.iter().find(|board| board.is_of(id)) {
+            board.reopen();
+            return self.start(key, board.clone());
+        }
+
+        let board = boards[0].another(id);
         boards.push(board.clone());
-        self.sessions.add_key(key.key.id());
-        self.start(key, board, background)
+        self.sessions.add_key(id);
+        self.start(key, board)
     }
 
-    fn start(&self, key: KeyToStart, board: KeyBoard, background: &mut JoinSet<()>) -> Arc<LeasedSigner> {
+    /// The task that each signer needs.
+    pub fn follow_drains(&self, signer: &Arc<LeasedSigner>) -> impl Future<Output = ()> + use<> {
+        let orders =
+            self.sessions.drain(signer.key.id()).expect("every key given to the sessions can be drained");
+        Arc::clone(signer).follow_drains(orders)
+    }
+
+    fn start(&self, key: KeyToStart, board: KeyBoard) -> Arc<LeasedSigner> {
         let KeyToStart { name, chain_id, key, watermark, is_split, has_nodes, undecided } = key;
         let view = self.sessions.view(key.id()).expect("a view exists for every key given to the sessions");
-        let orders = self.sessions.drain(key.id()).expect("every key given to the sessions can be drained");
         self.sessions.take_trials(key.id(), board.trial(Arc::clone(&self.disk)));
         let window = Window::new(self.guard.cluster(), key.id(), self.me.clone());
         let protocol = key.protocol();
-        let signer = Arc::new(LeasedSigner {
+        Arc::new(LeasedSigner {
             name,
             protocol,
             chain_id,
@@ -173,8 +186,6 @@ impl Started {
             timing: self.timing.of(protocol),
             undecided,
             state_lock: Weak::clone(&self.state_lock),
-        });
-        background.spawn(Arc::clone(&signer).follow_drains(orders));
-        signer
+        })
     }
 }

@@ -13,6 +13,7 @@ use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_command::error::{CommandError, Failure as _};
 use interlock_command::logging::args::ExportArgs;
 use interlock_command::logging::{self, LogFormat};
+use interlock_command::service::{as_service_user, notify_ready};
 use interlock_command::shutdown::{end_within, survive_hangup, wait_for_shutdown};
 use interlock_node::{NodeConfig, TestWebhookError};
 use interlock_proto::Role;
@@ -135,6 +136,7 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     let mut node = Box::pin(interlock_node::start(config)).await.map_err(at_start)?;
     let runs = format!("node {node_id} runs: peers on {}, clients on {}", node.peers, node.clients);
     logging::note(args.log_format, &runs);
+    notify_ready();
     let reason = tokio::select! {
         Err(stopped) = node.stopped() => Err(CliError::caused(stop_code(&stopped), "the node stopped", stopped)),
         reason = wait_for_shutdown(args.end_with_stdin) => reason.map_err(|error| CommandError::Signals(error).into()),
@@ -184,6 +186,10 @@ pub(crate) fn read(path: &Path) -> Result<(ConfigFile, NodeConfig), CliError> {
 
 /// Makes all checks that a start makes before it opens the data directory. Returns a summary for people.
 pub(crate) fn check(path: &Path) -> Result<String, CliError> {
+    as_service_user(path, &read(path)?.1.data_dir, || check_start(path))
+}
+
+fn check_start(path: &Path) -> Result<String, CliError> {
     let (file, config) = read(path)?;
     if !config.member.is_empty() {
         config.check_members().map_err(|error| file.wrong(error.to_string()))?;

@@ -11,6 +11,8 @@ use serde_json::json;
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::net::UnixDatagram;
+use std::process::{Command, Stdio};
 
 const KEYS: [&str; 3] = ["baker", "comet", "own"];
 
@@ -158,6 +160,11 @@ fn whatever_is_wrong_with_one_key_the_others_sign() {
                 0,
                 "{file}"
             );
+            for check in ["config check --signer alpha.toml", "doctor --offline --signer alpha.toml"] {
+                // `config check` also runs before the enrollment.
+                let passes = check.starts_with("config") && file.starts_with("state");
+                assert_eq!(fleet.guard.scratch.run(check).code == 0, passes, "{check}: {file}");
+            }
             assert!(fleet.reload().contains(&name), "{file}");
             if !file.starts_with("state") {
                 fleet.sign_except("");
@@ -214,6 +221,19 @@ fn a_reload_applies_a_change_or_names_it() {
         ("alpha.toml", "'state'", "'other'", "state_dir"),
         ("alpha.toml", "[tezos]", "[timing]\nhold_ms = 700\n[tezos]", "timing"),
         ("alpha.toml", "[tezos]", "[tezos]\nallow_list_known_keys = true", "tezos"),
+        ("alpha.toml", "state_dir", "region = 'fra'\nstate_dir", "region"),
+        ("alpha.toml", "ca.pem", "./ca.pem", "tls"),
+        ("alpha.toml", "[tezos]", "[listen]\nplain_http = true\n[tezos]", "listen"),
+        ("alpha.toml", "[tezos]", "[metrics]\ntoken_file = 't'\n[tezos]", "metrics"),
+        ("alpha.toml", "[tezos]", "[[cosigner]]\nname = 'b'\naddress = '127.0.0.1:1'\n[tezos]", "cosigner"),
+        ("alpha.toml", "[generic]\nlisten = '127.0.0.1", "[generic]\nlisten = '127.0.0.2", "generic"),
+        (
+            "chains/comet.toml",
+            "key_file = 'comet.json'",
+            "store = { kind = 'pkcs8', file = 'f', passphrase_file = 'p' }",
+            "key_file",
+        ),
+        ("chains/comet.toml", "key_file", "testnet_run = 1\nkey_file", "testnet_run"),
         ("chains/comet.toml", CHAIN, "chain-2", "chain_id"),
         ("chains/comet.toml", "key_file", "undecided = 'ask_again'\nkey_file", "undecided"),
         ("chains/own.toml", "0303", "0404", "key_file, public_key"),
@@ -234,4 +254,100 @@ fn a_reload_applies_a_change_or_names_it() {
         fleet.reload();
     }
     fleet.sign_except("");
+}
+
+#[test]
+fn files_that_would_not_start_a_running_key_are_reported_without_a_reload() {
+    let mut fleet = Fleet::start();
+    // The report names the first key that would fail.
+    let damages = [
+        ("state/own.watermark", "own.toml"),
+        ("comet.json", "comet.toml"),
+        ("chains/baker.toml", "baker.toml"),
+    ];
+    for (file, name) in damages {
+        fleet.rename(file, name);
+        fleet.reports(Some(&format!("files changed: {name}")));
+    }
+    fleet.sign_except("own");
+
+    damages.into_iter().for_each(|(file, name)| fleet.rename(name, file));
+    fleet.reports(None);
+}
+
+#[test]
+fn a_removed_key_is_closed_and_comes_back_only_with_its_watermark() {
+    let mut fleet = Fleet::start();
+    let descriptors = format!("/proc/{}/fd", fleet.signer.as_ref().unwrap().id());
+    let is_open = |file: &str| {
+        let mut all = fs::read_dir(&descriptors).unwrap().filter_map(|it| it.ok()?.path().read_link().ok());
+        all.any(|path| path.ends_with(file))
+    };
+    for key in KEYS {
+        let (chain_file, watermark) = (format!("chains/{key}.toml"), format!("state/{key}.watermark"));
+        fleet.sign_except("");
+        assert!(is_open(&watermark));
+        fleet.rename(&chain_file, "removed");
+        fleet.reload();
+        until("the key to be closed", || !is_open(&watermark));
+
+        fleet.rename("removed", &chain_file);
+        fleet.rename(&watermark, "lost");
+        assert!(fleet.reload().contains("watermark"));
+        assert!(!fleet.guard.scratch.path(&watermark).exists());
+        fleet.rename("lost", &watermark);
+        assert!(fleet.reload().contains("keys reloaded"));
+    }
+    fleet.sign_except("");
+}
+
+#[test]
+fn each_check_sees_the_files_as_the_user_of_the_service_does() {
+    if !rustix::process::geteuid().is_root() {
+        return interlock_testkit::skip("only root can give files to another user");
+    }
+    let fleet = Fleet::start();
+    let give = |user: &str, file: &str| {
+        assert!(
+            Command::new("chown")
+                .args(["-R", user])
+                .arg(fleet.guard.scratch.path(file))
+                .status()
+                .unwrap()
+                .success()
+        );
+    };
+    for file in
+        ["alpha.log", "comet.json", "chains/own.toml", "state/baker.watermark", "pki/signer-alpha.key"]
+    {
+        give("7400:7400", "");
+        give("0:0", file);
+        fs::set_permissions(fleet.guard.scratch.path(file), fs::Permissions::from_mode(0o600)).unwrap();
+        for check in
+            ["config check --signer", "doctor --offline --signer", "signer doctor --offline --config"]
+        {
+            let ended = fleet.guard.scratch.run(&format!("{check} alpha.toml"));
+            let is_named = ended.code != 0 && (ended.stdout + &ended.stderr).contains(file);
+            assert_eq!(is_named, file != "alpha.log", "{check}: {file}");
+        }
+    }
+}
+
+#[test]
+fn each_service_says_that_it_is_ready_without_the_other() {
+    let mut fleet = Fleet::start();
+    (fleet.signer, fleet.guard.node) = (None, None);
+    let path = fleet.guard.scratch.path("notify");
+    let socket = UnixDatagram::bind(&path).unwrap();
+    socket.set_nonblocking(true).unwrap();
+    for (role, file) in [("signer", "alpha.toml"), ("node", "node.toml")] {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_interlock"));
+        command.args([role, "start", "--end-with-stdin", "--config"]).arg(fleet.guard.scratch.path(file));
+        let mut service = command.env("NOTIFY_SOCKET", &path).stdin(Stdio::piped()).spawn().unwrap();
+
+        let mut message = [0; 16];
+        until("the message to systemd", || socket.recv(&mut message).is_ok());
+        assert!(message.starts_with(b"READY=1"));
+        assert!(service.wait().unwrap().success());
+    }
 }

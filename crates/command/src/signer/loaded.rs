@@ -1,6 +1,7 @@
 //! Keeps a running signer in step with its files: starts each key that is whole, reloads, and reports the rest.
 
 use super::chain_dir::{self, OF_SETUP};
+use super::file_watch::FileWatch;
 use crate::config::{ConfigError, ConfigFile};
 use crate::error::start::at_start;
 use crate::error::{CommandError, Failure as _};
@@ -24,6 +25,9 @@ pub(super) struct Loaded {
     /// The last good content of each file. `signer.toml` comes first.
     files: Vec<(PathBuf, Vec<KeyConfig>)>,
     problems: Vec<Problem>,
+    /// Why running keys would not start again, if files have changed since the last reload.
+    unloaded: Vec<String>,
+    watch: FileWatch,
     /// The first words of each report.
     title: &'static str,
 }
@@ -56,6 +60,8 @@ impl Loaded {
             had_chains: false,
             files: Vec::new(),
             problems: Vec::new(),
+            unloaded: Vec::new(),
+            watch: FileWatch::default(),
             title: "keys not started",
         };
         let config = loaded.read()?;
@@ -68,10 +74,12 @@ impl Loaded {
     /// Reloads at each of the `hangups`, until the signer must end.
     pub(super) async fn follow(mut self, signer: &mut Signer, mut hangups: Signal) -> CommandError {
         loop {
-            let has_retries = self.problems.iter().any(|problem| problem.retried.is_some());
+            let has_retries =
+                signer.has_keys_to_close() || self.problems.iter().any(|problem| problem.retried.is_some());
             tokio::select! {
                 lost = signer.lost() => return CommandError::SignerStopped(lost),
                 Some(()) = hangups.recv() => self.reload(signer).await,
+                () = self.watch.changed() => self.check_restart(signer),
                 () = tokio::time::sleep(RETRY_AFTER), if has_retries => self.retry(signer).await,
             }
         }
@@ -80,6 +88,7 @@ impl Loaded {
     async fn reload(&mut self, signer: &mut Signer) {
         self.title = "keys not reloaded";
         self.problems.clear();
+        self.unloaded.clear();
         let read = self.compare_settings().and_then(|()| self.has_chain_dir.then(|| self.read()).transpose());
         let config = read.unwrap_or_else(|error| {
             self.problems.push(Problem::of(&error));
@@ -97,7 +106,35 @@ impl Loaded {
         }
     }
 
+    /// Reports what a new process would make of the changed files. It applies nothing.
+    fn check_restart(&mut self, signer: &Signer) {
+        let found = self.find_restart_problems(signer);
+        let found = found.unwrap_or_else(|error| vec![format!("the signer would not start again: {error}")]);
+        for text in found.iter().filter(|text| !self.unloaded.contains(text)) {
+            tracing::warn!("files changed: {text}");
+        }
+        self.unloaded = found;
+        self.report(signer);
+    }
+
+    fn find_restart_problems(&mut self, signer: &Signer) -> Result<Vec<String>, ConfigError> {
+        let (file, mut config) = ConfigFile::read::<SignerConfig>(&self.path)?;
+        config.resolve_paths(file.directory());
+        let mut paths = chain_dir::list(&file, config.chain_dir.as_deref())?;
+        for path in &paths {
+            // A wrong file matters here only if a running key needs it.
+            config.keys.extend(chain_dir::read(path, file.directory()).unwrap_or_default());
+        }
+        paths.push(self.path.clone());
+        self.watch = FileWatch::new(&config, file.directory(), paths);
+
+        config.check_shared().map_err(|error| file.wrong(error.to_string()))?;
+        let failures = signer.check_restart(&config).into_iter();
+        Ok(failures.map(|(key, error)| format!("{}: {error}", self.files_of(&key).join(" and "))).collect())
+    }
+
     async fn retry(&mut self, signer: &mut Signer) {
+        signer.close_stopped_keys().await;
         let due = self.problems.extract_if(.., |problem| problem.retried.is_some());
         let mut due: BTreeSet<KeyName> = due.filter_map(|problem| problem.retried).collect();
         for section in self.sections().into_iter().filter(|section| due.remove(&section.name)) {
@@ -135,6 +172,8 @@ impl Loaded {
 
         config.keys = files.iter().flat_map(|(_, sections)| sections.clone()).collect();
         config.check_key_count().map_err(|error| file.wrong(error.to_string()))?;
+        self.watch =
+            FileWatch::new(&config, file.directory(), files.iter().map(|(path, _)| path.clone()).collect());
         self.files = files;
         Ok(config)
     }
@@ -156,10 +195,14 @@ impl Loaded {
         Ok(())
     }
 
+    /// The names of the files that had this key at the last reload.
+    fn files_of(&self, key: &KeyName) -> Vec<String> {
+        let files = self.files.iter().filter(|(_, sections)| sections.iter().any(|it| it.name == *key));
+        files.map(|(path, _)| path.file_name().unwrap_or_default().to_string_lossy().into_owned()).collect()
+    }
+
     fn add_failure(&mut self, key: KeyName, error: ReloadError) {
-        let files = self.files.iter().filter(|(_, sections)| sections.iter().any(|it| it.name == key));
-        let files: Vec<_> =
-            files.map(|(path, _)| path.file_name().unwrap_or_default().to_string_lossy()).collect();
+        let files = self.files_of(&key);
         let text = format!("{}: {error}", files.join(" and "));
         let may_pass = files.len() == 1
             && match error {
@@ -189,7 +232,7 @@ impl Loaded {
 
     fn report(&self, signer: &Signer) {
         signer.report_load_error(match &self.problems[..] {
-            [] => None,
+            [] => self.unloaded.first().map(|first| format!("files changed: {first}")),
             [only] => Some(format!("{}: {}", self.title, only.text)),
             all @ [first, ..] => {
                 Some(format!("{}: the log has {} causes, first {}", self.title, all.len(), first.text))

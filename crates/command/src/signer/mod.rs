@@ -3,6 +3,7 @@
 pub mod args;
 pub mod chain_dir;
 mod doctor;
+mod file_watch;
 mod loaded;
 mod refused;
 
@@ -13,6 +14,7 @@ use crate::error::start::at_start;
 use crate::logging::{self, LogFormat};
 use crate::output;
 use crate::position::PositionView;
+use crate::service::{as_service_user, notify_ready};
 use crate::shutdown::{survive_hangup, wait_for_shutdown};
 use args::{SignerCommand, SignerEnrollArgs, SignerStartArgs};
 use interlock_client::Channels;
@@ -142,6 +144,7 @@ pub(crate) async fn run_signer(
     logging::start_exporting(log_format, &args.export, "interlock-signer", &instance)?;
     let run = async |channels: Channels, lost: Pin<&mut dyn Future<Output = CommandError>>| {
         let _following = JoinSet::from_iter([guard_list::follow(path.to_owned(), channels)]);
+        notify_ready();
         // If a write of a watermark failed, this process never signs with that key again. So it ends, and the service
         // manager starts a new one.
         let (reason, ended) = tokio::select! {
@@ -221,8 +224,13 @@ pub(crate) fn check_files(file: &ConfigFile, config: &SignerConfig) -> Result<()
     Ok(())
 }
 
-/// Makes all checks that a start makes before it opens the state directory. Returns a summary for people.
+/// Makes the checks of a start, as the user of the service. Returns a summary for people.
 pub fn check(path: &Path) -> Result<String, CommandError> {
+    let (_, config) = read_unchecked(path)?;
+    as_service_user(path, &config.state_dir, || check_start(path))
+}
+
+fn check_start(path: &Path) -> Result<String, CommandError> {
     let (file, config) = read(path)?;
     let identity = check_identity(path, &config.tls, &[Role::Signer])?;
     if config.ethereum.is_some() {

@@ -15,13 +15,12 @@ use api::{endpoint, error_type, explain, is_label, is_throttling, of_profile};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_gate::{SchemeKey, StoreError};
-use interlock_host::credentials;
 use interlock_http::{StatusCode, Target};
 use k256::ecdsa;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use signature::{Credentials, Endpoint};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// The longest message that the service signs.
 const MESSAGE_BYTES_MAX: usize = 4_096;
@@ -108,9 +107,10 @@ fn region_and_endpoint(arn: &str) -> Result<(String, Option<String>), String> {
 }
 
 impl StoreFields for AwsKey {
-    fn resolve_paths(&mut self, directory: &Path) {
-        if let Source::File { path, .. } = &mut self.source {
-            *path = credentials::resolve(directory, path);
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        match &mut self.source {
+            Source::File { path, .. } => vec![path],
+            _ => Vec::new(),
         }
     }
 

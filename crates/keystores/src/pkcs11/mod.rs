@@ -18,11 +18,10 @@ use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHan
 use cryptoki::session::Session;
 use cryptoki::slot::{Slot, TokenInfo};
 use interlock_gate::{SchemeKey, StoreError};
-use interlock_host::credentials;
 use module::{InUse, Module};
 use serde::Deserialize;
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use zeroize::Zeroizing;
 
 /// Older clients of Luna HSMs have their own numbers for Ed25519 keys and signatures, `CKK_EC_EDWARDS` and `CKM_EDDSA`.
@@ -107,11 +106,12 @@ impl fmt::Display for Pkcs11Key {
 }
 
 impl StoreFields for Pkcs11Key {
-    fn resolve_paths(&mut self, directory: &Path) {
-        self.module = directory.join(&self.module);
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        let mut paths = vec![&mut self.module];
         if let Pin::File(file) = &mut self.pin {
-            *file = credentials::resolve(directory, file);
+            paths.push(file);
         }
+        paths
     }
 
     fn open(&self) -> Result<Opened, KeyError> {

@@ -9,6 +9,7 @@ use cryptoki::types::AuthPin;
 use interlock_testkit::software;
 use std::env;
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
 const CONFIGURATION: &str = "SOFTHSM2_CONF";

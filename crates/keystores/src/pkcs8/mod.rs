@@ -10,7 +10,6 @@ use super::{KeyError, Opened};
 use ed25519_dalek::SigningKey;
 use interlock_core::text::word;
 use interlock_gate::SecretKey;
-use interlock_host::credentials;
 use k256::pkcs8::EncodePrivateKey as _;
 use pkcs8::pkcs5::pbes2::{Kdf, Parameters};
 use pkcs8::pkcs5::scrypt;
@@ -49,10 +48,8 @@ pub struct Pkcs8Key {
 }
 
 impl StoreFields for Pkcs8Key {
-    fn resolve_paths(&mut self, directory: &Path) {
-        for path in [&mut self.file, &mut self.passphrase_file] {
-            *path = credentials::resolve(directory, path);
-        }
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        vec![&mut self.file, &mut self.passphrase_file]
     }
 
     fn open(&self) -> Result<Opened, KeyError> {

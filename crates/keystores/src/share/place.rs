@@ -4,9 +4,8 @@ use super::give::SplitKey;
 use super::offline::read_share;
 use crate::place::StoreFields;
 use crate::{KeyError, Opened};
-use interlock_host::credentials;
 use serde::Deserialize;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// A share file, in the format of Horcrux.
@@ -20,8 +19,8 @@ pub struct ShareFile {
 }
 
 impl StoreFields for ShareFile {
-    fn resolve_paths(&mut self, directory: &Path) {
-        self.file = credentials::resolve(directory, &self.file);
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        vec![&mut self.file]
     }
 
     fn open(&self) -> Result<Opened, KeyError> {

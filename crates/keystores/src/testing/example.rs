@@ -7,7 +7,7 @@ use ed25519_dalek::SigningKey;
 use interlock_gate::{SchemeKey, SecretKey, StoreError};
 use serde::Deserialize;
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// `[key.store]` with `kind = "example"`.
@@ -26,8 +26,8 @@ impl fmt::Display for Example {
 }
 
 impl StoreFields for Example {
-    fn resolve_paths(&mut self, directory: &Path) {
-        self.mood_file = directory.join(&self.mood_file);
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
+        vec![&mut self.mood_file]
     }
 
     fn open(&self) -> Result<Opened, KeyError> {

@@ -13,7 +13,6 @@ use super::{KeyError, KeyStore, Opened};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_gate::{SchemeKey, StoreError};
-use interlock_host::credentials;
 use interlock_http::header::{HeaderName, HeaderValue};
 use interlock_http::{ClientCertificate, Request, Settings, StatusCode, Target, secret_header};
 use serde::Deserialize;
@@ -21,7 +20,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 pub(super) const TOKEN: HeaderName = HeaderName::from_static("x-vault-token");
 const NAMESPACE: HeaderName = HeaderName::from_static("x-vault-namespace");
@@ -99,11 +98,9 @@ impl TryFrom<Fields> for VaultKey {
 }
 
 impl StoreFields for VaultKey {
-    fn resolve_paths(&mut self, directory: &Path) {
+    fn paths(&mut self) -> Vec<&mut PathBuf> {
         let client = self.client.iter_mut().flat_map(|(certificate, key)| [certificate, key]);
-        for path in self.token_file.iter_mut().chain(&mut self.ca_file).chain(client) {
-            *path = credentials::resolve(directory, path);
-        }
+        self.token_file.iter_mut().chain(&mut self.ca_file).chain(client).collect()
     }
 
     fn open(&self) -> Result<Opened, KeyError> {

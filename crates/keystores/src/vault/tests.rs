@@ -15,6 +15,7 @@ use interlock_client::fake_guard::Pki;
 use interlock_client::unix_seconds;
 use interlock_core::ChainIdentity;
 use interlock_proto::Role;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use std::time::SystemTime;

@@ -20,7 +20,7 @@ pub use reporter::Reporter;
 use interlock_client::KeyHealth;
 use interlock_core::cometbft::Position;
 use interlock_core::{Epoch, KeyId, KeyName};
-use interlock_health::{Fault, Shares};
+use interlock_health::{Fault, KeyReport, Shares};
 use interlock_proto::HolderSignature;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicIsize, Ordering};
@@ -101,6 +101,26 @@ impl KeyBoard {
         };
         new.set_fault(&new.faults.disk, self.faults.disk.load(Ordering::Acquire));
         new
+    }
+
+    pub(crate) fn is_of(&self, key: KeyId) -> bool {
+        self.key == key
+    }
+
+    /// Reports that this process no longer has the key, and lets go of its key store.
+    pub fn close(&self) {
+        *self.timings.store.lock() = None;
+        self.token_expires(None);
+        self.chain(ChainHealth::default());
+        self.reporter.change_key(self.key, |report| *report = KeyReport::default());
+        self.faults.absent.store(true, Ordering::Release);
+        self.set_fault(&self.faults.key_store, true);
+    }
+
+    pub(crate) fn reopen(&self) {
+        let was_closed = self.faults.absent.swap(false, Ordering::AcqRel);
+        assert!(was_closed, "a key has one signer in a process");
+        self.set_fault(&self.faults.key_store, false);
     }
 
     fn change(&self, change: impl FnOnce(&mut KeyHealth)) {

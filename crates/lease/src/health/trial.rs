@@ -9,7 +9,7 @@ use interlock_host::{Mutex, Stopwatch};
 use interlock_proto::{short_millis, v1};
 use std::fmt;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -23,7 +23,7 @@ type StoreTimer = Box<dyn Fn() -> Measuring<Option<Duration>> + Send + Sync>;
 pub(super) struct Timings {
     pace: Mutex<Pace>,
     /// Empty for a key in memory, or in a program.
-    store: OnceLock<StoreTimer>,
+    pub(super) store: Mutex<Option<StoreTimer>>,
 }
 
 impl fmt::Debug for Timings {
@@ -34,8 +34,8 @@ impl fmt::Debug for Timings {
 
 impl Timings {
     async fn signature_time(&self) -> Duration {
-        let Some(timer) = self.store.get() else { return Duration::ZERO };
-        timeout(TRIAL_PART_MAX, timer()).await.ok().flatten().unwrap_or(TRIAL_PART_MAX)
+        let Some(timing) = self.store.lock().as_ref().map(|timer| timer()) else { return Duration::ZERO };
+        timeout(TRIAL_PART_MAX, timing).await.ok().flatten().unwrap_or(TRIAL_PART_MAX)
     }
 }
 
@@ -53,7 +53,7 @@ impl KeyBoard {
 
     /// Lets trials measure the key store.
     pub fn time_store_with(&self, timer: StoreTimer) {
-        self.timings.store.get_or_init(|| timer);
+        *self.timings.store.lock() = Some(timer);
     }
 
     pub(crate) fn trial(&self, disk: Arc<Stopwatch>) -> Box<dyn Trial> {

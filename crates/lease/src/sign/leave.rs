@@ -8,7 +8,7 @@ use super::leased::LeasedSigner;
 use super::signing_state::SigningState;
 use interlock_client::{Closed, DrainOrder, ReleaseOutcome, ReserveOutcome};
 use interlock_core::{Epoch, Rule};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -23,6 +23,11 @@ impl LeasedSigner {
     pub fn lease(&self) -> Option<Epoch> {
         let view = self.view.borrow();
         view.as_ref().filter(|view| view.holder.as_ref() == Some(&self.me)).map(|view| view.epoch)
+    }
+
+    /// It is alive while anything can write the local watermark.
+    pub fn watermark_use(&self) -> Weak<dyn Send + Sync> {
+        Arc::<tokio::sync::Mutex<SigningState>>::downgrade(&self.state)
     }
 
     /// Carries out drain orders, until no more can come.

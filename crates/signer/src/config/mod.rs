@@ -314,7 +314,7 @@ impl SignerConfig {
     }
 
     /// Checks one key, and the sections that it needs.
-    pub(crate) fn check_key(&self, key: &KeyConfig) -> Result<(), ConfigError> {
+    pub fn check_key(&self, key: &KeyConfig) -> Result<(), ConfigError> {
         key.check()?;
         if key.protocol == KeyProtocol::Tezos {
             self.baker_section()?.check()?;
@@ -330,7 +330,7 @@ impl SignerConfig {
     }
 
     /// Checks the settings without which no key starts.
-    pub(crate) fn check_shared(&self) -> Result<(), ConfigError> {
+    pub fn check_shared(&self) -> Result<(), ConfigError> {
         check_region(self.region.as_deref())?;
         self.listen.check()?;
         Ok(self.timing.check()?)

@@ -65,7 +65,7 @@ impl Finding {
         Self { severity: Severity::Warning, ..Self::wrong(check, about, message, fix) }
     }
 
-    fn wrong(check: &'static str, about: impl ToString, message: impl ToString, fix: &str) -> Self {
+    pub fn wrong(check: &'static str, about: impl ToString, message: impl ToString, fix: &str) -> Self {
         let about = about.to_string();
         Self { severity: Severity::Wrong, check, about, message: message.to_string(), fix: fix.to_owned() }
     }

@@ -1,9 +1,12 @@
 //! Opens what a start needs. Enrollment, the doctor and `interlock config check` use the same code.
 
+mod check;
 mod keys;
 pub(crate) mod known_keys;
 pub(crate) mod noise_key;
 
+pub(crate) use check::check_files;
+pub use check::check_start;
 pub use interlock_lease::start::StateDirError;
 pub(crate) use interlock_lease::start::lock_state_dir;
 pub use keys::KeyFailures;
@@ -109,15 +112,6 @@ pub(crate) fn open_key(config: &SignerConfig, key: &KeyConfig) -> Result<StoredK
     open_private_key(config, key, None).map_err(|source| StartError::Key { key: key.name.clone(), source })
 }
 
-/// Opens a key only if it is on this machine, like [`StoredKey::open_here`].
-pub(crate) fn open_here(config: &SignerConfig, key: &KeyConfig) -> Result<Option<StoredKey>, StartError> {
-    let opened = match &key.place {
-        KeyPlace::Program(_) => open_private_key(config, key, None).map(Some),
-        place => StoredKey::open_here(place, &key.chain()),
-    };
-    opened.map_err(|source| StartError::Key { key: key.name.clone(), source })
-}
-
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], StartError> {
     let mut bytes = [0; N];
     getrandom::fill(&mut bytes).map_err(StartError::Random)?;
@@ -138,25 +132,6 @@ pub(crate) fn check_process(config: &SignerConfig) -> Result<(), StartError> {
     let (tls, _) = open_certificate(config)?;
     Channels::new(&config.guards, &tls)?;
     open_token(config).map(drop)
-}
-
-/// Checks everything that a start needs on this machine outside its state directory, with the same code. It does not
-/// contact key stores. Returns the number of keys in them. Call it inside a tokio runtime.
-///
-/// # Errors
-/// As [`crate::Signer::start`].
-pub fn check_start(config: &SignerConfig) -> Result<usize, StartError> {
-    config.check()?;
-    check_process(config)?;
-    open_baker_https(config)?;
-    let (mut sections, mut in_stores) = (Sections::default(), 0);
-    for key in &config.keys {
-        match open_here(config, key)? {
-            Some(opened) => sections.add(&key.name, &opened)?,
-            None => in_stores += 1,
-        }
-    }
-    Ok(in_stores)
 }
 
 /// The `[[key]]` sections of a configuration, by key. Each section has its own local watermark and its own window. So

@@ -1,6 +1,7 @@
 //! Starts a signer from its parts, and stops it in order.
 
 mod bakers;
+mod close;
 mod leased_keys;
 mod page;
 mod ports;
@@ -19,8 +20,9 @@ use crate::config::{KeyConfig, SignerConfig};
 use crate::health::WatermarkLost;
 use crate::open::{self, KeyFailures, KeyParts, StartError, one_cluster, open_keys, open_private_key};
 use crate::sign::LeasedSigner;
+use close::WatermarkUses;
 use interlock_client::{Channels, Closed};
-use interlock_core::Holder;
+use interlock_core::{Holder, KeyName};
 use interlock_disk::{Disk, RealDisk};
 use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_keystores::{StoredKey, keep_token};
@@ -28,9 +30,10 @@ use interlock_lease::start::{Start, Started};
 use leased_keys::LeasedKeys;
 use ports::{Adapters, Port, Ports};
 use split_keys::Cosigning;
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -50,8 +53,9 @@ pub struct Signer {
     disk: Arc<dyn Disk>,
     /// As it was at the start. `keys` has the present sections.
     config: SignerConfig,
-    /// Each key that ever ran in this process.
     keys: Vec<RunningKey>,
+    /// The keys that ran here, and were removed.
+    closed: BTreeMap<KeyName, WatermarkUses>,
     /// The keys that health and metrics show.
     shown: watch::Sender<Vec<Arc<LeasedSigner>>>,
     started: Started,
@@ -68,6 +72,8 @@ struct RunningKey {
     stored: StoredKey,
     /// `None`: a reload has removed the key.
     adapters: Option<Adapters>,
+    tasks: JoinSet<()>,
+    watermark_uses: WatermarkUses,
 }
 
 /// Which keys must start, so that the signer does.
@@ -164,7 +170,7 @@ impl Signer {
         let shown = watch::Sender::new(signers.clone());
         let page = LeasedKeys {
             signers: shown.subscribe(),
-            reporter: signers[0].health.reporter.clone(),
+            reporter: started.reporter.clone(),
             metrics: Arc::clone(&signers[0].metrics.all),
             sessions: started.sessions.open(),
             cosigning: cosigning.clone(),
@@ -172,8 +178,9 @@ impl Signer {
         process.serve_page(config, page);
 
         let config = config.clone();
-        let (keys, lost_at) = Default::default();
-        let mut signer = Self { disk, config, keys, shown, started, cosigning, ports, lost_at, process };
+        let (keys, closed, lost_at) = Default::default();
+        let mut signer =
+            Self { disk, config, keys, closed, shown, started, cosigning, ports, lost_at, process };
         for ((leased, parts), port) in signers.into_iter().zip(parts).zip(key_ports) {
             signer.run_key(leased, parts, port);
         }
@@ -184,22 +191,30 @@ impl Signer {
     /// Starts the tasks of a key.
     fn run_key(&mut self, signer: Arc<LeasedSigner>, parts: KeyParts, port: Port) {
         let KeyParts { section, stored, shares } = parts;
-        let background = &mut self.process.background;
+        let mut tasks = JoinSet::from_iter([self.started.follow_drains(&signer)]);
         if let Some(works) = stored.store_works() {
-            background.spawn(signer.health.clone().follow_store(works));
+            tasks.spawn(signer.health.clone().follow_store(works));
             let store = stored.clone();
             signer.health.time_store_with(Box::new(move || Box::pin(store.clone().signature_time())));
             let board = signer.health.clone();
-            background.spawn(keep_token(signer.name.clone(), section.place.clone(), move |at| {
+            tasks.spawn(keep_token(signer.name.clone(), section.place.clone(), move |at| {
                 board.token_expires(at)
             }));
         }
         if !signer.has_nodes {
             signer.health.set_cosigner_only();
         }
-        self.cosigning.connect(&signer, &stored, shares, self.started.sessions.open(), background);
+
+        let shares = shares.map(|watermark| Arc::new(Mutex::new(watermark)));
+        let mut watermark_uses = vec![signer.watermark_use()];
+        if let Some(shares) = &shares {
+            watermark_uses.push(Arc::<Mutex<Watermark>>::downgrade(shares));
+        }
+        self.cosigning.connect(&signer, &stored, shares, self.started.sessions.open(), &mut tasks);
+
+        self.closed.remove(&section.name);
         let adapters = Some(port.connect(&section, &signer));
-        self.keys.push(RunningKey { section, signer, stored, adapters });
+        self.keys.push(RunningKey { section, signer, stored, adapters, tasks, watermark_uses });
     }
 
     /// The keys that no reload has removed.

@@ -1,16 +1,12 @@
 //! Changes the keys of a running signer, one by one. The other keys keep their connections and their leases.
-//!
-//! A key that is removed only loses its adapters and its lease. Its signer stays until the process ends, and is used
-//! again if the key comes back: only it knows what the key signed in a reserved window.
 
 use super::{Port, RunningKey, Signer};
 use crate::config::{ConfigError, KEYS_MAX, KeyConfig, SignerConfig, Taken};
 use crate::enroll::{EnrollError, enroll_missing};
 use crate::open::{
-    KeyFailures, OpenKey, Sections, StartError, has_watermark, open_here, open_key, open_whole,
+    KeyFailures, OpenKey, Sections, StartError, check_files, has_watermark, open_key, open_whole,
 };
 use interlock_core::KeyName;
-use interlock_gate::watermark::{path_of, share_path_of};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::Instant;
@@ -29,6 +25,10 @@ pub enum ReloadError {
     WouldNotStart(StartError),
     #[error("key {key} runs, but would not start again: {} is gone", path.display())]
     WatermarkGone { key: KeyName, path: PathBuf },
+    #[error("key {key} runs, but would not start again: no valid file has it. To remove it, reload")]
+    SectionGone { key: KeyName },
+    #[error("a write of the removed key {key} has not ended: check the disk, and reload")]
+    StillClosing { key: KeyName },
     #[error("key {key} has a second local watermark as {other}: keep only the one that signed last")]
     TwoWatermarks { key: KeyName, other: KeyName },
     #[error("with its removed keys, this process would have more than {KEYS_MAX}: restart it")]
@@ -41,6 +41,7 @@ impl Signer {
     ///
     /// It blocks while keys are opened, so call it outside the worker threads of the runtime.
     pub async fn reload(&mut self, sections: &[KeyConfig]) -> KeyFailures<ReloadError> {
+        self.close_stopped_keys().await;
         let mut failures = KeyFailures::new();
         let mut wanted = BTreeMap::new();
         for section in sections {
@@ -70,6 +71,7 @@ impl Signer {
                 failures.push((section.name.clone(), error));
             }
         }
+        self.close_stopped_keys().await;
         failures
     }
 
@@ -91,8 +93,7 @@ impl Signer {
         } else {
             let (to_start, parts) = self.open_new(section).await?.into_parts();
             let port = self.open_port(section).await?;
-            let signer = self.started.add(to_start, &mut self.process.background);
-            self.run_key(signer, parts, port);
+            self.run_key(self.started.add(to_start), parts, port);
         }
         self.show_keys();
         Ok(())
@@ -100,8 +101,11 @@ impl Signer {
 
     /// Lets the guard cluster show why keys are left out. `None`: none is.
     pub fn report_load_error(&self, error: Option<String>) {
-        let reporter = &self.keys[0].signer.health.reporter;
-        reporter.change(|report| std::mem::replace(&mut report.load_error, error) != report.load_error);
+        self.started.reporter.change(|report| {
+            let has_changed = report.load_error != error;
+            report.load_error = error;
+            has_changed
+        });
     }
 
     async fn open_port(&mut self, section: &KeyConfig) -> Result<Port, StartError> {
@@ -125,46 +129,46 @@ impl Signer {
                 taken.check(new)?;
             }
         }
-        self.check_files(key)
+        self.check_files(&self.config, new)
     }
 
-    /// Whether the files of a running key would start it again.
-    fn check_files(
-        &self,
-        RunningKey { section, signer, stored, .. }: &RunningKey,
-    ) -> Result<(), ReloadError> {
-        let key = section.name.clone();
-        // A key store is not opened a second time, because many devices allow only one connection.
-        let is_in_store = stored.store_works().is_some() && !signer.is_split;
-        let found = if is_in_store { Ok(None) } else { open_here(&self.config, section) };
-        let found = found.map_err(ReloadError::WouldNotStart)?;
-        if let Some(other) = found.filter(|found| found.id() != signer.key.id()) {
-            let (place, public_key) = (section.place.to_string(), other.public_key().text());
-            return Err(ReloadError::WouldNotStart(StartError::WrongKey { key, place, public_key }));
+    /// The running keys that a new process with this configuration would not start. It blocks like [`Self::reload`].
+    pub fn check_restart(&self, config: &SignerConfig) -> KeyFailures<ReloadError> {
+        let sections: BTreeMap<_, _> = config.keys.iter().map(|section| (&section.name, section)).collect();
+        let mut failures = KeyFailures::new();
+        for key in self.active().map(|key| &key.section.name) {
+            let checked = match sections.get(key) {
+                Some(section) => self.check_files(config, section),
+                None => Err(ReloadError::SectionGone { key: key.clone() }),
+            };
+            failures.extend(checked.err().map(|error| (key.clone(), error)));
         }
+        failures
+    }
 
-        // They are not read, because a write may be in progress.
-        let state_dir = &self.config.state_dir;
-        let shares = signer.is_split.then(|| share_path_of(state_dir, &key));
-        let mut watermarks = [path_of(state_dir, &key)].into_iter().chain(shares);
-        match watermarks.find(|path| self.disk.open(path).is_err()) {
-            Some(path) => Err(ReloadError::WatermarkGone { key, path }),
+    fn check_files(&self, config: &SignerConfig, section: &KeyConfig) -> Result<(), ReloadError> {
+        let files = check_files(&*self.disk, config, section).map_err(ReloadError::WouldNotStart)?;
+        match files.missing_watermark {
+            Some(path) => Err(ReloadError::WatermarkGone { key: section.name.clone(), path }),
             None => Ok(()),
         }
     }
 
     async fn open_new<'a>(&self, section: &'a KeyConfig) -> Result<OpenKey<'a>, ReloadError> {
-        if self.keys.len() >= KEYS_MAX {
+        if self.keys.len() + self.closed.len() >= KEYS_MAX {
             return Err(ReloadError::TooManyKeys);
         }
+        self.wait_for_closed_keys().await?;
+
         let Self { disk, config, process, .. } = self;
         let key = section.name.clone();
         let pinned = process.guard.cluster();
         let mut others = Sections::default();
         self.keys.iter().try_for_each(|key| others.add(&key.section.name, &key.signer.key))?;
 
-        // A key that was configured at the start may have lost its watermark, so only an operator enrolls it (S6).
-        if config.keys.iter().all(|at_start| at_start.name != key) {
+        // A key that was configured before may have lost its watermark, so only an operator enrolls it (S6).
+        let known = config.keys.iter().map(|at_start| &at_start.name).chain(self.closed.keys());
+        if !known.clone().any(|name| *name == key) {
             // Before the enrollment, which would give the watermark of a running key to a second section.
             others.check(&key, &*open_key(config, section)?)?;
             let alone = SignerConfig { keys: vec![section.clone()], ..config.clone() };
@@ -173,8 +177,7 @@ impl Signer {
 
         let until = Instant::now() + config.timing.key_store_timeout();
         let opened = open_whole(&**disk, config, section, &process.me.signer, until, &others)?;
-        let mut idle =
-            config.keys.iter().map(|it| &it.name).filter(|it| **it != key && self.index_of(it).is_none());
+        let mut idle = known.filter(|it| **it != key && self.index_of(it).is_none());
         if let Some(other) = idle.find(|other| has_watermark(&**disk, config, other, opened.key.id())) {
             return Err(ReloadError::TwoWatermarks { key, other: other.clone() });
         }

@@ -48,7 +48,7 @@ impl Cosigning {
         &self,
         signer: &Arc<LeasedSigner>,
         stored: &StoredKey,
-        watermark: Option<Watermark>,
+        watermark: Option<Arc<Mutex<Watermark>>>,
         sessions: GuardSessions,
         background: &mut JoinSet<()>,
     ) {
@@ -66,7 +66,7 @@ impl Cosigning {
             hears_leader: Box::new(move || {
                 sessions.leader_silent_for().is_some_and(|time| time < VIEW_AGE_MAX)
             }),
-            watermark: Some(Arc::new(Mutex::new(watermark))),
+            watermark: Some(watermark),
             cosigners: self.cosigners.clone(),
             timeout: signer.timing.key_store_timeout(),
             state_lock: Weak::clone(&signer.state_lock),
