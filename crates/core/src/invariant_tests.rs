@@ -52,6 +52,7 @@ pub(crate) fn record() -> KeyRecord {
         old_history: None,
         shares: None,
         is_starting: false,
+        freezes_by_default: false,
     }
 }
 

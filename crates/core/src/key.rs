@@ -361,6 +361,10 @@ pub struct KeyRecord {
     /// chain before they sign. No rule reads this. Always `false` before rule version 7.
     #[cbor(n(16), skip_if = "core::ops::Not::not")]
     pub is_starting: bool,
+    /// A CometBFT key that was added with rule version 8 or later. Its witnesses freeze it unless they are told
+    /// otherwise, while older keys keep the default of their time. No rule reads this.
+    #[cbor(n(17), skip_if = "core::ops::Not::not")]
+    pub freezes_by_default: bool,
 }
 
 /// See [`KeyRecord::old_history`].

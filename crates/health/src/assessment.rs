@@ -56,7 +56,11 @@ impl Assessment {
         }
         for problem in health.of_signers {
             let entry = self.of_signers.entry((problem.subject.clone(), problem.kind));
-            entry.and_modify(|(_, _, more)| *more += 1).or_insert_with(|| (problem, name.clone(), 0));
+            let entry = entry.and_modify(|(first, _, more)| {
+                first.is_expected &= problem.is_expected;
+                *more += 1;
+            });
+            entry.or_insert_with(|| (problem, name.clone(), 0));
         }
     }
 

@@ -30,6 +30,25 @@ impl Standing {
     }
 }
 
+/// What a witness does if a copy of the key signs. Among several witnesses, the greatest counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CopyResponse {
+    /// No operator chose it: the key is older than the present default.
+    AlarmByDefault,
+    Alarm,
+    Freeze,
+}
+
+impl CopyResponse {
+    /// The value of the setting `on_foreign`.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::AlarmByDefault | Self::Alarm => "alarm",
+            Self::Freeze => "freeze",
+        }
+    }
+}
+
 /// What the witnesses of one key have told the leader.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ChainFacts {
@@ -43,6 +62,8 @@ pub struct ChainFacts {
     pub waiting: Option<String>,
     /// Why no witness can read the chain now.
     pub blind: Option<String>,
+    /// `None`: no witness would see a copy now.
+    pub response: Option<CopyResponse>,
 }
 
 impl ChainFacts {
@@ -81,6 +102,10 @@ pub(crate) fn assess_chain(facts: &KeyFacts<'_>, key: &Subject, is_explained: bo
             Problem::warning(Kind::WitnessBlind, key, format!("no witness reads its chain: {why}"))
         }),
         of_standing,
+        (chain.response == Some(CopyResponse::AlarmByDefault)).then(|| {
+            let text = "it signs on if a copy signs: set on_foreign in [key.witness] to \"freeze\", or to \"alarm\" to keep this";
+            Problem::advice(Kind::NoFreeze, key, text)
+        }),
     ];
     problems.into_iter().flatten().collect()
 }

@@ -2,6 +2,7 @@
 
 use crate::assessment::FirstSeen;
 use crate::chain::{ChainFacts, assess_chain};
+use crate::new_key::{Installation, is_new_key};
 use crate::problem::{Kind, Problem, Severity, Subject};
 use crate::report::Refusals;
 use crate::rhythm::{Rhythm, SILENCE_MIN};
@@ -119,6 +120,8 @@ pub struct KeyHistory {
     /// At the last look, this node saw the present approvals.
     was_watching: bool,
     first_seen: FirstSeen<Kind>,
+    /// `None`: the key had signed before the first look.
+    installation: Option<Box<Installation>>,
 }
 
 impl KeyFacts<'_> {
@@ -200,10 +203,18 @@ impl KeyHistory {
             !is_stopped && !facts.has_identity_lease() && activity.signed_ago.is_none_or(|ago| ago > lately);
         self.first_seen.date(&mut problems, |problem| problem.kind, now);
         problems.sort();
-        let (advice, problems) = problems.into_iter().partition(Problem::is_advice);
+        let (advice, mut problems): (_, Vec<_>) = problems.into_iter().partition(Problem::is_advice);
         let lost_holder = facts.holder.iter().filter(|holder| !holder.is_connected());
         let signers = lost_holder.chain(facts.others);
-        let of_signers = signers.filter_map(|signer| assess_signer_of_key(facts, signer)).collect();
+        let mut of_signers: Vec<_> =
+            signers.filter_map(|signer| assess_signer_of_key(facts, signer)).collect();
+
+        if self.installation.is_none() && is_new_key(facts.record) {
+            self.installation = Some(Box::new(Installation::new(now)));
+        }
+        if let Some(installation) = &mut self.installation {
+            installation.explain(facts.record, problems.iter_mut().chain(&mut of_signers), now);
+        }
         KeyHealth { problems, advice, of_signers, activity }
     }
 

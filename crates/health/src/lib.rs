@@ -18,6 +18,7 @@ mod assessment;
 mod chain;
 mod cluster;
 mod key;
+mod new_key;
 mod probe;
 mod problem;
 mod process;
@@ -30,9 +31,10 @@ mod support;
 
 pub use answers::{AnswerFacts, Confirmation, NodeAnswer, assess_answers};
 pub use assessment::{Assessment, FirstSeen, LISTED_MAX};
-pub use chain::{ChainFacts, Standing};
+pub use chain::{ChainFacts, CopyResponse, Standing};
 pub use cluster::{ClusterFacts, ClusterHealth, MemberFacts, assess_cluster, assess_rules};
 pub use key::{Activity, Heights, KeyFacts, KeyHealth, KeyHistory, Signature, Viewpoint};
+pub use new_key::{INSTALLATION_TIME, is_new_key};
 pub use probe::{
     Check, Found, KeyCounts, SignerProbeFacts, node_probe, render, signer_probe, web3signer_probe,
 };

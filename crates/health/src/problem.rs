@@ -115,6 +115,7 @@ kinds! {
     NoStandby "no_standby" Warning "InterlockNoStandby",
     TwoProtocols "two_protocols" Warning "docs/operating/on-call.md",
     OldDefaults "old_defaults" Advice "docs/operating/tezos.md",
+    NoFreeze "no_freeze" Advice "docs/operating/witness.md",
     Paused "paused" None "InterlockAutomationPaused",
     SignerDisconnected "signer_disconnected" Warning "InterlockSignerWithoutGuard",
     SignerUnfit "signer_unfit" Warning "InterlockSignerInTrouble",
@@ -184,6 +185,8 @@ pub struct Problem {
     pub text: String,
     /// For at least how long it has existed. `None`: unknown.
     pub lasted: Option<Duration>,
+    /// An operator is still installing the key, so the webhook waits.
+    pub is_expected: bool,
 }
 
 /// A problem must last this long before the webhook reports it. A failover or an election takes less.
@@ -193,7 +196,7 @@ const WARNING_AFTER: Duration = Duration::from_secs(20);
 
 impl Problem {
     pub(crate) fn new(severity: Severity, kind: Kind, subject: &Subject, text: impl Into<String>) -> Self {
-        Self { severity, kind, subject: subject.clone(), text: text.into(), lasted: None }
+        Self { severity, kind, subject: subject.clone(), text: text.into(), lasted: None, is_expected: false }
     }
 
     pub(crate) fn critical(kind: Kind, subject: &Subject, text: impl Into<String>) -> Self {
@@ -221,6 +224,7 @@ impl Problem {
     pub fn is_due(&self) -> bool {
         match self.kind.delivery() {
             _ if self.kind == Kind::ForeignSignature => true,
+            _ if self.is_expected => false,
             Delivery::Alarm => self.lasted >= Some(ALARM_AFTER),
             Delivery::Warning | Delivery::Advice => self.lasted >= Some(WARNING_AFTER),
             Delivery::None => false,

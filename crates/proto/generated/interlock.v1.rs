@@ -336,6 +336,9 @@ pub struct ChainActivity {
     pub foreign: u32,
     #[prost(uint64, optional, tag = "6")]
     pub newest_height: ::core::option::Option<u64>,
+    /// What the signature of a copy causes: "freeze" or "alarm". Absent: no witness reads the chain, or an older release.
+    #[prost(string, optional, tag = "7")]
+    pub on_foreign: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyTrouble {
@@ -1425,6 +1428,12 @@ pub struct ChainReport {
     /// Why the caller cannot read the chain, for people.
     #[prost(string, optional, tag = "9")]
     pub blind: ::core::option::Option<::prost::alloc::string::String>,
+    /// The operator has not chosen `freeze`. A key that was added with rule version 8 or later is then frozen.
+    #[prost(bool, tag = "10")]
+    pub uses_default: bool,
+    /// Like `blind`, from a caller without witness settings. It counts only for such a key.
+    #[prost(string, optional, tag = "11")]
+    pub blind_by_default: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// A vote with a signature of the key. The caller has verified it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -43,9 +43,9 @@ pub use http_server::HttpsError;
 pub use interlock_gate::StoreError;
 pub use interlock_gate::watermark::{FoundWatermark, WatermarkError, read_watermark, read_watermarks};
 pub use interlock_keystores::{
-    DealingError, EncryptedKey, Hidden, KeyError, KeyFileError, KeystoreFolder, KnownSplit, NewKeyFiles,
-    NewShare, SharesError, TrialError, Wanted, check_share_files, encrypt_key_file, join_share_files,
-    open_encrypted_key_file, split_key_file,
+    DealingError, EncryptedKey, Hidden, KeyError, KeyFileError, KeyPlace, KeystoreFolder, KnownSplit,
+    NewKeyFiles, NewShare, SharesError, TrialError, Wanted, check_share_files, encrypt_key_file,
+    join_share_files, open_encrypted_key_file, split_key_file,
 };
 pub use open::{KeyFailures, StartError, StateDirError, check_start};
 pub use run::{CheckedSet, ReloadError, Signer, SplitKeyError, check_shares, make_shares};

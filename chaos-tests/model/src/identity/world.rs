@@ -101,6 +101,7 @@ impl IdentitySetting {
             old_history: None,
             shares: None,
             is_starting: false,
+            freezes_by_default: false,
         }
     }
 }

@@ -141,12 +141,15 @@ pub(crate) struct ChainView {
     not_included: u32,
     foreign: u32,
     newest_height: Option<u64>,
+    /// What the signature of a copy causes. Null: no witness is known to read the chain.
+    on_foreign: Option<String>,
 }
 
 impl ChainView {
     fn read(wire: v1::ChainActivity) -> Self {
-        let v1::ChainActivity { standing, signed, missed, not_included, foreign, newest_height } = wire;
-        Self { standing, signed, missed, not_included, foreign, newest_height }
+        let v1::ChainActivity { standing, signed, missed, not_included, foreign, newest_height, on_foreign } =
+            wire;
+        Self { standing, signed, missed, not_included, foreign, newest_height, on_foreign }
     }
 
     /// `None`: no block was seen with the key in the validator set.
@@ -430,14 +433,25 @@ pub(crate) fn render_key(key: &KeyView) -> String {
     let split = key.split.as_ref().map(|split| ("split", split.text()));
     let chain =
         key.activity.as_ref().and_then(|activity| Some(("on chain", activity.chain.as_ref()?.text())));
+    let copy = (key.protocol == "cometbft").then(|| ("a copy signs", copy_text(key).to_owned()));
     let run = key.testnet_run.map(|run| ("testnet run", run.to_string()));
     lines
         .iter()
         .chain(&run)
         .chain(&split)
         .chain(&chain)
+        .chain(&copy)
         .map(|(name, value)| format!("{name:<12}  {value}\n"))
         .collect()
+}
+
+/// What happens if a copy of the key signs.
+fn copy_text(key: &KeyView) -> &'static str {
+    match key.activity.as_ref().and_then(|activity| activity.chain.as_ref()?.on_foreign.as_deref()) {
+        Some("freeze") => "alarm, and the key is frozen",
+        Some(_) => "alarm, and the key signs on",
+        None => "it may go unnoticed: no witness is known to read the chain",
+    }
 }
 
 /// Tezos has a text form of its own.

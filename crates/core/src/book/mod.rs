@@ -53,7 +53,8 @@ pub const RULES_OLDEST: u32 = 1;
 ///   witnesses are recorded, and a record says whether its key is starting; signers can be in maintenance;
 ///   test networks have runs.
 /// - 8: a lift that comes before the reports is stored; a quarantine can wait for the confirmation of a jump;
-///   a restored cluster knows its ancestors, and keeps every report; a public key has one protocol on a chain.
+///   a restored cluster knows its ancestors, and keeps every report; a public key has one protocol on a chain;
+///   a record says whether its witnesses freeze the key by default.
 pub const RULES_NEWEST: u32 = 8;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
@@ -90,6 +91,7 @@ pub const RULES_WITH_STORED_LIFTS: u32 = 8;
 /// A cluster that is restored under this rule version knows its ancestors, and keeps every report.
 pub const RULES_WITH_KEPT_REPORTS: u32 = 8;
 pub(crate) const RULES_WITH_ONE_PROTOCOL: u32 = 8;
+const RULES_WITH_DEFAULT_FREEZE: u32 = 8;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -296,6 +298,8 @@ impl Book {
         }
         let mut record = new_record(add, watermark);
         record.is_starting = self.rules() >= RULES_WITH_WITNESS;
+        record.freezes_by_default =
+            self.rules() >= RULES_WITH_DEFAULT_FREEZE && add.chain.protocol() == crate::Protocol::Cometbft;
         self.continue_old_cluster(key, add, &mut record)?;
         self.continue_removed(key, &mut record);
         let version = record.version;
@@ -431,6 +435,7 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
         old_history: None,
         shares: None,
         is_starting: false,
+        freezes_by_default: false,
     }
 }
 

@@ -308,3 +308,29 @@ fn what_the_chain_shows_is_named_once() {
         assert!(problems.iter().all(|problem| problem.is_due() == (problem.kind == Kind::ForeignSignature)));
     }
 }
+
+#[test]
+fn an_installation_explains_only_what_was_missing_before_the_first_signature() {
+    let blind = || Some(interlock_health::ChainFacts { blind: Some("why".to_owned()), ..Default::default() });
+    let is_expected = |world: &mut World| world.look().problems[0].is_expected;
+    let new_key = || {
+        let mut world = World::new(KeyType::Cometbft);
+        (world.chain, world.record.unused) = (blind(), Some(interlock_core::key::Unused::Yes));
+        assert!(is_expected(&mut world));
+        world
+    };
+
+    let mut world = new_key();
+    world.record.unused = None;
+    assert!(is_expected(&mut world));
+    world.chain = None;
+    world.look();
+    world.chain = blind();
+    assert!(!is_expected(&mut world), "it worked in between");
+
+    let mut world = new_key();
+    world.now += interlock_health::INSTALLATION_TIME / 2;
+    assert!(!world.look().problems[0].is_due());
+    world.now += interlock_health::INSTALLATION_TIME / 2;
+    assert!(world.look().problems[0].is_due());
+}

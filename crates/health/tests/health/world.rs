@@ -152,6 +152,7 @@ impl World {
             old_history: None,
             shares: None,
             is_starting: false,
+            freezes_by_default: false,
         };
         Self {
             key_type,

@@ -184,8 +184,9 @@ impl Running {
         let alarms = &self.driver.findings.alarms;
         let news: Vec<StuckKey> = stuck
             .into_iter()
-            .filter(|StuckKey { key, name, cause }| {
-                alarms.raise(*key, AlarmKind::NoCandidate, name, cause.without_candidate(), now)
+            .filter(|StuckKey { key, name, cause, is_expected }| {
+                !is_expected
+                    && alarms.raise(*key, AlarmKind::NoCandidate, name, cause.without_candidate(), now)
             })
             .collect();
         log_stuck_keys(&news);

@@ -16,6 +16,7 @@ use interlock_core::cometbft::Position;
 use interlock_core::{
     Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, Reason, State, Verdict,
 };
+use interlock_health::{INSTALLATION_TIME, is_new_key};
 use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
@@ -45,6 +46,8 @@ impl LeaseMove {
 /// A key whose lease should move, but no standby is ready. If the key is shared: none of its signers is ready.
 #[derive(Debug, Clone)]
 pub(crate) struct StuckKey {
+    /// An operator is still installing the key, so no alarm is due.
+    pub(crate) is_expected: bool,
     pub(crate) key: KeyId,
     pub(crate) name: KeyName,
     pub(crate) cause: Cause,
@@ -99,6 +102,8 @@ struct KeyMemory {
     hindrance: Option<Hindrance>,
     /// When the key was unfrozen, or its quarantine was lifted.
     unfrozen_at: Option<Instant>,
+    /// Since when a new key has waited for its first holder.
+    installing_since: Option<Instant>,
     /// No standby was ready at the last tick.
     no_standby: bool,
     /// Two processes of one signer served the key at the last tick.
@@ -138,6 +143,16 @@ impl KeyMemory {
         if before == Some(Hindrance::Stopped) && hindrance != before {
             self.unfrozen_at = Some(now);
         }
+    }
+
+    /// `None`: the key has a holder, or should have one by now.
+    fn installation_ends(&mut self, record: &KeyRecord, now: Instant) -> Option<Instant> {
+        if !is_new_key(record) || record.policy.shared || record.holder.is_some() {
+            self.installing_since = None;
+            return None;
+        }
+        let end = *self.installing_since.get_or_insert(now) + INSTALLATION_TIME;
+        (now < end).then_some(end)
     }
 
     fn is_empty(&self) -> bool {
@@ -202,6 +217,7 @@ impl SignerHealth {
         known.first_awaited_since = awaits_first.then(|| known.first_awaited_since.unwrap_or(view.now));
         check_approvals(view, key, record, &mut memory, checked);
         check_duplicates(view, key, record, &mut memory, checked);
+        let installed_by = memory.installation_ends(record, view.now);
         let judged = view.decide(key, record, &memory.known);
         let had_no_standby = std::mem::replace(&mut memory.no_standby, false);
         match judged.decision {
@@ -214,13 +230,18 @@ impl SignerHealth {
             }
             Decision::NoCandidate { cause } => {
                 memory.no_standby = true;
-                checked.stuck_keys.push(StuckKey { key, name: record.name.clone(), cause });
+                checked.stuck_keys.push(StuckKey {
+                    key,
+                    name: record.name.clone(),
+                    cause,
+                    is_expected: installed_by.is_some(),
+                });
             }
         }
         if had_no_standby && !memory.no_standby {
             checked.ended_alarms.push((key, AlarmKind::NoCandidate));
         }
-        if let Some(again_at) = judged.again_at {
+        if let Some(again_at) = judged.again_at.or(installed_by) {
             self.attention.check(key, again_at);
         }
         if !memory.is_empty() {

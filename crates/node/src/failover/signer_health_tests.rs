@@ -132,6 +132,38 @@ fn nothing_is_decided_about_a_key_while_a_command_about_it_is_on_its_way() {
 }
 
 #[test]
+fn a_new_key_without_a_signer_raises_its_alarm_only_if_it_is_forgotten() {
+    let mut node = Node::new();
+    let (cluster, key) = (CLUSTER, KeyId::of_cluster(CLUSTER));
+    let record = node.state.key(node.key).unwrap().clone();
+    for rules in node.state.rule_version() + 1..=interlock_core::book::RULES_NEWEST {
+        node.apply(
+            0,
+            Command { cluster, key, action: Action::RaiseRules { expected_rules: rules - 1, rules } },
+        );
+    }
+    let add = AddKey {
+        name: KeyName::parse("new").unwrap(),
+        chain: ChainIdentity::clone(&record.chain),
+        public_key: PublicKey::new(&[2; 32]).unwrap(),
+        signers: record.signers.to_vec(),
+        claim: Claim::Cometbft(CometbftClaim::floor(9)),
+        policy: record.policy,
+        removed_version: None,
+        old_cluster: None,
+    };
+    let add = add.into_command(cluster);
+    node.key = add.key;
+    node.apply(0, add);
+
+    assert!(node.tick(0).stuck_keys[0].is_expected);
+    node.health.attention.take(node.world.at(1), 10);
+    assert!(node.tick(899_999).stuck_keys[0].is_expected);
+    assert_eq!(node.health.attention.take(node.world.at(900_000), 10), [node.key]);
+    assert!(!node.tick(900_000).stuck_keys[0].is_expected);
+}
+
+#[test]
 fn an_alarm_ends_when_somebody_can_take_over_and_a_claim_is_made_while_the_key_runs() {
     let mut node = Node::new();
     let (alpha, key) = (holder("alpha", 1), node.key);

@@ -97,6 +97,7 @@ async fn the_refusals_of_a_signer_are_a_problem_of_its_key() {
 fn the_problems_of_one_kind_are_one_warning_that_is_due_with_the_oldest() {
     let cluster = KeyId::of_cluster(CLUSTER);
     let down = |id| Problem {
+        is_expected: false,
         severity: Severity::Warning,
         kind: Kind::NodeDown,
         subject: Subject::Node(id),

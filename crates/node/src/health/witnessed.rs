@@ -4,7 +4,7 @@ use crate::wall_clock::unix_ms;
 use interlock_core::cometbft::Timestamp;
 use interlock_core::witness::{Approvals, Block, Judgement, Outcome, Sighting};
 use interlock_core::{KeyId, KeyRecord, SignerId};
-use interlock_health::{ChainFacts, Standing};
+use interlock_health::{ChainFacts, CopyResponse, Standing};
 use interlock_host::Mutex;
 use interlock_store::StateHandle;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -33,6 +33,8 @@ pub(crate) struct ChainView {
     pub(crate) standing: Option<Standing>,
     pub(crate) waiting: Option<String>,
     pub(crate) blind: Option<String>,
+    /// `None`: it would not see a copy.
+    pub(crate) response: Option<CopyResponse>,
 }
 
 #[derive(Debug)]
@@ -133,6 +135,7 @@ impl WitnessedKey {
             foreign: self.finding(record, now),
             waiting: views().find_map(|view| view.waiting.clone()),
             blind: views().find_map(|view| view.blind.clone()).filter(|_| !is_read),
+            response: views().filter_map(|view| view.response).max(),
         }
     }
 }

@@ -57,5 +57,6 @@ fn chain_activity(chain: &ChainFacts) -> v1::ChainActivity {
         not_included: count(Outcome::NotIncluded),
         foreign: count(Outcome::Foreign),
         newest_height: chain.blocks.last().map(|block| block.height),
+        on_foreign: chain.response.map(|response| response.label().to_owned()),
     }
 }

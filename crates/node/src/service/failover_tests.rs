@@ -29,6 +29,7 @@ fn record(state: KeyState) -> KeyRecord {
         old_history: None,
         shares: None,
         is_starting: false,
+        freezes_by_default: false,
     }
 }
 

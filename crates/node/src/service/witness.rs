@@ -9,7 +9,7 @@ use interlock_core::witness::{
     Block, Judgement, Outcome, REASON_PREFIX, Run, Sighting, Witnessed, was_idle_in,
 };
 use interlock_core::{Action, Command, KeyId, KeyRecord, KeyState, Protocol, Reason, SignerId, Verdict};
-use interlock_health::one_line;
+use interlock_health::{CopyResponse, one_line};
 use interlock_proto::v1::witness_request::Seen;
 use interlock_proto::{
     WITNESSED_MAX, block_from_wire, cluster_id, key_id, sighting_from_wire, standing_from_wire, v1,
@@ -60,7 +60,8 @@ impl Call<'_> {
         }
         let unrecorded = self.add_blocks(key, &blocks);
         if let Some((wire, vote)) = foreign.first() {
-            self.raise_foreign(key, &record, wire, vote, report.freeze).await?;
+            self.raise_foreign(key, &record, wire, vote, response(report, &record) == CopyResponse::Freeze)
+                .await?;
         }
         if report.record && !unrecorded.is_empty() {
             self.propose(self.entry(key, Witnessed::Blocks(Run::of(&unrecorded)))).await?;
@@ -95,7 +96,7 @@ impl Call<'_> {
     ) -> Result<(KeyRecord, Vec<Judgement>), Status> {
         let judge = || {
             self.with_key(key, Protocol::Cometbft, |record, witnessed| {
-                witnessed.views.insert(self.signer.clone(), view(report));
+                witnessed.views.insert(self.signer.clone(), view(report, record));
                 (record.clone(), witnessed.judge(record, votes))
             })
         };
@@ -228,12 +229,24 @@ impl Call<'_> {
     }
 }
 
-fn view(report: &v1::ChainReport) -> ChainView {
+fn response(report: &v1::ChainReport, record: &KeyRecord) -> CopyResponse {
+    match (report.freeze, report.uses_default) {
+        (true, _) => CopyResponse::Freeze,
+        (false, true) if record.freezes_by_default => CopyResponse::Freeze,
+        (false, true) => CopyResponse::AlarmByDefault,
+        (false, false) => CopyResponse::Alarm,
+    }
+}
+
+fn view(report: &v1::ChainReport, record: &KeyRecord) -> ChainView {
+    let blind = report.blind.as_deref().or(report.blind_by_default.as_deref());
+    let is_needed = report.blind.is_some() || record.freezes_by_default;
     ChainView {
         at: Instant::now(),
         height: report.height,
         standing: standing_from_wire(report.standing),
         waiting: report.waiting.as_deref().map(one_line),
-        blind: report.blind.as_deref().map(one_line),
+        blind: blind.filter(|_| is_needed).map(one_line),
+        response: blind.is_none().then(|| response(report, record)),
     }
 }

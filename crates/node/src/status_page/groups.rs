@@ -117,8 +117,14 @@ pub(super) mod tests {
     use interlock_health::{Problem, Subject};
 
     pub(in crate::status_page) fn with(severity: Severity, kind: Kind) -> KeyHealth {
-        let problem =
-            Problem { severity, kind, subject: Subject::Cluster, text: String::new(), lasted: None };
+        let problem = Problem {
+            severity,
+            kind,
+            subject: Subject::Cluster,
+            text: String::new(),
+            lasted: None,
+            is_expected: false,
+        };
         KeyHealth { problems: vec![problem], ..KeyHealth::default() }
     }
 

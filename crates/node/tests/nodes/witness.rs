@@ -138,3 +138,34 @@ async fn blocks_and_proof_are_recorded_once(cluster: &Cluster, key: Vec<u8>, lea
     let chain = show(cluster, &key).await.0.condition.unwrap().activity.unwrap().chain.unwrap();
     assert_eq!((chain.signed, chain.missed, chain.foreign, chain.newest_height), (1, 1, 1, Some(7)));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn without_a_setting_only_a_key_of_rule_version_8_is_frozen_or_blind() {
+    for is_new in [false, true] {
+        let cluster = Cluster::running().await;
+        raise_rules(&cluster, 6 + usize::from(is_new)).await;
+        let key = add_key(&cluster).await;
+        raise_rules(&cluster, usize::from(!is_new)).await;
+
+        let silent = v1::ChainReport { uses_default: true, ..Default::default() };
+        tell(
+            &cluster,
+            "beta",
+            &key,
+            v1::ChainReport { blind_by_default: Some("why".into()), ..silent.clone() },
+        )
+        .await;
+        let troubles = show(&cluster, &key).await.0.condition.unwrap().troubles;
+        assert_eq!(troubles.iter().any(|it| it.kind == "witness_blind"), is_new);
+
+        assert!(is_foreign(&cluster, &key, seen(4, LATER), false).await);
+        assert_eq!(show(&cluster, &key).await.0.state, "active", "the operator chose the alarm");
+        tell(&cluster, "beta", &key, v1::ChainReport { votes: vec![seen(5, LATER)], ..silent }).await;
+        let shown = show(&cluster, &key).await.0;
+        let on_foreign = shown.condition.unwrap().activity.unwrap().chain.unwrap().on_foreign.unwrap();
+        assert_eq!(
+            (&*shown.state, &*on_foreign),
+            if is_new { ("frozen", "freeze") } else { ("active", "alarm") }
+        );
+    }
+}

@@ -12,7 +12,8 @@ const WAIT_BLOCKS_MAX: usize = 100;
 pub struct WitnessConfig {
     /// Further nodes of the chain. They see votes that the validator nodes miss.
     pub rpc_addresses: Vec<String>,
-    pub on_foreign: OnForeign,
+    /// `None`: the guard cluster knows the default of this key.
+    pub on_foreign: Option<OnForeign>,
     /// A key that was added, unfrozen or restored begins after this many blocks without a signature of it.
     pub wait_blocks: usize,
     /// The setting of the last validator node. A file of `interlock setup` ends with this section, so a line that a

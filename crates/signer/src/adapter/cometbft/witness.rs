@@ -151,9 +151,14 @@ impl Witness {
         let mut report = v1::ChainReport::default();
         self.notes.send_modify(|notes| report = notes.report(record));
         report.key_id = self.signer.key.id().0.to_vec();
-        report.freeze = self.config.as_ref().is_some_and(|config| config.on_foreign == OnForeign::Freeze);
-        // Earlier releases did not need the RPC of a node, so only a configured witness misses it.
-        report.blind = report.blind.filter(|_| self.config.is_some());
+        let on_foreign = self.config.as_ref().and_then(|config| config.on_foreign);
+        report.freeze = on_foreign == Some(OnForeign::Freeze);
+        report.uses_default = on_foreign.is_none();
+        // Earlier releases did not need the RPC of a node, so their keys miss it only with a configured witness.
+        if self.config.is_none() {
+            report.blind_by_default = report.blind.take();
+        }
+
         let request = v1::WitnessRequest { seen: Some(Seen::Chain(report.clone())), ..Default::default() };
         let (answer, delivery) = match self.signer.guard.witness(request, Instant::now() + limit).await {
             Ok(Some(answer)) => (Some(answer), Ok(Delivery::Judged)),

@@ -1,0 +1,62 @@
+//! While an operator installs a new key, its signers and nodes are missing. That is shown, but it pages no one.
+
+use crate::problem::{Kind, Problem, Subject};
+use interlock_core::{KeyRecord, Protocol};
+use std::time::{Duration, Instant};
+
+/// An installation that takes longer may have been forgotten.
+pub const INSTALLATION_TIME: Duration = Duration::from_mins(15);
+
+/// Whether the key waits for its first signature. Ethereum keys need no installation, and wait for weeks.
+pub fn is_new_key(record: &KeyRecord) -> bool {
+    record.unused.is_some() && record.chain.protocol() != Protocol::Ethereum
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Installation {
+    began: Instant,
+    /// What has been missing since before the first signature.
+    missing: Vec<(Kind, Subject)>,
+}
+
+impl Installation {
+    pub(crate) fn new(began: Instant) -> Self {
+        Self { began, missing: Vec::new() }
+    }
+
+    /// Marks the problems that the installation explains. It explains no part that worked and then failed.
+    pub(crate) fn explain<'a>(
+        &mut self,
+        record: &KeyRecord,
+        problems: impl Iterator<Item = &'a mut Problem>,
+        now: Instant,
+    ) {
+        let before = std::mem::take(&mut self.missing);
+        if now.saturating_duration_since(self.began) >= INSTALLATION_TIME {
+            return;
+        }
+
+        for problem in problems.filter(|problem| is_missing_part(problem.kind)) {
+            let id = (problem.kind, problem.subject.clone());
+            if is_new_key(record) || before.contains(&id) {
+                problem.is_expected = true;
+                self.missing.push(id);
+            }
+        }
+    }
+}
+
+fn is_missing_part(kind: Kind) -> bool {
+    matches!(
+        kind,
+        Kind::NoStandby
+            | Kind::TooFewShares
+            | Kind::SharesMissing
+            | Kind::WitnessBlind
+            | Kind::NotVoting
+            | Kind::MissingBlocks
+            | Kind::SignerDisconnected
+            | Kind::SignerWithoutNode
+            | Kind::SignerBehind
+    )
+}
