@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::os::unix::net::UnixDatagram;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -14,7 +15,6 @@ use interlock_testkit::history::{Entry, read_tap};
 use interlock_testkit::lab::{Host, Lab};
 use interlock_testkit::process::{Process, ProcessSpec};
 use interlock_testkit::validator_key::ValidatorKey;
-use interlock_testkit::wait::{Seen, wait_until};
 
 /// Pause between two checks for a request.
 const POLL: Duration = Duration::from_millis(10);
@@ -59,12 +59,18 @@ struct Shared {
     scratch: tempfile::TempDir,
     /// The processes that `systemctl` started, by host and role.
     services: Mutex<BTreeMap<(String, String), Process>>,
+    /// What a reader types in place of a text of the pages.
+    adaptations: Mutex<Vec<(String, String)>>,
 }
 
 impl Machines {
     pub(crate) fn new(lab: Lab, program: PathBuf) -> Self {
-        let shared =
-            Arc::new(Shared { lab, scratch: tempfile::tempdir().unwrap(), services: Mutex::default() });
+        let shared = Arc::new(Shared {
+            lab,
+            scratch: tempfile::tempdir().unwrap(),
+            services: Mutex::default(),
+            adaptations: Mutex::default(),
+        });
         super::standins::write(&shared.path("bin"), &program);
         for directory in ["questions", "roots", "logs"] {
             fs::create_dir(shared.path(directory)).unwrap();
@@ -89,6 +95,12 @@ impl Machines {
 
     pub(crate) fn host(&self, name: &str) -> &Host {
         self.shared.host(name)
+    }
+
+    /// From now on, each first text in a command becomes the second one. Earlier adaptations end.
+    pub(crate) fn adapt(&self, texts: &[(&str, &str)]) {
+        *self.shared.adaptations.lock().unwrap() =
+            texts.iter().map(|&(old, new)| (old.into(), new.into())).collect();
     }
 
     /// Runs commands on a host, in its directory.
@@ -175,9 +187,16 @@ impl Machines {
         fs::create_dir(self.home(host)).unwrap();
     }
 
-    /// Every signature of the key by these signers, oldest first.
+    /// Every signature of the first key by these signers, oldest first.
     pub(crate) fn signatures(&self, signers: &[&str], key: ValidatorKey) -> Vec<Entry> {
-        let taps = signers.iter().map(|signer| self.home(signer).join(TAP));
+        let taps = signers.iter().map(|signer| {
+            let all = fs::read_to_string(self.home(signer).join(TAP)).unwrap();
+            let own: String =
+                all.split_inclusive('\n').filter(|line| line.contains(super::validators::CHAIN_ID)).collect();
+            let path = self.home(signer).join("signatures-of-val");
+            fs::write(&path, own).unwrap();
+            path
+        });
         let mut all: Vec<_> = taps.flat_map(|tap| read_tap(&tap, &key).unwrap()).collect();
         all.sort_by_key(|entry| entry.time_unix_ns);
         all
@@ -225,7 +244,9 @@ impl Shared {
     }
 
     fn run_in(&self, host: &Host, directory: &Path, commands: &str, before: &[&str]) -> Ended {
-        let commands = format!("exec 2>&1; {}", self.here(host, commands));
+        let adapt = |text: String, (old, new): &(String, String)| text.replace(old, new);
+        let commands = self.adaptations.lock().unwrap().iter().fold(commands.to_owned(), adapt);
+        let commands = format!("exec 2>&1; {}", self.here(host, &commands));
         let words: Vec<&str> = before.iter().copied().chain(["sh", "-e", "-c", &commands]).collect();
         let mut shell = Command::new(words[0]);
         shell.args(&words[1..]).current_dir(directory);
@@ -243,7 +264,7 @@ impl Shared {
             return text.to_owned();
         }
         let root = self.root(host).display().to_string();
-        ["/etc/interlock", "/var/lib/interlock", "/var/lib/my-chain"]
+        ["/etc/interlock", "/var/lib/interlock", "/var/lib/my-chain", "/var/lib/osmosis", "/var/lib/juno"]
             .into_iter()
             .fold(text.to_owned(), |text, path| text.replace(path, &format!("{root}{path}")))
     }
@@ -287,7 +308,7 @@ impl Shared {
                 running.expect("something runs there").hang_up().unwrap();
                 return ended(true);
             }
-            ["is-active", "--quiet", unit] => return ended(runs(unit)),
+            ["is-active" | "is-enabled", "--quiet", unit] => return ended(runs(unit)),
             ["enable", "--now", unit] | ["start", unit] => (!runs(unit), false, unit),
             ["stop", unit] => (false, runs(unit), unit),
             ["restart", unit] => (true, true, unit),
@@ -316,26 +337,21 @@ impl Shared {
         if role == "signer" {
             spec = spec.argument("--signature-tap").argument(self.root(host).join(TAP));
         }
+        let directory = tempfile::tempdir().unwrap();
+        let socket = directory.path().join("notify");
+        let notify = UnixDatagram::bind(&socket).unwrap();
+        let spec = spec.environment("NOTIFY_SOCKET", socket.to_str().unwrap());
         let process = host.start(&spec).unwrap().unwrap();
         self.services.lock().unwrap().insert(service, process);
-        if role == "node" {
-            wait_until_it_listens(host);
-        }
+        wait_until_ready(&notify);
         ended(true)
     }
 }
 
-/// Between two commands of a person, a node has enough time to open its listener. In a test on a busy machine, it may
-/// not.
-fn wait_until_it_listens(host: &Host) {
-    wait_until("a guard node to open its door", super::DEADLINE, || {
-        let address = (host.address(), 7401);
-        match host.within(|| std::net::TcpStream::connect(address)).unwrap() {
-            Ok(_) => Seen::Done(()),
-            Err(error) => Seen::Pending(error.to_string()),
-        }
-    })
-    .unwrap();
+/// As systemd does for `Type=notify`.
+fn wait_until_ready(notify: &UnixDatagram) {
+    notify.set_read_timeout(Some(super::DEADLINE)).unwrap();
+    notify.recv(&mut [0; 64]).expect("the service becomes ready");
 }
 
 /// Answers the requests of the stand-ins until the machines are dropped. Each has its own thread, because one may call

@@ -93,11 +93,10 @@ fn in_lab(work: fn(Lab)) {
 
 fn walk(lab: Lab) {
     let machines = Machines::new(lab, interlock().to_owned());
-    let key = validators::Key::write(&machines);
-    let tests = install(&machines, FAR_APART);
-    // The page assumes that the validator nodes run already. A drill needs a standby whose validator node sends
-    // requests.
+    let key = validators::Key::write(&machines, "alpha");
     let validators = validators::start(&machines, &key);
+    let tests = install(&machines, FAR_APART);
+    // A drill needs a standby whose validator node sends requests.
     wait_until_signers_are_asked(&machines);
     for block in tests {
         let ended = machines.run(&block.host, &block.text).judged(block.end);
@@ -190,13 +189,14 @@ fn install(machines: &Machines, options: &str) -> Vec<page::Block> {
     for (name, address) in page::addresses(&text, &["guard-1", "guard-2", "guard-3", "alpha", "beta"]) {
         assert_eq!(machines.host(&name).address().to_string(), address, "{name}");
     }
-    let is_test = |block: &page::Block| block.text.contains("interlock drill");
-    let tests = blocks.split_off(blocks.iter().position(is_test).expect("the page has a drill"));
+    let is_test = |block: &page::Block| block.text.contains("--check");
+    let tests = blocks.split_off(blocks.iter().position(is_test).expect("the page has a check"));
     for block in blocks {
         let text = block.text.replace("interlock setup ", &format!("interlock setup {options} "));
         let ended = machines.run(&block.host, &text);
         judge(machines, FIRST, &block, &ended);
     }
+    validators::use_signers(machines, &["alpha", "beta"], "my-chain");
     tests
 }
 

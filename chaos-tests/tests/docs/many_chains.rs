@@ -1,7 +1,5 @@
 //! Follows the page about many chains, on the machines of the first page. Then it replaces a signer.
 
-use std::fs;
-
 use interlock_testkit::files::validator_key_file;
 use interlock_testkit::lab::Lab;
 use interlock_testkit::program::interlock;
@@ -20,16 +18,14 @@ fn a_chain_is_added_and_a_signer_is_replaced_by_the_pages() {
 
 fn walk(lab: Lab) {
     let machines = Machines::new(lab, interlock().to_owned());
-    let _first = validators::start(&machines, &validators::Key::write(&machines));
+    let _first = validators::start(&machines, &validators::Key::write(&machines, "alpha"));
     super::install(&machines, super::FAR_APART);
-    let key = SigningKey::from_bytes(&[8; 32]);
-    fs::write(machines.home("you").join("osmosis.json"), validator_key_file(&key)).unwrap();
-    let chain = ("osmosis-1", &key, 1_200_000);
-    let _second = validators::start_chain(&machines, chain, &["alpha", "beta", "delta"], "127.0.0.1:26759");
+    let _second = start_chain(&machines, ("osmosis", 8), &["alpha", "beta", "delta"], "127.0.0.1:26759");
     for block in page::blocks(&super::read(PAGE)) {
-        // A person is slower than the start of a signer.
-        if block.text.contains("systemctl reload") {
-            super::wait_until_signers_are_asked(&machines);
+        if block.text.contains("--validator") {
+            add_with_failures(&machines, block.text.trim());
+        } else if block.text.contains("--check") {
+            connect_with_mistakes(&machines, &block.text);
         }
         super::judge(&machines, PAGE, &block, &machines.run_block(&block));
     }
@@ -49,6 +45,70 @@ fn walk(lab: Lab) {
     let check =
         "interlock apply keys.toml --signer beta --chain-dir ../10.2.8.1/etc/interlock/chains --check";
     assert!(machines.run("you", check).success, "the chain files are those of `apply`");
+}
+
+/// Starts the chain `NAME-1`, whose stopped validator is on the first host.
+pub(crate) fn start_chain(
+    machines: &Machines,
+    (name, seed): (&str, u8),
+    hosts: &[&str],
+    address: &str,
+) -> validators::Validators {
+    let (key, chain_id) = (SigningKey::from_bytes(&[seed; 32]), format!("{name}-1"));
+    validators::write_home(machines, (hosts[0], name), &chain_id, &validator_key_file(&key), 1_200_000);
+    validators::start_chain(machines, (&chain_id, &key, 1_200_005), hosts, address)
+}
+
+fn run(machines: &Machines, host: &str, command: &str) -> String {
+    let ended = machines.run(host, command);
+    assert!(ended.success, "{command}: {}", ended.output);
+    ended.output
+}
+
+fn refuses(machines: &Machines, command: &str, cause: &str) {
+    let ended = machines.run("you", command);
+    assert!(!ended.success && ended.output.contains(cause), "{command}: {}", ended.output);
+}
+
+/// Makes mistakes, and then loses each connection of the script in turn. In between, the old validator signs again.
+fn add_with_failures(machines: &Machines, command: &str) {
+    refuses(machines, &command.replace("lib/osmosis", "lib/my-chain-3"), "is no node of osmosis-1");
+    refuses(machines, &command.replace("lib/osmosis", "lib/'$(id)'"), "use only letters");
+    refuses(machines, &command.replace("26757", "26657"), "no signer has the key yet");
+    run(machines, "beta", "echo other > /etc/interlock/osmosis.key.json");
+    refuses(machines, command, "no secret is overwritten");
+    run(machines, "beta", "grep other /etc/interlock/osmosis.key.json; rm /etc/interlock/osmosis.key.json");
+
+    let on_alpha = |file: &str| machines.home("alpha").join(file).exists();
+    let mut has_signed_again = false;
+    for call in 1.. {
+        let ended = machines.run("you", &format!("rm -f calls; FAIL_AT={call} {command} --fenced"));
+        let node_has_key = on_alpha("var/lib/osmosis/config/priv_validator_key.json");
+        assert!(!(node_has_key && on_alpha("etc/interlock/chains/osmosis.toml")), "{}", ended.output);
+        assert!(node_has_key || machines.home("you").join("osmosis.secrets/osmosis.key.json").exists());
+        if node_has_key && machines.run("you", "interlock key show osmosis").success {
+            run(
+                machines,
+                "alpha",
+                "sed -i s/1200000/1200004/ /var/lib/osmosis/data/priv_validator_state.json",
+            );
+            has_signed_again = true;
+        }
+        if ended.success {
+            break;
+        }
+        assert!(call < 100, "{}", ended.output);
+    }
+    let trail = run(machines, "you", "interlock audit export");
+    assert!(has_signed_again && trail.contains("signed during the installation"));
+}
+
+fn connect_with_mistakes(machines: &Machines, check: &str) {
+    refuses(machines, check, "uses no signer");
+    validators::use_signers(machines, &["alpha", "beta"], "osmosis");
+    run(machines, "beta", "cp /etc/interlock/osmosis.key.json /var/lib/osmosis/config/old.json");
+    refuses(machines, check, "still has the key");
+    run(machines, "beta", "rm /var/lib/osmosis/config/old.json");
 }
 
 /// Waits until both keys have signed and have a standby, and the status has this text.

@@ -49,7 +49,13 @@ impl RealChain {
             std::fs::write(&config, text).unwrap();
         }
         let key_file = std::fs::read_to_string(&layout.identity.key_file).unwrap();
-        validators::write_home(machines, "my-chain", CHAIN_ID, &key_file, SIGNED_BEFORE.cast_signed());
+        validators::write_home(
+            machines,
+            ("alpha", "my-chain"),
+            CHAIN_ID,
+            &key_file,
+            SIGNED_BEFORE.cast_signed(),
+        );
         let mut network = Network::new(layout);
         let rpc = |name: &str| network.rpc(name).unwrap().address().port();
         let doors = [

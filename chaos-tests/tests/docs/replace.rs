@@ -10,6 +10,7 @@ use super::page;
 pub(crate) const MACHINE: &str = "operating/replace-a-machine.md#A machine with a guard node and a signer";
 pub(crate) const GUARD_NODE: &str = "operating/replace-a-machine.md#A guard node";
 pub(crate) const SIGNER: &str = "operating/replace-a-machine.md#A signer";
+pub(crate) const RENEW: &str = "operating/certificates.md#Renew all certificates";
 pub(crate) const RESTORE: &str = "operating/backup-and-restore.md#Restore three machines";
 
 #[test]
@@ -23,7 +24,10 @@ fn the_pages_for_repairs_stay_short() {
     }
     // The first block is the text of the key in `keys.toml`.
     let chain = page::blocks(&super::read("operating/many-chains.md#Add a chain"));
-    assert_eq!(page::commands(&chain[1..]), 8);
+    assert_eq!(page::commands(&chain[1..]), 3);
+    for (section, count) in [(super::three_machines::PAGE, 6), (RENEW, 2)] {
+        assert_eq!(page::commands(&page::blocks(&super::read(section))), count, "{section}");
+    }
 }
 
 /// Replaces a host that was killed. Its certificates must work before, and not afterwards. `setup` and its script

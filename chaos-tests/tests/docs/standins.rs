@@ -4,14 +4,18 @@
 //! directory of these stand-ins comes first in the search path.
 //!
 //! They accept only the commands of the pages, and follow no source. Unlike the real programs, they ignore the owners
-//! of files and the settings of units, and they never lose a connection.
+//! of files and the settings of units.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 /// Writes a request for the test, and waits for its answer. The names of hosts and the paths come from the environment.
+/// With `FAIL_AT`, the call of that number fails.
 const ASK: &str = r#"#!/bin/sh
+if [ -n "${FAIL_AT-}" ] && echo >> "$ROOT/calls" && [ "$(wc -l < "$ROOT/calls")" = "$FAIL_AT" ]; then
+    echo "Connection closed" >&2; exit 255
+fi
 question="$QUESTIONS/$$"
 { printf '%s\0' "$HOST" "${0##*/}" "$@"; } > "$question.new"
 mv "$question.new" "$question.asked"

@@ -1,17 +1,20 @@
-//! Follows the page about three machines, loses and replaces one of them, and then loses and restores all.
+//! Follows the page about three machines, and adds a whole and a split key. It loses and replaces one machine, renews
+//! the certificates, and then loses and restores all.
 //!
 //! They have the addresses of the guard nodes in the other pages, so they are the same hosts.
 
 use std::fs;
 
+use interlock_testkit::files::validator_key_file;
 use interlock_testkit::history::{Entry, conflicts};
 use interlock_testkit::lab::Lab;
 use interlock_testkit::program::interlock;
 use interlock_testkit::wait::{Seen, wait_until};
+use interlock_toychain::SigningKey;
 
 use super::machines::Machines;
 use super::page::{self, Block};
-use super::{replace, validators};
+use super::{many_chains, replace, validators};
 
 pub(crate) const PAGE: &str = "operating/three-machines.md";
 /// The hosts of the machines alpha, beta and gamma.
@@ -19,6 +22,7 @@ const HOSTS: [&str; 3] = ["guard-1", "guard-2", "guard-3"];
 /// The hosts after gamma was replaced.
 const LATER: [&str; 3] = ["guard-1", "guard-2", "guard-4"];
 const EVER: [&str; 4] = ["guard-1", "guard-2", "guard-3", "guard-4"];
+const WITH_KEYS_FILE: (&str, &str) = ("interlock setup ", "interlock setup --keys-file keys.toml ");
 const WELL: [&str; 3] = ["All is well.", "val", "active"];
 
 #[test]
@@ -32,20 +36,21 @@ fn walk(lab: Lab) {
     for (name, address) in page::addresses(&text, &HOSTS) {
         assert_eq!(machines.host(&name).address().to_string(), address, "{name}");
     }
-    let key = validators::Key::write(&machines);
-    let [old, new] = ["alpha", HOSTS[0]].map(|host| machines.home(host).join("var/lib"));
-    fs::create_dir_all(new.parent().expect("it is below var")).unwrap();
-    fs::rename(old, new).unwrap();
+    let key = validators::Key::write(&machines, HOSTS[0]);
+    let _nodes = validators::start_on(&machines, &key, &EVER);
     let mut blocks = page::blocks(&text);
     let mut status = blocks.pop().expect("the page has commands");
     assert_eq!(status.text, "interlock status\n");
     for block in blocks {
+        if block.text.contains("--check") {
+            validators::use_signers(&machines, &HOSTS, "my-chain");
+        }
         // Elections must succeed on a busy machine too.
         let patient = format!("interlock setup {} ", super::FAR_APART);
         let ended = machines.run(&block.host, &block.text.replace("interlock setup ", &patient));
         super::judge(&machines, PAGE, &block, &ended);
     }
-    let _nodes = validators::start_on(&machines, &key, &EVER);
+    let _chains = add_chains(&machines);
     wait_for_status(&machines, &status, 0, &WELL);
 
     let moved = || machines.run("you", "interlock failover val --to gamma --reason test").output;
@@ -67,6 +72,7 @@ fn walk(lab: Lab) {
     wait_for_status(&machines, &json, 1, &["\"well\":false"]);
 
     let lost = ["node-3", "signer-gamma", "viewer-gamma"];
+    machines.adapt(&[WITH_KEYS_FILE, ("--new-shares", "--new-shares osmosis.secrets/osmosis.key.json")]);
     replace::by_the_page(&machines, replace::MACHINE, "guard-3", &lost);
     status.host = "guard-4".to_owned();
     wait_for_status(&machines, &status, 0, &WELL);
@@ -77,20 +83,93 @@ fn walk(lab: Lab) {
     machines.run("guard-2", "systemctl stop interlock-signer");
     signs_above(&machines, &of(&EVER), || of(&EVER));
 
-    for (name, host) in ["alpha", "beta", "gamma"].into_iter().zip(LATER) {
-        fs::write(machines.home("you").join(format!("shares/{name}/share.json")), share(host)).unwrap();
-    }
-    super::follow(&machines, super::SAVE);
+    renew(&machines);
+    save(&machines);
     LATER.into_iter().for_each(|host| machines.kill(host));
     let mut all = of(&EVER);
     LATER.into_iter().for_each(|host| machines.lose(host));
-    super::follow(&machines, replace::RESTORE);
+    restore(&machines);
     signs_above(&machines, &all, || of(&LATER));
     wait_for_status(&machines, &status, 0, &WELL);
     replace::wait_until_accepted(&machines, "guard-3", &lost, false);
     all.extend(of(&LATER));
     let conflicts = conflicts(&all);
     assert!(conflicts.is_empty(), "{}", conflicts[0]);
+}
+
+fn add_chains(machines: &Machines) -> [validators::Validators; 2] {
+    super::follow(machines, "operating/many-chains.md#Prepare once");
+    let public_key = |seed| {
+        let file = validator_key_file(&SigningKey::from_bytes(&[seed; 32]));
+        serde_json::from_str::<serde_json::Value>(&file).unwrap()["pub_key"]["value"].to_string()
+    };
+    [("osmosis", 8, ":267", ""), ("juno", 9, ":268", "threshold = 2")].map(|(name, seed, ports, split)| {
+        let chain = many_chains::start_chain(machines, (name, seed), &EVER, &format!("127.0.0.1{ports}59"));
+        machines.adapt(&[
+            ("osmosis", name),
+            (":267", ports),
+            ("10.1.4.1", "10.1.1.1"),
+            ("\"beta\"]", &format!("\"beta\", \"gamma\"]\n{split}")),
+            (&public_key(8), &public_key(seed)),
+        ]);
+        for block in page::blocks(&super::read("operating/many-chains.md#Add a chain")) {
+            if block.text.contains("--check") {
+                validators::use_signers(machines, &HOSTS, name);
+            }
+            super::judge(machines, many_chains::PAGE, &block, &machines.run_block(&block));
+        }
+        let shown = machines.run("you", "interlock key show osmosis").output;
+        assert!(shown.contains("alarm, and the key is frozen"), "{shown}");
+        assert_eq!(shown.contains("fingerprint"), !split.is_empty(), "{shown}");
+        chain
+    })
+}
+
+fn renew(machines: &Machines) {
+    let files = [
+        ("you", "operator-ops"),
+        ("guard-1", "node-1"),
+        ("guard-2", "viewer-beta"),
+        ("guard-4", "node-4"),
+        ("guard-4", "signer-gamma"),
+    ];
+    let read = || {
+        files.map(|(host, owner)| fs::read(machines.directory(host).join(format!("{owner}.pem"))).unwrap())
+    };
+    let before = read();
+    super::follow(machines, replace::RENEW);
+    assert!(before.iter().zip(read()).all(|(old, new)| *old != new));
+    assert!(
+        machines
+            .run("guard-4", "cd /etc/interlock; interlock config check --node node.toml --signer signer.toml")
+            .success
+    );
+}
+
+/// Saves a backup, and the offline copies of all secrets.
+fn save(machines: &Machines) {
+    for (name, host) in ["alpha", "beta", "gamma"].into_iter().zip(LATER) {
+        let copies = machines.home("you").join("shares").join(name);
+        fs::create_dir_all(&copies).unwrap();
+        for file in ["share.json", "juno.share.json", "osmosis.key.json"] {
+            fs::copy(machines.directory(host).join(file), copies.join(file)).unwrap();
+        }
+    }
+    super::follow(machines, super::SAVE);
+}
+
+/// The page shows the commands for one key.
+fn restore(machines: &Machines) {
+    machines.adapt(&[
+        WITH_KEYS_FILE,
+        ("a/share.json", "a/*"),
+        (":26657 --", ":26657 --comet-rpc http://10.2.8.1:26757 --comet-rpc http://10.2.8.1:26857 --"),
+        (
+            "interlock key lift-quarantine val",
+            "echo val osmosis juno | xargs -n 1 interlock key lift-quarantine",
+        ),
+    ]);
+    super::follow(machines, replace::RESTORE);
 }
 
 fn signs_above(machines: &Machines, before: &[Entry], signatures: impl Fn() -> Vec<Entry>) {

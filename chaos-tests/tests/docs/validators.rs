@@ -13,10 +13,8 @@ use super::machines::Machines;
 
 /// The address at which a node listens for its signer, from the page.
 pub(crate) const ADDRESS: &str = "127.0.0.1:26659";
-/// The usual RPC address of that node, which `interlock setup` gives to the witness.
-const RPC_ADDRESS: &str = "127.0.0.1:26657";
-/// The RPC of the node that the pages ask during a restore.
-const OTHER_NODE: (&str, &str) = ("delta", "10.2.8.1:26657");
+/// The node that the pages ask about the chain.
+const OTHER_NODE: (&str, &str) = ("delta", "10.2.8.1");
 /// The chain of the page.
 pub(crate) const CHAIN_ID: &str = "my-chain-1";
 /// The chain starts above the height in the state file.
@@ -27,11 +25,12 @@ pub(crate) struct Key(SigningKey);
 
 impl Key {
     /// Writes the home directories of the validators that the pages use, and the state file that they import.
-    pub(crate) fn write(machines: &Machines) -> Self {
+    pub(crate) fn write(machines: &Machines, host: &str) -> Self {
         let key = SigningKey::from_bytes(&[7; 32]);
         fs::write(machines.home("you").join("priv_validator_state.json"), state(SIGNED_BEFORE)).unwrap();
+        fs::write(machines.home("you").join("priv_validator_key.json"), validator_key_file(&key)).unwrap();
         for (home, chain_id) in [("my-chain", CHAIN_ID), ("my-chain-3", "my-chain-3")] {
-            write_home(machines, home, chain_id, &validator_key_file(&key), SIGNED_BEFORE);
+            write_home(machines, (host, home), chain_id, &validator_key_file(&key), SIGNED_BEFORE);
         }
         Self(key)
     }
@@ -48,12 +47,12 @@ fn state(signed_height: i64) -> String {
 /// Writes the home directory of a validator that signed with its own key file, at the path in the pages.
 pub(crate) fn write_home(
     machines: &Machines,
-    name: &str,
+    (host, name): (&str, &str),
     chain_id: &str,
     key_file: &str,
     signed_height: i64,
 ) {
-    let home = machines.home("alpha").join("var/lib").join(name);
+    let home = machines.home(host).join("var/lib").join(name);
     fs::create_dir_all(home.join("config")).unwrap();
     fs::create_dir(home.join("data")).unwrap();
     fs::write(home.join("config/config.toml"), "").unwrap();
@@ -61,6 +60,16 @@ pub(crate) fn write_home(
     fs::write(home.join("config/genesis.json"), genesis).unwrap();
     fs::write(home.join("config/priv_validator_key.json"), key_file).unwrap();
     fs::write(home.join("data/priv_validator_state.json"), state(signed_height)).unwrap();
+}
+
+/// Sets `priv_validator_laddr` in the home directory `name` of these hosts, as the pages say.
+pub(crate) fn use_signers(machines: &Machines, hosts: &[&str], name: &str) {
+    for host in hosts {
+        let config = machines.home(host).join("var/lib").join(name).join("config");
+        fs::create_dir_all(&config).unwrap();
+        fs::write(config.join("config.toml"), format!("priv_validator_laddr = \"tcp://{ADDRESS}\"\n"))
+            .unwrap();
+    }
 }
 
 /// The background tasks of one chain's nodes. Dropping this stops them.
@@ -92,11 +101,11 @@ pub(crate) fn start_chain(
     let mut config = ChainConfig::new(chain_id, key.verifying_key(), anywhere);
     (config.first_height, config.block_interval_ms) = (signed + 1, 300);
     let rpc = Arc::clone(config.rpc.insert(Rpc::new(chain_id, &key.verifying_key(), 4)));
-    let rpc_hosts = hosts.iter().map(|name| (*name, RPC_ADDRESS)).chain([OTHER_NODE]);
-    let rpc_doors: Vec<_> = rpc_hosts
-        .filter(|_| address == ADDRESS)
-        .map(|(name, address)| listen(machines, name, address))
-        .collect();
+    // As with the usual ports.
+    let rpc_port = address.parse::<std::net::SocketAddr>().unwrap().port() - 2;
+    let rpc_hosts = hosts.iter().map(|name| (*name, "127.0.0.1")).chain([OTHER_NODE]);
+    let rpc_doors: Vec<_> =
+        rpc_hosts.map(|(name, ip)| listen(machines, name, &format!("{ip}:{rpc_port}"))).collect();
     in_background(async move {
         for door in rpc_doors {
             door.set_nonblocking(true).unwrap();

@@ -35,6 +35,7 @@ mod output;
 mod pki;
 mod plan;
 mod restore;
+mod script;
 #[cfg(test)]
 mod settings_tests;
 mod setup;

@@ -191,7 +191,13 @@ impl Rpc {
                 let page = pages.nth(number("page=").unwrap_or(1).checked_sub(1)?)?.iter();
                 let page: Vec<_> =
                     page.map(|address| json!({"address": address, "voting_power": "1"})).collect();
-                Some(json!({"validators": page, "total": self.validators.len().to_string()}).to_string())
+                let [height, count, total] =
+                    [number("height=").unwrap_or(0), page.len(), self.validators.len()]
+                        .map(|it| it.to_string());
+                Some(
+                    json!({"block_height": height, "validators": page, "count": count, "total": total})
+                        .to_string(),
+                )
             }
             _ => None,
         }

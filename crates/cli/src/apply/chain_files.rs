@@ -4,9 +4,10 @@ use super::file::{KeySection, WantedKey};
 use crate::error::CliError;
 use crate::input_file;
 use crate::new_files::{NewFile, replace_all};
+use interlock_command::config::ConfigFile;
 use interlock_command::error::CommandError;
 use interlock_command::signer::chain_dir;
-use interlock_signer::{KeyConfig, Taken};
+use interlock_signer::{KeyConfig, SignerConfig, Taken};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
@@ -24,7 +25,7 @@ pub(super) fn check(keys: &[WantedKey]) -> Result<(), String> {
 }
 
 /// The checked `[[key]]` sections of `signer`, parsed and as they are written.
-fn sections(keys: &[WantedKey], signer: &str) -> Result<Vec<(KeyConfig, toml::Table)>, String> {
+pub(super) fn sections(keys: &[WantedKey], signer: &str) -> Result<Vec<(KeyConfig, toml::Table)>, String> {
     let mut sections = Vec::new();
     for section in keys.iter().map(|key| &key.section) {
         let name = &section.name;
@@ -101,12 +102,20 @@ pub(super) struct Changes {
     pub(super) deleted: Vec<PathBuf>,
 }
 
-/// Makes `directory` match the keys of `signer`, unless `check` is set. It deletes only files of this `keys_file`.
+#[derive(Clone, Copy)]
+pub(super) struct Mode {
+    /// Nothing changes.
+    pub(super) only_checks: bool,
+    /// The files of other keys stay.
+    pub(super) only_adds: bool,
+}
+
+/// Makes `directory` match the keys of `signer`. It deletes only files of this `keys_file`.
 pub(super) fn write(
     directory: &Path,
     (keys_file, keys): (&Path, &[WantedKey]),
     signer: &str,
-    check: bool,
+    mode: Mode,
 ) -> Result<Changes, CliError> {
     let wrong = |problem: String| input_file::wrong(keys_file, &problem);
     let failed = |path: &Path, source| CommandError::CannotWrite { path: path.to_owned(), source };
@@ -140,7 +149,7 @@ pub(super) fn write(
     let mut taken = Taken::default();
     sections.iter().try_for_each(|(key, _)| taken.add(key)).map_err(|error| wrong(error.to_string()))?;
     for (path, text) in found {
-        if parts_of(&text).is_some_and(|(owner, _)| owner == owner_line(keys_file)) {
+        if !mode.only_adds && parts_of(&text).is_some_and(|(owner, _)| owner == owner_line(keys_file)) {
             changes.deleted.push(path);
             continue;
         }
@@ -150,7 +159,9 @@ pub(super) fn write(
         }
     }
 
-    if !check {
+    check_with_signer(directory, &sections, &taken)?;
+
+    if !mode.only_checks {
         let new: Vec<_> =
             new.iter().map(|(path, text)| NewFile { path: path.clone(), mode: 0o644, text }).collect();
         replace_all(directory, &new).map_err(|error| failed(directory, std::io::Error::other(error)))?;
@@ -160,4 +171,23 @@ pub(super) fn write(
             .try_for_each(|path| std::fs::remove_file(path).map_err(|source| failed(path, source)))?;
     }
     Ok(changes)
+}
+
+/// On the signer's own machine, the sections must also fit its `signer.toml`. Key files may arrive later.
+fn check_with_signer(
+    directory: &Path,
+    sections: &[(KeyConfig, toml::Table)],
+    taken: &Taken<'_>,
+) -> Result<(), CliError> {
+    let path = directory.with_file_name("signer.toml");
+    let Ok((file, config)) = ConfigFile::read::<SignerConfig>(&path) else { return Ok(()) };
+    let its_directory =
+        config.chain_dir.as_ref().and_then(|own| file.directory().join(own).canonicalize().ok());
+    if its_directory != directory.canonicalize().ok() {
+        return Ok(());
+    }
+
+    let wrong = |error| input_file::wrong(&path, &error);
+    config.keys.iter().try_for_each(|other| taken.check(other)).map_err(wrong)?;
+    sections.iter().try_for_each(|(key, _)| config.check_key(key)).map_err(wrong)
 }

@@ -5,6 +5,7 @@ use crate::error::CliError;
 use crate::input_file;
 use crate::key::add::public_key;
 use crate::key::args::{ClaimFlags, ProtocolName};
+use crate::setup::{is_local, node_name};
 use crate::signing_history::claim;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -23,6 +24,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::num::NonZeroU32;
 use std::path::Path;
+use toml::toml;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -48,6 +50,12 @@ pub(crate) struct KeySection {
     window_heights: Option<u64>,
     lease_ttl_ms: Option<u32>,
     shared: Option<bool>,
+    /// The key is split, and this many signers sign together.
+    #[serde(default, skip_serializing)]
+    threshold: Option<u16>,
+    /// The validator node that each signer has on its own machine.
+    #[serde(default, skip_serializing)]
+    node: Option<toml::Table>,
     /// The rest of each signer's `[[key]]` section.
     #[serde(default, skip_serializing)]
     pub(super) on: BTreeMap<String, toml::Table>,
@@ -58,7 +66,15 @@ pub(crate) struct KeySection {
 pub(crate) struct WantedKey {
     pub(crate) section: KeySection,
     pub(crate) policy: Policy,
-    pub(super) id: KeyId,
+    pub(crate) id: KeyId,
+    public_key: PublicKey,
+}
+
+impl WantedKey {
+    /// As in the key files of CometBFT.
+    pub(crate) fn public_key_base64(&self) -> String {
+        BASE64.encode(self.public_key.as_bytes())
+    }
 }
 
 /// Reads and checks the whole file.
@@ -72,10 +88,12 @@ impl KeysFile {
     /// the guard cluster gets the first change.
     pub(super) fn check(self) -> Result<Vec<WantedKey>, String> {
         let mut state = empty_state();
-        let check = |(index, section): (u64, KeySection)| {
+        let check = |(index, mut section): (u64, KeySection)| {
+            section.complete_signers().map_err(|problem| format!("key {:?}: {problem}", section.name))?;
             let wrong = |problem: &dyn std::fmt::Display| format!("key {:?}: {problem}", section.name);
             let mut add = section.parse().map_err(|error| wrong(&error))?;
             let policy = add.policy;
+            let public_key = add.public_key.clone();
             let id = KeyId::of(&add.chain, &add.public_key);
             // The earlier runs are not in this state.
             if let ChainIdentity::Testnet { run, .. } = &mut add.chain {
@@ -83,7 +101,7 @@ impl KeysFile {
             }
             let command = add.into_command(state.cluster());
             match state.apply_batch(index, std::slice::from_ref(&command)).pop() {
-                Some(Verdict::Changed { .. }) => Ok(WantedKey { section, policy, id }),
+                Some(Verdict::Changed { .. }) => Ok(WantedKey { section, policy, id, public_key }),
                 Some(Verdict::Denied(denial)) => Err(wrong(&denial)),
                 _ => Err(wrong(&"it is in the file twice: remove one section")),
             }
@@ -104,6 +122,43 @@ pub(super) fn empty_state() -> State {
 }
 
 impl KeySection {
+    /// Gives `node` and `threshold` to each `[key.on]`, and names the files after the key unless they have names.
+    fn complete_signers(&mut self) -> Result<(), &'static str> {
+        if let Some(node) = &self.node {
+            let address = node.get("address").and_then(|address| address.as_str()?.parse().ok());
+            if address.is_some_and(|address| !is_local(&address)) || node.contains_key("name") {
+                return Err(
+                    "`node` needs a local address and no name: give any other node in [key.on.SIGNER]",
+                );
+            }
+            for signer in &self.signers {
+                let mut own = node.clone();
+                own.insert("name".to_owned(), node_name(1, signer).into());
+                self.on.entry(signer.clone()).or_default().entry("node").or_insert(vec![own].into());
+            }
+        }
+        if self.threshold.is_some() && self.on.is_empty() {
+            return Err("`threshold` needs `node`, or a [key.on.SIGNER] for each signer");
+        }
+
+        for table in self.on.values_mut() {
+            let has_place = ["key_file", "store", "public_key"].iter().any(|name| table.contains_key(*name));
+            match self.threshold {
+                Some(_) if has_place => {
+                    return Err("with `threshold`, remove `key_file` and `store` from [key.on]");
+                }
+                Some(threshold) => {
+                    let file = format!("{}.share.json", self.name);
+                    let threshold = i64::from(threshold);
+                    table.extend(toml! { store = { kind = "share", file = file, threshold = threshold } });
+                }
+                None if has_place => {}
+                None => table.extend(toml! { key_file = (format!("{}.key.json", self.name)) }),
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn parse(&self) -> Result<AddKey, Box<dyn Error>> {
         let chain = match (self.protocol, self.testnet_run) {
             (ProtocolName::Cometbft, Some(run)) => {
@@ -165,6 +220,8 @@ impl KeySection {
             window_heights: Some(key.window_heights).filter(|value| *value != defaults.window_heights),
             lease_ttl_ms: key.lease_ttl_ms,
             shared: Some(key.shared).filter(|value| *value != defaults.shared),
+            threshold: None,
+            node: None,
             on: BTreeMap::new(),
         })
     }

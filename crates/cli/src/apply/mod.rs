@@ -9,8 +9,11 @@ mod tests;
 use crate::confirm::ConfirmArgs;
 use crate::error::CliError;
 use crate::input_file;
+use crate::new_files::{NewFile, replace_all};
 use crate::operator::{OperatorArgs, connect, reason, require_none_refused};
 use crate::output::{self, OutputFormat};
+use crate::pki::PkiError;
+use crate::script::KeyScript;
 use clap::Args;
 use file::{KeySection, KeysFile, WantedKey};
 use interlock_client::{OperatorClient, OperatorError};
@@ -40,6 +43,9 @@ pub(crate) struct ApplyArgs {
     /// Directory for the chain files of --signer
     #[arg(long, value_name = "DIR", requires = "signer")]
     chain_dir: Option<PathBuf>,
+    /// Write the script add-KEY, which installs this new key on its signers. With --signer: write only its chain file
+    #[arg(long, value_name = "KEY", conflicts_with = "print")]
+    add: Option<String>,
     /// Reason, for the audit trail
     #[arg(long, default_value = "interlock apply")]
     reason: String,
@@ -60,12 +66,21 @@ struct StepView<'a> {
 pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
     let Some(path) = &args.file else { return print(args).await };
     reason(&args.reason)?;
-    let wanted = file::read(path)?;
+    let mut wanted = file::read(path)?;
     let wrong = |problem| input_file::wrong(path, &problem);
     chain_files::check(&wanted).map_err(wrong)?;
+    if let Some(name) = &args.add {
+        wanted.retain(|key| key.section.name == *name);
+        let key =
+            wanted.first().ok_or_else(|| wrong(format!("it has no key {name:?}: add its section first")))?;
+        if args.signer.is_none() {
+            return write_script(args, path, key);
+        }
+    }
     if let (Some(signer), Some(directory)) = (&args.signer, &args.chain_dir) {
+        let mode = chain_files::Mode { only_checks: args.check, only_adds: args.add.is_some() };
         let chain_files::Changes { written, deleted } =
-            chain_files::write(directory, (path, &wanted), signer, args.check)?;
+            chain_files::write(directory, (path, &wanted), signer, mode)?;
         let line = |path: &PathBuf| {
             format!("{} {}\n", if deleted.contains(path) { "delete" } else { "write" }, path.display())
         };
@@ -98,6 +113,32 @@ pub(crate) async fn run(args: &ApplyArgs) -> Result<(), CliError> {
     }
     require_none_refused(refused, wanted.len())?;
     remaining(steps.iter().filter(|step| matches!(step, Step::Waits(_) | Step::Retired(_))).count())
+}
+
+fn write_script(args: &ApplyArgs, path: &Path, key: &WantedKey) -> Result<(), CliError> {
+    let wrong = |problem: String| input_file::wrong(path, &problem);
+    let mut sections = Vec::new();
+    for signer in &key.section.signers {
+        let Some((section, _)) =
+            chain_files::sections(std::slice::from_ref(key), signer).map_err(wrong)?.pop()
+        else {
+            return Err(wrong(format!("key {}: give `node`, or [key.on.{signer}]", key.section.name)));
+        };
+        sections.push((signer.as_str(), section));
+    }
+    let script = KeyScript { sections, listed: Some((path, key)) };
+    let text = script.render().map_err(|error| wrong(error.to_string()))?;
+    if args.check {
+        return Ok(());
+    }
+
+    let name = script.file_name();
+    replace_all(Path::new("."), &[NewFile { path: Path::new(".").join(&name), mode: 0o644, text: &text }])
+        .map_err(PkiError::from)?;
+    output::note(&format!(
+        "stop the old signer, then run: sh {name} --validator HOST:HOME --comet-rpc http://OTHER_NODE:26657"
+    ));
+    output::show(args.output, &[&name], |_| format!("write {name}\n"))
 }
 
 fn remaining(differences: usize) -> Result<(), CliError> {

@@ -167,8 +167,12 @@ fn chain_files_follow_the_keys_file_and_spare_other_files() {
     let on = "[key.on.alpha]\nkey_file = 'k.json'\nnode = [{ name = 'n', address = 'tcp://127.0.0.1:1' }]";
     let directory = tempfile::tempdir().unwrap();
     let write_from = |file: &str, text: &str, check| {
-        let changes =
-            chain_files::write(directory.path(), (file.as_ref(), &parse(text).unwrap()), "alpha", check);
+        let changes = chain_files::write(
+            directory.path(),
+            (file.as_ref(), &parse(text).unwrap()),
+            "alpha",
+            chain_files::Mode { only_checks: check, only_adds: false },
+        );
         changes.map(|changes| changes.written.len() + changes.deleted.len())
     };
     let write = |text: &str, check| write_from("keys.toml", text, check);
@@ -206,4 +210,34 @@ fn chain_files_follow_the_keys_file_and_spare_other_files() {
         let error = chain_files::render(&parse(&text).unwrap(), "alpha").unwrap_err();
         assert!(error.contains(cause), "{text}: {error}");
     }
+}
+
+#[test]
+fn one_section_gives_each_signer_its_node_and_a_file_with_the_name_of_the_key() {
+    let node = "node = { address = 'tcp://127.0.0.1:1' }";
+    let keys = |rest: &str| parse(&section(0, &["alpha", "beta"], rest));
+    let split = format!("threshold = 2\n{node}");
+    for (rest, part) in [(node, "k0.key.json"), (node, "node-beta"), (&split, "k0.share.json")] {
+        assert!(chain_files::render(&keys(rest).unwrap(), "beta").unwrap()["k0"].contains(part), "{part}");
+    }
+    for wrong in
+        ["threshold = 2", &node.replace("127.0", "10.0"), &format!("{split}\non.beta.key_file = 'k'")]
+    {
+        keys(wrong).unwrap_err();
+    }
+
+    // On its machine, the result must fit the signer's own file.
+    let home = tempfile::tempdir().unwrap();
+    let chains = home.path().join("chains");
+    std::fs::create_dir(&chains).unwrap();
+    let config = "state_dir = 's'\nchain_dir = 'chains'\ntls = { ca = 'a', cert = 'b', key = 'c' }\nguard = []\n\
+        [[key]]\nname = 'val'\nchain_id = 'v'\nkey_file = 'v'\nnode = [{ name = 'n', address = 'tcp://127.0.0.1:2' }]";
+    std::fs::write(home.path().join("signer.toml"), config).unwrap();
+    let mode = chain_files::Mode { only_checks: false, only_adds: true };
+    for (rest, cause) in [(split, "cosigners"), (node.replace(":1'", ":2'"), "both have a node")] {
+        let error = chain_files::write(&chains, ("keys.toml".as_ref(), &keys(&rest).unwrap()), "beta", mode)
+            .unwrap_err();
+        assert!(error.to_string().contains(cause), "{error}");
+    }
+    assert_eq!(chains.read_dir().unwrap().count(), 0);
 }

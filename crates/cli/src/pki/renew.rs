@@ -10,6 +10,8 @@ use crate::pki::args::{PkiRenewArgs, PkiRevokeArgs};
 use crate::pki::authority::{make_certificate, read_authority, read_file, write_pair};
 use crate::pki::show::{all_of, certificates_of, revoked_of};
 use crate::pki::{DAY_SECONDS, MadeView, PkiError, file_stem, parse_identity};
+use crate::script::{Script, Task};
+use interlock_core::text::word;
 use interlock_proto::{Identity, Role};
 use interlock_tls::{CertificateFacts, RevokedSerial, facts_of, is_issued_by, revoked_in};
 use rcgen::{CertificateRevocationListParams, KeyIdMethod, RevokedCertParams, SerialNumber};
@@ -54,6 +56,7 @@ pub(crate) fn renew_all(args: &PkiRenewArgs) -> Result<(), CliError> {
     let mut views = Vec::new();
     // After a renewal, the old certificate has another file name. Only the current one counts.
     let mut owners = BTreeSet::new();
+    let mut valid = Vec::new();
     for (path, facts) in all_in(&args.dir)? {
         let Ok(owner) = facts.owner else { continue };
         let stem = file_stem(&owner);
@@ -66,16 +69,34 @@ pub(crate) fn renew_all(args: &PkiRenewArgs) -> Result<(), CliError> {
             continue;
         }
         views.push(MadeView { copy_to: Some(place_of(&owner)), ..renew_one(args, &owner)? });
+        valid.push(file_stem(&owner));
     }
     let made = || views.iter().filter(|view| view.made);
     let count = made().count();
     output::note(&format!(
         "renewed {count} certificate(s); the old ones are still valid; no restart is necessary"
     ));
+    if count > 0 {
+        write_script(&args.dir, &valid)?;
+    }
     let row =
         |view: &MadeView| [view.certificate.clone(), view.key.clone(), output::cell(view.copy_to.as_ref())];
     let head = ["NEW CERTIFICATE", "KEY", "COPY BOTH TO"];
     output::show(args.output, &views, |_| output::table(head, made().map(row)))
+}
+
+/// The script names all valid owners, because an earlier renewal may not have reached its machine yet.
+fn write_script(directory: &Path, owners: &[String]) -> Result<(), CliError> {
+    let mut script = Script::default();
+    script.set_words("owners", owners);
+    let text =
+        script.render(Task::Certificates).map_err(|error| crate::input_file::wrong(directory, &error))?;
+
+    let path = directory.join("install-renewed");
+    replace_all(directory, &[NewFile { path: path.clone(), mode: 0o644, text: &text }])
+        .map_err(PkiError::from)?;
+    output::note(&format!("to copy them, run: sh {}", word(path.display())));
+    Ok(())
 }
 
 /// Where an installation by the guide has the files of this owner.

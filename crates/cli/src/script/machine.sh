@@ -1,15 +1,7 @@
 # Installs this directory on its machine. Run it on your own machine, beside interlock.deb. It is safe to repeat.
 # Usage: sh install [--new-shares] [FILE...]    FILE: a key, share or token that the settings name
-# `interlock setup --like` writes the variables above.
 # shellcheck shell=sh disable=SC2029,SC2086,SC2154
-set -efu
-here=$(dirname "$0")
-etc=/etc/interlock
-service='runuser -u interlock -- interlock'
 missed=
-fail() { echo "error: $*" >&2; exit 1; }
-on() { to=$(echo "$1" | tr -d '[]'); shift; ssh "root@$to" "$@"; }
-put() { scp "$1" "root@$host:$2" && on "$host" "chmod 600 $2 && chown interlock: $2"; }
 reshare=
 [ "${1-}" != --new-shares ] || { reshare=${split_keys:?this signer has no split key}; shift; }
 
@@ -17,14 +9,7 @@ reshare=
 for other in $guards; do scp "$ca" "root@$other:$etc/ca.pem" || missed="$missed $other"; done
 
 # Check everything before the machine changes.
-for file in node.toml signer.toml; do
-    [ -e "$here/$file" ] || continue
-    found=$(on "$host" "! test -e $etc/$file || cat $etc/$file")
-    [ -z "$found" ] || [ "$found" = "$(cat "$here/$file")" ] ||
-        fail "$host has another $etc/$file. If this is the right machine, stop its service and move the file away"
-    [ -n "$found" ] || [ $file != node.toml ] || on "$host" "! test -e $data_dir/identity" ||
-        fail "$host has the data of another guard node: move $data_dir away"
-done
+require_free "$here" "$host" "$data_dir"
 for given in "$@"; do
     [ -f "$given" ] || fail "$given is no file"
     case " $files " in *"/${given##*/} "*) ;; *) fail "the settings name no file ${given##*/}, only: $files" ;; esac
@@ -35,18 +20,15 @@ for file in $files; do
     on "$host" "test -e $file" || fail "add your copy of ${file##*/} to this command; for a share, or add --new-shares"
 done
 
-scp interlock.deb "root@$host:interlock.deb"
-on "$host" apt-get install -y ./interlock.deb
-scp -r "$here/." "root@$host:$etc"
-scp "$ca" "root@$host:$etc/ca.pem"
-on "$host" "rm $etc/install && chown -R interlock: $etc"
+install_files "$here" "$host" "$ca"
+for owner in $owners; do [ "$(listed "$owner")" = "$host" ] || printf '\n%s %s\n' "$owner" "$host" >>machines; done
 for file in $files; do
-    for given in "$@"; do [ "${given##*/}" != "${file##*/}" ] || put "$given" "$file"; done
+    for given in "$@"; do [ "${given##*/}" != "${file##*/}" ] || put "$given" "$host" "$file"; done
 done
 
 if [ -n "$data_dir" ] && ! on "$host" "test -e $data_dir/identity"; then
     if [ -n "$backup" ]; then
-        put "$backup" "$etc/restore.backup"
+        put "$backup" "$host" "$etc/restore.backup"
         echo "next, on $host: interlock restore $etc/restore.backup --config $etc/node.toml"
         exit
     fi
@@ -77,11 +59,6 @@ if [ -n "$reshare" ]; then
     done
     trap - EXIT && start
 fi
-if [ -e "$here/signer.toml" ] && ! on "$host" systemctl is-active --quiet interlock-signer; then
-    said=$(on "$host" "$service signer enroll --config $etc/signer.toml 2>&1") ||
-        case $said in *IL-0031*) said='already enrolled' ;; *) fail "$said" ;; esac
-    echo "$said"
-    on "$host" systemctl enable --now interlock-signer
-fi
+if [ -e "$here/signer.toml" ] && ! signer_runs "$host"; then start_signer "$host"; fi
 [ -z "$missed" ] || fail "$host is installed, but these machines were not updated:$missed. Repeat this command"
 echo "$host is installed. Delete $here: it has the keys of its certificates"

@@ -108,7 +108,7 @@ pub(super) fn nodes<'a>(signer: &str, rows: impl Iterator<Item = &'a Row>, usual
 }
 
 /// Each validator node needs its own name, even if another signer serves it.
-pub(super) fn node_name(number: usize, signer: &str) -> String {
+pub(crate) fn node_name(number: usize, signer: &str) -> String {
     if number == 1 { format!("node-{signer}") } else { format!("node{number}-{signer}") }
 }
 

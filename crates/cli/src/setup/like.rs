@@ -56,7 +56,9 @@ pub(super) fn chain_file(
 ) -> Result<Table, String> {
     let v1::Key { name, chain_id, .. } = key;
     let found = like.values().flat_map(|file| sections(file, "key")).find(|it| text(it, "name") == name);
-    let missing = format!("key {name} has no settings: give --keys-file, or --like a signer of this key");
+    let missing = format!(
+        "key {name} has no settings: if `apply` wrote them, give --keys-file; otherwise give --like a signer of this key"
+    );
     let mut section = found.ok_or(missing)?.clone();
     let given = given.iter().filter(|node| node.chain_id.as_ref() == Some(chain_id));
     let mut nodes: Vec<Table> = given.map(|node| toml! { address = (node.address.to_string()) }).collect();

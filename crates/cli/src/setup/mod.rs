@@ -13,6 +13,10 @@ mod nodes;
 mod one_machine;
 mod other_signer;
 pub(crate) mod replace;
+mod scripts;
+
+pub(crate) use config_files::node_name;
+pub(crate) use nodes::is_local;
 
 use crate::error::CliError;
 use crate::new_files::{NewFile, NewFileError, replace_all, sync_directory};
@@ -21,6 +25,7 @@ use crate::output;
 use crate::pki::{self, PkiError, file_stem, read_file};
 use args::{GuardArg, SetupArgs, SignerArg};
 use interlock_core::ClusterId;
+use interlock_core::text::word;
 use interlock_disk::directory_of;
 use interlock_proto::{Identity, Role};
 use interlock_signer::SignerConfig;
@@ -42,6 +47,8 @@ struct Share {
     /// Name of the directory to copy. The parts of one machine can share it.
     directory: String,
     identity: Identity,
+    /// `None`: the arguments do not say it, or the owner is a person.
+    host: Option<String>,
     file: &'static str,
     text: String,
 }
@@ -51,8 +58,12 @@ pub(crate) fn run(args: &SetupArgs) -> Result<(), CliError> {
     let signers = [&args.machines[..], &args.signers].concat();
     let keys = keys::plan(args, &signers)?;
     let shares = shares(args, cluster, &signers, &keys)?;
+    let scripts = scripts::files(args, &shares)?;
     require_new(&args.dir)?;
-    create_directory(&args.dir, |draft| make(draft, &shares, args.valid_days))?;
+    create_directory(&args.dir, |draft| {
+        make(draft, &shares, args.valid_days)?;
+        Ok(scripts.iter().try_for_each(|(name, text)| write(&draft.join(name), text))?)
+    })?;
     report_created(args, &shares, &signers, &keys);
     let path = |name: &str| args.dir.join(name).display().to_string();
     // Programs rely on the JSON names.
@@ -93,6 +104,7 @@ fn shares(
         shares.push(Share {
             directory: homes.get(place).cloned().unwrap_or_else(|| format!("guard-{}", guard.id)),
             identity: identity(&guard.id.to_string(), Role::Node)?,
+            host: Some(guard.host.clone()),
             file: "node.toml",
             text: config_files::node(guard, guards, cluster, args),
         });
@@ -102,6 +114,7 @@ fn shares(
         shares.push(Share {
             directory: homes.get(place).cloned().unwrap_or_else(|| format!("signer-{}", signer.name)),
             identity: identity(&signer.name, Role::Signer)?,
+            host: signer.host.clone(),
             file: "signer.toml",
             text: config_files::signer(signer, guards, &cosigners, sections, args),
         });
@@ -114,6 +127,11 @@ fn shares(
         let certificate = format!("{role}-{name}");
         shares.push(Share {
             identity: identity(name, role)?,
+            host: args
+                .machines
+                .iter()
+                .find(|on| home.is_some() && on.name == *name)
+                .and_then(|on| on.host.clone()),
             file: "operator.toml",
             text: config_files::operator(&certificate, guards),
             directory: home.unwrap_or(certificate),
@@ -215,7 +233,7 @@ fn report_created(args: &SetupArgs, shares: &[Share], signers: &[SignerArg], key
         output::note(&format!("created {directory}/{}/{}", share.directory, share.file));
     }
     output::note(&format!(
-        "copy each directory to its machine, as /etc/interlock, and keep {directory}/{AUTHORITY} offline: its ca.key can create operator certificates"
+        "each directory becomes /etc/interlock of its machine; keep {directory}/{AUTHORITY} offline: its ca.key can create operator certificates"
     ));
     // The files of all cosigners give the same remarks.
     let mut seen = BTreeSet::new();
@@ -228,15 +246,24 @@ fn report_created(args: &SetupArgs, shares: &[Share], signers: &[SignerArg], key
             ));
         }
     }
-    let is_operator = |share: &&Share| share.identity.role == Role::Operator;
-    let Some(operator) = shares.iter().find(is_operator).filter(|_| !args.machines.is_empty()) else {
-        return;
+
+    let Some(operator) = shares.iter().find(|share| share.identity.role == Role::Operator) else { return };
+    let directory = word(directory);
+    let second = match scripts::first_key(args, shares) {
+        Some(key) => format!(
+            "Stop the validator. This script then does all that is said above about its key:\n\n\
+             sh {directory}/{} --validator HOST:HOME --comet-rpc http://OTHER_NODE:26657",
+            key.file_name()
+        ),
+        None if args.from.is_empty() => {
+            "Add the keys and start the signers: docs/operating/keys.md".to_owned()
+        }
+        None => "Add the keys and start the signers: docs/operating/moving-in.md".to_owned(),
     };
-    let page = if args.from.is_empty() { "three-machines" } else { "moving-in" };
     output::note(&format!(
-        "\nNext steps:\n\n1. Install all machines. interlock.deb is the package of Interlock:\n\n{}\n2. Add the key and start the signers: \
-         docs/operating/{page}.md\n",
-        machines::installation(&args.dir, &args.machines, &operator.directory)
+        "\nNext steps:\n\n1. Install all machines, with the package of Interlock as interlock.deb:\n\n\
+         cp {directory}/{}/* .\nsh {directory}/install\n\n2. {second}\n",
+        operator.directory
     ));
 }
 

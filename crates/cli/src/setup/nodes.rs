@@ -29,7 +29,7 @@ pub(super) struct Row {
     pub(super) note: Option<&'static str>,
 }
 
-pub(super) fn is_local(address: &Address) -> bool {
+pub(crate) fn is_local(address: &Address) -> bool {
     match address {
         Address::Tcp { host, .. } | Address::Noise { host, .. } => LOCAL_HOSTS.contains(&&**host),
         Address::Unix { .. } => true,

@@ -5,8 +5,8 @@ use super::config_files::{CHAIN_DIR, COSIGNER_PORT};
 use super::like::{self, Files, sections, text};
 use crate::apply::{chain_files, file::WantedKey};
 use crate::pki::file_stem;
+use crate::script::{Script, Task, on_machine};
 use interlock_client::KeyState;
-use interlock_core::text::word;
 use interlock_core::{ClusterId, Protocol};
 use interlock_node::RosterMember;
 use interlock_proto::{Identity, Role, v1};
@@ -29,7 +29,7 @@ pub(super) struct Present<'a> {
     pub(super) wanted: Option<Vec<WantedKey>>,
     pub(super) like: Files,
     /// Variables of the script: paths on the operator's machine.
-    pub(super) local: Vec<(&'a str, Option<&'a Path>)>,
+    pub(super) local: Vec<(&'static str, Option<&'a Path>)>,
 }
 
 #[derive(Default)]
@@ -42,8 +42,7 @@ pub(super) struct Plan {
     /// The paths of the keys, shares and tokens that the operator must give to the machine.
     pub(super) needs: BTreeSet<String>,
     pub(super) notes: Vec<String>,
-    /// The variables of `install.sh`, each a list of words.
-    variables: BTreeMap<&'static str, String>,
+    script: Script,
 }
 
 impl Present<'_> {
@@ -55,6 +54,9 @@ impl Present<'_> {
 impl Plan {
     pub(super) fn new(now: &Present<'_>) -> Result<Self, String> {
         let mut plan = Self::default();
+        for optional in ["data_dir", "join", "shares", "split_keys", "cosigners", "old_address"] {
+            plan.set(optional, [""]);
+        }
         let (args, runs) = (now.args, now.cluster.is_some());
         if runs && now.members.is_empty() {
             return Err("the leader runs an older release, which names no members: upgrade it".into());
@@ -81,7 +83,10 @@ impl Plan {
         }
         plan.revoke(now)?;
         plan.set("files", plan.needs.clone());
-        plan.add_script(now)?;
+        plan.script.set_words("owners", plan.owners.iter().map(file_stem));
+        now.local.iter().for_each(|(name, path)| plan.script.set_path(name, *path));
+        let script = plan.script.render(Task::Machine).map_err(|error| error.to_string())?;
+        plan.files.insert("install".to_owned(), script);
         Ok(plan)
     }
 
@@ -119,8 +124,8 @@ impl Plan {
             config.insert("cluster_id".to_owned(), cluster.to_string().into());
             let old = now.members.iter().find(|old| now.is_lost(&old.id));
             let change = old.map_or_else(|| "add".to_owned(), |old| format!("replace {}", old.id));
-            self.variables
-                .insert("join", format!("{change} {id} --peer-address {peers} --client-address {clients}"));
+            let join = format!("{change} {id} --peer-address {peers} --client-address {clients}");
+            self.set("join", join.split(' '));
         } else {
             let member = toml! { id = (id.cast_signed()) peer_address = peers client_address = (&*clients) };
             config.insert("member".to_owned(), vec![member].into());
@@ -226,28 +231,8 @@ impl Plan {
         self.files.insert(name.to_owned(), content);
     }
 
-    /// A space would split a word, so it becomes a character that [`Self::add_script`] refuses.
-    fn set(&mut self, variable: &'static str, words: impl IntoIterator<Item = impl AsRef<str>>) {
-        let words: Vec<String> = words.into_iter().map(|word| word.as_ref().replace(' ', "\\ ")).collect();
-        self.variables.insert(variable, words.join(" "));
-    }
-
-    /// Other machines chose most variables, and shells read them. So they must be plain words.
-    fn add_script(&mut self, now: &Present<'_>) -> Result<(), String> {
-        let mut script =
-            "#!/bin/sh\ndata_dir= join= shares= split_keys= cosigners= old_address=\n".to_owned();
-        for (name, words) in &self.variables {
-            if !words.bytes().all(|byte| byte.is_ascii_alphanumeric() || b" -_./:[]".contains(&byte)) {
-                return Err(format!("{words:?}: use only letters, digits and - _ . / in paths and hosts"));
-            }
-            script += &format!("{name}='{words}'\n");
-        }
-        for (name, path) in &now.local {
-            let path = path.and_then(|path| std::path::absolute(path).ok());
-            script += &format!("{name}={}\n", path.map_or_else(String::new, |path| word(path.display())));
-        }
-        self.files.insert("install".to_owned(), script + include_str!("install.sh"));
-        Ok(())
+    fn set(&mut self, variable: &'static str, words: impl IntoIterator<Item = impl std::fmt::Display>) {
+        self.script.set_words(variable, words);
     }
 }
 
@@ -257,8 +242,4 @@ fn guard_section(id: u64, address: &str) -> Table {
 
 fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
-}
-
-fn on_machine(path: &str) -> String {
-    Path::new("/etc/interlock").join(path).display().to_string()
 }

@@ -111,7 +111,7 @@ fn the_first_node_of_a_restore_keeps_the_id_of_its_address() {
         let plan = replace(&format!("--like a --machine alpha={host}"), down(), &alpha(WHOLE, &[])).unwrap();
         let node: interlock_node::NodeConfig = file(&plan, "node.toml").try_into().unwrap();
         assert_eq!((node.node_id, node.cluster_id, node.member.len()), (id, None, 1));
-        assert!(!plan.files["install"].contains("join='") && plan.files["install"].contains("guards=''"));
+        assert!(plan.files["install"].contains("join=''") && plan.files["install"].contains("guards=''"));
     }
 }
 
@@ -123,7 +123,7 @@ fn what_cannot_be_known_or_is_outdated_is_refused_with_its_remedy() {
         (GAMMA, &[2, 2][..], alpha(WHOLE, &[]), "val is split with threshold 2"),
         (&*with_alpha, &[3, 3, 3], alpha(SPLIT, &[]), "val is split with threshold 3"),
         (GAMMA, &[2, 2, 2], alpha(SPLIT, &[]), "--cosigner alpha=HOST"),
-        (GAMMA, &[], alpha("--key other=x-2", &[]), "key val has no settings: give --keys-file"),
+        (GAMMA, &[], alpha("--key other=x-2", &[]), "key val has no settings: if `apply` wrote"),
         (GAMMA, &[], alpha(WHOLE, &remote), "--node x-1=ADDRESS"),
         (GAMMA, &[], alpha(WHOLE, &[("priv_validator_key.json", "$(x)/../a;b")]), ""),
         (GAMMA, &[], alpha(WHOLE, &[("/var/lib/interlock/node", "/a;b")]), "use only letters"),
