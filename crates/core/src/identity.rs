@@ -162,6 +162,9 @@ impl Gate {
 
     /// Acknowledges a renewal, and returns the time to live of the lease. Call this after a majority has confirmed the
     /// leader since the receipt. `record` must be the record as applied now.
+    ///
+    /// # Errors
+    /// If the lease has moved or is being moved, the key was stopped, or the term has changed.
     pub fn acknowledge(
         &self,
         receipt: Receipt,
@@ -183,6 +186,10 @@ impl Gate {
     /// Whether the leader of this term may propose a command. `record` is the key's record as this leader has applied
     /// it, or `None` for an unknown key. If the command takes an identity lease from its holder, the result is a
     /// [`Move`].
+    ///
+    /// # Errors
+    /// If the holder's node may still run, the lease is already being moved, or this leader has not applied what the
+    /// sender saw.
     pub fn admit(
         &mut self,
         term: u64,

@@ -388,6 +388,9 @@ impl Watermark {
     }
 
     /// Raises the watermark to the maximum of itself and the claim, by the rules of this version.
+    ///
+    /// # Errors
+    /// If the claim is for another protocol, is inconsistent, or is higher than any chain can be.
     pub(crate) fn raise(&mut self, claim: &Claim, rules: u32) -> Result<(), Denial> {
         let before = self.height();
         self.raise_to(claim, rules)?;

@@ -42,6 +42,14 @@ pub enum Protocol {
 }
 
 impl Protocol {
+    /// What messages call the process that asks a signer.
+    pub fn asker(self) -> &'static str {
+        match self {
+            Self::Generic => "program",
+            Self::Cometbft | Self::Ethereum | Self::Tezos => "validator node",
+        }
+    }
+
     /// The name of the protocol as it is hashed into a key's identity.
     pub fn name(self) -> &'static str {
         match self {

@@ -79,12 +79,14 @@ pub(crate) fn set_share(
 /// count. So no signer can prevent its own removal.
 pub(crate) fn keep_only(record: &mut KeyRecord, signers: &[SignerId]) -> Result<(), Denial> {
     let staying = || record.held_shares().filter(|(signer, _)| signers.contains(signer));
-    let (before, left) = (record.held_shares().count(), staying().count());
-    if let Some(threshold) = staying().map(|(_, share)| share.threshold).min()
-        && (left + 1..=before).contains(&usize::from(threshold))
-    {
-        return Err(Denial::ShareNeeded { threshold });
+    if let Some(threshold) = staying().map(|(_, share)| share.threshold).min() {
+        let had_enough = record.held_shares().count() >= usize::from(threshold);
+        let keeps_enough = staying().count() >= usize::from(threshold);
+        if had_enough && !keeps_enough {
+            return Err(Denial::ShareNeeded { threshold });
+        }
     }
+
     record.change_shares(|shares| shares.retain(|signer, _| signers.contains(signer)));
     Ok(())
 }

@@ -147,6 +147,9 @@ impl State {
     }
 
     /// Reads what [`Self::to_bytes`] wrote.
+    ///
+    /// # Errors
+    /// If the bytes are something else, or from a later release.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, StateError> {
         let (format, body) = bytes.split_first_chunk::<4>().ok_or(StateError::Undecodable)?;
         let format = u32::from_be_bytes(*format);

@@ -52,6 +52,9 @@ impl Windows {
 
     /// Accepts a reservation from the cluster. It opens the window, or extends the open window of the same epoch. An
     /// extension keeps what this process has approved since.
+    ///
+    /// # Errors
+    /// If the reservation belongs to another process, or its epoch is closed or older than the newest one.
     pub fn reserved(&mut self, reserved: Reserved) -> Result<(), WindowRefused> {
         if (reserved.cluster, reserved.key, &reserved.holder) != (self.cluster, self.key, &self.me) {
             let Reserved { cluster, key, holder, .. } = reserved;
@@ -84,6 +87,9 @@ impl Windows {
 
     /// Approves one payload from memory. `None` if no window is open: then ask the cluster. This also works after the
     /// lease has moved, because the heights of a window stay excluded for all other holders.
+    ///
+    /// # Errors
+    /// If the payload is above the window, or an approval rule refuses it.
     pub fn approve(&mut self, intent: &Intent) -> Option<Result<Approved, Denial>> {
         self.open.as_mut().map(|open| approve(open, intent))
     }

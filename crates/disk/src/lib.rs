@@ -113,6 +113,9 @@ pub fn write_zeros(file: &dyn DiskFile, start: u64, end: u64) -> Result<(), Disk
 }
 
 /// Reads a whole file. Refuses a file larger than `bytes_max`.
+///
+/// # Errors
+/// If it does not exist, cannot be read, is too large, or changes while it is read.
 pub fn read_all(disk: &dyn Disk, path: &Path, bytes_max: u64) -> Result<Vec<u8>, DiskError> {
     let file = disk.open_to_read(path)?;
     let size = file.size()?;

@@ -71,6 +71,9 @@ struct RecordCopy {
 
 impl RecordFile {
     /// Creates the file with its first content. The file always has space for `bytes_max` bytes.
+    ///
+    /// # Errors
+    /// [`RecordError::Exists`] if the file exists; [`RecordError::TooLarge`]; device errors.
     pub fn create(
         disk: &dyn Disk,
         path: &Path,
@@ -156,6 +159,9 @@ impl RecordFile {
     }
 
     /// Replaces content and content version, for a format upgrade. Durable when it returns.
+    ///
+    /// # Errors
+    /// Like [`RecordFile::update`].
     pub fn upgrade(&mut self, content_version: u32, content: &[u8]) -> Result<(), RecordError> {
         self.content_version = content_version;
         self.update(content)
@@ -178,6 +184,9 @@ impl RecordFile {
 }
 
 /// Reads the newest content without writing anything. No process may write the file meanwhile.
+///
+/// # Errors
+/// Like [`RecordFile::open`].
 pub fn read_record(disk: &dyn Disk, path: &Path, known_version: u32) -> Result<Vec<u8>, RecordError> {
     load(path, disk.open_to_read(path), known_version).map(|(_, _, newest)| newest.content)
 }

@@ -41,8 +41,8 @@ pub use probe::{
 pub use problem::{Delivery, Kind, Problem, Severity, Subject};
 pub use process::{Certificate, NodeFacts, ProcessFacts, assess_node, assess_signer};
 pub use report::{
-    COSIGNERS_MAX, Fault, ForkReport, KeyReport, REPORT_KEYS_MAX, Refusals, ShareAnswer, Shares,
-    SignerReport, one_line,
+    COSIGNERS_MAX, Fault, ForkReport, KeyReport, REPORT_KEYS_MAX, RefusalCause, Refusals, ShareAnswer,
+    Shares, SignerReport, one_line,
 };
 pub use rhythm::LOOK_EVERY;
 pub use signers::{Link, SignerFacts};

@@ -86,6 +86,20 @@ pub struct Refusals {
     pub position: Option<Position>,
     /// The first refusal with the newest cause. It begins with its rule, if it has one.
     pub text: String,
+    /// The cause of `text`. Only the process that counts knows it.
+    pub cause: Option<RefusalCause>,
+}
+
+/// Who refused a request, or what failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RefusalCause {
+    Rule(u32),
+    LocalWatermark,
+    GuardCluster,
+    KeyStore,
+    Timeout,
+    Malformed,
+    Internal,
 }
 
 impl Refusals {
@@ -100,16 +114,17 @@ impl Refusals {
 
     /// Adds a refusal. A request is late if the key has already reached its position. That is normal for the second
     /// validator node of a key.
-    pub fn add(&mut self, position: Option<Position>, is_late: bool, text: &str) {
+    pub fn add(&mut self, position: Option<Position>, is_late: bool, cause: RefusalCause, text: &str) {
         if position.is_some() && position == self.position {
             return;
         }
-        let is_new_cause = text.split(' ').next() != self.text.split(' ').next();
+        let is_new_cause = self.cause != Some(cause);
         // A single lost request, such as a timeout, must not hide the cause of many late ones.
         let is_mostly_late = self.lost == 0 || self.count / 4 >= self.lost;
         let replaces = if is_late { is_mostly_late && is_new_cause } else { self.lost == 0 || is_new_cause };
         if replaces {
             self.text = one_line(text);
+            self.cause = Some(cause);
         }
         self.count = self.count.saturating_add(1);
         self.lost = self.lost.saturating_add(u32::from(!is_late));
@@ -152,7 +167,8 @@ mod tests {
     fn refusals_count_each_request_once_and_keep_the_text_of_the_newest_cause() {
         let mut refusals = Refusals::default();
         let mut add = |height, is_late, text: &str| {
-            refusals.add(Some(Position::Generic([height, 0, 0])), is_late, text);
+            let cause = RefusalCause::Rule(text[1..3].trim().parse().unwrap());
+            refusals.add(Some(Position::Generic([height, 0, 0])), is_late, cause, text);
             (refusals.count, refusals.lost, refusals.text.clone())
         };
         assert_eq!(add(1, true, "S7 below 1"), (1, 0, "S7 below 1".into()));

@@ -99,6 +99,10 @@ impl KeyFacts<'_> {
             && open.all(|signer| matches!(signer.link, Link::Open { node_gone: Some(_), .. }))
     }
 
+    fn asker(&self) -> &'static str {
+        self.record.chain.protocol().asker()
+    }
+
     /// Whether a validator node must be connected. An agent has none.
     fn needs_node(&self) -> bool {
         !self.has_identity_lease() && !self.has_no_duties()
@@ -130,7 +134,7 @@ pub(crate) fn assess_holder(facts: &KeyFacts<'_>, key: &Subject, found: &mut Vec
         Link::Closed(lasted) => add(Kind::HolderGone, "has disconnected", Some(lasted)),
         Link::Silent(lasted) => add(Kind::HolderSilent, "is unreachable", Some(lasted)),
         Link::Open { node_gone: lasted @ Some(_), .. } if facts.needs_node() => {
-            add(Kind::HolderWithoutNode, "lost its validator node", lasted);
+            add(Kind::HolderWithoutNode, &format!("lost its {}", facts.asker()), lasted);
         }
         Link::Open { catching_up: lasted @ Some(_), .. } => {
             add(Kind::HolderCatchingUp, "has a validator node that is catching up", lasted);
@@ -173,7 +177,11 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
         Link::Closed(lasted) | Link::Silent(lasted) => Some(lasted),
         Link::Open { .. } if signer.is_cosigner_only() || !facts.needs_node() => return None,
         Link::Open { node_gone: lasted @ Some(_), .. } => {
-            return problem(Kind::SignerWithoutNode, "it has no connection to a validator node", lasted);
+            return problem(
+                Kind::SignerWithoutNode,
+                &format!("it has no connection to a {}", facts.asker()),
+                lasted,
+            );
         }
         Link::Open { catching_up: lasted @ Some(_), .. } => {
             return problem(Kind::SignerBehind, "its validator node is catching up", lasted);
@@ -182,7 +190,9 @@ pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_
         Link::Open { .. } if signer.is_in_maintenance => {
             return problem(Kind::SignerBehind, "it is in maintenance", None);
         }
-        Link::Open { .. } => return problem(Kind::SignerBehind, "its validator node is behind", None),
+        Link::Open { .. } => {
+            return problem(Kind::SignerBehind, &format!("its {} is behind", facts.asker()), None);
+        }
     };
     let text = match facts.viewpoint {
         Viewpoint::Leader if signer.has_lost_disk() => {

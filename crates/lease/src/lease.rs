@@ -1,8 +1,8 @@
 //! What a program with its own key can ask. The local API of the signer calls the same functions.
 
-use crate::health::Presence;
 use crate::open::{OpenError, Process, open};
-use crate::sign::{LeasedSigner, Refused};
+use interlock_lease_engine::health::Presence;
+use interlock_lease_engine::sign::{LeasedSigner, Refused};
 use interlock_messages::BftMessage;
 use interlock_messages::generic::GenericMessage;
 use std::path::Path;
@@ -65,6 +65,7 @@ impl Lease {
         Ok(Self { _process: Some(process), ..Self::of(signer) })
     }
 
+    /// For the local API of the signer.
     #[doc(hidden)]
     pub fn of(signer: Arc<LeasedSigner>) -> Self {
         let presence = Presence::new(signer.health.clone(), signer.timing.program_timeout());
@@ -88,7 +89,7 @@ impl Lease {
         let text = refused.to_string();
         match refused {
             Refused::NoLease { .. } => Answer::NotHolder(text),
-            Refused::Denied(refusal) if crate::sign::is_about_the_lease(refusal.rule) => {
+            Refused::Denied(refusal) if interlock_lease_engine::sign::is_about_the_lease(refusal.rule) => {
                 Answer::NotHolder(text)
             }
             Refused::Local(_) if !refused.is_undecided() => Answer::Never(text),

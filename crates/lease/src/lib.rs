@@ -33,24 +33,12 @@
 //! chain_id = "my-chain"
 //! public_key = "8a88e3dd7409f195fd52db2d3cba5d72ca6709bf1d94121bf3748801b40f6f5c"
 //! ```
-//!
-//! `interlock signer` runs the same code for its keys with a lease. The hidden modules are for it, and can change in
-//! any release.
 
-#[doc(hidden)]
-pub mod health;
 mod lease;
-#[doc(hidden)]
-pub mod open;
-#[doc(hidden)]
-pub mod sign;
-#[doc(hidden)]
-pub mod start;
+mod open;
 #[cfg(feature = "testing")]
 #[doc(hidden)]
 pub mod testing;
-#[doc(hidden)]
-pub mod timing;
 
 pub use lease::{Answer, Lease, State};
 pub use open::OpenError;

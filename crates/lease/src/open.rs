@@ -1,15 +1,16 @@
 //! Opens the key of a `signer.toml` for the library. The signer reads the same file, with all its sections.
 
-use crate::sign::LeasedSigner;
-use crate::start::{KeyToStart, Start, Started, lock_state_dir, signer_name};
-use crate::timing::{Timing, Undecided};
 use interlock_client::{
     Channels, GuardClient, GuardEndpoint, LOOK_EVERY, LeaderClient, MemberFile, Sessions, TlsFiles,
 };
 use interlock_core::{ChainId, Holder, Incarnation, KeyName};
 use interlock_disk::{DirectoryLock, RealDisk};
+use interlock_gate::Key;
 use interlock_gate::watermark::Watermark;
-use interlock_gate::{GENERIC_KEY_BYTES_MAX, Key, SchemeKey};
+use interlock_lease_engine::GenericKey;
+use interlock_lease_engine::sign::LeasedSigner;
+use interlock_lease_engine::start::{KeyToStart, Start, Started, lock_state_dir, signer_name};
+use interlock_lease_engine::timing::{Timing, Undecided};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::error::Error;
@@ -25,22 +26,6 @@ const CONFIG_BYTES_MAX: u64 = 1024 * 1024;
 pub struct OpenError {
     path: PathBuf,
     problem: String,
-}
-
-/// `public_key` of a generic key.
-#[derive(Deserialize)]
-#[serde(try_from = "String")]
-pub struct GenericKey(pub SchemeKey);
-
-impl TryFrom<String> for GenericKey {
-    type Error = String;
-
-    fn try_from(text: String) -> Result<Self, String> {
-        let bytes = hex::decode(text.strip_prefix("0x").unwrap_or(&text)).unwrap_or_default();
-        SchemeKey::generic(&bytes).map(Self).ok_or_else(|| {
-            format!("use 1 to {GENERIC_KEY_BYTES_MAX} bytes in hex, as for `key add`; for a longer key, give both its SHA-256")
-        })
-    }
 }
 
 #[derive(Deserialize)]

@@ -67,8 +67,12 @@ impl Cluster {
         let mut after = None;
         loop {
             after = self.state.read(|applied| {
-                let part = applied.state.keys_after(after).take(KEYS_AT_ONCE);
-                part.inspect(|(key, record)| visit(*key, record)).last().map(|(key, _)| key)
+                let mut last = None;
+                for (key, record) in applied.state.keys_after(after).take(KEYS_AT_ONCE) {
+                    visit(key, record);
+                    last = Some(key);
+                }
+                last
             });
             if after.is_none() {
                 return;

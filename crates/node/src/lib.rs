@@ -39,6 +39,7 @@ pub use audit_wire::{audit_record_to_wire, stored_record_from_wire};
 pub use config::NodeConfig;
 pub use data::{FormatError, format, format_on, format_to_join, format_to_join_on, format_with_newest_rules};
 pub use health::certificate as certificate_to_renew;
+pub use http::set_help_pages;
 pub use interlock_telemetry::http::TokenError;
 pub use raft::founders_digest;
 pub use restore::{

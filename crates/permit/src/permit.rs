@@ -29,6 +29,9 @@ impl ExpectedApproval {
     }
 
     /// Converts the answer of the guard cluster into a permit.
+    ///
+    /// # Errors
+    /// If the answer differs from the request in any field.
     pub fn permit(&self, approved: Approved) -> Result<Permit, EchoMismatch> {
         Permit::new(self, approved)
     }

@@ -22,6 +22,9 @@ pub struct ExpectedWindow {
 
 impl ExpectedWindow {
     /// Converts the answer of the guard cluster into a reservation.
+    ///
+    /// # Errors
+    /// If the answer does not match the request.
     pub fn reservation(&self, reserved: Reserved) -> Result<Reservation, EchoMismatch> {
         Reservation::new(self, reserved)
     }
@@ -147,6 +150,9 @@ impl Window {
     }
 
     /// Approves one payload from memory; `None` if no window is open. Then ask the guard cluster.
+    ///
+    /// # Errors
+    /// If a rule refuses, or the height is above the window.
     pub fn permit(&mut self, intent: &Intent) -> Option<Result<Permit, NoPermit>> {
         let epoch = self.windows.epoch()?;
         let asked = ExpectedApproval::new(self.cluster, self.key, epoch, intent);

@@ -80,7 +80,7 @@ pub fn signer_report_from_wire(wire: &v1::SignerReport) -> Result<SignerReport, 
 fn key_report(wire: &v1::KeyDetails) -> Result<KeyReport, ConversionError> {
     let refusals = |wire: &v1::Refusals| {
         let position = wire.position.as_ref().map(|at| any_position_from_wire(Some(at))).transpose()?;
-        Ok(Refusals { count: wire.count, lost: wire.lost, position, text: one_line(&wire.text) })
+        Ok(Refusals { count: wire.count, lost: wire.lost, position, text: one_line(&wire.text), cause: None })
     };
     // No signer has an invalid name, so such a cosigner gives no share.
     let cosigner = |wire: &v1::CosignerStatus| {
@@ -130,8 +130,13 @@ mod tests {
         let answers = ANSWERS.map(|(answer, _)| Some(answer)).into_iter().chain([None]);
         let names = (0..).map(|number| SignerId::parse(&format!("s{number}")).unwrap());
         let shares = Shares { threshold: 2, cosigners: names.zip(answers).collect() };
-        let refusals =
-            Refusals { count: 5, lost: 3, position: Some(Position::Generic([1, 2, 3])), text: "R13".into() };
+        let refusals = Refusals {
+            count: 5,
+            lost: 3,
+            position: Some(Position::Generic([1, 2, 3])),
+            text: "R13".into(),
+            cause: None,
+        };
         let of_fault = |(number, (fault, _)): (u8, (Fault, _))| {
             let (refusals, shares) = (Some(refusals.clone()), Some(shares.clone()).filter(|_| number > 0));
             (

@@ -119,6 +119,10 @@ impl Backup {
         checksummed(bytes)
     }
 
+    /// Decodes and verifies the bytes from [`Backup::encode`].
+    ///
+    /// # Errors
+    /// If the bytes are something else, damaged, or from a later release.
     pub fn decode(bytes: &[u8]) -> Result<Backup, BackupError> {
         let cut_short = || BackupError::Damaged("it is cut short".to_owned());
         let Some(rest) = bytes.strip_prefix(&MAGIC) else { return Err(BackupError::NotABackup) };
@@ -161,6 +165,9 @@ impl Backup {
 }
 
 /// Writes a backup under an unused name, and reads it back. It is durable when this returns.
+///
+/// # Errors
+/// If a file with this name exists, the device fails, or the bytes are not a backup.
 pub fn write_backup(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<Backup, BackupError> {
     let backup = Backup::decode(bytes)?;
     // A name without a directory has an empty parent path, which cannot be listed or synced.

@@ -65,6 +65,9 @@ impl DivergenceMark {
 
     /// Like [`DivergenceMark::stop`], but for a case where no majority could decide which node is wrong. The directory
     /// opens again, with an unconfirmed state.
+    ///
+    /// # Errors
+    /// As [`DivergenceMark::stop`].
     pub fn stop_in_doubt(&self, finding: &str) -> Result<(), DiskError> {
         self.stop_and_write(DOUBT_FILE, finding)
     }

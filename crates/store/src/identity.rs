@@ -158,6 +158,9 @@ pub struct Expected {
 }
 
 /// Creates a data directory. Its parent must exist. It is durable when this returns.
+///
+/// # Errors
+/// If the directory is not empty, the members are invalid, or the device fails.
 pub fn format(
     disk: &dyn Disk,
     path: &Path,
@@ -276,6 +279,9 @@ pub(crate) fn open(
 }
 
 /// Reads the identity of a directory without locking it, and compares it with the configuration.
+///
+/// # Errors
+/// As [`read`], or if it is the directory of another node or cluster.
 pub fn read_expected(disk: &dyn Disk, path: &Path, expected: Expected) -> Result<Identity, IdentityError> {
     let identity = read(disk, path)?;
     if identity.node_id != expected.node_id {
@@ -290,6 +296,9 @@ pub fn read_expected(disk: &dyn Disk, path: &Path, expected: Expected) -> Result
 }
 
 /// Reads the identity of a directory without locking it.
+///
+/// # Errors
+/// If the directory is not formatted, damaged, or has a newer format.
 pub fn read(disk: &dyn Disk, path: &Path) -> Result<Identity, IdentityError> {
     let file = path.join(IDENTITY_FILE);
     let body = match read_checked(disk, &file, IDENTITY_BYTES_MAX) {

@@ -131,6 +131,9 @@ impl PeerBook {
     }
 
     /// Adopts another node's mark of a peer, if it is higher than ours.
+    ///
+    /// # Errors
+    /// If the peer is known with other data, or a new peer could not be written to the list.
     pub fn learn(&self, node_id: u64, received: PeerMark) -> Result<(), PeerRefused> {
         let mut book = self.book();
         if let Some(peer) = book.known.get_mut(&node_id) {

@@ -46,6 +46,9 @@ pub enum RestoreError {
 
 /// Creates the data directory for the first node of a restored cluster, its only voter. It is durable when this
 /// returns.
+///
+/// # Errors
+/// If the directory is not empty, or the device fails.
 pub fn restore(
     disk: &dyn Disk,
     path: &Path,
@@ -114,6 +117,9 @@ pub enum SurvivorError {
 
 /// Reads the data of a dead node from a copy at `copy`. This path must not exist yet, and the caller removes it. The
 /// original directory stays locked while it is copied.
+///
+/// # Errors
+/// If the node is still running, or durable data cannot be read.
 pub async fn read_survivor(disk: Arc<dyn Disk>, path: &Path, copy: &Path) -> Result<Survivor, SurvivorError> {
     let found = identity::read(disk.as_ref(), path)?;
     let expected = Expected { node_id: found.node_id, cluster_id: Some(found.cluster_id) };

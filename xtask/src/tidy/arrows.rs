@@ -33,6 +33,7 @@ const PERMIT: &str = "interlock-permit";
 const GATE: &str = "interlock-gate";
 const KEYSTORES: &str = "interlock-keystores";
 const LEASE: &str = "interlock-lease";
+const LEASE_ENGINE: &str = "interlock-lease-engine";
 const HISTORY: &str = "interlock-history";
 const PRIVVAL: &str = "interlock-privval";
 const DISK: &str = "interlock-disk";
@@ -61,7 +62,7 @@ const CLI: &str = "interlock-cli";
 const TURMOIL: &str = "interlock-turmoil";
 const CHECKER: &str = "interlock-checker";
 
-const ARROWS: [Arrow; 37] = [
+const ARROWS: [Arrow; 38] = [
     arrow(CORE, &[], &[]),
     arrow(DOCUMENT, &[], &[]),
     arrow(MESSAGES, &[CORE, PRIVVAL], &[TESTKIT]),
@@ -86,16 +87,33 @@ const ARROWS: [Arrow; 37] = [
         &[CORE, DISK, DOCUMENT, GATE, MESSAGES, SHARES, HOST, HTTP, CLIENT, HEALTH, PROTO, TELEMETRY, TLS],
         &[PRIVVAL, TESTKIT],
     ),
-    // Programs of users link this crate, so it has no key stores. It must not create permits.
-    arrow(LEASE, &[CORE, DOCUMENT, MESSAGES, GATE, DISK, HEALTH, HOST, CLIENT, PROTO, TELEMETRY], &[PRIVVAL]),
+    // Programs of users link these crates, so they have no key stores. They must not create permits.
+    arrow(LEASE, &[CORE, DOCUMENT, MESSAGES, GATE, DISK, CLIENT, PROTO, LEASE_ENGINE], &[]),
+    arrow(LEASE_ENGINE, &[CORE, MESSAGES, GATE, DISK, HEALTH, HOST, CLIENT, PROTO, TELEMETRY], &[PRIVVAL]),
     // Not GATE, KEYSTORES or CLIENT: it reads what strangers send, so it must not sign or ask for approvals.
     arrow(WITNESS, &[CORE, MESSAGES, PRIVVAL, PROTO, HTTP], &[]),
     // Not PERMIT and not SHARES: this crate must not create permits or sign.
     arrow(
         SIGNER,
         &[
-            CORE, DOCUMENT, MESSAGES, HISTORY, GATE, KEYSTORES, PRIVVAL, DISK, HEALTH, HOST, HTTP, CLIENT,
-            PROTO, TELEMETRY, TLS, LEASE, WITNESS,
+            CORE,
+            DOCUMENT,
+            MESSAGES,
+            HISTORY,
+            GATE,
+            KEYSTORES,
+            PRIVVAL,
+            DISK,
+            HEALTH,
+            HOST,
+            HTTP,
+            CLIENT,
+            PROTO,
+            TELEMETRY,
+            TLS,
+            LEASE,
+            LEASE_ENGINE,
+            WITNESS,
         ],
         &[NODE, STORE, SHARES, TOYCHAIN, TESTKIT, CHECKER],
     ),
@@ -155,7 +173,10 @@ const HOMES: [(&str, &[&str]); 10] = [
     // A program that links the second crate replaces the clock and the random numbers of its whole process.
     ("turmoil", &[HOST, TURMOIL]),
     ("mad-turmoil", &[TURMOIL]),
-    ("ed25519-dalek", &[GATE, KEYSTORES, LEASE, SIGNER, PRIVVAL, TOYCHAIN, TESTKIT, CHECKER, FUZZ, SHARES]),
+    (
+        "ed25519-dalek",
+        &[GATE, KEYSTORES, LEASE, LEASE_ENGINE, SIGNER, PRIVVAL, TOYCHAIN, TESTKIT, CHECKER, FUZZ, SHARES],
+    ),
 ];
 
 /// The feature of [`HOST`] for simulated hosts.

@@ -5,8 +5,8 @@ use super::{Problem, SourceFile};
 
 /// The crates that the limits are for.
 const CRATES: [&str; 2] = ["crates/gate/", "crates/permit/"];
-/// With comments and empty lines, without tests.
-const LINES_MAX: usize = 3_500;
+/// Without comments, empty lines and tests.
+const LINES_MAX: usize = 2_500;
 /// The external crates that they may use: cryptography, encodings and locks.
 const MAY_USE: [&str; 17] = [
     "base64",
@@ -39,7 +39,7 @@ pub(super) fn check(files: &[SourceFile]) -> Vec<Problem> {
             problems.extend(check_manifest(file));
         } else if path.strip_prefix("src/").is_some_and(|path| path == "lib.rs" || is_product(path)) {
             let product = file.text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-            lines += product.lines().count();
+            lines += super::masked::counted_lines(product).into_iter().filter(|counts| *counts).count();
             if NETWORK.iter().any(|module| product.contains(module)) {
                 problems.push(Problem::new(
                     &file.path,
@@ -89,7 +89,7 @@ mod tests {
 
     #[test]
     fn both_crates_count_together_and_their_tests_do_not() {
-        let half = "\n".repeat(LINES_MAX / 2);
+        let half = "/// Why.\nx\n\n".repeat(LINES_MAX / 2);
         let with_tests = format!("{half}#[cfg(test)]\nmod tests {{\n}}\n");
         let mut files = vec![
             ("crates/gate/src/key.rs", with_tests.as_str()),
@@ -98,8 +98,8 @@ mod tests {
             ("crates/signer/src/lib.rs", &half),
         ];
         assert_eq!(problems(&files), [""; 0]);
-        files.push(("crates/gate/src/more.rs", "\n"));
-        assert!(problems(&files)[0].contains("3501 lines"));
+        files.push(("crates/gate/src/more.rs", "x\n"));
+        assert!(problems(&files)[0].contains(&format!("{} lines", LINES_MAX + 1)));
         assert!(problems(&[])[0].contains("0 lines"), "a renamed crate is not a small one");
     }
 

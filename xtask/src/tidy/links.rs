@@ -37,6 +37,12 @@ pub(super) fn check(files: &[SourceFile], exists: impl Fn(&str) -> bool) -> Vec<
     problems
 }
 
+/// The other files that this text of a page links to, relative to the workspace.
+pub(crate) fn linked_files(page: &str, text: &str) -> Vec<String> {
+    let paths = links(text).into_iter().filter_map(|(_, link)| link.split('#').next());
+    paths.filter(|path| !path.is_empty()).map(|path| beside(page, path)).collect()
+}
+
 /// The path of a link, relative to the workspace.
 fn beside(page: &str, link: &str) -> String {
     let mut parts: Vec<&str> = page.split('/').collect();

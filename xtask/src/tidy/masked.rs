@@ -11,6 +11,11 @@ pub(super) fn strings(source: &str) -> String {
     keep(source, |part| part == Part::String)
 }
 
+/// For each line, whether a limit counts it. Comments and empty lines help the reader, so they are free.
+pub(super) fn counted_lines(source: &str) -> Vec<bool> {
+    keep(source, |part| part != Part::Comment).lines().map(|line| !line.trim().is_empty()).collect()
+}
+
 /// Blanks everything but comments. Every line keeps its number.
 pub(super) fn comments(source: &str) -> String {
     keep(source, |part| part == Part::Comment)

@@ -23,6 +23,8 @@ pub(crate) use masked::mask;
 use std::fmt;
 use std::path::Path;
 
+pub(crate) use links::linked_files;
+
 use crate::{Outcome, workspace_root};
 
 /// One problem to fix.

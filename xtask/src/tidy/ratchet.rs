@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::functions::functions;
-use super::masked::mask;
+use super::masked::{counted_lines, mask};
 use super::{Problem, SourceFile};
 
 /// Longest function.
@@ -74,10 +74,14 @@ fn measure(files: &[SourceFile]) -> BTreeMap<Subject, Measured> {
     let mut measured = BTreeMap::new();
     for file in files.iter().filter(|file| file.path.ends_with(".rs")) {
         let subject = Subject { path: file.path.clone(), function: None };
-        measured.insert(subject, Measured { line: 1, length: file.text.lines().count() });
+        let lines = counted_lines(&file.text);
+        let count = |first: usize, length| {
+            lines.iter().skip(first - 1).take(length).filter(|counts| **counts).count()
+        };
+        measured.insert(subject, Measured { line: 1, length: count(1, lines.len()) });
         for function in functions(&mask(&file.text)) {
             let subject = Subject { path: file.path.clone(), function: Some(function.name) };
-            let (line, length) = (function.line, function.length);
+            let (line, length) = (function.line, count(function.line, function.length));
             // If several functions in a file have the same name, the longest counts.
             let longest = measured.entry(subject).or_insert(Measured { line, length });
             if length > longest.length {
@@ -117,7 +121,7 @@ mod tests {
 
     /// The problems of a file with a function `f` of `length` lines and the exceptions `list`.
     fn problems(length: usize, list: &str) -> Vec<String> {
-        let body = "    x();\n".repeat(length - 2);
+        let body = "    // Why.\n    x();\n\n".repeat(length - 2);
         let text = format!("fn f() {{\n{body}}}\n");
         let file = |path: &str, text: &str| SourceFile { path: path.to_owned(), text: text.to_owned() };
         let files = [file("a.rs", &text), file(RATCHET, list)];

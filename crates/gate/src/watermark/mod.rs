@@ -246,8 +246,13 @@ impl Watermark {
     pub fn begin_in_window(&mut self, message: Arc<BftMessage>) -> Result<Pending, LocalRefusal> {
         let mark = Mark::from(&*message);
         self.check(mark)?;
-        let height = Some(mark.position.height);
-        if height > self.record.window_height.min(self.durable.window_height()) {
+
+        // The window in memory can be wider than the one on disk, or closed already. Both must cover the message.
+        let is_covered = match (self.record.window_height, self.durable.window_height()) {
+            (Some(in_memory), Some(on_disk)) => mark.position.height <= in_memory.min(on_disk),
+            _ => false,
+        };
+        if !is_covered {
             return Err(LocalRefusal::OutsideWindow { asked: mark.position });
         }
         self.note_signed(mark);

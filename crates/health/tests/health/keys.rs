@@ -161,7 +161,12 @@ fn late_requests_are_a_problem_only_far_below_a_key_that_stands_still() {
         let signed = run.world.signature.unwrap().position.height();
         run.world.fault = Some(Fault::ChainHalts);
         for height in signed - below - 2..=signed - below {
-            run.world.refusals.get_or_insert_default().add(Some(position(height)), true, "R10 too old");
+            run.world.refusals.get_or_insert_default().add(
+                Some(position(height)),
+                true,
+                interlock_health::RefusalCause::Rule(10),
+                "R10 too old",
+            );
         }
         assert_eq!(run.after(10).len(), usize::from(is_problem), "{below}");
     }

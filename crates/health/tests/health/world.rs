@@ -184,7 +184,12 @@ impl World {
                 return self.refusals = None;
             }
         };
-        self.refusals.get_or_insert_default().add(Some(position(self.height)), false, text);
+        self.refusals.get_or_insert_default().add(
+            Some(position(self.height)),
+            false,
+            interlock_health::RefusalCause::Rule(13),
+            text,
+        );
     }
 
     /// Lets the time until the next look pass. Duties come at the given times.

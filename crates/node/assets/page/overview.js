@@ -27,8 +27,10 @@ export function showOverview(seen) {
 
 function concernLine({ severity, about, text, lasted_ms: lasted, page }) {
   const since = lasted >= 1000 ? `for ${lasting(lasted)}; ` : "";
-  const help = page.startsWith("docs/") ? page : `interlock explain ${page}`;
-  return el("li", "", chip(severity, WORDS[severity]), el("b", "", about), `: ${text}`, el("span", "line small soft", since, "see ", el("code", "", help)));
+  const help = el("a", "", "what to do");
+  help.href = `/page/help/${page}`;
+  help.title = page;
+  return el("li", "", chip(severity, WORDS[severity]), el("b", "", about), `: ${text}`, el("span", "line small soft", since, help));
 }
 
 function showVerdict({ severity, concerns, more_concerns: more, advice, more_advice: moreAdvice, keys, cluster }) {

@@ -95,7 +95,7 @@ impl http_body::Body for Metered {
     }
 
     /// Bug: without this method, an answer with only trailers was sent as one without trailers. Clients of other
-    /// libraries then reported a broken stream. `tests/api.rs` calls with such a client.
+    /// libraries then reported a broken stream. `tests/nodes/api.rs` calls with such a client.
     fn is_end_stream(&self) -> bool {
         self.body.is_end_stream()
     }

@@ -1,5 +1,7 @@
 //! Why a lease moves.
 
+use interlock_core::Protocol;
+
 /// Why the holder must be replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, derive_more::Display)]
 pub(crate) enum Cause {
@@ -74,11 +76,19 @@ impl Cause {
         self.has_no_process() || matches!(self, Self::Unfit | Self::NodeGone)
     }
 
+    /// The text for operators, in the words of this protocol.
+    pub(crate) fn text(self, protocol: Protocol) -> String {
+        match self {
+            Self::NodeGone => format!("{} disconnected", protocol.asker()),
+            _ => self.to_string(),
+        }
+    }
+
     /// The text for operators if no standby is ready, or if there is no lease.
-    pub(crate) fn without_candidate(self) -> String {
+    pub(crate) fn without_candidate(self, protocol: Protocol) -> String {
         match self {
             Self::NoSigner => self.to_string(),
-            _ => format!("{self}, and no standby is ready"),
+            _ => format!("{}, and no standby is ready", self.text(protocol)),
         }
     }
 

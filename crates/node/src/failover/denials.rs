@@ -3,7 +3,7 @@
 
 use crate::failover::Findings;
 use interlock_core::{Action, Command, Verdict};
-use interlock_health::{REPORT_KEYS_MAX, Refusals};
+use interlock_health::{REPORT_KEYS_MAX, RefusalCause, Refusals};
 
 impl Findings {
     pub(crate) fn note_denial(&self, command: &Command, verdict: &Verdict) {
@@ -13,7 +13,12 @@ impl Findings {
         let Some(is_late) = Refusals::is_late(denial.rule().number()) else { return };
         let mut keys = self.denials.lock();
         if keys.len() < REPORT_KEYS_MAX || keys.contains_key(&command.key) {
-            keys.entry(command.key).or_default().add(Some(intent.position()), is_late, &denial.to_string());
+            keys.entry(command.key).or_default().add(
+                Some(intent.position()),
+                is_late,
+                RefusalCause::Rule(denial.rule().number()),
+                &denial.to_string(),
+            );
         }
     }
 }

@@ -184,9 +184,15 @@ impl Running {
         let alarms = &self.driver.findings.alarms;
         let news: Vec<StuckKey> = stuck
             .into_iter()
-            .filter(|StuckKey { key, name, cause, is_expected }| {
+            .filter(|StuckKey { key, name, protocol, cause, is_expected }| {
                 !is_expected
-                    && alarms.raise(*key, AlarmKind::NoCandidate, name, cause.without_candidate(), now)
+                    && alarms.raise(
+                        *key,
+                        AlarmKind::NoCandidate,
+                        name,
+                        cause.without_candidate(*protocol),
+                        now,
+                    )
             })
             .collect();
         log_stuck_keys(&news);

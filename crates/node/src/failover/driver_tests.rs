@@ -98,6 +98,7 @@ async fn a_pause_stops_a_failover_that_was_decided_before_it() {
     node.apply(KeyId::of_cluster(CLUSTER), set_paused(0, true)).await;
     let ((mut running, mut results), since) = (running(&node), Instant::now());
     running.move_leases(vec![LeaseMove {
+        protocol: interlock_core::Protocol::Cometbft,
         key,
         epoch: Epoch(1),
         to: holder("beta", 1),
@@ -113,7 +114,14 @@ async fn a_failover_that_failed_is_tried_again_after_a_pause() {
     let node = LoneNode::leader().await;
     let key = node.add_keys(1, Policy::default()).await[0];
     let ((mut running, _results), since) = (running(&node), Instant::now());
-    let step = LeaseMove { key, epoch: Epoch(0), to: holder("beta", 1), cause: Cause::Unfit, since };
+    let step = LeaseMove {
+        protocol: interlock_core::Protocol::Cometbft,
+        key,
+        epoch: Epoch(0),
+        to: holder("beta", 1),
+        cause: Cause::Unfit,
+        since,
+    };
     for error in [not_proposed("refused"), ProposeError::Unknown("late".to_owned())] {
         assert!(running.detector.health.mark_in_flight(key));
         running.handle(Event::Moved(vec![(step.clone(), Err(error))]), since).await;

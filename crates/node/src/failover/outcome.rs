@@ -81,7 +81,7 @@ pub(super) fn log_moves(moved: &[(LeaseMove, Result<Verdict, ProposeError>)], ag
 
 pub(super) fn log_stuck_keys(news: &[StuckKey]) {
     for stuck in news.iter().take(LINES_MAX) {
-        warn!(key = %stuck.name, "{}", stuck.cause.without_candidate());
+        warn!(key = %stuck.name, "{}", stuck.cause.without_candidate(stuck.protocol));
     }
     if let Some(more) = news.len().checked_sub(LINES_MAX).filter(|more| *more > 0) {
         warn!(more, "more keys have no healthy signer");

@@ -14,7 +14,8 @@ use crate::failover::stall::{Blame, newest_approval, unsigned};
 use crate::sessions::side_by_side;
 use interlock_core::cometbft::Position;
 use interlock_core::{
-    Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, Reason, State, Verdict,
+    Action, Command, Epoch, Grounds, Holder, KeyId, KeyName, KeyRecord, KeyState, Protocol, Reason, State,
+    Verdict,
 };
 use interlock_health::{INSTALLATION_TIME, is_new_key};
 use std::collections::{HashMap, HashSet};
@@ -28,6 +29,7 @@ pub(crate) const AUTOMATIC: &str = "automatic: ";
 #[derive(Debug, Clone)]
 pub(crate) struct LeaseMove {
     pub(crate) key: KeyId,
+    pub(crate) protocol: Protocol,
     pub(crate) epoch: Epoch,
     pub(crate) to: Holder,
     pub(crate) cause: Cause,
@@ -38,7 +40,7 @@ pub(crate) struct LeaseMove {
 impl LeaseMove {
     /// The command that moves the lease.
     pub(crate) fn action(&self, grounds: Option<Grounds>) -> Action {
-        let reason = Reason::lossy(&format!("{AUTOMATIC}{}", self.cause));
+        let reason = Reason::lossy(&format!("{AUTOMATIC}{}", self.cause.text(self.protocol)));
         Action::Handover { expected_epoch: self.epoch, to: self.to.clone(), reason, grounds }
     }
 }
@@ -50,6 +52,7 @@ pub(crate) struct StuckKey {
     pub(crate) is_expected: bool,
     pub(crate) key: KeyId,
     pub(crate) name: KeyName,
+    pub(crate) protocol: Protocol,
     pub(crate) cause: Cause,
 }
 
@@ -218,6 +221,7 @@ impl SignerHealth {
         check_approvals(view, key, record, &mut memory, checked);
         check_duplicates(view, key, record, &mut memory, checked);
         let installed_by = memory.installation_ends(record, view.now);
+        let protocol = record.chain.protocol();
         let judged = view.decide(key, record, &memory.known);
         let had_no_standby = std::mem::replace(&mut memory.no_standby, false);
         match judged.decision {
@@ -226,7 +230,7 @@ impl SignerHealth {
                 tracing::debug!(key = %record.name, %cause, wait = ?until - view.now, "failover waiting");
             }
             Decision::Move { to, cause, since } => {
-                checked.lease_moves.push(LeaseMove { key, epoch: record.epoch, to, cause, since });
+                checked.lease_moves.push(LeaseMove { key, protocol, epoch: record.epoch, to, cause, since });
             }
             Decision::NoCandidate { cause } => {
                 memory.no_standby = true;
@@ -234,6 +238,7 @@ impl SignerHealth {
                     key,
                     name: record.name.clone(),
                     cause,
+                    protocol,
                     is_expected: installed_by.is_some(),
                 });
             }

@@ -212,7 +212,11 @@ impl Detector {
     ) -> bool {
         let uncertain: Vec<KeyId> =
             checked.troubled().filter(|(_, cause)| cause.may_be_leader_fault()).map(|(key, _)| key).collect();
-        let (false, Some(leading_since)) = (uncertain.is_empty(), self.leading_since) else { return false };
+        if uncertain.is_empty() {
+            return false;
+        }
+        let Some(leading_since) = self.leading_since else { return false };
+
         let (suspicion, settings) = (&mut self.suspicion, &self.settings);
         let response = sessions.read(|table| suspicion.respond(table, settings, leading_since, now));
         if response == Response::ReplaceHolders {

@@ -84,7 +84,7 @@ async fn another_process_of_a_signer_does_not_hide_that_one_has_gone() {
 #[tokio::test]
 async fn the_refusals_of_a_signer_are_a_problem_of_its_key() {
     let (node, key) = with_key().await;
-    let refusals = Refusals { count: 3, lost: 3, position: None, text: "S7 too low".into() };
+    let refusals = Refusals { count: 3, lost: 3, position: None, text: "S7 too low".into(), cause: None };
     let mut report = SignerReport::default();
     report.change(key, |key| key.refusals = Some(refusals));
     node.sessions.report(&holder("alpha", 1), report);

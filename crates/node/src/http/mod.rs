@@ -3,9 +3,12 @@
 //!
 //! No request can change anything. The public part contains no data of keys.
 
+mod help;
 mod page;
 mod secure;
 mod visitor;
+
+pub use help::set_help_pages;
 
 use crate::admission::Port;
 use crate::status_page::{Scraped, StatusPage};
@@ -64,6 +67,7 @@ fn router(site: Arc<Site>) -> Router {
     let router = Router::new()
         .route("/livez", get(async || "ok\n"))
         .route("/readyz", get(readyz))
+        .route("/page/help/{*name}", get(help::show))
         .route("/metrics", get(show_metrics));
     page::routes(router).with_state(site)
 }

@@ -104,7 +104,11 @@ fn json(answer: Value) -> Response {
     with_safe_headers("no-store", "application/json", answer.to_string())
 }
 
-fn with_safe_headers(caching: &'static str, kind: &'static str, body: impl IntoResponse) -> Response {
+pub(super) fn with_safe_headers(
+    caching: &'static str,
+    kind: &'static str,
+    body: impl IntoResponse,
+) -> Response {
     let headers = [
         (CONTENT_TYPE, kind),
         (CACHE_CONTROL, caching),

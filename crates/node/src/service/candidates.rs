@@ -148,7 +148,7 @@ impl Choice<'_> {
             return "but is not healthy: see `interlock status`".to_owned();
         }
         if health.node_gone_since.is_some() {
-            return "but without its validator node".to_owned();
+            return format!("but without its {}", self.record.chain.protocol().asker());
         }
         if health.catching_up_since.is_some() {
             return "but its validator node is catching up with the chain".to_owned();

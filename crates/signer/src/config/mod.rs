@@ -17,7 +17,7 @@ pub use generic::{GenericConfig, LocalAddress};
 pub use interlock_keystores::{
     AwsSecrets as AwsSecretsConfig, AzureSecrets as AzureSecretsConfig, GoogleSecrets as GoogleSecretsConfig,
 };
-pub use interlock_lease::timing::{Timing, TimingError, Undecided};
+pub use interlock_lease_engine::timing::{Timing, TimingError, Undecided};
 pub use listen::{Listen, Metrics};
 pub use taken::Taken;
 pub use tezos::TezosConfig;
@@ -28,7 +28,7 @@ use interlock_client::{
 };
 use interlock_core::{ChainId, ChainIdentity, KeyName, NodeName};
 use interlock_keystores::{KeyFile, KeyPlace, OctezKey, ProgramKey};
-use interlock_lease::open::GenericKey;
+use interlock_lease_engine::GenericKey;
 use interlock_privval::Address;
 use serde::{Deserialize, Deserializer};
 use std::collections::BTreeSet;

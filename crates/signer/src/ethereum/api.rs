@@ -209,7 +209,7 @@ impl Api {
         match signed.as_ref().map_err(|refused| (refused.is_late(), refused)) {
             Ok(_) => reporter.forget_refusals(key),
             Err((Some(is_late), refused)) => {
-                reporter.add_refusal(key, Some(asked), is_late, &refused.to_string())
+                reporter.add_refusal(key, Some(asked), is_late, refused.cause(), &refused.to_string())
             }
             Err((None, _)) => {}
         }

@@ -8,7 +8,7 @@ use interlock_client::{GuardSessions, LeaderClient, SessionIdentity, Sessions};
 use interlock_core::KeyId;
 use interlock_disk::Disk;
 use interlock_host::Mutex;
-use interlock_lease::start::session_settings;
+use interlock_lease_engine::start::session_settings;
 use interlock_proto::SESSION_KEYS_MAX;
 use std::collections::BTreeMap;
 use std::path::PathBuf;

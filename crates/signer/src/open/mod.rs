@@ -7,8 +7,8 @@ pub(crate) mod noise_key;
 
 pub(crate) use check::check_files;
 pub use check::check_start;
-pub use interlock_lease::start::StateDirError;
-pub(crate) use interlock_lease::start::lock_state_dir;
+pub use interlock_lease_engine::start::StateDirError;
+pub(crate) use interlock_lease_engine::start::lock_state_dir;
 pub use keys::KeyFailures;
 pub(crate) use keys::{open_keys, open_whole};
 
@@ -22,7 +22,7 @@ use interlock_disk::Disk;
 use interlock_gate::watermark::{Watermark, WatermarkError, path_of, read_record, share_path_of};
 use interlock_gate::{Key, SchemeKey};
 use interlock_keystores::{KeyError, KeyPlace, Known, ProgramKey, StoredKey};
-use interlock_lease::start::{KeyToStart, signer_name};
+use interlock_lease_engine::start::{KeyToStart, signer_name};
 use interlock_telemetry::http::{Token, TokenError};
 use std::collections::BTreeMap;
 use std::io;

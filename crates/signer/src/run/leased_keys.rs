@@ -5,7 +5,7 @@ use super::split_keys::Cosigning;
 use crate::sign::{LeasedSigner, SignMetrics};
 use interlock_client::{GuardSessions, KeyHealth, TlsMaterial, unix_seconds};
 use interlock_health::{Check, Fault, KeyCounts, SignerProbeFacts, signer_probe};
-use interlock_lease::health::Reporter;
+use interlock_lease_engine::health::Reporter;
 use interlock_telemetry::metrics::{Kind, Page};
 use std::sync::Arc;
 use std::time::SystemTime;

@@ -26,7 +26,7 @@ use interlock_core::{Holder, KeyName};
 use interlock_disk::{Disk, RealDisk};
 use interlock_gate::watermark::{Watermark, path_of, read_record, share_path_of};
 use interlock_keystores::{StoredKey, keep_token};
-use interlock_lease::start::{Start, Started};
+use interlock_lease_engine::start::{Start, Started};
 use leased_keys::LeasedKeys;
 use ports::{Adapters, Port, Ports};
 use split_keys::Cosigning;

@@ -13,7 +13,7 @@ use interlock_core::{Epoch, KeyId};
 use interlock_gate::watermark::{LocalRefusal, LockedWatermark, SharedWatermark, SharedWatermarks};
 use interlock_gate::{Key, Pending};
 use interlock_host::{Worker, processors, rest, yield_to_others};
-use interlock_lease::sign::{ANSWER_MARGIN, Record, Refused, SignMetrics, approve, finish_by};
+use interlock_lease_engine::sign::{ANSWER_MARGIN, Record, Refused, SignMetrics, approve, finish_by};
 use interlock_messages::Unslashable;
 use interlock_messages::ethereum::{AHEAD_MAX_S, Network, SlashableMessage, UnslashableMessage};
 use interlock_telemetry::metrics::Histogram;

@@ -94,6 +94,8 @@ pub struct AuditOptionsError {
 }
 
 impl AuditOptions {
+    /// # Errors
+    /// If a segment is too small for a record, or the trail too small for two segments.
     pub fn check(&self) -> Result<(), AuditOptionsError> {
         let (segment_bytes, retain_bytes) = (self.segment_bytes, self.retain_bytes);
         if segment_bytes < SEGMENT_BYTES_MIN || retain_bytes / 2 < segment_bytes {

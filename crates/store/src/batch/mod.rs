@@ -61,6 +61,10 @@ pub enum BatchError {
 }
 
 impl Batch {
+    /// Encodes `commands`.
+    ///
+    /// # Errors
+    /// If there are no commands, too many, or they are too large together.
     pub fn new(commands: Vec<Command>) -> Result<Batch, BatchError> {
         if commands.is_empty() {
             return Err(BatchError::Empty);
@@ -127,6 +131,10 @@ impl Batch {
         Ok(Batch::of_parts(commands, encoded))
     }
 
+    /// Decodes the bytes from [`Batch::encoded`].
+    ///
+    /// # Errors
+    /// If the bytes exceed a limit, have another version, are malformed, or have trailing bytes.
     pub fn decode(bytes: &[u8]) -> Result<Batch, BatchError> {
         if bytes.len() > BATCH_BYTES_MAX {
             return Err(BatchError::TooLarge { bytes: bytes.len(), limit: BATCH_BYTES_MAX });

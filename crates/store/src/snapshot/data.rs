@@ -118,6 +118,9 @@ impl SnapshotData {
     }
 
     /// Verifies the whole snapshot for a node of this cluster. Returns its log position and membership.
+    ///
+    /// # Errors
+    /// If the snapshot is damaged, newer than this program, or of another cluster.
     pub fn verify(&self, ours: ClusterId) -> Result<SnapshotMeta, SnapshotError> {
         decode(self, ours).map(|(meta, _)| meta)
     }

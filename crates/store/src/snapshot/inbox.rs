@@ -73,6 +73,9 @@ impl SnapshotInbox {
 
     /// Starts or continues a transfer. The next bytes must start at the returned offset. An incomplete other transfer
     /// is deleted.
+    ///
+    /// # Errors
+    /// If the snapshot is too large, or the file cannot be created.
     pub fn begin(&self, id: &TransferId) -> Result<u64, TransferError> {
         if id.total_bytes > SNAPSHOT_BYTES_MAX {
             let (bytes, limit) = (id.total_bytes, SNAPSHOT_BYTES_MAX);
@@ -93,6 +96,9 @@ impl SnapshotInbox {
     }
 
     /// Appends the next bytes. They are synced when this returns, so the sender is never far ahead of the disk.
+    ///
+    /// # Errors
+    /// If the bytes are not the next ones, too many, or cannot be written.
     pub fn append(&self, id: &TransferId, offset: u64, bytes: &[u8]) -> Result<(), TransferError> {
         let mut partial = self.partial.lock();
         let partial = partial.as_mut().filter(|partial| partial.id == *id).ok_or(TransferError::Replaced)?;
@@ -110,6 +116,9 @@ impl SnapshotInbox {
     }
 
     /// Returns the complete snapshot. It is not verified.
+    ///
+    /// # Errors
+    /// If bytes are missing.
     pub fn finish(&self, id: &TransferId) -> Result<SnapshotData, TransferError> {
         let mut partial = self.partial.lock();
         let total = id.total_bytes;

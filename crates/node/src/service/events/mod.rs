@@ -5,14 +5,15 @@
 //! Invariant: the audit chain connects all events. If it does not continue, the stream contains an event about the gap.
 
 mod alarms;
+mod cursor;
 mod event;
-mod thread;
 
 use crate::failover::AlarmNews;
 use crate::service::outlet::{EventSender, Events, Gone};
 use crate::service::{Shared, audit};
 use crate::stopping::stopped;
 use crate::wall_clock::unix_ms;
+use cursor::Cursor;
 use event::gap;
 use interlock_core::{AuditChain, KeyId, LogPosition};
 use interlock_proto::{key_id, v1};
@@ -20,7 +21,6 @@ use interlock_store::{Applied as State, AuditPage, StoredRecord};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
-use thread::Thread;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast};
 use tonic::Status;
 
@@ -52,8 +52,8 @@ pub(super) fn open(
         ))
     })?;
     let (events, out) = EventSender::new(WAITING_MAX);
-    let thread = Thread { key, ..Thread::default() };
-    let streamer = EventStreamer { shared: Arc::clone(shared), events, thread, ended: VecDeque::new() };
+    let cursor = Cursor { key, ..Cursor::default() };
+    let streamer = EventStreamer { shared: Arc::clone(shared), events, cursor, ended: VecDeque::new() };
     tokio::spawn(run(streamer, request.since_log_index, request.follow, slot));
     Ok(out)
 }
@@ -97,7 +97,7 @@ impl StreamStart {
 struct EventStreamer {
     shared: Arc<Shared>,
     events: EventSender<v1::Event>,
-    thread: Thread,
+    cursor: Cursor,
     /// Ended alarms that must still be sent, between the events of their time.
     ended: VecDeque<v1::Event>,
 }
@@ -108,10 +108,10 @@ impl EventStreamer {
         let mut applied = self.shared.state.subscribe();
         let start = self.shared.state.read(StreamStart::of);
         if !follow && since.unwrap_or(0) == 0 {
-            self.ended = alarms::ended(&self.shared.findings.alarms, self.thread.key);
+            self.ended = alarms::ended(&self.shared.findings.alarms, self.cursor.key);
         }
         self.history(since, start).await?;
-        (self.thread.chain, self.thread.up_to) = (Some(start.chain), start.log_index);
+        (self.cursor.chain, self.cursor.up_to) = (Some(start.chain), start.log_index);
         let from = since.unwrap_or(0).max(start.log_index.saturating_add(1));
         let (mut alarms, mut warnings) = (AlarmNews::default(), Vec::new());
         let mut ticks = tokio::time::interval(ALARMS_EVERY);
@@ -128,9 +128,9 @@ impl EventStreamer {
                 }
             };
             match entry {
-                Ok(entry) if entry.log_id.index < from => self.thread.pass_over(&entry),
+                Ok(entry) if entry.log_id.index < from => self.cursor.pass_over(&entry),
                 Ok(entry) => {
-                    let events = self.thread.entry(&entry, unix_ms(), &self.names());
+                    let events = self.cursor.entry(&entry, unix_ms(), &self.names());
                     self.send_all(events).await?;
                 }
                 // The next entry will show the gap, because its chain does not continue the last event.
@@ -146,13 +146,13 @@ impl EventStreamer {
         alarms: &mut AlarmNews,
         warnings: &mut Vec<String>,
     ) -> Result<(), Status> {
-        let news = alarms.tick(&self.shared.findings.alarms, self.thread.key);
+        let news = alarms.tick(&self.shared.findings.alarms, self.cursor.key);
         let mut events: Vec<_> =
             news.into_iter().filter(|news| !news.kind.is_warning()).map(alarms::event).collect();
-        if self.thread.key.is_none() {
+        if self.cursor.key.is_none() {
             events.extend(alarms::certificate_news(warnings, self.shared.certificate_warnings()));
         }
-        self.send_all(events.into_iter().map(|alarm| self.thread.alarm(alarm)).collect()).await
+        self.send_all(events.into_iter().map(|alarm| self.cursor.alarm(alarm)).collect()).await
     }
 
     /// Sends the alarms that ended before this time. `None`: sends all of them.
@@ -178,7 +178,7 @@ impl EventStreamer {
             let page = audit::read(&self.shared.audit, move |reader| reader.page(from, PAGE_RECORDS, None));
             let page = page.await?;
             let first = page.records.first();
-            if self.thread.chain.is_none()
+            if self.cursor.chain.is_none()
                 && has_start
                 && first.is_some_and(|first| starts_after_gap(from, first))
             {
@@ -190,7 +190,7 @@ impl EventStreamer {
             }
             from = page.next;
             if page.end {
-                let is_complete = is_written || self.thread.chain == Some(start.chain);
+                let is_complete = is_written || self.cursor.chain == Some(start.chain);
                 let lost = "earlier events are missing: they came in a snapshot";
                 if !is_complete {
                     self.send(gap(start.log_index, lost.to_owned())).await?;
@@ -213,7 +213,7 @@ impl EventStreamer {
 
     /// The position where the newest records start.
     async fn newest(&self) -> Result<LogPosition, Status> {
-        let records = audit::newest(&self.shared.audit, NEWEST_RECORDS, self.thread.key);
+        let records = audit::newest(&self.shared.audit, NEWEST_RECORDS, self.cursor.key);
         Ok(records.await?.first().map_or(LogPosition { log_index: 0, item: 0 }, |record| record.at))
     }
 
@@ -226,7 +226,7 @@ impl EventStreamer {
             if stored.record.at.log_index > last_index {
                 return Ok(true);
             }
-            let events = self.thread.record(stored, &self.names());
+            let events = self.cursor.record(stored, &self.names());
             self.send_all(events).await?;
         }
         Ok(false)

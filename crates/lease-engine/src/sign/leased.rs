@@ -135,7 +135,7 @@ impl LeasedSigner {
             Ok(_) | Err(Refused::NoLease { .. }) => reporter.forget_refusals(key),
             Err(refused) => {
                 if let Some(is_late) = refused.is_late() {
-                    reporter.add_refusal(key, Some(asked), is_late, &refused.to_string());
+                    reporter.add_refusal(key, Some(asked), is_late, refused.cause(), &refused.to_string());
                 }
             }
         }
@@ -144,7 +144,13 @@ impl LeasedSigner {
     /// Counts and reports a request for a signature that cannot be parsed, such as one for another chain.
     pub fn report_malformed(&self, problem: &impl ToString) {
         self.metrics.all.malformed();
-        self.health.reporter.add_refusal(self.key.id(), None, false, &problem.to_string());
+        self.health.reporter.add_refusal(
+            self.key.id(),
+            None,
+            false,
+            interlock_health::RefusalCause::Malformed,
+            &problem.to_string(),
+        );
     }
 
     /// Whether the key was stopped when this refusal was made. An operator can let it sign again.
@@ -332,7 +338,7 @@ impl LeasedSigner {
     }
 
     /// Whether this process holds the lease of an active key, and no drain has ended its use.
-    pub(crate) fn may_sign(&self) -> bool {
+    pub fn may_sign(&self) -> bool {
         let held_back = self.drain_gate.state().borrow().held_back;
         self.held().is_some_and(|held| held_back < Some(held.epoch))
     }

@@ -52,8 +52,8 @@ fn no_name(_: KeyId) -> String {
 #[test]
 fn what_a_slow_reader_lost_is_told_as_a_gap() {
     let entries = entries(5);
-    let mut thread = Thread { chain: Some(AuditChain::start()), ..Thread::default() };
-    let mut tell = |index: usize| told(&thread.entry(&entries[index], Some(1), &no_name));
+    let mut cursor = Cursor { chain: Some(AuditChain::start()), ..Cursor::default() };
+    let mut tell = |index: usize| told(&cursor.entry(&entries[index], Some(1), &no_name));
     assert_eq!(tell(0), [(v1::EventKind::Refusal, 1)]);
     assert_eq!(tell(1), [(v1::EventKind::Refusal, 2)]);
     assert_eq!(tell(4), [(v1::EventKind::Gap, 5), (v1::EventKind::Refusal, 5)]);
@@ -62,9 +62,9 @@ fn what_a_slow_reader_lost_is_told_as_a_gap() {
 #[test]
 fn what_a_snapshot_brought_is_told_as_a_gap_and_a_new_segment_is_none() {
     let entries = entries(5);
-    let mut thread = Thread::default();
+    let mut cursor = Cursor::default();
     let mut tell =
-        |index: usize, begins: bool| told(&thread.record(&stored(&entries[index], begins), &no_name));
+        |index: usize, begins: bool| told(&cursor.record(&stored(&entries[index], begins), &no_name));
     assert_eq!(tell(0, true), [(v1::EventKind::Refusal, 1)]);
     assert_eq!(tell(1, false), [(v1::EventKind::Refusal, 2)]);
     assert_eq!(tell(2, true), [(v1::EventKind::Refusal, 3)]);
@@ -74,31 +74,31 @@ fn what_a_snapshot_brought_is_told_as_a_gap_and_a_new_segment_is_none() {
 #[test]
 fn another_key_is_not_told_and_leaves_no_gap() {
     let entries = entries(3);
-    let mut thread = Thread { key: Some(KeyId([1; 32])), chain: Some(AuditChain::start()), up_to: 0 };
+    let mut cursor = Cursor { key: Some(KeyId([1; 32])), chain: Some(AuditChain::start()), up_to: 0 };
     let events: Vec<v1::Event> =
-        entries.iter().flat_map(|entry| thread.entry(entry, None, &no_name)).collect();
+        entries.iter().flat_map(|entry| cursor.entry(entry, None, &no_name)).collect();
     assert_eq!(told(&events), [(v1::EventKind::Refusal, 1), (v1::EventKind::Refusal, 3)]);
 }
 
 #[test]
 fn what_was_told_already_is_passed_over() {
     let entries = entries(4);
-    let mut thread = Thread { key: None, chain: Some(entries[1].chain[0]), up_to: 2 };
-    thread.pass_over(&entries[0]);
-    thread.pass_over(&entries[1]);
-    thread.pass_over(&entries[2]);
-    assert_eq!(told(&thread.entry(&entries[3], None, &no_name)), [(v1::EventKind::Refusal, 4)]);
+    let mut cursor = Cursor { key: None, chain: Some(entries[1].chain[0]), up_to: 2 };
+    cursor.pass_over(&entries[0]);
+    cursor.pass_over(&entries[1]);
+    cursor.pass_over(&entries[2]);
+    assert_eq!(told(&cursor.entry(&entries[3], None, &no_name)), [(v1::EventKind::Refusal, 4)]);
 }
 
 /// Bug: an alarm had the newest log index. A script that continued from there missed the events before it.
 #[test]
 fn an_alarm_is_told_as_of_the_last_entry_that_was_told() {
     let entries = entries(4);
-    let mut thread = Thread { key: None, chain: Some(entries[1].chain[0]), up_to: 2 };
-    let alarm = |thread: &Thread| thread.alarm(v1::Event { log_index: 4, ..v1::Event::default() }).log_index;
-    assert_eq!(alarm(&thread), 2);
-    thread.pass_over(&entries[0]);
-    assert_eq!(alarm(&thread), 2);
-    thread.entry(&entries[2], None, &no_name);
-    assert_eq!(alarm(&thread), 3);
+    let mut cursor = Cursor { key: None, chain: Some(entries[1].chain[0]), up_to: 2 };
+    let alarm = |cursor: &Cursor| cursor.alarm(v1::Event { log_index: 4, ..v1::Event::default() }).log_index;
+    assert_eq!(alarm(&cursor), 2);
+    cursor.pass_over(&entries[0]);
+    assert_eq!(alarm(&cursor), 2);
+    cursor.entry(&entries[2], None, &no_name);
+    assert_eq!(alarm(&cursor), 3);
 }

@@ -9,7 +9,7 @@ use interlock_store::{AppliedEntry, StoredRecord};
 
 /// The position of a reader.
 #[derive(Debug, Default)]
-pub(super) struct Thread {
+pub(super) struct Cursor {
     /// Only events of this key. `None`: events of all keys.
     pub(super) key: Option<KeyId>,
     /// The audit chain after the newest command that was sent or skipped. `None`: there was none yet.
@@ -18,7 +18,7 @@ pub(super) struct Thread {
     pub(super) up_to: u64,
 }
 
-impl Thread {
+impl Cursor {
     /// The events of one record in the audit trail.
     pub(super) fn record(&mut self, stored: &StoredRecord, name: &dyn Fn(KeyId) -> String) -> Vec<v1::Event> {
         let StoredRecord { record, before } = stored;
@@ -78,5 +78,5 @@ impl Thread {
 }
 
 #[cfg(test)]
-#[path = "thread_tests.rs"]
+#[path = "cursor_tests.rs"]
 mod tests;

@@ -2,7 +2,7 @@
 
 use interlock_client::GuardSessions;
 use interlock_core::{KeyId, Position};
-use interlock_health::{KeyReport, SignerProbeFacts, SignerReport};
+use interlock_health::{KeyReport, RefusalCause, SignerProbeFacts, SignerReport};
 use tokio::sync::watch;
 
 /// Changes the report that all sessions send. Cheap to clone.
@@ -24,8 +24,17 @@ impl Reporter {
     }
 
     /// `position` is `None` for a malformed request.
-    pub fn add_refusal(&self, key: KeyId, position: Option<Position>, is_late: bool, text: &str) {
-        self.change_key(key, |report| report.refusals.get_or_insert_default().add(position, is_late, text));
+    pub fn add_refusal(
+        &self,
+        key: KeyId,
+        position: Option<Position>,
+        is_late: bool,
+        cause: RefusalCause,
+        text: &str,
+    ) {
+        self.change_key(key, |report| {
+            report.refusals.get_or_insert_default().add(position, is_late, cause, text)
+        });
     }
 
     /// Call this when the key has signed a new height, or when another signer holds its lease.

@@ -213,7 +213,7 @@ impl KeyBoard {
     }
 
     /// Reports whether the key store signs. For a generic key, its program is the key store.
-    pub(crate) fn set_store_works(&self, works: bool) {
+    pub fn set_store_works(&self, works: bool) {
         self.set_fault(&self.faults.key_store, !works);
     }
 

@@ -42,7 +42,7 @@ use interlock_client::Refusal;
 use interlock_core::Rule;
 use interlock_gate::watermark::LocalRefusal;
 use interlock_gate::{SignError, StoreError};
-use interlock_health::Refusals;
+use interlock_health::{RefusalCause, Refusals};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -87,6 +87,18 @@ impl From<SignError> for Refused {
 }
 
 impl Refused {
+    pub fn cause(&self) -> RefusalCause {
+        match self {
+            Self::Local(_) => RefusalCause::LocalWatermark,
+            Self::NoLease { .. } => RefusalCause::Rule(Rule::HolderMatches.number()),
+            Self::Denied(refusal) => RefusalCause::Rule(refusal.rule),
+            Self::Unavailable(_) | Self::Unknown(_) => RefusalCause::GuardCluster,
+            Self::Late | Self::Busy => RefusalCause::Timeout,
+            Self::KeyStore(_) => RefusalCause::KeyStore,
+            Self::Internal(_) => RefusalCause::Internal,
+        }
+    }
+
     /// Whether the request was late, for [`Refusals::add`]. `None`: the state or the lease of the key explains it.
     pub fn is_late(&self) -> Option<bool> {
         use LocalRefusal::{Below, Conflict, Slashable};
@@ -123,7 +135,7 @@ pub async fn finish_by<T: Send + 'static>(
 }
 
 /// Whether the rule refused because another process is the holder, the lease epoch is old, or the key became shared.
-pub(crate) fn is_about_the_lease(rule: u32) -> bool {
+pub fn is_about_the_lease(rule: u32) -> bool {
     [Rule::HolderMatches, Rule::EpochCurrent, Rule::NoLease].iter().any(|of_lease| of_lease.number() == rule)
 }
 

@@ -1,5 +1,8 @@
-//! Adds what only the finished program needs: the commit that it is built from, and the pages of `interlock explain`.
+//! Adds what only the finished program needs: the commit that it is built from, and the pages of the manual.
 //! No other crate depends on them, so after a commit only this crate is built again.
+#![allow(clippy::print_stdout, reason = "cargo reads what a build script prints")]
+
+mod help_pages;
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -17,6 +20,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo::rustc-env=INTERLOCK_BUILD={}", build(&root));
     let out = PathBuf::from(std::env::var("OUT_DIR")?);
     std::fs::write(out.join("pages.rs"), pages(&root)?)?;
+    std::fs::write(out.join("help_pages.rs"), help_pages::source(&root)?)?;
     Ok(())
 }
 
