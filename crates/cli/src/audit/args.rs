@@ -18,7 +18,7 @@ pub(crate) enum AuditCommand {
     },
     /// Write all records that are kept, oldest first, one line of JSON each
     Export(AuditSourceArgs),
-    /// Write what happened in a period, for an audit
+    /// Write the uptime and what happened in a period, for a customer or an audit
     Report(AuditReportArgs),
 }
 
@@ -61,11 +61,33 @@ pub(crate) struct AuditReportArgs {
     #[command(flatten)]
     pub(crate) source: AuditSourceArgs,
     /// Start of the period: a date, or a time such as 2026-12-31T18:00:00Z
-    #[arg(long, value_name = "TIME")]
-    pub(crate) from: String,
+    #[arg(long, value_name = "TIME", required_unless_present = "month")]
+    pub(crate) from: Option<String>,
     /// End of the period: a time, or the last date that belongs to it
-    #[arg(long, value_name = "TIME")]
-    pub(crate) to: String,
+    #[arg(long, value_name = "TIME", required_unless_present = "month")]
+    pub(crate) to: Option<String>,
+    /// The period is this month, in UTC
+    #[arg(long, value_name = "YYYY-MM", conflicts_with_all = ["from", "to"])]
+    pub(crate) month: Option<String>,
+    /// Only this key: its name, or its ID of 64 hex digits
+    #[arg(long, value_name = "NAME")]
+    pub(crate) key: Option<String>,
+    /// Write a document for a customer instead
+    #[arg(long, value_enum, conflicts_with = "output")]
+    pub(crate) format: Option<DocumentFormat>,
+    /// The uptime that the document compares with
+    #[arg(long, value_name = "PERCENT", default_value_t = 99.98, value_parser = percent, requires = "format")]
+    pub(crate) target: f64,
     #[command(flatten)]
     pub(crate) output: OutputFormat,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+pub(crate) enum DocumentFormat {
+    Html,
+    Csv,
+}
+
+fn percent(text: &str) -> Result<f64, &'static str> {
+    text.parse().ok().filter(|percent| (0.0..=100.0).contains(percent)).ok_or("give 0 to 100, such as 99.98")
 }

@@ -90,6 +90,8 @@ pub(super) struct End {
 #[derive(Debug, Default)]
 pub(super) struct Collector {
     period: Period,
+    /// `None`: all keys.
+    only: Option<KeyId>,
     names: BTreeMap<KeyId, String>,
     found: Collected,
     double_signs: BTreeMap<(KeyId, Position), Placed<DoubleSign>>,
@@ -107,6 +109,11 @@ impl Collector {
         Self { period, ..Self::default() }
     }
 
+    /// Lists nothing about other keys, or about the whole cluster: a reason there can name another customer.
+    pub(super) fn only(self, only: Option<KeyId>) -> Self {
+        Self { only, ..self }
+    }
+
     /// Adds the next record of the trail. Begin with the oldest one.
     pub(super) fn add(&mut self, stored: StoredRecord) {
         let record = &stored.record;
@@ -120,11 +127,15 @@ impl Collector {
         // because it may belong to the period.
         let is_inside = self.newest_ms.is_none_or(|ms| self.period.contains(ms));
         self.has_later_record |= self.newest_ms.is_some_and(|ms| ms >= self.period.to_ms);
-        self.uptimes.add(self.period, record, is_inside);
+        if self.only.is_none_or(|only| only == record.key()) {
+            self.uptimes.add(self.period, record, is_inside);
+            if is_inside {
+                self.list_or_count(&stored);
+            }
+        }
         if is_inside {
             self.found.records += 1;
             self.found.newest = Some((record.at, record.chain));
-            self.list_or_count(&stored);
         }
         self.chain.add(stored, is_inside);
     }

@@ -405,3 +405,22 @@ fn each_gap_of_the_uptime_has_the_records_of_its_time() {
     );
     assert!(text.contains("val: unknown, heights 52 to 69, ") && text.contains("copy-seen"), "{text}");
 }
+
+#[test]
+fn the_report_of_one_key_lists_nothing_about_another() {
+    let mut node = Node::new();
+    node.grant(1_010, "alpha", "operator ops: why", None);
+    node.sign(1_020, "alpha", 11, 1);
+    node.sign(1_030, "alpha", 11, 2);
+    node.freeze(1_040, "operator ops: why");
+    for (key, count) in [(node.key, 1), (KeyId([9; 32]), 0)] {
+        let mut collector = Collector::new(PERIOD).only(Some(key));
+        node.trail.iter().for_each(|stored| collector.add(stored.clone()));
+        let found = collector.finish(CURRENT);
+        assert_eq!(
+            [found.moves.len(), found.uptime.len(), found.double_signs.len(), found.changes.len()],
+            [count; 4]
+        );
+        assert!(found.missing.is_empty() && found.chain.unwrap().holds());
+    }
+}

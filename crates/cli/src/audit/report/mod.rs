@@ -2,19 +2,25 @@
 
 mod chain;
 mod collect;
+mod csv;
+mod document;
 mod entry;
+mod html;
 mod other_nodes;
 mod period;
 mod uptime;
 mod view;
 
-use super::args::AuditReportArgs;
+use super::args::{AuditReportArgs, DocumentFormat};
 use super::source::Source;
 use super::{broken, require_undamaged};
 use crate::error::{CliError, codes};
+use crate::operator::wrong_argument;
 use crate::output;
 use collect::{Collected, Collector, End};
+use document::Document;
 use interlock_client::OperatorClient;
+use interlock_core::KeyId;
 use interlock_proto::{millis, v1};
 use other_nodes::Comparison;
 use period::Period;
@@ -23,8 +29,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use view::{ReportView, render};
 
 pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
-    let period = Period::parse(&args.from, &args.to)?;
-    let (mut source, mut collector) = (Source::open(&args.source)?, Collector::new(period));
+    let period = match &args.month {
+        Some(month) => Period::of_month(month)?,
+        None => {
+            Period::parse(args.from.as_deref().unwrap_or_default(), args.to.as_deref().unwrap_or_default())?
+        }
+    };
+    let mut source = Source::open(&args.source)?;
+    let mut collector = Collector::new(period).only(find_key(&source, args.key.as_deref()).await?);
+
     let damage = source.read_all(|page| {
         page.stored.into_iter().for_each(|stored| collector.add(stored));
         Ok(())
@@ -51,8 +64,27 @@ pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
     };
     let result =
         require_intact(&found, &comparison).and(require_undamaged(&damage)).and(require_complete(&found));
-    output::show(args.output, &ReportView::new(period, node_id, found, comparison), render)?;
+    let document =
+        || Document::new(period, args.target, &found, result.as_ref().err().map(ToString::to_string));
+    match args.format {
+        Some(DocumentFormat::Html) => output::data(&html::render(&document()))?,
+        Some(DocumentFormat::Csv) => output::data(&csv::render(&document()))?,
+        None => output::show(args.output, &ReportView::new(period, node_id, found, comparison), render)?,
+    }
     result
+}
+
+async fn find_key(source: &Source, key: Option<&str>) -> Result<Option<KeyId>, CliError> {
+    match (source, key) {
+        (Source::Node { client, .. }, _) => super::find_key(client, key).await,
+        (Source::Directory(_), None) => Ok(None),
+        (Source::Directory(_), Some(text)) => match hex::FromHex::from_hex(text) {
+            Ok(id) => Ok(Some(KeyId(id))),
+            Err(_) => {
+                Err(wrong_argument("--key", text, "with --data-dir, give the ID that `key show` prints"))
+            }
+        },
+    }
 }
 
 /// Each configured guard node, with its status if it answers.

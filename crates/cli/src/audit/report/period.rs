@@ -6,7 +6,7 @@ use crate::operator::wrong_argument;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-const DAY_MS: u64 = 24 * 60 * 60 * 1000;
+pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// The form of a date without a time. `0` stands for any digit.
 const DATE_SHAPE: &str = "0000-00-00";
 
@@ -30,6 +30,14 @@ impl Period {
             return Err(wrong_argument("--to", to, problem));
         }
         Ok(Self { from_ms, to_ms })
+    }
+
+    /// Parses `2026-12`.
+    pub(super) fn of_month(text: &str) -> Result<Self, CliError> {
+        let wrong = || wrong_argument("--month", text, "give a month such as 2026-12");
+        let first = OffsetDateTime::parse(&format!("{text}-01T00:00:00Z"), &Rfc3339).map_err(|_| wrong())?;
+        let last = first.month().length(first.year());
+        Self::parse(&format!("{text}-01"), &format!("{text}-{last}")).map_err(|_| wrong())
     }
 
     pub(super) fn contains(&self, ms: u64) -> bool {
@@ -64,6 +72,20 @@ mod tests {
     fn period(from: &str, to: &str) -> (String, String) {
         let period = Period::parse(from, to).unwrap();
         (rfc3339(period.from_ms), rfc3339(period.to_ms))
+    }
+
+    #[test]
+    fn a_month_has_all_its_days() {
+        for (month, last) in [("2026-12", "2026-12-31"), ("2027-02", "2027-02-28"), ("2028-02", "2028-02-29")]
+        {
+            assert_eq!(
+                Period::of_month(month).unwrap(),
+                Period::parse(&format!("{month}-01"), last).unwrap()
+            );
+        }
+        for wrong in ["2026-13", "12", "2026-12-01", "1969-12"] {
+            Period::of_month(wrong).unwrap_err();
+        }
     }
 
     #[test]

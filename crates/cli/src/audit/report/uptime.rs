@@ -3,7 +3,7 @@
 //! Records can overlap and come in any order. Each height counts once, with its greatest outcome. A height in no record
 //! is unknown. The memory depends on how often the outcome changes, not on the number of blocks.
 
-use super::period::{Period, rfc3339};
+use super::period::{DAY_MS, Period, rfc3339};
 use interlock_core::witness::{Outcome, Run, Witnessed};
 use interlock_core::{Action, Intent, KeyId, Rule};
 use interlock_node::{AuditRecord, audit_record_to_wire};
@@ -18,15 +18,20 @@ const MARGIN_MS: u64 = 60_000;
 pub(super) const OUTCOMES: [&str; 6] =
     ["signed", "missed", "not_included", "foreign", "not_in_set", "unknown"];
 
+/// The number for each of [`OUTCOMES`].
+pub(super) type Blocks = BTreeMap<&'static str, u64>;
+
 #[derive(Debug, Serialize)]
 pub(super) struct Uptime {
     pub(super) key_name: Option<String>,
     pub(super) key_id: Option<String>,
-    /// The number for each of [`OUTCOMES`].
-    pub(super) blocks: BTreeMap<&'static str, u64>,
+    pub(super) blocks: Blocks,
     /// Of the blocks in the set, if all unknown ones were missed. Rounded down to 0.001. Null: there is no such block.
     pub(super) percent: Option<f64>,
     pub(super) gaps: Vec<Gap>,
+    /// By days since 1970. A day without a seen block is absent.
+    #[serde(skip)]
+    pub(super) days: BTreeMap<u64, Blocks>,
 }
 
 /// Blocks in a row with one outcome other than `signed`.
@@ -53,6 +58,8 @@ struct Edge {
 #[derive(Debug, Default)]
 pub(super) struct Uptimes {
     edges: BTreeMap<KeyId, BTreeMap<u64, Edge>>,
+    /// The lowest height that was seen on each day.
+    first_heights: BTreeMap<(KeyId, u64), u64>,
     notes: BTreeMap<KeyId, Vec<(u64, Rule, String)>>,
 }
 
@@ -71,7 +78,16 @@ impl Uptimes {
         }
     }
 
-    fn add_run(&mut self, period: Period, key: KeyId, run: &Run) {
+    pub(super) fn add_run(&mut self, period: Period, key: KeyId, run: &Run) {
+        let mut day = None;
+        for (height, ms) in blocks(run).filter(|(_, ms)| period.contains(*ms)) {
+            if day != Some(ms / DAY_MS) {
+                day = Some(ms / DAY_MS);
+                let first = self.first_heights.entry((key, ms / DAY_MS)).or_insert(height);
+                *first = height.min(*first);
+            }
+        }
+
         let mut inside = blocks(run).filter(|(_, ms)| period.contains(*ms));
         let Some((first, first_ms)) = inside.next() else { return };
         let (last, last_ms) = inside.next_back().unwrap_or((first, first_ms));
@@ -111,7 +127,7 @@ impl Uptimes {
             let recorded = notes.map(|note| note.2.clone()).collect();
             Gap { outcome, heights, from: rfc3339(from_ms), to: rfc3339(to_ms), recorded }
         };
-        let mut blocks = BTreeMap::from(OUTCOMES.map(|outcome| (outcome, 0)));
+        let mut blocks = no_blocks();
         let mut gaps = Vec::new();
         let changes = changes(&self.edges[&key]);
         if changes.first().is_none_or(|first| first.ms > period.from_ms + MARGIN_MS) {
@@ -126,13 +142,44 @@ impl Uptimes {
         if let Some(last) = changes.last().filter(|last| last.ms + MARGIN_MS < period.to_ms) {
             gaps.push(gap("unknown", None, last.ms, period.to_ms));
         }
-        // The chain counts the signature of a copy too.
-        let arrived = u128::from(blocks["signed"] + blocks["foreign"]);
-        let in_set = u128::from(blocks.values().sum::<u64>() - blocks["not_in_set"]);
-        let thousandths = (arrived * 100_000).checked_div(in_set).and_then(|it| u32::try_from(it).ok());
-        let percent = thousandths.map(|it| f64::from(it) / 1000.0);
-        Uptime { key_name, key_id: Some(key.to_string()), blocks, percent, gaps }
+        let days = self.days(key, &changes);
+        Uptime { key_name, key_id: Some(key.to_string()), percent: percent(&blocks), blocks, gaps, days }
     }
+
+    /// An unknown block belongs to the day of the last block that was seen before it.
+    fn days(&self, key: KeyId, changes: &[OutcomeChange]) -> BTreeMap<u64, Blocks> {
+        let starts: BTreeMap<u64, u64> = self
+            .first_heights
+            .range((key, 0)..=(key, u64::MAX))
+            .map(|((_, day), height)| (*height, *day))
+            .collect();
+        let mut days: BTreeMap<u64, Blocks> = BTreeMap::new();
+        for (start, next) in changes.iter().zip(changes.iter().skip(1)) {
+            let mut end = next.height;
+            for (first, day) in starts.range(..next.height).rev() {
+                let from = start.height.max(*first);
+                *days.entry(*day).or_insert_with(no_blocks).entry(start.outcome).or_default() += end - from;
+                if from == start.height {
+                    break;
+                }
+                end = from;
+            }
+        }
+        days
+    }
+}
+
+fn no_blocks() -> Blocks {
+    OUTCOMES.map(|outcome| (outcome, 0)).into()
+}
+
+/// See [`Uptime::percent`].
+pub(super) fn percent(blocks: &Blocks) -> Option<f64> {
+    // The chain counts the signature of a copy too.
+    let arrived = u128::from(blocks["signed"] + blocks["foreign"]);
+    let in_set = u128::from(blocks.values().sum::<u64>() - blocks["not_in_set"]);
+    let thousandths = u32::try_from((arrived * 100_000).checked_div(in_set)?).ok()?;
+    Some(f64::from(thousandths) / 1000.0)
 }
 
 /// Heights and times of the blocks. A run has only the times of its ends, so the others are interpolated.

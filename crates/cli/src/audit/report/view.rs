@@ -148,7 +148,7 @@ fn key(place: &Place) -> String {
 }
 
 /// The name of the key, or the beginning of its ID.
-fn name_or_id(name: Option<&String>, id: Option<&String>) -> String {
+pub(super) fn name_or_id(name: Option<&String>, id: Option<&String>) -> String {
     name.cloned().or_else(|| Some(id?.chars().take(12).collect())).unwrap_or_else(|| "all".to_owned())
 }
 

@@ -1,0 +1,45 @@
+//! A report as one table for a spreadsheet, by RFC 4180. The first column says what each row is.
+
+use super::document::{Counts, Document, Line};
+
+const HEAD: &str = "section,key,time_utc,uptime_percent,signed,missed,not_in_set,unknown,text\r\n";
+
+pub(super) fn render(document: &Document) -> String {
+    let mut csv = HEAD.to_owned();
+    if let Some(warning) = &document.warning {
+        csv += &row("Warning", "", "", None, warning);
+    }
+    for key in &document.keys {
+        let text = format!("{} ({} %), until {}", key.result, document.target, document.to);
+        csv += &row("Uptime", &key.name, &document.from, Some(key.total), &text);
+    }
+    for key in &document.keys {
+        csv.extend(key.days.iter().map(|(date, counts)| row("Day", &key.name, date, *counts, "")));
+    }
+    for (title, lines) in &document.lists {
+        csv.extend(lines.iter().map(|Line { time, key, text }| row(title, key, time, None, text)));
+    }
+    csv
+}
+
+fn row(section: &str, key: &str, time: &str, counts: Option<Counts>, text: &str) -> String {
+    let numbers = match counts {
+        Some(Counts { percent, signed, missed, not_in_set, unknown }) => {
+            let percent = percent.map(|percent| format!("{percent:.3}")).unwrap_or_default();
+            format!("{percent},{signed},{missed},{not_in_set},{unknown}")
+        }
+        None => ",,,,".to_owned(),
+    };
+    format!("{section},{},{time},{numbers},{}\r\n", cell(key), cell(text))
+}
+
+/// A spreadsheet runs a cell that begins like a formula, even in quotes. In many countries, it also begins a new cell
+/// at each semicolon. An apostrophe makes such a part text.
+fn cell(text: &str) -> String {
+    let as_text = |part: &str| {
+        let is_formula = part.trim_start_matches([' ', '\t', '"']).starts_with(['=', '+', '-', '@']);
+        if is_formula { format!("'{part}") } else { part.to_owned() }
+    };
+    let parts: Vec<String> = text.split(';').map(as_text).collect();
+    format!("\"{}\"", parts.join(";").replace('"', "\"\""))
+}

@@ -1,0 +1,69 @@
+//! A month of blocks, as a customer gets it.
+
+use super::super::uptime::Uptimes;
+use super::super::{csv, html};
+use super::*;
+use interlock_core::KeyId;
+use interlock_core::witness::{Block, Outcome, Run};
+
+const KEY: KeyId = KeyId([1; 32]);
+const PER_DAY: u64 = 1_440;
+
+/// February, with a block in each minute. A record has up to seven of them, so some cross midnight.
+fn month(name: &str, outcome: impl Fn(u64) -> Option<Outcome>) -> Document {
+    let period = Period::of_month("2027-02").unwrap();
+    let block = |height: u64| {
+        let unix_seconds = (period.from_ms / 1000 + height * 60).cast_signed();
+        Some(Block { height, unix_seconds, outcome: outcome(height)? })
+    };
+    let blocks: Vec<Block> = (0..29 * PER_DAY).filter_map(block).collect();
+    let mut uptimes = Uptimes::default();
+    blocks.chunks(7).rev().flat_map(Run::of).for_each(|run| uptimes.add_run(period, KEY, &run));
+
+    let uptime = uptimes.finish(period, &[(KEY, name.to_owned())].into());
+    Document::new(period, 99.98, &Collected { uptime, ..Collected::default() }, None)
+}
+
+#[test]
+fn an_outage_over_midnight_is_one_line_and_counts_on_both_days() {
+    let document = month("val", |height| match height {
+        1_437 => Some(Outcome::NotIncluded),
+        1_438..1_447 => Some(Outcome::Missed),
+        _ => Some(Outcome::Signed),
+    });
+    let days: Vec<_> = document.keys[0].days.iter().map(|(_, counts)| counts.unwrap()).collect();
+    assert_eq!((days.len(), days[0].missed, days[1].missed, days[2].missed), (28, 3, 7, 0));
+    assert!(days.iter().all(|day| day.signed + day.missed == PER_DAY));
+
+    let [outage] = &document.lists[0].1[..] else { panic!("one outage") };
+    assert_eq!(outage.text, "10 blocks (1437 to 1446) missed, until 2027-02-02 00:07:00");
+}
+
+#[test]
+fn the_target_is_met_only_if_the_blocks_prove_it() {
+    for (heights, outcome, result) in [
+        (100..108, Some(Outcome::Missed), TargetResult::Met),
+        (100..109, Some(Outcome::Missed), TargetResult::Missed),
+        (100..108, None, TargetResult::Met),
+        (100..109, None, TargetResult::Unproven),
+        (0..100, None, TargetResult::Unproven),
+        (100..200, Some(Outcome::NotInSet), TargetResult::Unproven),
+    ] {
+        let document =
+            month("val", |height| if heights.contains(&height) { outcome } else { Some(Outcome::Signed) });
+        assert_eq!(document.keys[0].result, result, "{heights:?} {outcome:?}");
+    }
+}
+
+#[test]
+fn text_of_users_stays_text() {
+    let hostile = "=1,\"<img>&;\"@x";
+    let mut document = month(hostile, |_| Some(Outcome::Missed));
+    document.warning = Some(hostile.to_owned());
+    document.lists[0].1[0].text = hostile.to_owned();
+
+    let page = html::render(&document);
+    assert!(!page.contains("<img") && page.matches("&lt;img>&amp;").count() == 4, "{page}");
+    let table = csv::render(&document);
+    assert_eq!(table.matches(r#","'=1,""<img>&;'""@x""#).count(), table.matches("<img>").count(), "{table}");
+}

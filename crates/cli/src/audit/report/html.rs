@@ -1,0 +1,75 @@
+//! A report as one HTML file, which needs no network and no script.
+
+use super::document::{Counts, Document, KeySummary, Line, TargetResult};
+
+pub(super) fn render(document: &Document) -> String {
+    let Document { from, to, target, warning, keys, lists } = document;
+    let mut body =
+        format!("<p class=soft>From {from} to {to}. All times are UTC. The target is {target} %.</p>\n");
+    if let Some(warning) = warning {
+        body += &format!("<p class=warning><b>This report is incomplete:</b> {}.</p>\n", escape(warning));
+    }
+    if keys.is_empty() {
+        body += "<p>No uptime was recorded in this period.</p>\n";
+    }
+    body.extend(keys.iter().map(|key| summary(key, *target)));
+
+    for (title, lines) in lists {
+        body += &format!("<h2>{title}</h2>\n");
+        if lines.is_empty() {
+            body += "<p class=soft>None recorded.</p>\n";
+            continue;
+        }
+        body += "<table><thead><tr><th>Time<th>Validator<th>What happened<tbody>\n";
+        for Line { time, key, text } in lines {
+            body += &format!("<tr><td>{time}<td>{}<td>{}\n", escape(key), escape(text));
+        }
+        body += "</table>\n";
+    }
+    include_str!("report.html").replace("{body}", &body)
+}
+
+fn summary(KeySummary { name, result, total, days }: &KeySummary, target: f64) -> String {
+    let class = match result {
+        TargetResult::Met => "good",
+        TargetResult::Missed => "bad",
+        TargetResult::Unproven => "soft",
+    };
+    let bars: String = days.iter().map(|(date, counts)| bar(date, *counts, target)).collect();
+    format!(
+        "<section><h2>{} <span class={class}>{}: {result}</span></h2>\n<div class=days>{bars}</div>\n<p class=soft>{}</p></section>\n",
+        escape(name),
+        percent_text(total.percent),
+        counts_text(*total)
+    )
+}
+
+/// The sign in a bar says the same as its color, for a print in black and white.
+fn bar(date: &str, counts: Option<Counts>, target: f64) -> String {
+    let (class, sign) = match counts {
+        Some(Counts { percent: Some(percent), not_in_set: 0, .. }) if percent >= target => ("good", ""),
+        Some(counts) if counts.missed + counts.not_in_set > 0 => ("bad", "!"),
+        _ => ("none", "?"),
+    };
+    let title = match counts {
+        Some(counts) => format!("{}. {}", percent_text(counts.percent), counts_text(counts)),
+        None => "not observed".to_owned(),
+    };
+    let day = date.rsplit('-').next().unwrap_or_default();
+    format!("<div title=\"{date}: {title}\"><b class={class}>{sign}</b>{day}</div>")
+}
+
+fn percent_text(percent: Option<f64>) -> String {
+    percent.map_or_else(|| "no uptime".to_owned(), |percent| format!("{percent:.3} %"))
+}
+
+fn counts_text(Counts { signed, missed, not_in_set, unknown, .. }: Counts) -> String {
+    format!(
+        "Blocks: {signed} signed, {missed} missed, {unknown} not observed, {not_in_set} outside the validator set."
+    )
+}
+
+/// For text between tags.
+fn escape(text: &str) -> String {
+    text.replace('&', "&amp;").replace('<', "&lt;")
+}
