@@ -7,6 +7,7 @@ mod attestation;
 mod baker;
 mod bench;
 mod binaries;
+mod book;
 mod chain_life;
 mod deny;
 mod ethereum;
@@ -125,6 +126,10 @@ enum Task {
         #[arg(long, value_name = "DIRECTORY")]
         screenshots: Option<PathBuf>,
     },
+    /// Builds the manual as a book with a search, and prints the path of its first page
+    Book,
+    /// Makes the pictures of the manual from real runs. Needs Chromium, and what `interlock chaos` needs
+    Pictures,
     /// Measurements, and counts that must not increase
     #[command(subcommand)]
     Bench(bench::Bench),
@@ -162,6 +167,8 @@ fn main() -> ExitCode {
         Task::Release(options) => release::run(&options),
         Task::WatchTest { screenshots } => watch::run(screenshots.as_deref()).and_then(whole),
         Task::Bench(what) => bench::run(&what),
+        Task::Book => book::build().map(|book| println!("{}", book.join("index.html").display())),
+        Task::Pictures => watch::pictures::run(),
         Task::Tidy => tidy::run(),
         Task::Mutation(options) => mutation::run(&options),
         Task::Fuzz(options) => fuzz::run(&options),

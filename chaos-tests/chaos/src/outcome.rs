@@ -278,9 +278,10 @@ impl Outcome {
             Some(preset) => format!("--preset {}", preset.name),
             None => "--scenario FILE".to_owned(),
         };
-        if let Some(OwnProgram { command, is_library }) = &self.own_program {
+        if let Some(OwnProgram { command, is_library, has_slots }) = &self.own_program {
             let library = if *is_library { " --library" } else { "" };
-            scenario += &format!(" --program '{}'{library}", command.replace('\'', r"'\''"));
+            let slots = if *has_slots { " --slots" } else { "" };
+            scenario += &format!(" --program '{}'{library}{slots}", command.replace('\'', r"'\''"));
         }
         let seconds = self.duration_ms.div_ceil(1_000);
         format!("interlock chaos run {scenario} --duration {seconds}s --seed {} --report DIR", self.seed)

@@ -1,4 +1,4 @@
-//! The signer's local watermark (S7), modeled after `crates/signer/src/watermark/mod.rs`. For each kind of message, it
+//! The signer's local watermark (S7), modeled after `crates/gate/src/watermark/mod.rs`. For each kind of message, it
 //! has one signed and one pending position. It also has a floor, and the last height of a window.
 //!
 //! The real code writes a signed position lazily. Until then, it is on disk as pending, which has the same effect. So

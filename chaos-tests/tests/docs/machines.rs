@@ -158,6 +158,14 @@ impl Machines {
         assert!(self.shared.systemctl(host, &words).success);
     }
 
+    /// Whether the signer of this host has a file open whose name begins like this.
+    pub(crate) fn has_open(&self, host: &str, name: &str) -> bool {
+        let id = self.shared.services.lock().unwrap()[&(host.to_owned(), "signer".to_owned())].id();
+        let mut files =
+            fs::read_dir(format!("/proc/{id}/fd")).unwrap().filter_map(|it| it.ok()?.path().read_link().ok());
+        files.any(|path| path.file_name().unwrap_or_default().to_string_lossy().starts_with(name))
+    }
+
     /// How many signers run.
     pub(crate) fn signers(&self) -> usize {
         let services = self.shared.services.lock().unwrap();

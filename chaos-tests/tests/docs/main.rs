@@ -40,8 +40,8 @@ const PAGES: [&str; 13] = [
     "operating/failover.md",
     "operating/upgrading.md",
     "operating/on-call.md",
-    "operating/replacing-a-signer.md",
-    "operating/replacing-a-node.md",
+    "operating/replace-a-machine.md#Add or remove a signer",
+    replace::MEMBERS,
     replace::GUARD_NODE,
     SURVIVOR,
     OTHER_GUARDS,
@@ -237,7 +237,7 @@ fn read_on(machines: &Machines) {
         // The event that makes the page necessary.
         match page {
             "operating/failover.md" => alpha_holds(machines),
-            "operating/replacing-a-node.md" => machines.kill("guard-3"),
+            replace::MEMBERS => machines.kill("guard-3"),
             SURVIVOR => {
                 // The page is about one key, and no signer ever had these.
                 let retire = "for key in cosmos osmosis; do

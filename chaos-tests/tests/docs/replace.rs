@@ -10,6 +10,7 @@ use super::page;
 pub(crate) const MACHINE: &str = "operating/replace-a-machine.md#A machine with a guard node and a signer";
 pub(crate) const GUARD_NODE: &str = "operating/replace-a-machine.md#A guard node";
 pub(crate) const SIGNER: &str = "operating/replace-a-machine.md#A signer";
+pub(crate) const MEMBERS: &str = "operating/replace-a-machine.md#Add, remove or move a guard node";
 pub(crate) const RENEW: &str = "operating/certificates.md#Renew all certificates";
 pub(crate) const RESTORE: &str = "operating/backup-and-restore.md#Restore three machines";
 

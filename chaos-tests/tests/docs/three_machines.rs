@@ -51,6 +51,7 @@ fn walk(lab: Lab) {
         super::judge(&machines, PAGE, &block, &ended);
     }
     let _chains = add_chains(&machines);
+    remove_split_key_for_a_while(&machines);
     wait_for_status(&machines, &status, 0, &WELL);
 
     let moved = || machines.run("you", "interlock failover val --to gamma --reason test").output;
@@ -125,18 +126,34 @@ fn add_chains(machines: &Machines) -> [validators::Validators; 2] {
     })
 }
 
+fn remove_split_key_for_a_while(machines: &Machines) {
+    for (change, is_open) in [("chains/juno.toml away", false), ("away chains/juno.toml", true)] {
+        machines.adapt(&[]);
+        assert!(
+            machines
+                .run(HOSTS[0], &format!("cd /etc/interlock; mv {change}; systemctl reload interlock-signer"))
+                .success
+        );
+        interlock_testkit::wait::until(change, || machines.has_open(HOSTS[0], "juno") == is_open);
+    }
+}
+
 fn renew(machines: &Machines) {
     let files = [
         ("you", "operator-ops"),
         ("guard-1", "node-1"),
         ("guard-2", "viewer-beta"),
-        ("guard-4", "node-4"),
+        ("guard-4", "node-5"),
         ("guard-4", "signer-gamma"),
     ];
     let read = || {
         files.map(|(host, owner)| fs::read(machines.directory(host).join(format!("{owner}.pem"))).unwrap())
     };
     let before = read();
+    // The first attempt of the replacement has left a certificate that no machine has.
+    let first = machines.run_block(&page::blocks(&super::read(replace::RENEW))[0]);
+    assert!(!first.success && first.output.contains("certificate: node-4."), "{}", first.output);
+    assert!(machines.run("you", "interlock pki revoke --dir cluster/authority --role node --name 4").success);
     super::follow(machines, replace::RENEW);
     assert!(before.iter().zip(read()).all(|(old, new)| *old != new));
     assert!(

@@ -162,3 +162,16 @@ fn a_program_that_reports_nothing_does_not_pass() {
         "no-such-program: not found",
     );
 }
+
+#[test]
+#[ignore = "installs Python packages"]
+fn with_slots_a_position_with_round_and_step_is_unsafe() {
+    let message = ("{height}/{round_}/{step}/", "{height}/");
+    let position = (", int(round_), int(step)]", "]");
+    for (changes, code, text) in
+        [(&[message][..], 10, "double sign"), (&[message, position], 0, "safe and live")]
+    {
+        let Some(project) = Project::with(changes) else { return };
+        project.expect(run("python3 signer.py key.pem").args(SHORT_RUN).args(["--slots"]), code, text);
+    }
+}

@@ -46,7 +46,7 @@ fn the_package_has_the_api_and_each_page_that_a_message_names() {
     let architecture = run_to_end(Command::new("dpkg").arg("--print-architecture")).unwrap();
     let mut build = Command::new(workspace().join("deploy/debian/build"));
     build.arg(scratch.join("interlock")).arg(scratch.join("out")).arg(architecture.trim()).arg(interlock());
-    run_to_end(&mut build).unwrap();
+    run_to_end(build.env("INTERLOCK_BOOK", scratch.join("no-book"))).unwrap();
     let tree = scratch.join("tree");
     run_to_end(Command::new("dpkg-deb").arg("--extract").args(files_below(&scratch.join("out"))).arg(&tree))
         .unwrap();

@@ -8,6 +8,7 @@ use crate::backup::BackupCommand;
 use crate::cluster::args::ClusterCommand;
 use crate::config_check::ConfigCommand;
 use crate::demo::DemoArgs;
+use crate::demo::dev::DevArgs;
 use crate::doctor::DoctorArgs;
 use crate::drill::DrillArgs;
 use crate::events::EventsArgs;
@@ -35,7 +36,7 @@ pub(crate) const BUILD: &str = env!("INTERLOCK_BUILD");
 /// Keeps validator keys from double signing, across machines and failovers.
 #[derive(Debug, Parser)]
 #[command(name = "interlock", version, propagate_version = true)]
-#[command(arg_required_else_help = true)]
+#[command(arg_required_else_help = true, help_template = crate::help::template())]
 #[command(after_help = "Data goes to stdout, everything else to stderr.\n\
 Exit codes: 0 done; 1 refused; 2 wrong usage or configuration; 3 not done, or not confirmed by a majority (retry); 4 \
 outcome unknown (check, then retry); 5 failed on this machine; 6 a process may still run that had to stop; 7 \
@@ -49,7 +50,7 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Create certificates and configurations for a whole cluster, or for one new machine
+    /// Create certificates and configurations for a whole cluster, or to add or replace a machine
     Setup(SetupArgs),
     /// Show on one screen whether all is well: guard nodes, keys, and the signer on this machine
     Status(StatusArgs),
@@ -70,12 +71,12 @@ pub(crate) enum Command {
     /// Add, show and change keys; import and export their signing history
     #[command(subcommand)]
     Key(KeyCommand),
-    /// Make the keys of the guard cluster, or the chain files of a signer, match a keys file
+    /// Add a chain; make the guard cluster, or the chain files of a signer, match a keys file
     Apply(ApplyArgs),
     /// Encrypt, split and join key files of signers
     #[command(subcommand)]
     KeyFile(KeyFileCommand),
-    /// Move the lease of a key to another signer
+    /// Move the lease of a key to another signer, or all leases for maintenance
     Failover(FailoverArgs),
     /// Pause and resume automatic failover
     #[command(subcommand)]
@@ -87,7 +88,7 @@ pub(crate) enum Command {
     /// Show the guard cluster and change its members
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Read and check the audit trail, the record of every decision
+    /// Write an uptime report; read and check the record of every decision
     #[command(subcommand)]
     Audit(AuditCommand),
     /// Save, check and restore the state of a guard cluster
@@ -112,6 +113,8 @@ pub(crate) enum Command {
     Explain(ExplainArgs),
     /// Run a demo on this machine: a guard cluster, a chain, and two signers that are killed
     Demo(DemoArgs),
+    /// Run a temporary cluster on this machine, to develop your own signer
+    Dev(DevArgs),
     /// Write the completion script of a shell to stdout
     Completions(CompletionsArgs),
     /// Write a manual page for each command

@@ -21,6 +21,7 @@ mod error;
 mod events;
 mod explain;
 mod failover;
+mod help;
 mod input_file;
 #[cfg(test)]
 mod input_file_tests;
@@ -55,6 +56,9 @@ use tokio::runtime::{Builder, Runtime};
 
 /// The program `interlock`.
 pub fn main() -> ExitCode {
+    if let Some(error) = std::env::args_os().nth(1).and_then(|word| help::for_task(word.to_str()?)) {
+        return interlock_command::wrong_usage(&error);
+    }
     main_with(run)
 }
 
@@ -104,6 +108,7 @@ async fn run(command: Command) -> Result<(), CliError> {
         Command::Bench(_) | Command::Chaos(_) => Err(tools::start()),
         Command::Explain(args) => explain::run(&args),
         Command::Demo(args) => demo::run(&args).await,
+        Command::Dev(args) => demo::dev::run(&args).await,
         Command::Completions(args) => manual::completions(&args),
         Command::Man(args) => manual::man(&args),
     }

@@ -42,3 +42,8 @@ pub fn run_program<Arguments: Parser, Error: Failure>(
     runtime.shutdown_timeout(END_TIMEOUT);
     exit
 }
+
+/// Reports a command line that is wrong, as [`run_program`] does.
+pub fn wrong_usage(error: &clap::Error) -> ExitCode {
+    report::usage(error, report::form(std::env::args_os()), "")
+}

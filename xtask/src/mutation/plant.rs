@@ -74,12 +74,13 @@ impl std::fmt::Display for Proof {
     }
 }
 
-/// The tests of the approval rules: package, binary, part of the names. The first failure counts. The model is last,
-/// because it takes longer than all others together.
-const RULE_BOOK: [(&str, &str, &str); 5] = [
-    ("interlock-core", "rules", "properties::"),
-    ("interlock-core", "rules", ""),
+/// The tests of the approval rules: package, binary, part of the names. The first failure counts, so the fastest
+/// tests come first.
+const RULE_BOOK: [(&str, &str, &str); 6] = [
     ("interlock-core", "scenarios", ""),
+    ("interlock-core", "rules", "properties::commands"),
+    ("interlock-core", "rules", "properties::random"),
+    ("interlock-core", "rules", ""),
     ("interlock-model", "worlds", ""),
     ("interlock-model", "identity", ""),
 ];

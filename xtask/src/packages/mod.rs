@@ -23,7 +23,8 @@ use container::Container;
 const EXPOSURE_MAX: &str = "20";
 const UNITS: [&str; 3] = ["interlock-node.service", "interlock-signer.service", "interlock-backup.service"];
 /// What each package must carry.
-const PACKED: [&str; 14] = [
+const PACKED: [&str; 15] = [
+    "./usr/share/doc/interlock/html/index.html",
     "./usr/bin/interlock",
     "./usr/bin/interlock-chaos",
     "./usr/bin/interlock-signer",

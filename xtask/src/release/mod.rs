@@ -123,6 +123,7 @@ fn package(
 ) -> Outcome<PathBuf> {
     let mut build = Command::new(workspace_root().join("deploy/debian/build"));
     build.arg(program).arg(out).arg(arch.debian()).arg(speaker).env("SOURCE_DATE_EPOCH", epoch);
+    build.env("INTERLOCK_BOOK", crate::book::build()?);
     if fast {
         build.env("DPKG_DEB_COMPRESSOR_TYPE", "gzip").env("DPKG_DEB_COMPRESSOR_LEVEL", "1");
     }

@@ -56,7 +56,7 @@ pub(super) fn all(day: u64) -> Vec<Step> {
         ci("slow-tests", tests(Tier::Ci)),
         // Without Go, this step fails: CI must not pass without a real chain.
         ci("chain", task("real-chain")),
-        ci("planted-rules", background("mutation --layer core --no-neutral")),
+        ci("planted-rules", background("mutation --layer core --no-neutral --jobs 2")),
     ];
     steps.extend(full());
     steps.extend(new_seeds(day));

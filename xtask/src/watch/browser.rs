@@ -55,7 +55,7 @@ fn dump(browser: &Path, directory: &Path, url: &str) -> Outcome<String> {
     run(browser, directory, &["--dump-dom".to_owned()], url)
 }
 
-fn run(browser: &Path, directory: &Path, what: &[String], url: &str) -> Outcome<String> {
+pub(super) fn run(browser: &Path, directory: &Path, what: &[String], url: &str) -> Outcome<String> {
     let profile = format!("--user-data-dir={}", directory.join("browser").display());
     let mut command = Command::new(browser);
     command
@@ -86,6 +86,7 @@ fn missing(page: &str, leads: bool) -> Option<String> {
         ("the reason, as text", as_text.as_str()),
         ("the verdict", "<section id=\"verdict\" class=\"critical\""),
         ("the frozen key", "<b>key spare</b>: frozen"),
+        ("the link to its help", "href=\"/page/help/InterlockKeyStopped\""),
         ("the failover", ">automatic<"),
         ("why", "session closed"),
         ("how long", "without a signature"),

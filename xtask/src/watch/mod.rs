@@ -7,6 +7,7 @@
 
 mod browser;
 mod mentions;
+pub(crate) mod pictures;
 mod prometheus;
 mod world;
 

@@ -10,7 +10,7 @@ use interlock_testkit::cluster::{Cluster, KeyPlan, NODE_IDS, SignerPlan};
 use interlock_testkit::files::validator_key_file;
 use interlock_testkit::ports::free_port;
 use interlock_testkit::wait::{Seen, wait_until};
-use interlock_toychain::{Address, Chain, ChainConfig, SigningKey};
+use interlock_toychain::{Address, Chain, ChainConfig, Rpc, SigningKey};
 use tokio::runtime::Runtime;
 
 use crate::Outcome;
@@ -42,7 +42,14 @@ impl World {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let key = SigningKey::from_bytes(&[42; 32]);
         let any_port = || Address::Tcp { peer_id: None, host: "127.0.0.1".to_owned(), port: 0 };
-        let config = ChainConfig::new(CHAIN_ID, key.verifying_key(), vec![any_port(), any_port()]);
+        let mut config = ChainConfig::new(CHAIN_ID, key.verifying_key(), vec![any_port(), any_port()]);
+        let rpc = config.rpc.insert(Rpc::new(CHAIN_ID, &key.verifying_key(), 4)).clone();
+        let listener = runtime.block_on(tokio::net::TcpListener::bind("127.0.0.1:0"))?;
+        let witness = format!(
+            "[key.witness]\nrpc_addresses = [\"http://{}\"]\non_foreign = \"freeze\"\n",
+            listener.local_addr()?
+        );
+        runtime.spawn(rpc.serve(listener));
         let chain = runtime.block_on(Chain::start(config))?;
         let plan = KeyPlan {
             chain_id: CHAIN_ID.to_owned(),
@@ -65,11 +72,12 @@ impl World {
             let file = directory.join(name).join("signer.toml");
             let address = SocketAddr::from(([127, 0, 0, 1], free_port()?));
             let text = std::fs::read_to_string(&file)?;
-            std::fs::write(&file, format!("{text}\n[listen]\nhttp = \"{address}\"\n"))?;
+            std::fs::write(&file, format!("{text}\n{witness}[listen]\nhttp = \"{address}\"\n"))?;
             addresses.push(address);
         }
         let mut world = Self { signers: addresses, chain, cluster, runtime };
         world.cluster.start_all()?;
+        world.cluster.operate(&["cluster", "raise-rules", "--newest", "--wait", "60"])?;
         world.runtime.block_on(world.chain.wait_until_connected(DEADLINE))?;
         world.runtime.block_on(world.chain.begin());
         world.sign_on(2)?;
@@ -86,7 +94,7 @@ impl World {
         Ok(self.cluster.wait_for_leader(None)?)
     }
 
-    fn sign_on(&mut self, heights: i64) -> Outcome<()> {
+    pub(super) fn sign_on(&mut self, heights: i64) -> Outcome<()> {
         let wanted = self.chain.height() + heights;
         wait_until("signatures", DEADLINE, || {
             let nodes = 0..SIGNERS.len();

@@ -41,6 +41,8 @@ pub(crate) struct Pipes {
 /// Parses the output.
 #[derive(Debug, Default)]
 pub(crate) struct Lines {
+    /// Only the height of a signature is its position.
+    pub(crate) has_slots: bool,
     unfinished: String,
     starts: usize,
     requests: BTreeSet<String>,
@@ -68,7 +70,8 @@ impl Lines {
         match *words.first()? {
             "refused" => Some((request, Reply::Refused(join(5, words.len())))),
             "signed" => {
-                let report = join(1, 6);
+                let report =
+                    if self.has_slots { format!("{} 0 0 {}", join(1, 2), join(4, 6)) } else { join(1, 6) };
                 let problem = match reported::read(report.as_bytes()) {
                     Err(error) => error.to_string(),
                     Ok(_) if !self.requests.contains(&request) => "it does not repeat a request".to_owned(),
@@ -164,8 +167,10 @@ impl Life for ProgramDriver {
                 // Not left to chance: a run without these requests would pass a program with a wrong position. The
                 // earlier step may have been signed on the other host, or before a restart.
                 if signed % 2 == 0 {
-                    let signed_step =
+                    let mut signed_step =
                         if signed % 4 == 0 { step } else { self.chain.step(number.earlier(mix(signed))) };
+                    // With slots, a later round must not make another block acceptable.
+                    signed_step.round += i32::from(self.pipes.lines().has_slots);
                     self.ask(signed_step, PROVOKING_FLAVOUR).await;
                 }
                 signed += 1;

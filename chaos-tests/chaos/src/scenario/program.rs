@@ -11,6 +11,9 @@ pub struct OwnProgram {
     pub command: String,
     /// Whether it contains the Rust library. Otherwise, it calls the local API of a signer on its host.
     pub is_library: bool,
+    /// Whether its chain allows only one message at a height, whatever round and step say.
+    #[serde(default)]
+    pub has_slots: bool,
 }
 
 impl Scenario {

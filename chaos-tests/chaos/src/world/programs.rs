@@ -104,6 +104,7 @@ impl World {
         let pipes =
             Pipes::create(signer, self.files.home.join(format!("{name}.in")), log.with_extension("out"));
         let pipes = Arc::new(pipes.map_err(ChaosError::file(log.with_extension("out")))?);
+        pipes.lines().has_slots = own.has_slots;
         let state = disk_root.join(PROGRAM_STATE);
         std::fs::create_dir_all(&state).map_err(ChaosError::file(&state))?;
         let spec = ProcessSpec::new(name, "sh", log).argument("-c").argument(START).argument(&own.command);

@@ -4,6 +4,7 @@
 use super::{DemoError, random};
 use crate::pki::{self, PkiError};
 use interlock_proto::{Identity, Role};
+use std::collections::BTreeMap;
 use std::net::TcpListener;
 use std::path::PathBuf;
 
@@ -12,8 +13,8 @@ pub(super) const NODE_COUNT: u64 = 3;
 pub(super) const SIGNERS: [&str; 3] = ["alpha", "beta", "gamma"];
 /// A whole key needs only a holder and a standby.
 pub(super) const PAIR: &[&str] = SIGNERS.split_at(2).0;
-/// The demo ends long before its certificates expire.
-const VALID_DAYS: u32 = 1;
+/// Long enough that `interlock dev` shows no warning about them.
+const VALID_DAYS: u32 = 90;
 /// From 32768 on, Linux uses ports for outgoing connections, and could take one before its node starts.
 const FIRST_PORT: u16 = 12_000;
 const LAST_PORT: u16 = 30_999;
@@ -23,13 +24,15 @@ pub(super) struct Files {
     directory: tempfile::TempDir,
     /// The sections that list the guard nodes for their clients.
     guards: String,
+    /// The address of each guard node's page, by its ID.
+    pub(super) status_pages: BTreeMap<u64, String>,
 }
 
 impl Files {
     pub(super) fn create() -> Result<Self, DemoError> {
         let directory =
             tempfile::Builder::new().prefix("interlock-demo-").tempdir().map_err(DemoError::Scratch)?;
-        let mut files = Self { directory, guards: String::new() };
+        let mut files = Self { directory, guards: String::new(), status_pages: BTreeMap::new() };
         files.write_certificates()?;
         let addresses = free_addresses(3 * NODE_COUNT as usize)?;
         let nodes = (1..).zip(addresses.as_chunks().0);
@@ -40,6 +43,7 @@ impl Files {
             files.guards += &format!("\n[[guard]]\nid = {id}\naddress = {clients:?}\n");
         }
         for (id, [peers, clients, http]) in nodes {
+            files.status_pages.insert(id, http.clone());
             let name = format!("node-{id}");
             let listen = format!("\n[listen]\npeers = {peers:?}\nclients = {clients:?}\nhttp = {http:?}\n");
             let config = format!("node_id = {id}\ndata_dir = {name:?}\n{}{listen}{members}", tls(&name));

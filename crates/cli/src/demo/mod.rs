@@ -4,6 +4,7 @@
 //! All numbers are measured. The toy chain counts signatures and conflicts, and does not know the approval rules.
 
 mod board;
+pub(crate) mod dev;
 mod ethereum;
 mod files;
 mod screen;

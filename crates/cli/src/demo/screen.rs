@@ -18,6 +18,9 @@ const SHOW_CURSOR_AND_WRAPPING: &str = "\x1b[?25h\x1b[?7h";
 
 /// The present state of a demo.
 pub(super) trait Status: Default + Send + 'static {
+    /// Whether a terminal shows the state below the events.
+    const IS_REDRAWN: bool = true;
+
     /// The lines that the screen always shows.
     fn lines(&mut self) -> Vec<String>;
 }
@@ -39,7 +42,7 @@ struct Shown {
 
 impl<S: Status> Screen<S> {
     pub(super) fn new() -> Self {
-        let is_terminal = std::io::stderr().is_terminal();
+        let is_terminal = S::IS_REDRAWN && std::io::stderr().is_terminal();
         if is_terminal {
             print(HIDE_CURSOR_AND_WRAPPING);
         }

@@ -145,6 +145,10 @@ impl Failure for CliError {
         }
     }
 
+    fn is_finding(&self) -> bool {
+        self.code() == &codes::NOT_WELL
+    }
+
     fn is_retried(&self) -> bool {
         match self {
             Self::Command(error) => error.is_retried(),

@@ -132,6 +132,7 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     let (_, config) = read(&path).map_err(at_start)?;
     let node_id = config.node_id;
     logging::start_exporting(args.log_format, &args.export, "interlock-node", &node_id.to_string())?;
+    interlock_node::set_help_pages(include!(concat!(env!("OUT_DIR"), "/help_pages.rs")));
     // On the heap, because this future is large.
     let mut node = Box::pin(interlock_node::start(config)).await.map_err(at_start)?;
     let runs = format!("node {node_id} runs: peers on {}, clients on {}", node.peers, node.clients);

@@ -25,5 +25,5 @@ for owner in $owners; do
     esac
 done
 
-[ -z "$missed" ] || fail "these owners did not get their new certificate:$missed. Repeat this command"
+[ -z "$missed" ] || fail "these owners did not get their new certificate:$missed. Repeat this command. If one no longer exists, first revoke it, and renew again"
 echo "the services load their new certificates within 5 s"

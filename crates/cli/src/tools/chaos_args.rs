@@ -41,6 +41,9 @@ pub struct ChaosRunArgs {
     /// The program contains the Rust library, so no signer runs beside it
     #[arg(long, requires = "program")]
     pub library: bool,
+    /// The chain of the program has slots: two different messages at one height are a double sign
+    #[arg(long, requires = "program")]
+    pub slots: bool,
     /// How long faults are injected: 90s, 10m, 1h
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = read_time)]
     pub duration: Duration,

@@ -1,6 +1,10 @@
 //! Runs the demo as a user does: one result on stdout, the events on stderr, and no files remain.
 
+use crate::guard::Running;
 use crate::support::{Ended, Scratch};
+use interlock_testkit::http::{get, post};
+use interlock_testkit::wait::until;
+use rustix::process::{Pid, Signal, kill_process};
 
 /// Runs the demo with its own directory for temporary files. Returns its result.
 fn run(arguments: &str) -> (Ended, serde_json::Value) {
@@ -62,4 +66,52 @@ fn a_forgotten_copy_is_noticed_and_the_key_is_frozen() {
         "the key signed before: {result}"
     );
     assert!(ended.stderr.contains("froze the key") && ended.stderr.contains("witness: "), "{ended:?}");
+}
+
+#[test]
+fn dev_permits_refuses_fails_over_serves_its_help_and_leaves_nothing() {
+    let scratch = Scratch::new();
+    std::fs::create_dir(scratch.path("temporary")).unwrap();
+    let mut command = scratch.command("dev --port 0 --output json");
+    let mut dev = Running::of(
+        command
+            .env("TMPDIR", scratch.path("temporary"))
+            .stdout(std::fs::File::create(scratch.path("out")).unwrap()),
+    );
+    let view: serde_json::Value =
+        until("the addresses", || serde_json::from_slice(&std::fs::read(scratch.path("out")).unwrap()).ok());
+    let address = |url: &serde_json::Value| url.as_str().unwrap().split('/').nth(2).unwrap().parse().unwrap();
+    let answers = |signer: usize, position: u64, bytes: &str, result: &str| {
+        let body = serde_json::json!({ "program": "p", "position": [position], "bytes": bytes }).to_string();
+        until(result, || {
+            post(address(&view["key_urls"][signer]), "/v1/keys/dev/permit", &body)
+                .unwrap()
+                .body
+                .contains(&format!("{result:?}"))
+        });
+    };
+    let operate =
+        |line: &str| scratch.run(&format!("{line} --config {}", view["operator_config"].as_str().unwrap()));
+
+    answers(0, 19, "aa", "sign");
+    answers(0, 19, "bb", "never");
+    answers(1, 20, "aa", "sign");
+    for line in ["status", "cluster status", "key show dev", "events", "failover dev --reason test"] {
+        let Ended { stdout, stderr, .. } = operate(line);
+        let text = stdout + &stderr;
+        assert!(
+            ["validator node", "proposal", "error IL-0131"].iter().all(|word| !text.contains(word)),
+            "{line}: {text}"
+        );
+    }
+
+    for kind in interlock_health::Kind::ALL {
+        let page = get(address(&view["status_page"]), &format!("/page/help/{}", kind.page())).unwrap();
+        assert!(page.is_ok() && page.body.contains("<h1"), "{kind:?}");
+    }
+
+    kill_process(Pid::from_raw(dev.id().cast_signed()).unwrap(), Signal::INT).unwrap();
+    assert_eq!(dev.ended(), 0);
+    assert_eq!(scratch.names("temporary"), [""; 0]);
+    assert!(std::net::TcpStream::connect::<std::net::SocketAddr>(address(&view["key_urls"][0])).is_err());
 }

@@ -31,7 +31,11 @@ impl Running {
         let log = std::fs::File::create(scratch.path(log)).unwrap();
         let mut command = scratch.command(line);
         change(&mut command);
-        Self(command.arg("--end-with-stdin").stdin(Stdio::piped()).stderr(log).spawn().unwrap())
+        Self::of(command.arg("--end-with-stdin").stdin(Stdio::piped()).stderr(log))
+    }
+
+    pub(crate) fn of(command: &mut Command) -> Self {
+        Self(command.spawn().unwrap())
     }
 
     pub(crate) fn id(&self) -> u32 {

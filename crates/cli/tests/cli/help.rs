@@ -97,6 +97,7 @@ const HELPS: &[&str] = &[
     "chaos check --help",
     "explain --help",
     "demo --help",
+    "dev --help",
     "completions --help",
     "man --help",
 ];
@@ -117,7 +118,10 @@ fn listed(transcript: &str) -> Vec<String> {
     for help in transcript.split("$ interlock ").skip(1) {
         let (above, text) = help.split_once("--help\n").unwrap();
         let Some((_, commands)) = text.split_once("stdout: Commands:\n") else { continue };
-        let names = commands.lines().map_while(|line| line.strip_prefix("stdout:   ")?.split(' ').next());
+        let names = commands
+            .lines()
+            .filter(|line| !line.ends_with(':') || *line == "stdout:")
+            .map_while(|line| line.strip_prefix("stdout:   ")?.split(' ').next());
         found.extend(names.filter(|name| *name != "help").map(|name| format!("{above}{name} --help")));
     }
     found
@@ -128,6 +132,7 @@ fn wrong_usage_exits_with_2_and_prints_nothing_on_stdout() {
     let lines = [
         "",
         "nod start",
+        "report",
         "node start --log-format verse",
         "pki issue --dir pki --role node",
         "pki init --dir pki --valid-days 0",

@@ -18,6 +18,11 @@ pub trait Failure: std::error::Error {
     /// Whether systemd must retry the start of a service, although the code alone would prevent that.
     fn is_retried(&self) -> bool;
 
+    /// Whether the command did its work, and has already printed what it found.
+    fn is_finding(&self) -> bool {
+        false
+    }
+
     /// The exit code of the process.
     fn exit(&self) -> Exit {
         if self.is_retried() { Exit::Failed } else { self.code().exit }

@@ -57,6 +57,10 @@ pub(crate) fn form(arguments: impl Iterator<Item = OsString>) -> OutputFormat {
 
 /// Reports why a command failed. Returns the exit code.
 pub(crate) fn error(error: &impl Failure, form: OutputFormat) -> ExitCode {
+    if error.is_finding() && form == OutputFormat::Table {
+        output::note(&format!("\n{error} ({})", error.code()));
+        return ExitCode::from(error.exit() as u8);
+    }
     ErrorView::from_failure(error).print(form)
 }
 

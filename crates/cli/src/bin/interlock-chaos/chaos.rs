@@ -47,7 +47,7 @@ fn presets(output: OutputFormat) -> Result<(), CliError> {
 fn run_scenario(args: &ChaosRunArgs) -> Result<(), CliError> {
     let mut scenario = scenario(args)?;
     if let Some(command) = args.program.clone() {
-        let program = OwnProgram { command, is_library: args.library };
+        let program = OwnProgram { command, is_library: args.library, has_slots: args.slots };
         scenario = scenario.with_program(program).map_err(|error| CliError::Scenario(error.into()))?;
     }
     check_directory(&args.report)?;

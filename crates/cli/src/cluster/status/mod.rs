@@ -401,6 +401,8 @@ fn render(view: &ClusterView) -> String {
     });
     text += &table(["NODE", "ADDRESS", "REACHABLE", "ROLE", "TERM", "LAST LOG", "APPLIED", "REGION"], nodes);
     text.push('\n');
+    let known: std::collections::BTreeMap<_, _> =
+        view.keys.iter().flatten().map(|it| (&it.key.key_id, &it.key)).collect();
     let rows = view.signers.iter().flat_map(|signer| signer.keys.iter().map(move |key| (signer, key)));
     let connected = rows.map(|(signer, key)| {
         [
@@ -408,7 +410,10 @@ fn render(view: &ClusterView) -> String {
             short(&key.key_id),
             yes_no(key.fit),
             yes_no(key.node_connected),
-            cell(key.signed),
+            cell(key.signed.map(|position| match known.get(&key.key_id) {
+                Some(key) => key.reported_text(position),
+                None => position.to_string(),
+            })),
             signer.silent_ms.to_string(),
             cell(signer.region.as_ref()),
         ]
