@@ -417,6 +417,13 @@ pub enum Unused {
 }
 
 impl KeyRecord {
+    /// Whether the key was added to this cluster, and still waits for its first holder.
+    pub fn never_had_a_lease(&self) -> bool {
+        let is_added_after_restore =
+            self.old_history.is_some() && self.epoch.0.is_multiple_of(Epoch::OF_A_CLUSTER);
+        self.is_starting && !self.policy.shared && (self.epoch == Epoch::NONE || is_added_after_restore)
+    }
+
     pub fn id(&self) -> KeyId {
         KeyId::of(&self.chain, &self.public_key)
     }

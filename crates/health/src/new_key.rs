@@ -9,7 +9,8 @@ pub const INSTALLATION_TIME: Duration = Duration::from_mins(15);
 
 /// Whether the key waits for its first signature. Ethereum keys need no installation, and wait for weeks.
 pub fn is_new_key(record: &KeyRecord) -> bool {
-    record.unused.is_some() && record.chain.protocol() != Protocol::Ethereum
+    // A key that came with its last signature is never `unused`, because it may repeat that one.
+    (record.unused.is_some() || record.never_had_a_lease()) && record.chain.protocol() != Protocol::Ethereum
 }
 
 #[derive(Debug, Clone)]

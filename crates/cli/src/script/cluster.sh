@@ -23,5 +23,6 @@ for pair in $directories; do
     on "$host" systemctl enable --now interlock-node
 done
 
-interlock cluster status --wait 60
+interlock cluster status --wait 60 >/dev/null
 touch "$here/installed"
+echo "all machines are installed, and the guard nodes have a leader"

@@ -39,7 +39,7 @@ if [ "${1-}" = --check ]; then
         esac
     done
     for _ in $(seq 60); do
-        if is_well; then echo "$name is installed"; exit; fi
+        if is_well; then interlock key show -- "$name"; echo "$name is installed"; exit; fi
         sleep 1
     done
     interlock status || true
@@ -172,7 +172,7 @@ fi
 [ -n "$keys_file" ] || echo "$public_key" >"$0.public"
 if [ -n "$node_has_key" ]; then
     # Some time has passed, and a service manager may have started the node again.
-    on "$old_host" "interlock key read-validator --home $old_home $new | cmp -s - interlock-validator.json && rm $old_key" ||
+    on "$old_host" "interlock key read-validator --home $old_home $new 2>/dev/null | cmp -s - interlock-validator.json && rm $old_key" ||
         fail "the node in $validator ran again: stop it, disable its service, and repeat this command"
 fi
 

@@ -341,6 +341,10 @@ fn each_service_says_that_it_is_ready_without_the_other() {
     let socket = UnixDatagram::bind(&path).unwrap();
     socket.set_nonblocking(true).unwrap();
     for (role, file) in [("signer", "alpha.toml"), ("node", "node.toml")] {
+        let unit = fs::read_to_string(format!("../../deploy/systemd/interlock-{role}.service")).unwrap();
+        let families = unit.lines().find(|line| line.starts_with("RestrictAddressFamilies=")).unwrap();
+        assert!(families.contains("AF_UNIX"), "the unit of the {role} would wait for ever");
+
         let mut command = Command::new(env!("CARGO_BIN_EXE_interlock"));
         command.args([role, "start", "--end-with-stdin", "--config"]).arg(fleet.guard.scratch.path(file));
         let mut service = command.env("NOTIFY_SOCKET", &path).stdin(Stdio::piped()).spawn().unwrap();

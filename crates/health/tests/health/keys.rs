@@ -333,6 +333,12 @@ fn an_installation_explains_only_what_was_missing_before_the_first_signature() {
     world.chain = blind();
     assert!(!is_expected(&mut world), "it worked in between");
 
+    let mut world = World::new(KeyType::Cometbft);
+    (world.chain, world.record.is_starting) = (blind(), true);
+    assert!(!is_expected(&mut world), "it was unfrozen");
+    world.record.epoch = interlock_core::Epoch::NONE;
+    assert!(is_expected(&mut world), "it came with its last signature");
+
     let mut world = new_key();
     world.now += interlock_health::INSTALLATION_TIME / 2;
     assert!(!world.look().problems[0].is_due());

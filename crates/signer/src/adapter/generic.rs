@@ -112,8 +112,9 @@ impl ServedKey {
             _ => return Err(invalid("position: give one to three numbers")),
         };
         let bytes = hex::decode(&request.bytes).ok().filter(|bytes| bytes.len() <= MESSAGE_BYTES_MAX);
-        let bytes = bytes
-            .ok_or_else(|| invalid(&format!("bytes: use hex, and at most {MESSAGE_BYTES_MAX} bytes")))?;
+        let bytes = bytes.ok_or_else(|| {
+            invalid(&format!("bytes: use hex without 0x, and at most {MESSAGE_BYTES_MAX} bytes"))
+        })?;
         self.admit(&request.program)?;
         match self.lease.permit(position, &bytes).await {
             Answer::Sign => Ok(reply(StatusCode::OK, &json!({ "result": "sign" }))),

@@ -7,7 +7,7 @@ pub(super) fn render(document: &Document) -> String {
     let mut body =
         format!("<p class=soft>From {from} to {to}. All times are UTC. The target is {target} %.</p>\n");
     if let Some(warning) = warning {
-        body += &format!("<p class=warning><b>This report is incomplete:</b> {}.</p>\n", escape(warning));
+        body += &format!("<p class=warning><b>Warning:</b> {}.</p>\n", escape(warning));
     }
     if keys.is_empty() {
         body += "<p>No uptime was recorded in this period.</p>\n";
