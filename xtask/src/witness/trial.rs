@@ -261,8 +261,9 @@ impl<'w> Trial<'w> {
         let node = world.chain.node(&name, Signing::Remote)?;
         let mut keys = key_sections((&self.name, CHAIN_ID), &self.store, (&name, &node.signer_address));
         keys += &format!("rpc_address = \"http://{}\"\n", node.rpc.address());
-        // The control has the configuration of an older release, which gives only the alarm.
-        if world.scenario != Scenario::Control {
+        if world.scenario == Scenario::Control {
+            keys += "\n[key.witness]\non_foreign = \"alarm\"\n";
+        } else {
             keys += &format!("\n[key.witness]\non_foreign = \"freeze\"\nwait_blocks = {WAIT_BLOCKS}\n");
             if !world.options.own_node_only {
                 keys += &format!("rpc_addresses = [\"http://{}\"]\n", world.relay().address());

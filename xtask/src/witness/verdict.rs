@@ -78,7 +78,7 @@ impl Run {
             Scenario::CopyLater => &[(is_in_time, "the key did not stop within one block")],
             Scenario::Control => &[
                 (self.evidence.is_some(), "the copy caused no evidence"),
-                (!self.is_frozen, "the key was frozen without the setting"),
+                (!self.is_frozen, "the key was frozen against its setting"),
                 (names("double sign"), "the jail for a double sign was not reported"),
             ],
             Scenario::Uptime => &[
