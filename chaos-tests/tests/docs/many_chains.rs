@@ -74,6 +74,9 @@ fn refuses(machines: &Machines, command: &str, cause: &str) {
 fn add_with_failures(machines: &Machines, command: &str) {
     refuses(machines, &command.replace("lib/osmosis", "lib/my-chain-3"), "is no node of osmosis-1");
     refuses(machines, &command.replace("lib/osmosis", "lib/'$(id)'"), "use only letters");
+    run(machines, "you", "echo other > osmosis.secrets/osmosis.key.json");
+    refuses(machines, command, "is of another key");
+    run(machines, "you", "grep other osmosis.secrets/osmosis.key.json; rm -r osmosis.secrets");
     refuses(machines, &command.replace("26757", "26657"), "no signer has the key yet");
     run(machines, "beta", "echo other > /etc/interlock/osmosis.key.json");
     refuses(machines, command, "no secret is overwritten");
@@ -92,6 +95,8 @@ fn add_with_failures(machines: &Machines, command: &str) {
                 "alpha",
                 "sed -i s/1200000/1200004/ /var/lib/osmosis/data/priv_validator_state.json",
             );
+            // The same key, saved again with other bytes.
+            run(machines, "alpha", "echo >> /var/lib/osmosis/config/priv_validator_key.json");
             has_signed_again = true;
         }
         if ended.success {

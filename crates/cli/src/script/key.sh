@@ -102,20 +102,23 @@ if [ -n "$validator" ]; then
     plain "$validator"
     key_file=$secrets/priv_validator_key.json
     [ -n "$threshold" ] || [ -z "$places" ] || key_file=$secrets/${places##*/}
-    found=$(digest_on "$old_host" "$old_key")
+    plain "key:$public_key"
+    found=$(on "$old_host" "! test -e $old_key || grep -lF '$public_key' $old_key || test \$? = 1")
     # The node may have signed again since an earlier run, so its state is read as long as it has the key.
-    if [ ! -e "$key_file" ] || [ "$found" = "$(sha256sum <"$key_file")" ]; then
+    if [ ! -e "$key_file" ] || [ -n "$found" ]; then
         node_has_key=yes
         case " $* " in *' --never-signed '*) new=--never-signed ;; *) new= ;; esac
         on "$old_host" "interlock key read-validator --home $old_home $new >interlock-validator.json"
         scp "root@$old_host:interlock-validator.json" "$secrets/validator.json"
         grep -qF "\"chain_id\":\"$chain_id\"" "$secrets/validator.json" || fail "$validator is no node of $chain_id"
         [ -n "$public_key" ] || public_key=$(sed 's/.*"public_key":"\([^"]*\)".*/\1/' "$secrets/validator.json")
+        [ ! -e "$key_file" ] || grep -qF "$public_key" "$key_file" || fail "$key_file is of another key: move $secrets away"
         scp "root@$old_host:$old_key" "$key_file.part"
         grep -qF "$public_key" "$key_file.part" || { rm "$key_file.part"; fail "$old_host:$old_key is another key"; }
         chmod 600 "$key_file.part"
         sync "$key_file.part"
-        mv "$key_file.part" "$key_file"
+        # Signers may have the first copy already.
+        if [ -e "$key_file" ]; then rm "$key_file.part"; else mv "$key_file.part" "$key_file"; fi
     fi
 fi
 [ -n "$public_key" ] || fail "add --public-key KEY"
