@@ -50,4 +50,4 @@
       vars:
         interlock_part: operator
         interlock_unit: interlock-backup
-        interlock_share: "operator-{{ interlock_operator }}"
+        interlock_share: "{{ 'operator-' ~ interlock_operator if interlock_operator is defined else 'backup-daily' }}"

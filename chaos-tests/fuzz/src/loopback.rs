@@ -1,5 +1,6 @@
 //! Servers that answer with the input. So a target runs the real client, and all that it calculates from the answers.
 
+use interlock_toychain::websocket_answer;
 use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -98,9 +99,12 @@ async fn answer_all(stream: TcpStream, answers: Arc<Mutex<Answers>>) -> io::Resu
         stream.read_exact(&mut vec![0; length.unwrap_or(0)]).await?;
 
         let answer = answers.lock().expect("no holder panics").next_for(&head);
-        stream.write_all(&answer).await?;
-        if answer.starts_with(UPGRADED) {
-            tokio::io::copy(&mut stream, &mut tokio::io::sink()).await?;
-        }
+        let Some(frames) = answer.strip_prefix(UPGRADED) else {
+            stream.write_all(&answer).await?;
+            continue;
+        };
+        let key = head.lines().find_map(|line| line.strip_prefix("sec-websocket-key: ")).unwrap_or_default();
+        stream.write_all(&[websocket_answer(key).as_bytes(), frames].concat()).await?;
+        tokio::io::copy(&mut stream, &mut tokio::io::sink()).await?;
     }
 }

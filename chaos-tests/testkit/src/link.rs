@@ -5,6 +5,7 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -27,6 +28,7 @@ enum State {
 struct Shared {
     state: Mutex<State>,
     changed: Condvar,
+    bytes: AtomicU64,
 }
 
 impl Shared {
@@ -69,7 +71,11 @@ impl Link {
         let listener = TcpListener::bind(("127.0.0.1", 0))?;
         listener.set_nonblocking(true)?;
         let address = listener.local_addr()?;
-        let shared = Arc::new(Shared { state: Mutex::new(State::Open), changed: Condvar::new() });
+        let shared = Arc::new(Shared {
+            state: Mutex::new(State::Open),
+            changed: Condvar::new(),
+            bytes: AtomicU64::new(0),
+        });
         let for_acceptor = Arc::clone(&shared);
         let acceptor = std::thread::spawn(move || accept_all(&listener, &targets, &for_acceptor));
         Ok(Self { address, shared, acceptor: Some(acceptor) })
@@ -78,6 +84,11 @@ impl Link {
     /// Where clients connect.
     pub fn address(&self) -> SocketAddr {
         self.address
+    }
+
+    /// What it has carried in both directions.
+    pub fn bytes(&self) -> u64 {
+        self.shared.bytes.load(Ordering::Relaxed)
     }
 
     /// Disconnects the link silently, in both directions.
@@ -143,6 +154,7 @@ fn pump(mut from: TcpStream, mut to: TcpStream, shared: &Shared) {
             Err(error) if is_timeout(&error) => continue,
             Err(_) => break,
         };
+        shared.bytes.fetch_add(count as u64, Ordering::Relaxed);
         if !shared.wait_until_open() || to.write_all(&buffer[..count]).is_err() {
             break;
         }

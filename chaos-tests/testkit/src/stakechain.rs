@@ -80,7 +80,7 @@ impl Genesis {
 pub struct Settings {
     /// The pause after each block. The votes add to the block time.
     pub timeout_commit: Duration,
-    /// A validator that misses more than half of this many blocks is jailed.
+    /// A validator that misses more than a fifth of this many blocks is jailed.
     pub signed_blocks_window: u64,
 }
 
@@ -130,6 +130,7 @@ impl StakeChain {
         let mut document: Value = serde_json::from_str(&genesis.read("genesis.json")?)?;
         document["app_state"]["slashing"]["params"]["signed_blocks_window"] =
             settings.signed_blocks_window.to_string().into();
+        document["app_state"]["slashing"]["params"]["min_signed_per_window"] = "0.8".into();
         let timeout = format!("\"{}ms\"", settings.timeout_commit.as_millis());
         let mut chain = Self {
             relays: Vec::new(),

@@ -16,6 +16,7 @@
 mod applied;
 mod dials;
 mod entropy;
+pub mod events;
 mod faults;
 mod hosts;
 mod judge;

@@ -13,11 +13,13 @@ usage: interlock-turmoil run --seeds A..B [--jobs N] [--within SECONDS] [--keep 
        interlock-turmoil one --seed N [--trace FILE] [--history FILE]
        interlock-turmoil slow --case 'PART PLACE DELAY_MS COURSE [five]' [--trace FILE]
        interlock-turmoil sweep [--only TEXT] [--every N] [--jobs N] [--plot FILE]
+       interlock-turmoil events --seed N [--trace FILE]
 
 run   many seeds, each in a process of its own; a failing one leaves its trace and its history in DIR
 one   one seed; its outcome is one line of JSON
 slow  one slow part; its outcome is one line of JSON
 sweep the slow parts at all delays, or each Nth of those with this text
+events the event trail through faults, replacements and restores
 ";
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
@@ -29,6 +31,7 @@ fn main() -> ExitCode {
         Some((verb, rest)) if verb == "one" => one(rest),
         Some((verb, rest)) if verb == "slow" => one_slow_part(rest),
         Some((verb, rest)) if verb == "sweep" => sweep(rest),
+        Some((verb, rest)) if verb == "events" => events(rest),
         _ => Err(USAGE.into()),
     };
     match done {
@@ -67,6 +70,15 @@ fn one_slow_part(arguments: &[String]) -> Outcome<bool> {
         slow::run(options.get("--case").ok_or(USAGE)?.parse()?, options.get("--trace").map(Path::new))?;
     println!("{}", serde_json::json!(outcome));
     Ok(outcome.violations.is_empty())
+}
+
+fn events(arguments: &[String]) -> Outcome<bool> {
+    let options = options(arguments, &["--seed", "--trace"])?;
+    interlock_turmoil::events::run(
+        options.get("--seed").ok_or(USAGE)?.parse()?,
+        options.get("--trace").map(Path::new),
+    )?;
+    Ok(true)
 }
 
 fn sweep(arguments: &[String]) -> Outcome<bool> {

@@ -433,7 +433,7 @@ fn is_never_allowed(why: &str) -> bool {
     NEVER.iter().any(|never| why.contains(never))
 }
 
-fn simulation<'a>(plan: &Plan) -> turmoil::Sim<'a> {
+pub(crate) fn simulation<'a>(plan: &Plan) -> turmoil::Sim<'a> {
     interlock_host::simulation::set_disk_time(Duration::from_micros(plan.disk_us));
     turmoil::Builder::new()
         .rng_seed(plan.seed)

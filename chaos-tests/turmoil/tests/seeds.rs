@@ -68,3 +68,12 @@ fn a_split_key_is_safe_and_live() {
     let outcome = &summary_of(5..6).outcomes[0];
     assert!(outcome.violations.is_empty(), "{outcome:?}");
 }
+
+#[test]
+fn each_node_has_the_events_that_an_observer_saw() {
+    for seed in ["1", "2"] {
+        let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_interlock-turmoil"));
+        let ended = program.args(["events", "--seed", seed]).output().unwrap();
+        assert!(ended.status.success(), "seed {seed}: {ended:?}");
+    }
+}

@@ -10,6 +10,7 @@ use interlock_command::config::location::ConfigKind;
 use interlock_command::config::{ConfigFile, check_identity, require_tls};
 use interlock_command::error::CommandError;
 use interlock_core::KeyName;
+use interlock_node::certificate_to_renew;
 use interlock_proto::{Identity, Role, v1};
 use serde::Deserialize;
 use std::convert::Infallible;
@@ -55,13 +56,16 @@ pub fn connect(args: &OperatorArgs) -> Result<OperatorClient, CliError> {
 
 fn channels(file: &ConfigFile, config: &OperatorConfig) -> Result<Channels, CliError> {
     let tls = config.tls.load().map_err(|error| file.wrong(error.to_string()))?;
+    if let Some(own) = certificate_to_renew(&tls.status().expiries[0], Some(tls.lifetime_seconds())) {
+        output::note(&format!("{}: {}", tls.identity(), own.warning));
+    }
     Ok(Channels::new(&config.guard, &tls).map_err(|error| file.wrong(error.to_string()))?)
 }
 
 /// Makes all checks that a command makes before it connects. Returns a summary for people.
 pub(crate) fn check(path: &Path) -> Result<String, CliError> {
     let (file, config) = operator_config(&OperatorArgs { config: Some(path.to_owned()) })?;
-    let identity = check_identity(path, &config.tls, &[Role::Operator, Role::Viewer])?;
+    let identity = check_identity(path, &config.tls, &[Role::Operator, Role::Viewer, Role::Backup])?;
     channels(&file, &config)?;
     Ok(format!("{identity}, {} guard node(s)", config.guard.len()))
 }

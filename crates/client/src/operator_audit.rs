@@ -7,10 +7,17 @@ use interlock_proto::v1;
 use interlock_proto::v1::operator_client::OperatorClient as Rpc;
 use std::time::Duration;
 use tonic::transport::Channel;
-use tonic::{Response, Status};
+use tonic::{Code, Response, Status};
 
 /// Longest wait for a page. A node may have to search many records for a few matches.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
+
+fn or_default<T: Default>(answer: Result<Response<T>, Status>) -> Result<Response<T>, Status> {
+    match answer {
+        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(T::default())),
+        answer => answer,
+    }
+}
 
 impl OperatorClient {
     /// The newest audit records of one node, oldest first. Without a node, the first one that answers.
@@ -46,6 +53,24 @@ impl OperatorClient {
             Rpc::new(channel).audit_page(request.clone()).await
         })
         .await
+    }
+
+    /// The head or a page of the event trail of one node. An older release has neither.
+    pub async fn event_trail(
+        &self,
+        node_id: u64,
+        page: Option<u64>,
+    ) -> Result<v1::EventTrailResponse, OperatorError> {
+        let answered = self.first_answer(Some(node_id), PAGE_TIMEOUT, |channel| async move {
+            or_default(Rpc::new(channel).event_trail(v1::EventTrailRequest { page }).await)
+        });
+        answered.await.map(|(_, response)| response)
+    }
+
+    /// Makes an export an event. An older release records none.
+    pub async fn note_export(&self, request: &v1::NoteExportRequest) -> Result<(), OperatorError> {
+        let call = |channel| async { or_default(Rpc::new(channel).note_export(request.clone()).await) };
+        read_of(self.leader.call(self.limits(STATUS_TIMEOUT, Repeat::Always), call).await).map(drop)
     }
 
     pub(crate) async fn first_answer<T, Call: Future<Output = Result<Response<T>, Status>>>(

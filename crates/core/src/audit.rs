@@ -41,6 +41,11 @@ impl AuditChain {
         Self(Digest(Sha256::digest(bytes).into()))
     }
 
+    /// The chain of the event trail after one more event.
+    pub(crate) fn extend_with_event(self, event: &[u8]) -> Self {
+        Self(Digest(Sha256::new_with_prefix(self.as_bytes()).chain_update(event).finalize().into()))
+    }
+
     pub fn as_bytes(&self) -> &[u8; 32] {
         &self.0.0
     }

@@ -21,6 +21,7 @@ pub mod denial;
 mod denial_rule;
 mod denial_text;
 pub mod ethereum;
+pub mod events;
 mod floor;
 mod foresee;
 pub mod generic;

@@ -1,14 +1,16 @@
-//! The replicated state: the book, the newest applied log position, and the audit chain.
+//! The replicated state: the book, the newest applied log position, the audit chain, and the head of the event trail.
 //!
 //! Replicas that applied the same log have the same bytes.
 
 use crate::audit::AuditChain;
-use crate::book::{Book, Findings, RULES_NEWEST};
-use crate::command::Command;
+use crate::book::{Book, Findings, RULES_NEWEST, RULES_WITH_EVENTS};
+use crate::command::{Action, Command};
+use crate::events::{Recorded, Stamp, TrailHead, TrailView};
 use crate::ids::{ClusterId, Digest, KeyId, LogPosition};
 use crate::key::KeyRecord;
 use crate::text::{KeyName, Reason};
 use crate::verdict::Verdict;
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
@@ -25,6 +27,9 @@ pub struct State {
     applied: Option<LogPosition>,
     #[n(2)]
     chain: AuditChain,
+    /// `None` before the first entry with a stamp.
+    #[n(3)]
+    trail: Option<Box<TrailHead>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -45,7 +50,7 @@ pub enum StateError {
 impl State {
     /// The state of a cluster before its first command. Only `node format` and a replay from the start create it (S6).
     pub fn genesis(cluster: ClusterId) -> Self {
-        Self { book: Book::new(cluster), applied: None, chain: AuditChain::start() }
+        Self { book: Book::new(cluster), applied: None, chain: AuditChain::start(), trail: None }
     }
 
     /// The first state of a new cluster after a restore or a forced recovery.
@@ -53,7 +58,10 @@ impl State {
     /// # Panics
     /// If it is the same cluster.
     pub fn restored_with(&self, cluster: ClusterId, reason: &Reason, findings: Findings) -> Self {
-        Self::first_of(self.book.restored_with(cluster, reason, findings))
+        let book = self.book.restored_with(cluster, reason, findings);
+        let trail = (book.rules() >= RULES_WITH_EVENTS)
+            .then(|| Box::new(self.trail.clone().unwrap_or_default().restored(reason)));
+        Self::first_of(book, trail)
     }
 
     /// The same under rule version 6 ([`Book::restored_as`]), as release 3159e506 restores.
@@ -61,13 +69,13 @@ impl State {
     /// # Panics
     /// If it is the same cluster.
     pub fn restored_as(&self, cluster: ClusterId, reason: &Reason) -> Self {
-        Self::first_of(self.book.restored_as(cluster, reason))
+        Self::first_of(self.book.restored_as(cluster, reason), None)
     }
 
     /// The audit chain starts with a digest of the state. So replicas that were restored from different backups differ
     /// from the first command on.
-    fn first_of(book: Book) -> Self {
-        let mut restored = Self { book, applied: None, chain: AuditChain::start() };
+    fn first_of(book: Book, trail: Option<Box<TrailHead>>) -> Self {
+        let mut restored = Self { book, applied: None, chain: AuditChain::start(), trail };
         restored.chain = AuditChain::after_restore(restored.digest());
         restored
     }
@@ -135,6 +143,45 @@ impl State {
     pub fn apply_batch(&mut self, log_index: u64, commands: &[Command]) -> Vec<Verdict> {
         let items = (0_u32..).zip(commands);
         items.map(|(item, command)| self.apply(LogPosition { log_index, item }, command)).collect()
+    }
+
+    /// Adds a log entry to the event trail. Call this for each entry with a batch, after its commands are applied.
+    pub fn record(
+        &mut self,
+        log_index: u64,
+        stamp: Option<&Stamp>,
+        commands: &[Command],
+        verdicts: &[Verdict],
+    ) -> Recorded {
+        if stamp.is_none() && self.trail().is_none() {
+            return Recorded::default();
+        }
+        let trail = self.trail.get_or_insert_with(|| {
+            let is_addition = |(command, verdict): &(&Command, &Verdict)| {
+                matches!((&command.action, verdict), (Action::AddKey(_), Verdict::Changed { version: 1 }))
+            };
+            let mut trail = Box::<TrailHead>::default();
+            trail.outline.has_earlier_keys =
+                self.book.keys_ever() > commands.iter().zip(verdicts).filter(is_addition).count();
+            trail
+        });
+        trail.record(
+            &self.book,
+            log_index,
+            stamp,
+            commands,
+            verdicts,
+            self.applied.map(|at| (at, self.chain)),
+        )
+    }
+
+    /// `None`: no entry has had a stamp.
+    pub fn trail(&self) -> Option<&TrailHead> {
+        self.trail.as_deref().filter(|trail| trail.outline.began_ms.is_some())
+    }
+
+    pub fn trail_view(&self) -> Option<TrailView> {
+        Some(self.trail()?.view(&self.book, self.applied.map(|at| (at, self.chain))))
     }
 
     /// The canonical encoding: equal states have equal bytes, and no other bytes decode to them.

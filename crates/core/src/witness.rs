@@ -27,6 +27,9 @@ pub const APPROVALS_KEPT: usize = 128;
 pub enum Outcome {
     #[n(0)]
     NotInSet,
+    /// Outside the set as a punishment. Only the event trail has this outcome.
+    #[n(5)]
+    Jailed,
     #[n(1)]
     Missed,
     /// A signer signed a precommit of this height, but the commit lacks it.
@@ -45,6 +48,7 @@ impl Outcome {
     pub fn label(self) -> &'static str {
         match self {
             Self::NotInSet => "not_in_set",
+            Self::Jailed => "jailed",
             Self::Missed => "missed",
             Self::NotIncluded => "not_included",
             Self::Signed => "signed",
@@ -53,12 +57,50 @@ impl Outcome {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+/// The place of a validator on its chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum Standing {
+    #[n(0)]
+    InSet,
+    #[n(1)]
+    NotInSet,
+    /// For downtime.
+    #[n(2)]
+    Jailed,
+    /// For a double sign.
+    #[n(3)]
+    Tombstoned,
+}
+
+impl Standing {
+    /// The name in APIs and metrics.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::InSet => "in_set",
+            Self::NotInSet => "not_in_set",
+            Self::Jailed => "jailed",
+            Self::Tombstoned => "tombstoned",
+        }
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Encode, Decode)]
 pub struct Block {
+    #[n(0)]
     pub height: u64,
     /// The time in its header.
+    #[n(1)]
     pub unix_seconds: i64,
+    #[n(2)]
     pub outcome: Outcome,
+}
+
+impl Block {
+    /// Which of two reports about one height counts. A later time means that the chain was rolled back.
+    pub fn replaces(&self, known: &Self) -> bool {
+        (self.unix_seconds, self.outcome) > (known.unix_seconds, known.outcome)
+    }
 }
 
 /// Consecutive heights with the same outcome.
@@ -77,6 +119,14 @@ pub struct Run {
 }
 
 impl Run {
+    pub fn first_ms(&self) -> u64 {
+        u64::try_from(self.first_unix_seconds).unwrap_or(0).saturating_mul(1000)
+    }
+
+    pub fn last_ms(&self) -> u64 {
+        u64::try_from(self.last_unix_seconds).unwrap_or(0).saturating_mul(1000).max(self.first_ms())
+    }
+
     /// The runs of blocks that are sorted by height.
     pub fn of(blocks: &[Block]) -> Vec<Self> {
         let continues =
@@ -162,6 +212,13 @@ impl Approvals {
     pub fn new(record: &KeyRecord, now: Timestamp) -> Self {
         let (start, complete_above) = (newest(&record.watermark), reach(record));
         Self { version: record.version, since: now, start, complete_above, list: VecDeque::new() }
+    }
+
+    /// Votes up to this position were seen before the last change, so the operator has dealt with them. Unlike their
+    /// timestamps, this depends on no clock.
+    #[must_use]
+    pub fn after(self, seen: Option<Position>) -> Self {
+        Self { start: seen.map_or(self.start, |seen| seen.max(self.start)), ..self }
     }
 
     /// `false`: an operator has changed the key, such as with an import. Start again with [`Self::new`].

@@ -1,7 +1,7 @@
 //! Judges what only a command can see: which guard nodes answer it, and whether their answers agree.
 
 use crate::problem::{Kind, Problem, Subject};
-use crate::process::{Certificate, ProcessFacts, assess_signer};
+use crate::process::{Certificate, ProcessFacts, assess_revocations, assess_signer};
 use interlock_core::{KeyId, KeyName, SignerId};
 
 /// Whether a majority confirms the leader. Each failure has its reason.
@@ -79,12 +79,5 @@ fn assess_answer(node: &Subject, answer: &NodeAnswer, found: &mut Vec<Problem>) 
     found.extend(answer.certificate_error.iter().map(|error| {
         Problem::warning(Kind::CertificateFilesWrong, node, format!("new certificates not used: {error}"))
     }));
-    found.extend(answer.missing_serials.first().map(|first| {
-        let count = answer.missing_serials.len();
-        let text = format!(
-            "its revocation list lacks {count} revoked certificate(s), such as serial {first}: copy the newest \
-             ca.pem to it"
-        );
-        Problem::warning(Kind::RevocationsMissing, node, text)
-    }));
+    found.extend(assess_revocations(node, &answer.missing_serials));
 }

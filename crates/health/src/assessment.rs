@@ -1,5 +1,6 @@
 //! Collects the problems of a whole cluster into one list of limited length.
 
+use crate::causes::link_key;
 use crate::key::KeyHealth;
 use crate::problem::{Kind, Problem, Severity, Subject};
 use interlock_core::KeyName;
@@ -22,6 +23,10 @@ impl<K> Default for FirstSeen<K> {
 }
 
 impl<K: PartialEq> FirstSeen<K> {
+    pub(crate) fn has(&self, id: &K) -> bool {
+        self.0.iter().any(|(known, _)| known == id)
+    }
+
     /// Gives a duration to each problem that has none, and forgets the problems that have ended.
     pub(crate) fn date(&mut self, problems: &mut [Problem], id: impl Fn(&Problem) -> K, now: Instant) {
         let before = std::mem::take(&mut self.0);
@@ -45,7 +50,8 @@ pub struct Assessment {
 }
 
 impl Assessment {
-    pub fn add_key(&mut self, name: &KeyName, health: KeyHealth) {
+    pub fn add_key(&mut self, name: &KeyName, mut health: KeyHealth) {
+        link_key(&mut health.problems, &health.of_signers);
         self.idle += usize::from(health.activity.is_idle);
         for problem in health.problems.into_iter().chain(health.advice) {
             let count = self.counts.entry((problem.kind, problem.severity)).or_default();
@@ -59,8 +65,9 @@ impl Assessment {
             let entry = entry.and_modify(|(first, _, more)| {
                 first.is_expected &= problem.is_expected;
                 *more += 1;
+                if *more < LISTED_MAX { first.keys.push(name.clone()) } else { first.keys.clear() }
             });
-            entry.or_insert_with(|| (problem, name.clone(), 0));
+            entry.or_insert_with(|| (Problem { keys: vec![name.clone()], ..problem }, name.clone(), 0));
         }
     }
 
@@ -86,7 +93,7 @@ impl Assessment {
             let more = if *more == 0 { String::new() } else { format!(" and {more} more") };
             Problem { text: format!("{} (key {key}{more})", problem.text), ..problem.clone() }
         }));
-        first_seen.date(&mut others, |problem| (problem.kind, problem.subject.clone()), now);
+        first_seen.date(&mut others, Problem::id, now);
         others.retain(|problem| problem.kind != Kind::SignerBehind || problem.lasted >= Some(BEHIND_AFTER));
         for ((kind, severity), count) in self.counts.iter().filter(|(_, count)| **count > LISTED_MAX) {
             let text = format!("the same kind of problem ({}): see `interlock key list`", kind.label());

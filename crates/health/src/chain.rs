@@ -1,33 +1,37 @@
 //! Judges a key by what its chain shows. The witnesses in the signers read that.
 
+use crate::expiry::rough_time;
 use crate::key::KeyFacts;
-use crate::problem::{Kind, Problem, Subject};
-use interlock_core::witness::{Block, Outcome};
+use crate::problem::{Kind, Problem, Severity, Subject};
+use interlock_core::text::word;
+use interlock_core::witness::{Block, Outcome, Standing};
 
 /// Votes are missing if the newest block lacks one, and at least half of this many newest blocks.
 const RECENT_BLOCKS: usize = 10;
+/// A small loss begins with this many separate gaps in the newest 100 blocks, and lasts while there are that many.
+const GAPS_TO_BEGIN: usize = 5;
+const GAPS_TO_LAST: usize = 2;
 
-/// The place of a validator on its chain.
+/// The counter by which a chain jails. It does so when `missed` exceeds `allowed`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
-    InSet,
-    NotInSet,
-    /// For downtime.
-    Jailed,
-    /// For a double sign.
-    Tombstoned,
+pub struct Downtime {
+    pub window: u64,
+    pub allowed: u64,
+    pub missed: u64,
 }
 
-impl Standing {
-    /// The name in APIs and metrics.
-    pub fn label(self) -> &'static str {
-        match self {
-            Self::InSet => "in_set",
-            Self::NotInSet => "not_in_set",
-            Self::Jailed => "jailed",
-            Self::Tombstoned => "tombstoned",
-        }
-    }
+/// A chain node that the witness of a signer reads.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct WatchedNode {
+    pub signer: String,
+    pub name: String,
+    pub height: Option<u64>,
+    pub has_live_votes: bool,
+    /// Why it shows no new commits.
+    pub error: Option<String>,
+    pub votes_error: Option<String>,
+    /// It names the key as its own, but does not listen for the signer.
+    pub has_key_file: bool,
 }
 
 /// What a witness does if a copy of the key signs. Among several witnesses, the greatest counts.
@@ -64,31 +68,93 @@ pub struct ChainFacts {
     pub blind: Option<String>,
     /// `None`: no witness would see a copy now.
     pub response: Option<CopyResponse>,
+    /// A setting asks for a freeze, but there is no node to watch.
+    pub is_unwatched: bool,
+    pub downtime: Option<Downtime>,
+    pub nodes: Vec<WatchedNode>,
 }
 
 impl ChainFacts {
+    /// A block in jail also counts as one outside the set.
     pub fn count(&self, outcome: Outcome) -> usize {
-        self.blocks.iter().filter(|block| block.outcome == outcome).count()
+        let has_it = |block: &&Block| {
+            block.outcome == outcome || (block.outcome, outcome) == (Outcome::Jailed, Outcome::NotInSet)
+        };
+        self.blocks.iter().filter(has_it).count()
+    }
+
+    /// How many more blocks the key may miss, and about how many seconds they take.
+    pub fn distance_to_jail(&self) -> Option<(u64, Option<u64>)> {
+        let downtime = self.downtime.filter(|_| self.standing == Some(Standing::InSet))?;
+        let left = downtime.allowed.saturating_sub(downtime.missed);
+        let seconds = self.blocks.first().zip(self.blocks.last()).and_then(|(first, last)| {
+            left.saturating_mul(last.unix_seconds.abs_diff(first.unix_seconds))
+                .checked_div(last.height - first.height)
+        });
+        Some((left, seconds))
     }
 
     fn misses_blocks(&self) -> bool {
-        let is_missing = |block: &&Block| matches!(block.outcome, Outcome::Missed | Outcome::NotIncluded);
         let missing = self.blocks.iter().rev().take(RECENT_BLOCKS).filter(is_missing).count();
         self.blocks.last().filter(is_missing).is_some() && missing * 2 >= RECENT_BLOCKS
     }
 }
 
+fn is_missing(block: &&Block) -> bool {
+    matches!(block.outcome, Outcome::Missed | Outcome::NotIncluded)
+}
+
+fn assess_downtime(chain: &ChainFacts, key: &Subject) -> Option<Problem> {
+    let (Downtime { window, allowed, missed }, (left, seconds)) =
+        (chain.downtime?, chain.distance_to_jail()?);
+    let has_used = |part: u64| missed > 0 && missed.saturating_mul(part) >= allowed;
+    let severity = if has_used(2) { Severity::Critical } else { Severity::Warning };
+    let time = seconds.map(|seconds| format!(", about {}", rough_time(seconds))).unwrap_or_default();
+    let text = format!(
+        "it missed {missed} of the last {window} blocks, and may miss {left} more{time}, before it is jailed"
+    );
+    has_used(4).then(|| Problem::new(severity, Kind::JailNear, key, text))
+}
+
+fn assess_small_loss(chain: &ChainFacts, key: &Subject, had_it: bool) -> Option<Problem> {
+    let gaps = chain.blocks.windows(2).filter(|pair| !is_missing(&&pair[0]) && is_missing(&&pair[1])).count();
+    let lasts = gaps >= if had_it { GAPS_TO_LAST } else { GAPS_TO_BEGIN };
+    lasts.then(|| Problem::warning(Kind::LosingBlocks, key, "it keeps missing single blocks"))
+}
+
+/// R13 refuses a vote that is too far above the last one. Only an operator can say that the height is true.
+fn assess_return(facts: &KeyFacts<'_>, chain: &ChainFacts, key: &Subject) -> Option<Problem> {
+    let (record, height) = (facts.record, chain.blocks.last()?.height);
+    let limit = record.policy.max_jump_heights;
+    let is_far = height.saturating_sub(record.reach_height()) > limit - limit / 4;
+    (is_far && chain.standing? != Standing::Tombstoned).then(|| {
+        let text = format!(
+            "a vote more than {limit} heights after its last one is refused: before it returns, run `interlock key import {} \
+             --at-height HEIGHT --confirm-jump --reason TEXT`",
+            word(&record.name)
+        );
+        Problem::warning(Kind::JumpAhead, key, text)
+    })
+}
+
 /// `is_explained`: another problem stops the key, so missing votes are no news.
-pub(crate) fn assess_chain(facts: &KeyFacts<'_>, key: &Subject, is_explained: bool) -> Vec<Problem> {
+pub(crate) fn assess_chain(
+    facts: &KeyFacts<'_>,
+    key: &Subject,
+    is_explained: bool,
+    was_losing: bool,
+) -> Vec<Problem> {
     let Some(chain) = facts.chain else { return Vec::new() };
     let waiting = chain.waiting.as_ref().filter(|_| facts.is_active() && facts.record.is_starting);
     let of_standing = match chain.standing {
         Some(Standing::Tombstoned) => {
             Some(Problem::critical(Kind::Jailed, key, "slashed for a double sign, permanently"))
         }
-        Some(Standing::Jailed) => {
-            Some(Problem::critical(Kind::Jailed, key, "jailed for downtime: unjail it"))
-        }
+        Some(Standing::Jailed) => Some(Problem::critical(
+            Kind::Jailed,
+            key,
+            "jailed for downtime, or by another rule such as too little own stake: unjail it",
+        )),
         Some(Standing::NotInSet) => Some(Problem::warning(Kind::NotInSet, key, "not in the validator set")),
         Some(Standing::InSet) if !is_explained && waiting.is_none() && chain.misses_blocks() => {
             Some(Problem::critical(Kind::MissingBlocks, key, "most recent blocks lack its vote"))
@@ -102,6 +168,16 @@ pub(crate) fn assess_chain(facts: &KeyFacts<'_>, key: &Subject, is_explained: bo
             Problem::warning(Kind::WitnessBlind, key, format!("no witness reads its chain: {why}"))
         }),
         of_standing,
+        assess_downtime(chain, key),
+        assess_small_loss(chain, key, was_losing),
+        assess_return(facts, chain, key),
+        chain.nodes.iter().find(|node| node.has_key_file).map(|node| {
+            let text = format!("validator node {} seems to sign with its own key file: stop it, and set priv_validator_laddr", node.name);
+            Problem::warning(Kind::OwnKeyFile, key, text)
+        }),
+        (chain.is_unwatched && chain.blind.is_none() && chain.response.is_none()).then(|| {
+            Problem::advice(Kind::NoFreeze, key, "no witness runs, so a copy causes no freeze: give its validator node an rpc_address")
+        }),
         (chain.response == Some(CopyResponse::AlarmByDefault)).then(|| {
             let text = "it signs on if a copy signs: set on_foreign in [key.witness] to \"freeze\", or to \"alarm\" to keep this";
             Problem::advice(Kind::NoFreeze, key, text)

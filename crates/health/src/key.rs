@@ -10,6 +10,7 @@ use crate::shares::assess_shares;
 use crate::signers::{SignerFacts, assess_holder, assess_reserve, assess_signer_of_key};
 use interlock_core::book::RULES_WITH_BAKERS;
 use interlock_core::text::word;
+use interlock_core::witness::Standing;
 use interlock_core::{KeyId, KeyRecord, KeyState, Policy, Position, Protocol};
 use std::time::{Duration, Instant};
 
@@ -57,7 +58,7 @@ pub struct KeyFacts<'a> {
     pub reported: Option<Signature>,
     /// The newest height that a validator node reports.
     pub chain_height: Option<u64>,
-    /// `None`: no witness has reported about the key, or this node is not the leader.
+    /// `None`: no witness has reported about the key. A follower has only the blocks.
     pub chain: Option<&'a ChainFacts>,
     /// The refusals of the approval rules, for signers that report none.
     pub denials: Option<&'a Refusals>,
@@ -187,10 +188,16 @@ impl KeyHistory {
         let late_report = facts.record.stopped_by_report();
         problems.extend(late_report.map(|reason| Problem::critical(Kind::LateReport, &key, reason.as_str())));
         let explains = |problem: &Problem| {
-            let is_cause = !matches!(problem.kind, Kind::ForeignSignature | Kind::MissingBlocks);
+            let is_cause =
+                !matches!(problem.kind, Kind::ForeignSignature | Kind::MissingBlocks | Kind::JailNear);
             problem.severity == Severity::Critical && is_cause || problem.kind == Kind::HolderNotHeard
         };
-        problems.extend(assess_chain(facts, &key, problems.iter().any(explains)));
+        problems.extend(assess_chain(
+            facts,
+            &key,
+            problems.iter().any(explains),
+            self.first_seen.has(&Kind::LosingBlocks),
+        ));
         let is_explained = facts.viewpoint == Viewpoint::Detached || problems.iter().any(explains);
         if is_explained {
             self.rhythm.interrupt();
@@ -310,7 +317,9 @@ impl KeyHistory {
         {
             text += &format!("; {by} refused a request: {}", refusals.text);
         }
-        Some(Problem::critical(kind, key, text).lasting(activity.signed_ago))
+        let is_outside = facts.chain.is_some_and(|chain| chain.standing == Some(Standing::NotInSet));
+        let severity = if is_outside { Severity::Warning } else { Severity::Critical };
+        Some(Problem::new(severity, kind, key, text).lasting(activity.signed_ago))
     }
 }
 
@@ -349,7 +358,11 @@ fn refusals<'a>(facts: &KeyFacts<'a>) -> impl Iterator<Item = (String, &'a Refus
 
 /// Why a healthy signer gets no requests. These causes look the same from here.
 fn silence_causes(facts: &KeyFacts<'_>) -> &'static str {
+    let witnessed = facts.chain.and_then(|chain| Some(chain.blocks.last()?.height));
     match facts.record.chain.protocol() {
+        Protocol::Cometbft if witnessed > Some(facts.record.reach_height().saturating_add(BEHIND_MAX)) => {
+            "the chain goes on, but its validator node asks for none"
+        }
         Protocol::Cometbft if facts.chain_height.is_some() => "halted chain, or no peers",
         Protocol::Cometbft => "halted chain, or no peers, or not in the validator set",
         Protocol::Ethereum => "no validator client asks, or the validator has exited",

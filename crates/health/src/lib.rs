@@ -15,8 +15,10 @@
 
 mod answers;
 mod assessment;
+mod causes;
 mod chain;
 mod cluster;
+mod expiry;
 mod key;
 mod new_key;
 mod probe;
@@ -28,11 +30,15 @@ mod shares;
 mod signers;
 mod slow;
 mod support;
+pub mod uptime;
 
 pub use answers::{AnswerFacts, Confirmation, NodeAnswer, assess_answers};
 pub use assessment::{Assessment, FirstSeen, LISTED_MAX};
-pub use chain::{ChainFacts, CopyResponse, Standing};
+pub use causes::link_causes;
+pub use chain::{ChainFacts, CopyResponse, Downtime, WatchedNode};
 pub use cluster::{ClusterFacts, ClusterHealth, MemberFacts, assess_cluster, assess_rules};
+pub use expiry::{SpaceTrend, assess_upkeep, rough_time, urgency};
+pub use interlock_core::witness::Standing;
 pub use key::{Activity, Heights, KeyFacts, KeyHealth, KeyHistory, Signature, Viewpoint};
 pub use new_key::{INSTALLATION_TIME, is_new_key};
 pub use probe::{

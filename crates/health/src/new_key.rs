@@ -51,6 +51,12 @@ fn is_missing_part(kind: Kind) -> bool {
     matches!(
         kind,
         Kind::NoStandby
+            | Kind::NoHolder
+            | Kind::NoSigner
+            | Kind::HolderWithoutNode
+            | Kind::HolderCatchingUp
+            | Kind::Waiting
+            | Kind::NotInSet
             | Kind::TooFewShares
             | Kind::SharesMissing
             | Kind::WitnessBlind

@@ -1,7 +1,7 @@
 //! Probes answer one question: should this process get requests? One bad key is a problem, but no reason to stop the
 //! others.
 
-use crate::problem::{Kind, Severity};
+use crate::problem::Kind;
 use crate::process::{MIB, NodeFacts, assess_node};
 use std::time::Duration;
 
@@ -61,8 +61,8 @@ pub fn node_probe(facts: &NodeFacts) -> Vec<Check> {
     let problems = assess_node(facts);
     let check = |name, kind, passed: &str| {
         // A certificate that expires soon still works.
-        let stops = |severity| severity == Severity::Critical || kind != Kind::CertificateExpires;
-        let problem = problems.iter().find(|problem| problem.kind == kind && stops(problem.severity));
+        let stops = kind != Kind::CertificateExpires || facts.certificates.iter().any(|it| it.has_expired);
+        let problem = problems.iter().find(|problem| problem.kind == kind && stops);
         Check::new(name, problem.map(|problem| problem.text.clone()), passed)
     };
     let leader = match facts.leader {

@@ -1,5 +1,6 @@
 //! A problem, and the list of all kinds.
 
+use crate::new_key::INSTALLATION_TIME;
 use interlock_core::{KeyId, KeyName, SignerId};
 use std::fmt;
 use std::time::Duration;
@@ -19,6 +20,11 @@ pub enum Severity {
 }
 
 impl Severity {
+    /// A name that only a later release knows counts as a warning.
+    pub fn from_name(name: &str) -> Self {
+        [Self::Critical, Self::Advice].into_iter().find(|it| it.name() == name).unwrap_or(Self::Warning)
+    }
+
     /// The name in APIs and metrics.
     pub fn name(self) -> &'static str {
         match self {
@@ -31,17 +37,18 @@ impl Severity {
     }
 }
 
-/// How the webhook reports a kind of problem.
+/// Each problem of a cluster reaches the webhook, as an alarm, a warning or advice by its severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Delivery {
-    /// An alarm for each key.
+    /// It is also an alarm in `interlock events` and in the metrics.
     Alarm,
-    /// One warning for all problems of this kind.
-    Warning,
-    /// One message for all advice of this kind. It opens no alert.
+    Message,
+    /// It is never more than advice.
     Advice,
-    /// No message: the failure detector or the command that caused it sends one, or the leader cannot know it.
-    None,
+    /// The failure detector, or the command that causes it, has its own message for the start and the end.
+    OwnMessage,
+    /// No guard node has it. A command finds it in their answers.
+    Command,
 }
 
 macro_rules! kinds {
@@ -71,65 +78,75 @@ macro_rules! kinds {
 }
 
 kinds! {
-    TwoClusters "two_clusters" None "IL-0182",
-    Unconfirmed "unconfirmed" None "IL-0180",
-    NoLeader "no_leader" None "InterlockNoLeader",
-    NodeDown "node_down" Warning "InterlockNodeDown",
-    NodeStalled "node_stalled" Warning "InterlockNodeStalled",
-    NodeNotAdmitted "node_not_admitted" None "InterlockStateInDoubt",
-    NodeUnconfirmed "node_unconfirmed" None "InterlockStateInDoubt",
-    NodeBehind "node_behind" None "InterlockNodeBehind",
-    DiskAlmostFull "disk_almost_full" Warning "InterlockDiskAlmostFull",
-    MajorityAtRisk "majority_at_risk" Warning "InterlockMajorityAtRisk",
-    TooSlow "too_slow" Warning "docs/operating/failover.md",
+    TwoClusters "two_clusters" Command "IL-0182",
+    Unconfirmed "unconfirmed" Command "IL-0180",
+    NoLeader "no_leader" Message "InterlockNoLeader",
+    SiteDown "site_down" Message "InterlockNodeDown",
+    NodeDown "node_down" Message "InterlockNodeDown",
+    NodeStalled "node_stalled" Message "InterlockNodeStalled",
+    NodeNotAdmitted "node_not_admitted" Message "InterlockStateInDoubt",
+    NodeUnconfirmed "node_unconfirmed" Message "InterlockStateInDoubt",
+    NodeBehind "node_behind" Message "InterlockNodeBehind",
+    DiskAlmostFull "disk_almost_full" Message "InterlockDiskAlmostFull",
+    DiskFilling "disk_filling" Message "InterlockDiskAlmostFull",
+    MajorityAtRisk "majority_at_risk" Message "InterlockMajorityAtRisk",
+    TooSlow "too_slow" Message "docs/operating/failover.md",
     Slow "slow" Advice "docs/operating/failover.md",
-    TooFewVoters "too_few_voters" None "InterlockTooFewVoters",
-    NoKeys "no_keys" None "docs/operating/keys.md",
-    OlderRelease "older_release" None "docs/operating/upgrading.md",
-    OldRules "old_rules" None "docs/operating/upgrading.md",
+    TooFewVoters "too_few_voters" Message "InterlockTooFewVoters",
+    NoKeys "no_keys" Message "docs/operating/keys.md",
+    OlderRelease "older_release" Command "docs/operating/upgrading.md",
+    OldRules "old_rules" Advice "docs/operating/upgrading.md",
+    NoBackup "no_backup" Message "docs/operating/backup-and-restore.md",
     // The kinds of keys: see `Kind::is_about_key`.
-    SignedUnapproved "signed_unapproved" None "InterlockAlarm",
+    SignedUnapproved "signed_unapproved" OwnMessage "InterlockAlarm",
     ForeignSignature "foreign_signature" Alarm "InterlockForeignSignature",
     LateReport "late_report" Alarm "InterlockKeyStopped",
-    Frozen "frozen" None "InterlockKeyStopped",
-    Quarantined "quarantined" None "InterlockKeyStopped",
-    FutureWatermark "future_watermark" None "docs/operating/on-call.md",
+    Frozen "frozen" OwnMessage "InterlockKeyStopped",
+    Quarantined "quarantined" Message "InterlockKeyStopped",
+    FutureWatermark "future_watermark" Command "docs/operating/on-call.md",
     Jailed "jailed" Alarm "InterlockJailed",
-    Waiting "waiting" None "InterlockKeyWaiting",
+    Waiting "waiting" Message "InterlockKeyWaiting",
     TooFewShares "too_few_shares" Alarm "InterlockSharesMissing",
-    NoHolder "no_holder" None "InterlockHolderInTrouble",
-    HolderGone "holder_gone" None "InterlockHolderInTrouble",
-    HolderSilent "holder_silent" None "InterlockHolderInTrouble",
-    HolderUnfit "holder_unfit" None "InterlockHolderInTrouble",
-    HolderWithoutNode "holder_without_node" None "InterlockHolderInTrouble",
-    HolderCatchingUp "holder_catching_up" None "InterlockHolderInTrouble",
-    HolderNotHeard "holder_not_heard" None "InterlockHolderInTrouble",
-    NoSigner "no_signer" None "InterlockHolderInTrouble",
+    NoHolder "no_holder" Message "InterlockHolderInTrouble",
+    HolderGone "holder_gone" Message "InterlockHolderInTrouble",
+    HolderSilent "holder_silent" Message "InterlockHolderInTrouble",
+    HolderUnfit "holder_unfit" Message "InterlockHolderInTrouble",
+    HolderWithoutNode "holder_without_node" Message "InterlockHolderInTrouble",
+    HolderCatchingUp "holder_catching_up" Message "InterlockHolderInTrouble",
+    HolderNotHeard "holder_not_heard" Message "InterlockHolderInTrouble",
+    NoSigner "no_signer" Message "InterlockHolderInTrouble",
     Refused "refused" Alarm "InterlockVotesRefused",
     NotVoting "not_voting" Alarm "InterlockNotVoting",
     Silent "silent" Alarm "InterlockKeySilent",
     MissingBlocks "missing_blocks" Alarm "InterlockMissingBlocks",
-    NotInSet "not_in_set" None "InterlockNotInSet",
-    WitnessBlind "witness_blind" Warning "InterlockWitnessBlind",
-    SharesMissing "shares_missing" Warning "InterlockSharesMissing",
-    NoStandby "no_standby" Warning "InterlockNoStandby",
-    TwoProtocols "two_protocols" Warning "docs/operating/on-call.md",
+    JailNear "jail_near" Message "InterlockJailNear",
+    LosingBlocks "losing_blocks" Message "InterlockMissingBlocks",
+    OwnKeyFile "own_key_file" Message "docs/operating/witness.md",
+    JumpAhead "jump_ahead" Message "InterlockNotInSet",
+    NotInSet "not_in_set" Message "InterlockNotInSet",
+    WitnessBlind "witness_blind" Message "InterlockWitnessBlind",
+    SharesMissing "shares_missing" Message "InterlockSharesMissing",
+    NoStandby "no_standby" Message "InterlockNoStandby",
+    TwoProtocols "two_protocols" Message "docs/operating/on-call.md",
     OldDefaults "old_defaults" Advice "docs/operating/tezos.md",
     NoFreeze "no_freeze" Advice "docs/operating/witness.md",
-    Paused "paused" None "InterlockAutomationPaused",
-    SignerDisconnected "signer_disconnected" Warning "InterlockSignerWithoutGuard",
-    SignerUnfit "signer_unfit" Warning "InterlockSignerInTrouble",
-    SignerWithoutNode "signer_without_node" Warning "InterlockSignerWithoutNode",
-    SignerBehind "signer_behind" Warning "InterlockSignerInTrouble",
-    SignerMisconfigured "signer_misconfigured" Warning "InterlockSignerInTrouble",
-    KeysNotLoaded "keys_not_loaded" Warning "InterlockSignerInTrouble",
-    ForkEpochDiffers "fork_epoch_differs" Warning "docs/operating/ethereum.md",
+    Paused "paused" OwnMessage "InterlockAutomationPaused",
+    SignerDisconnected "signer_disconnected" Message "InterlockSignerWithoutGuard",
+    SignerUnfit "signer_unfit" Message "InterlockSignerInTrouble",
+    SignerWithoutNode "signer_without_node" Message "InterlockSignerWithoutNode",
+    SignerBehind "signer_behind" Message "InterlockSignerInTrouble",
+    SignerMisconfigured "signer_misconfigured" Message "InterlockSignerInTrouble",
+    KeysNotLoaded "keys_not_loaded" Message "InterlockSignerInTrouble",
+    ForkEpochDiffers "fork_epoch_differs" Message "docs/operating/ethereum.md",
     ForkUnprepared "fork_unprepared" Advice "docs/operating/ethereum.md",
-    CertificateExpires "certificate_expires" None "InterlockCertificateExpires",
-    CertificateFilesWrong "certificate_files_wrong" None "InterlockCertificateFilesWrong",
-    RevocationsMissing "revocations_missing" None "IL-0096",
-    TokenExpires "token_expires" None "InterlockTokenExpires",
-    AlarmsUndelivered "alarms_undelivered" None "InterlockAlarmNotDelivered",
+    ForkNear "fork_near" Message "docs/operating/ethereum.md",
+    BeaconsBlind "beacons_blind" Message "docs/operating/ethereum.md",
+    AnyExit "any_exit" Advice "docs/operating/ethereum.md",
+    CertificateExpires "certificate_expires" Message "InterlockCertificateExpires",
+    CertificateFilesWrong "certificate_files_wrong" Message "InterlockCertificateFilesWrong",
+    RevocationsMissing "revocations_missing" Message "IL-0096",
+    TokenExpires "token_expires" Message "InterlockTokenExpires",
+    AlarmsUndelivered "alarms_undelivered" Message "InterlockAlarmNotDelivered",
 }
 
 impl Kind {
@@ -153,9 +170,31 @@ pub enum Subject {
     Key(KeyName, KeyId),
     /// Keys with the same kind of problem that are only counted.
     MoreKeys(usize),
+    /// Such as `site par`, or `operator ops`.
+    Other(String),
 }
 
 impl Subject {
+    /// Reads its text form. `key` is its ID, if it is a key.
+    pub fn parse(text: &str, key: KeyId) -> Self {
+        let known = match text.rsplit_once(' ') {
+            Some(("guard", "cluster")) => Some(Self::Cluster),
+            Some(("guard node", id)) => id.parse().ok().map(Self::Node),
+            Some(("signer", name)) => name.parse().ok().map(Self::Signer),
+            Some(("key", name)) => name.parse().ok().map(|name| Self::Key(name, key)),
+            Some((count, _)) => {
+                count.strip_suffix(" more").and_then(|it| it.parse().ok()).map(Self::MoreKeys)
+            }
+            None => None,
+        };
+        known.unwrap_or_else(|| Self::Other(text.to_owned()))
+    }
+
+    /// Its text form, without a number that changes while a problem lasts.
+    pub fn stable_name(&self) -> String {
+        if let Self::MoreKeys(_) = self { "more keys".to_owned() } else { self.to_string() }
+    }
+
     /// How many parts it stands for.
     pub fn count(&self) -> usize {
         if let Self::MoreKeys(count) = self { *count } else { 1 }
@@ -169,6 +208,7 @@ impl fmt::Display for Subject {
             Self::Node(id) => write!(f, "guard node {id}"),
             Self::Signer(name) => write!(f, "signer {name}"),
             Self::Key(name, _) => write!(f, "key {name}"),
+            Self::Other(text) => f.write_str(text),
             Self::MoreKeys(1) => f.write_str("1 more key"),
             Self::MoreKeys(count) => write!(f, "{count} more keys"),
         }
@@ -181,12 +221,16 @@ pub struct Problem {
     pub severity: Severity,
     pub kind: Kind,
     pub subject: Subject,
-    /// The cause, in one line. It has no times, because each new text is a new message of the webhook.
+    /// The cause, in one line. For [`Delivery::Alarm`], each new text is a new message of the webhook.
     pub text: String,
     /// For at least how long it has existed. `None`: unknown.
     pub lasted: Option<Duration>,
     /// An operator is still installing the key, so the webhook waits.
     pub is_expected: bool,
+    /// The problem from which it follows.
+    pub cause: Option<(Kind, Subject)>,
+    /// The only keys for which a signer has it. Empty: it is not limited to a few keys.
+    pub keys: Vec<KeyName>,
 }
 
 /// A problem must last this long before the webhook reports it. A failover or an election takes less.
@@ -195,8 +239,17 @@ const ALARM_AFTER: Duration = Duration::from_secs(10);
 const WARNING_AFTER: Duration = Duration::from_secs(20);
 
 impl Problem {
-    pub(crate) fn new(severity: Severity, kind: Kind, subject: &Subject, text: impl Into<String>) -> Self {
-        Self { severity, kind, subject: subject.clone(), text: text.into(), lasted: None, is_expected: false }
+    pub fn new(severity: Severity, kind: Kind, subject: &Subject, text: impl Into<String>) -> Self {
+        Self {
+            severity,
+            kind,
+            subject: subject.clone(),
+            text: text.into(),
+            lasted: None,
+            is_expected: false,
+            cause: None,
+            keys: Vec::new(),
+        }
     }
 
     pub(crate) fn critical(kind: Kind, subject: &Subject, text: impl Into<String>) -> Self {
@@ -222,12 +275,17 @@ impl Problem {
 
     /// Whether it has lasted long enough for a message to the webhook.
     pub fn is_due(&self) -> bool {
-        match self.kind.delivery() {
-            _ if self.kind == Kind::ForeignSignature => true,
-            _ if self.is_expected => false,
-            Delivery::Alarm => self.lasted >= Some(ALARM_AFTER),
-            Delivery::Warning | Delivery::Advice => self.lasted >= Some(WARNING_AFTER),
-            Delivery::None => false,
-        }
+        let after = match self.kind {
+            Kind::ForeignSignature => return true,
+            _ if self.is_expected => return false,
+            Kind::NoKeys | Kind::TooFewVoters | Kind::OldRules => INSTALLATION_TIME,
+            _ if self.severity == Severity::Critical => ALARM_AFTER,
+            _ => WARNING_AFTER,
+        };
+        self.lasted >= Some(after)
+    }
+
+    pub fn id(&self) -> (Kind, Subject) {
+        (self.kind, self.subject.clone())
     }
 }

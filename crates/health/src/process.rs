@@ -1,5 +1,6 @@
 //! Judges one guard node or signer process by what it knows about itself.
 
+use crate::expiry::{DAY_SECONDS, mild_urgency, urgency};
 use crate::problem::{Kind, Problem, Severity, Subject};
 use crate::report::ForkReport;
 use interlock_core::SignerId;
@@ -9,21 +10,20 @@ const BEHIND_ENTRIES_MAX: u64 = 1_000;
 /// Room for some segments of the log and a snapshot. With less space, the next write could fail.
 const FREE_BYTES_MIN: u64 = 128 * MIB;
 pub(crate) const MIB: u64 = 1024 * 1024;
-/// A token that ends within this many days is a problem.
+/// Before this many days, the end of a token is only advice. Vault gives 32 days by default.
 const TOKEN_DAYS: i64 = 14;
-const DAY_SECONDS: i64 = 86_400;
 
 /// A certificate that must be renewed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
     pub warning: String,
+    pub severity: Severity,
     pub has_expired: bool,
 }
 
 impl Certificate {
     pub(crate) fn problem(&self, owner: &Subject) -> Problem {
-        let severity = if self.has_expired { Severity::Critical } else { Severity::Warning };
-        Problem::new(severity, Kind::CertificateExpires, owner, &self.warning)
+        Problem::new(self.severity, Kind::CertificateExpires, owner, &self.warning)
     }
 }
 
@@ -44,6 +44,8 @@ pub struct NodeFacts {
     pub certificates: Vec<Certificate>,
     /// Why it does not use its certificate files.
     pub certificate_error: Option<String>,
+    /// Revoked certificates that its list lacks.
+    pub missing_serials: Vec<String>,
     /// Why alarms did not reach the webhook.
     pub webhook_error: Option<String>,
 }
@@ -76,9 +78,18 @@ pub fn assess_node(facts: &NodeFacts) -> Vec<Problem> {
         critical(Kind::DiskAlmostFull, space),
         warning(Kind::CertificateFilesWrong, with("new certificates not used", &facts.certificate_error)),
         critical(Kind::AlarmsUndelivered, with("alarms did not reach the webhook", &facts.webhook_error)),
+        assess_revocations(node, &facts.missing_serials),
     ];
     let certificates = facts.certificates.iter().map(|certificate| certificate.problem(node));
     found.into_iter().flatten().chain(certificates).collect()
+}
+
+pub(crate) fn assess_revocations(node: &Subject, missing: &[String]) -> Option<Problem> {
+    let (count, first) = (missing.len(), missing.first()?);
+    let text = format!(
+        "its revocation list lacks {count} revoked certificate(s), such as serial {first}: copy the newest ca.pem to it"
+    );
+    Some(Problem::warning(Kind::RevocationsMissing, node, text))
 }
 
 /// A connected signer process, apart from its keys.
@@ -91,7 +102,13 @@ pub struct ProcessFacts {
     pub certificate: Option<Certificate>,
     /// Seconds until the token for its key store ends.
     pub token_seconds: Option<i64>,
+    /// `None`: no renewal of the token was seen.
+    pub token_lifetime_seconds: Option<i64>,
     pub fork: ForkReport,
+    /// Seconds until a fork for which it is not prepared.
+    pub fork_seconds: Option<i64>,
+    pub witness_error: Option<String>,
+    pub signs_any_exit: bool,
 }
 
 pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
@@ -100,15 +117,35 @@ pub fn assess_signer(facts: &ProcessFacts) -> Vec<Problem> {
         facts.mistakes.iter().map(|text| Problem::warning(Kind::SignerMisconfigured, signer, text));
     let load = facts.load_error.iter().map(|text| Problem::warning(Kind::KeysNotLoaded, signer, text));
     let certificate = facts.certificate.iter().map(|certificate| certificate.problem(signer));
-    let token = facts.token_seconds.filter(|left| *left < TOKEN_DAYS * DAY_SECONDS).map(|left| {
+    let token = facts.token_seconds.and_then(|left| {
+        let severity = urgency(left, facts.token_lifetime_seconds)?;
+        let severity = if left < TOKEN_DAYS * DAY_SECONDS { severity } else { Severity::Advice };
         let text = match left {
             ..=0 => "the token for its key store has expired".to_owned(),
             _ => format!("the token for its key store expires in {} day(s)", left / DAY_SECONDS),
         };
-        Problem::warning(Kind::TokenExpires, signer, text)
+        Some(Problem::new(severity, Kind::TokenExpires, signer, text))
     });
     let conflict =
         facts.fork.conflict.iter().map(|text| Problem::warning(Kind::ForkEpochDiffers, signer, text));
     let advice = facts.fork.advice.iter().map(|text| Problem::advice(Kind::ForkUnprepared, signer, text));
-    mistakes.chain(load).chain(certificate).chain(token).chain(conflict).chain(advice).collect()
+    let fork = facts.fork_seconds.filter(|left| *left > 0).and_then(|left| {
+        let text = format!("it is not prepared for the fork in {} day(s)", left / DAY_SECONDS);
+        Some(Problem::new(mild_urgency(left, None)?, Kind::ForkNear, signer, text))
+    });
+    let blind = facts.witness_error.iter().map(|text| Problem::warning(Kind::BeaconsBlind, signer, text));
+    let exits = facts.signs_any_exit.then(|| {
+        let text = "any client can exit its validators: set voluntary_exits in [ethereum] to \"refuse\", or to \"allow\" to keep this";
+        Problem::advice(Kind::AnyExit, signer, text)
+    });
+    mistakes
+        .chain(load)
+        .chain(certificate)
+        .chain(token)
+        .chain(conflict)
+        .chain(advice)
+        .chain(fork)
+        .chain(blind)
+        .chain(exits)
+        .collect()
 }

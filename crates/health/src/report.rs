@@ -26,6 +26,10 @@ pub struct SignerReport {
     pub takes_trials: bool,
     /// It signs only with shared keys.
     pub takes_no_lease: bool,
+    /// Why the witness of its Ethereum keys cannot do what its settings ask.
+    pub witness_error: Option<String>,
+    /// Any client can get a voluntary exit signed, and no setting says so.
+    pub signs_any_exit: bool,
 }
 
 /// What an Ethereum signer has found out about the next fork of its network.
@@ -33,6 +37,8 @@ pub struct SignerReport {
 pub struct ForkReport {
     /// What an operator should do before the fork.
     pub advice: Option<String>,
+    /// When that fork begins, in seconds since 1970.
+    pub at_unix_seconds: Option<i64>,
     /// Two sources name different epochs. With the wrong one, good votes are refused.
     pub conflict: Option<String>,
 }

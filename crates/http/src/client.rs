@@ -193,11 +193,11 @@ impl Client {
     pub async fn upgrade(
         &self,
         request: Request,
-    ) -> Result<impl AsyncRead + AsyncWrite + Unpin + use<>, HttpError> {
+    ) -> Result<(hyper::HeaderMap, impl AsyncRead + AsyncWrite + Unpin + use<>), HttpError> {
         let upgrade = async {
             let mut connection = self.connect().await?;
             let answer = self.ask_on(&mut connection, request).await?;
-            Ok(TokioIo::new(hyper::upgrade::on(answer).await?))
+            Ok((answer.headers().clone(), TokioIo::new(hyper::upgrade::on(answer).await?)))
         };
         timeout(self.timeout, upgrade).await.unwrap_or(Err(HttpError::TimedOut(self.timeout)))
     }

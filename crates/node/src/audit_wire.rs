@@ -1,6 +1,7 @@
 //! Converts audit records between the store and the API. No approval rule reads these.
 
-use interlock_core::witness::{Run, Witnessed};
+use interlock_core::events::{Event, Fact};
+use interlock_core::witness::{Run, Standing, Witnessed};
 use interlock_core::{Action, Command, Grounds, LogPosition, Verdict};
 use interlock_proto::v1;
 use interlock_store::{AppliedEntry, AuditRecord, AuditSummary, StoredRecord, codec};
@@ -10,7 +11,7 @@ pub(crate) struct Item<'a> {
     pub(crate) at: LogPosition,
     pub(crate) command: &'a Command,
     pub(crate) verdict: &'a Verdict,
-    /// When this node applied it, by its own clock, in ms since 1970. `None`: unknown.
+    /// See [`AuditRecord::applied_at_ms`].
     pub(crate) at_ms: Option<u64>,
 }
 
@@ -22,6 +23,11 @@ impl<'a> Item<'a> {
             verdict: &record.verdict,
             at_ms: record.applied_at_ms,
         }
+    }
+
+    pub(crate) fn of_event(event: &'a Event) -> Option<Self> {
+        let Fact::Command(command, verdict) = &event.fact else { return None };
+        Some(Self { at: event.at, command, verdict, at_ms: Some(event.unix_ms) })
     }
 
     pub(crate) fn of_entry(entry: &'a AppliedEntry, at_ms: Option<u64>) -> impl Iterator<Item = Self> {
@@ -53,7 +59,7 @@ pub fn audit_record_to_wire(record: &AuditRecord) -> v1::AuditRecord {
 }
 
 /// Converts a record to the form that is needed to check the chain.
-pub(crate) fn stored_record_to_wire(stored: &StoredRecord) -> v1::AuditRecord {
+pub fn stored_record_to_wire(stored: &StoredRecord) -> v1::AuditRecord {
     let chain_before = stored.before.map(|chain| chain.as_bytes().to_vec());
     v1::AuditRecord { chain_before, ..encoded_record_to_wire(&stored.record) }
 }
@@ -76,6 +82,7 @@ pub(crate) fn status_to_wire(summary: &AuditSummary) -> v1::AuditStatus {
         first_log_index: summary.first_log_index,
         last_log_index: summary.last.map(|last| last.log_index),
         bytes: summary.bytes,
+        ..v1::AuditStatus::default()
     }
 }
 
@@ -132,6 +139,30 @@ pub(crate) fn summary(command: &Command, verdict: &Verdict) -> String {
     match verdict {
         Verdict::Denied(denial) => format!("{asked}: refused, {denial}"),
         verdict => format!("{asked}: {}", verdict.rule()),
+    }
+}
+
+/// One line for people.
+pub fn describe_event(event: &Event) -> String {
+    let text = match &event.fact {
+        Fact::Command(command, verdict) => summary(command, verdict),
+        Fact::Repeats { rule, count, .. } => format!("{count} more in this hour: {rule}"),
+        Fact::Act(act, detail) => format!("{}: {detail}", act.label().replace('-', " ")),
+        Fact::Blocks(runs) if runs.is_empty() => "signed, but no witness saw it".to_owned(),
+        Fact::Blocks(runs) => witnessed(&Witnessed::Blocks(runs.clone())),
+        Fact::Standing(Standing::InSet) => "in the validator set".to_owned(),
+        Fact::Standing(Standing::NotInSet) => "not in the validator set".to_owned(),
+        Fact::Standing(Standing::Jailed) => "jailed".to_owned(),
+        Fact::Standing(Standing::Tombstoned) => "slashed for a double sign".to_owned(),
+        Fact::Alarm(alarm) if alarm.is_open => {
+            format!("{}: {}: {}", alarm.severity, alarm.subject, alarm.text)
+        }
+        Fact::Alarm(alarm) => format!("over: {}: {}", alarm.subject, alarm.text),
+        Fact::Restored { reason, .. } => format!("restored ({reason})"),
+    };
+    match &event.author {
+        Some(author) => format!("{text}, by {author}"),
+        None => text,
     }
 }
 

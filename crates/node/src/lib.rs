@@ -32,10 +32,11 @@ mod test_nodes;
 #[cfg(test)]
 mod test_services;
 mod tls;
+mod trail;
 mod wall_clock;
 mod webhook;
 
-pub use audit_wire::{audit_record_to_wire, stored_record_from_wire};
+pub use audit_wire::{audit_record_to_wire, describe_event, stored_record_from_wire, stored_record_to_wire};
 pub use config::NodeConfig;
 pub use data::{FormatError, format, format_on, format_to_join, format_to_join_on, format_with_newest_rules};
 pub use health::certificate as certificate_to_renew;
@@ -61,4 +62,4 @@ pub use interlock_store::{RevocationList, Revocations, Roster, RosterMember};
 
 pub use data::{OpenAuditError, open_audit};
 /// Reads the audit trail of a data directory without a running node. The command line checks and exports it.
-pub use interlock_store::{AuditReader, AuditRecord, ChainCheck, ChainReport, StoredRecord};
+pub use interlock_store::{AuditReader, AuditRecord, ChainCheck, ChainReport, EventPages, StoredRecord};

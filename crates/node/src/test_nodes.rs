@@ -47,7 +47,7 @@ pub(crate) async fn nodes(count: u64) -> (Vec<RunningNode>, NodeFiles) {
             leader_follows: LeaderFollows::default(),
             metrics: Metrics::default(),
             limits: Limits::default(),
-            webhook: None,
+            webhook: Vec::new(),
         })
         .collect();
     let cluster = format(&configs[0], None).unwrap();

@@ -96,9 +96,12 @@ impl LoneNode {
             metrics: Arc::default(),
             trusted: watch::channel(true).1,
             disk: DiskProbe::new(Arc::new(SimDisk::new()), Path::new("/")),
+            region: String::new(),
+            admission: Arc::default(),
+            revocations: store.revocations,
             memory: Memory::default(),
         };
-        let shared = Shared::new(health, store.audit, store.revocations, String::new(), stopping);
+        let shared = Shared::new(health, store.audit, stopping);
         Self { shared: Arc::new(shared), _stop: stop }
     }
 

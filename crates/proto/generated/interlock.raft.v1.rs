@@ -269,12 +269,45 @@ pub struct ChainAnswer {
     pub chain: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
     #[prost(message, optional, tag = "2")]
     pub presence: ::core::option::Option<Presence>,
-    /// Absent when the answering node does not lead. Whoever leads next finds out which of them are over.
+    /// Absent when the answering node does not lead, or the log has the alarms. Whoever leads next finds out which of them are over.
     #[prost(message, optional, tag = "3")]
     pub alarms: ::core::option::Option<LeaderAlarms>,
     /// Why the disk probe of the answering node fails.
     #[prost(string, optional, tag = "4")]
     pub disk_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// What only the answering node knows about itself.
+    #[prost(message, repeated, tag = "5")]
+    pub problems: ::prost::alloc::vec::Vec<NodeProblem>,
+    #[prost(string, tag = "6")]
+    pub region: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeProblem {
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub severity: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub text: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EventPageRequest {
+    #[prost(message, optional, tag = "1")]
+    pub sender: ::core::option::Option<Sender>,
+    /// Absent: no page is wanted.
+    #[prost(uint64, optional, tag = "2")]
+    pub index: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EventPageResponse {
+    #[prost(message, optional, tag = "1")]
+    pub presence: ::core::option::Option<Presence>,
+    /// Absent: the answering node lacks it.
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub page: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// Pages for which the answering node has not asked its own peers yet.
+    #[prost(uint64, tag = "3")]
+    pub pages_behind: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaderAlarms {
@@ -291,6 +324,9 @@ pub struct LeaderAlarm {
     /// By the clock of the node that raised it, ms since 1970.
     #[prost(uint64, optional, tag = "3")]
     pub raised_at_ms: ::core::option::Option<u64>,
+    /// All of it, in the encoding of the event trail. Empty: from an older release.
+    #[prost(bytes = "vec", tag = "4")]
+    pub record: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TransferLeaderRequest {
@@ -730,6 +766,31 @@ pub mod raft_client {
                 .insert(GrpcMethod::new("interlock.raft.v1.Raft", "Trial"));
             self.inner.unary(req, path, codec).await
         }
+        /// A full page of the event trail.
+        pub async fn event_page(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EventPageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EventPageResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.raft.v1.Raft/EventPage",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.raft.v1.Raft", "EventPage"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -826,6 +887,14 @@ pub mod raft_server {
             &self,
             request: tonic::Request<super::TrialRequest>,
         ) -> std::result::Result<tonic::Response<super::TrialResponse>, tonic::Status>;
+        /// A full page of the event trail.
+        async fn event_page(
+            &self,
+            request: tonic::Request<super::EventPageRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EventPageResponse>,
+            tonic::Status,
+        >;
     }
     #[derive(Debug)]
     pub struct RaftServer<T> {
@@ -1413,6 +1482,49 @@ pub mod raft_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = TrialSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.raft.v1.Raft/EventPage" => {
+                    #[allow(non_camel_case_types)]
+                    struct EventPageSvc<T: Raft>(pub Arc<T>);
+                    impl<T: Raft> tonic::server::UnaryService<super::EventPageRequest>
+                    for EventPageSvc<T> {
+                        type Response = super::EventPageResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EventPageRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Raft>::event_page(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EventPageSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

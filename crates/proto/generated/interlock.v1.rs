@@ -292,7 +292,7 @@ pub struct KeyCondition {
     #[prost(message, optional, tag = "2")]
     pub activity: ::core::option::Option<KeyActivity>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyActivity {
     /// The signers that would get the lease now.
     #[prost(string, repeated, tag = "1")]
@@ -319,7 +319,7 @@ pub struct KeyActivity {
     pub chain: ::core::option::Option<ChainActivity>,
 }
 /// What the chain shows of a key, in the newest blocks that a witness saw: at most 100.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ChainActivity {
     /// "in_set", "not_in_set", "jailed" or "tombstoned". Absent: unknown.
     #[prost(string, optional, tag = "1")]
@@ -339,6 +339,13 @@ pub struct ChainActivity {
     /// What the signature of a copy causes: "freeze" or "alarm". Absent: no witness reads the chain, or an older release.
     #[prost(string, optional, tag = "7")]
     pub on_foreign: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "8")]
+    pub nodes: ::prost::alloc::vec::Vec<WatchedNode>,
+    /// How many more blocks the key may miss without a jail, and about how long they take. Absent: unknown.
+    #[prost(uint64, optional, tag = "9")]
+    pub blocks_to_jail: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "10")]
+    pub seconds_to_jail: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyTrouble {
@@ -672,6 +679,41 @@ pub mod policy {
         Shared(super::Nothing),
     }
 }
+/// A chain node that a witness reads.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchedNode {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Absent: unknown.
+    #[prost(uint64, optional, tag = "2")]
+    pub height: ::core::option::Option<u64>,
+    /// It sends votes before their block.
+    #[prost(bool, tag = "3")]
+    pub live_votes: bool,
+    /// Why it shows no new commits, for people.
+    #[prost(string, optional, tag = "4")]
+    pub error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Why it sends no live votes, although they are wanted.
+    #[prost(string, optional, tag = "5")]
+    pub votes_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// This validator node names the key as its own, but has no connection to the signer.
+    #[prost(bool, tag = "6")]
+    pub has_key_file: bool,
+    /// The signer of the witness. Only the leader sets it.
+    #[prost(string, tag = "7")]
+    pub signer: ::prost::alloc::string::String,
+}
+/// From the slashing module of the Cosmos SDK.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Downtime {
+    /// Of the last `window` blocks, the validator may miss `allowed`, and has missed `missed`.
+    #[prost(uint64, tag = "1")]
+    pub window: u64,
+    #[prost(uint64, tag = "2")]
+    pub allowed: u64,
+    #[prost(uint64, tag = "3")]
+    pub missed: u64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Step {
@@ -819,6 +861,15 @@ pub struct SignerReport {
     /// This process takes no lease, so it signs only with shared keys.
     #[prost(bool, tag = "8")]
     pub takes_no_lease: bool,
+    /// When the fork of `fork_advice` begins, in seconds since 1970.
+    #[prost(int64, optional, tag = "9")]
+    pub fork_at: ::core::option::Option<i64>,
+    /// Why the witness of its Ethereum keys cannot do what its settings ask, for people.
+    #[prost(string, optional, tag = "10")]
+    pub witness_error: ::core::option::Option<::prost::alloc::string::String>,
+    /// Any client can get a voluntary exit signed, and no setting says so.
+    #[prost(bool, tag = "11")]
+    pub signs_any_exit: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct KeyDetails {
@@ -1434,6 +1485,12 @@ pub struct ChainReport {
     /// Like `blind`, from a caller without witness settings. It counts only for such a key.
     #[prost(string, optional, tag = "11")]
     pub blind_by_default: ::core::option::Option<::prost::alloc::string::String>,
+    /// Each watched node, at most 32.
+    #[prost(message, repeated, tag = "12")]
+    pub nodes: ::prost::alloc::vec::Vec<WatchedNode>,
+    /// Absent: unknown, or the chain jails no validator.
+    #[prost(message, optional, tag = "13")]
+    pub downtime: ::core::option::Option<Downtime>,
 }
 /// A vote with a signature of the key. The caller has verified it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3112,6 +3169,11 @@ pub struct Problem {
     /// An alert, an error code, or a file of the manual.
     #[prost(string, tag = "6")]
     pub page: ::prost::alloc::string::String,
+    /// `kind` and `about` of the problem from which this one follows.
+    #[prost(string, optional, tag = "7")]
+    pub cause_kind: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "8")]
+    pub cause_about: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct NodeStatusResponse {
@@ -3295,6 +3357,12 @@ pub struct AuditStatus {
     /// Size on disk, without the index.
     #[prost(uint64, tag = "4")]
     pub bytes: u64,
+    /// The time of the oldest record, in ms since 1970. Absent: unknown.
+    #[prost(uint64, optional, tag = "5")]
+    pub first_at_ms: ::core::option::Option<u64>,
+    /// This node has all events from this time on. Absent: unknown, or the rule version is below 8.
+    #[prost(uint64, optional, tag = "6")]
+    pub events_from_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AuditRecord {
@@ -3315,7 +3383,7 @@ pub struct AuditRecord {
     /// The signer process that asked, or that the lease went to; empty for an operator's change.
     #[prost(string, tag = "8")]
     pub holder: ::prost::alloc::string::String,
-    /// When the answering node applied it, by its clock, in ms since 1970: for people, and different on each node.
+    /// In ms since 1970, by the clock of the leader. Before rule version 8: when the answering node applied it.
     #[prost(uint64, optional, tag = "9")]
     pub applied_at_ms: ::core::option::Option<u64>,
     /// The whole record in the encoding of the trail. In a page, the chain can be checked from it. Nodes of earlier releases
@@ -3460,6 +3528,32 @@ pub struct RulesInForce {
     #[prost(bool, tag = "2")]
     pub already: bool,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EventTrailRequest {
+    /// The index of a full page. Absent: the head.
+    #[prost(uint64, optional, tag = "1")]
+    pub page: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EventTrailResponse {
+    /// In the encoding of the trail. Absent: this node lacks the page, or the cluster has no event trail yet.
+    #[prost(bytes = "vec", optional, tag = "1")]
+    pub encoded: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+    /// A majority has confirmed that the head has everything from before the call. Only the leader can say so.
+    #[prost(bool, tag = "2")]
+    pub confirmed: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NoteExportRequest {
+    /// Signing histories, and not the audit trail.
+    #[prost(bool, tag = "1")]
+    pub of_histories: bool,
+    /// The only key that is exported.
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub key_id: ::core::option::Option<::prost::alloc::vec::Vec<u8>>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NoteExportResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct SaveBackupRequest {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4064,6 +4158,56 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("interlock.v1.Operator", "AuditPage"));
             self.inner.unary(req, path, codec).await
         }
+        /// The head or one page of the event trail, from the answering node.
+        pub async fn event_trail(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EventTrailRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EventTrailResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Operator/EventTrail",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Operator", "EventTrail"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Makes an export an event, with the name of the caller. A repeat within a minute adds none.
+        pub async fn note_export(
+            &mut self,
+            request: impl tonic::IntoRequest<super::NoteExportRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::NoteExportResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Operator/NoteExport",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Operator", "NoteExport"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn set_policy(
             &mut self,
             request: impl tonic::IntoRequest<super::SetPolicyRequest>,
@@ -4468,6 +4612,22 @@ pub mod operator_server {
             request: tonic::Request<super::AuditPageRequest>,
         ) -> std::result::Result<
             tonic::Response<super::AuditPageResponse>,
+            tonic::Status,
+        >;
+        /// The head or one page of the event trail, from the answering node.
+        async fn event_trail(
+            &self,
+            request: tonic::Request<super::EventTrailRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::EventTrailResponse>,
+            tonic::Status,
+        >;
+        /// Makes an export an event, with the name of the caller. A repeat within a minute adds none.
+        async fn note_export(
+            &self,
+            request: tonic::Request<super::NoteExportRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::NoteExportResponse>,
             tonic::Status,
         >;
         async fn set_policy(
@@ -5273,6 +5433,96 @@ pub mod operator_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = AuditPageSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Operator/EventTrail" => {
+                    #[allow(non_camel_case_types)]
+                    struct EventTrailSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::EventTrailRequest>
+                    for EventTrailSvc<T> {
+                        type Response = super::EventTrailResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EventTrailRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::event_trail(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EventTrailSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Operator/NoteExport" => {
+                    #[allow(non_camel_case_types)]
+                    struct NoteExportSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::NoteExportRequest>
+                    for NoteExportSvc<T> {
+                        type Response = super::NoteExportResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::NoteExportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::note_export(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = NoteExportSvc(inner);
                         let codec = crate::CountingCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -55,6 +55,9 @@ pub fn signer_report_to_wire(report: &SignerReport) -> v1::SignerReport {
         load_error: report.load_error.clone(),
         version: report.version.clone(),
         fork_advice: report.fork.advice.clone(),
+        fork_at: report.fork.at_unix_seconds,
+        witness_error: report.witness_error.clone(),
+        signs_any_exit: report.signs_any_exit,
         fork_conflict: report.fork.conflict.clone(),
         keys: report.keys.iter().map(details).collect(),
     }
@@ -69,7 +72,10 @@ pub fn signer_report_from_wire(wire: &v1::SignerReport) -> Result<SignerReport, 
         takes_no_lease: wire.takes_no_lease,
         load_error: wire.load_error.as_deref().map(one_line),
         version: wire.version.as_deref().map(one_line),
+        witness_error: wire.witness_error.as_deref().map(one_line),
+        signs_any_exit: wire.signs_any_exit,
         fork: ForkReport {
+            at_unix_seconds: wire.fork_at,
             advice: wire.fork_advice.as_deref().map(one_line),
             conflict: wire.fork_conflict.as_deref().map(one_line),
         },
@@ -107,6 +113,8 @@ pub fn problem_to_wire(problem: &Problem) -> v1::Problem {
         text: problem.text.clone(),
         lasted_ms: problem.lasted.map(millis),
         page: problem.kind.page().to_owned(),
+        cause_kind: problem.cause.as_ref().map(|(kind, _)| kind.label().to_owned()),
+        cause_about: problem.cause.as_ref().map(|(_, subject)| subject.to_string()),
     }
 }
 
@@ -152,13 +160,19 @@ mod tests {
         };
         let keys = (0..).zip(FAULTS).map(of_fault).collect();
         let report = SignerReport {
+            signs_any_exit: true,
+            witness_error: Some("blind".into()),
             takes_trials: true,
             takes_no_lease: true,
             disk_failed: true,
             load_error: Some("a b".into()),
             keys,
             version: Some("1".into()),
-            fork: ForkReport { advice: Some("set it".into()), conflict: Some("it differs".into()) },
+            fork: ForkReport {
+                at_unix_seconds: Some(7),
+                advice: Some("set it".into()),
+                conflict: Some("it differs".into()),
+            },
         };
         let mut wire = signer_report_to_wire(&report);
         wire.load_error = Some("a\u{1b}b".into());

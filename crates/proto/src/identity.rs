@@ -18,10 +18,12 @@ pub enum Role {
     Operator,
     /// May only read.
     Viewer,
+    /// May only save backups.
+    Backup,
 }
 
 impl Role {
-    pub const ALL: [Role; 4] = [Role::Node, Role::Signer, Role::Operator, Role::Viewer];
+    pub const ALL: [Role; 5] = [Role::Node, Role::Signer, Role::Operator, Role::Viewer, Role::Backup];
 
     /// The role's name in certificates and on the command line.
     pub fn as_str(self) -> &'static str {
@@ -30,13 +32,14 @@ impl Role {
             Self::Signer => "signer",
             Self::Operator => "operator",
             Self::Viewer => "viewer",
+            Self::Backup => "backup",
         }
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
-    #[error("{0:?} is not a role: use node, signer, operator or viewer")]
+    #[error("{0:?} is not a role: use node, signer, operator, viewer or backup")]
     Role(String),
     #[error("{0:?} is not an identity such as <name>.<role>.interlock")]
     Form(String),

@@ -58,7 +58,10 @@ pub use refusal::MembersRefusal;
 pub use reports::{history_to_wire, report_to_wire, reports_from_wire};
 pub use request_id::{RequestId, RequestIdError};
 pub use windows::{reserved_from_wire, reserved_to_wire, watermark_from_wire, watermark_to_wire};
-pub use witness::{WITNESSED_MAX, block_from_wire, content_to_wire, sighting_from_wire, standing_from_wire};
+pub use witness::{
+    WITNESSED_MAX, block_from_wire, content_to_wire, sighting_from_wire, standing_from_wire,
+    watched_node_from_wire, watched_node_to_wire,
+};
 
 /// Most keys of one `AddKeys` or `ImportClaims`.
 pub const CHANGES_MAX: usize = 1000;

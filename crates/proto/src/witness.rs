@@ -7,7 +7,7 @@ use crate::{ConversionError, position_from_wire, timestamp_from_wire, timestamp_
 use interlock_core::Digest;
 use interlock_core::cometbft::Content;
 use interlock_core::witness::{Block, Outcome, Sighting};
-use interlock_health::Standing;
+use interlock_health::{Standing, WatchedNode, one_line};
 
 /// Most votes, blocks or keys of one `Witness` call.
 pub const WITNESSED_MAX: usize = 1000;
@@ -38,6 +38,23 @@ pub fn block_from_wire(wire: &v1::SeenBlock) -> Option<Block> {
 
 pub fn standing_from_wire(wire: i32) -> Option<Standing> {
     from_wire(&STANDINGS, wire)
+}
+
+pub fn watched_node_from_wire(signer: &str, wire: &v1::WatchedNode) -> WatchedNode {
+    WatchedNode {
+        signer: signer.to_owned(),
+        name: one_line(&wire.name),
+        height: wire.height,
+        has_live_votes: wire.live_votes,
+        error: wire.error.as_deref().map(one_line),
+        votes_error: wire.votes_error.as_deref().map(one_line),
+        has_key_file: wire.has_key_file,
+    }
+}
+
+pub fn watched_node_to_wire(node: &WatchedNode) -> v1::WatchedNode {
+    let WatchedNode { signer, name, height, has_live_votes, error, votes_error, has_key_file } = node.clone();
+    v1::WatchedNode { signer, name, height, live_votes: has_live_votes, error, votes_error, has_key_file }
 }
 
 pub fn content_to_wire(content: Content) -> v1::VoteContent {

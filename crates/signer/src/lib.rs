@@ -24,9 +24,9 @@ pub use interlock_privval::Address;
 pub use adapter::cometbft::rpc as comet_rpc;
 pub use config::{
     AwsSecretsConfig, AzureSecretsConfig, BeaconWitnessConfig, ConfigError, CosignerConfig, EthereumConfig,
-    GenericConfig, GoogleSecretsConfig, HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol, Listen, LocalAddress,
-    Metrics, NODES_PER_KEY_MAX, NodeConfig, OnForeign, SignerConfig, Taken, TezosConfig, Timing, TimingError,
-    Undecided, WitnessConfig,
+    GenericConfig, GoogleSecretsConfig, HttpsConfig, KEYS_MAX, KeyConfig, KeyProtocol, Listen, LiveVotes,
+    LocalAddress, Metrics, NODES_PER_KEY_MAX, NodeConfig, OnForeign, SignerConfig, Taken, TezosConfig,
+    Timing, TimingError, Undecided, VoluntaryExits, WitnessConfig,
 };
 pub use doctor::{Finding, Severity, Surroundings, check_examined, examine, fork_warning};
 pub use enroll::{

@@ -5,6 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
+use interlock_core::events::Page;
 use interlock_core::state::StateError;
 use interlock_core::{ClusterId, Digest, LogPosition, State};
 use interlock_disk::{
@@ -48,6 +49,9 @@ pub struct BackupLabel {
     /// Members and revocations, as that node knew them. Older releases do not write this field, and skip it.
     #[cbor(n(9), default)]
     pub roster: Roster,
+    /// The full pages of the event trail that this node had.
+    #[cbor(n(10), skip_if = "Vec::is_empty")]
+    pub event_pages: Vec<Page>,
 }
 
 /// A verified backup.
@@ -101,6 +105,7 @@ impl Backup {
             saved_by,
             program,
             roster: Roster::default(),
+            event_pages: Vec::new(),
         };
         Backup { label, state }
     }
@@ -112,7 +117,7 @@ impl Backup {
         let mut bytes = Vec::with_capacity(MAGIC.len() + 8 + label.len() + state.len());
         bytes.extend_from_slice(&MAGIC);
         bytes.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
-        // Far below 4 GiB, because its texts and the CA files have a maximum length.
+        // Far below 4 GiB, because its texts, the CA files and the event pages have a maximum length.
         bytes.extend_from_slice(&(label.len() as u32).to_le_bytes());
         bytes.extend_from_slice(&label);
         bytes.extend_from_slice(&state);

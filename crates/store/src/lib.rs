@@ -1,4 +1,4 @@
-//! The data of a guard node: write-ahead log, snapshots, audit segments and their index.
+//! The data of a guard node: write-ahead log, snapshots, audit segments with their index, and event pages.
 //!
 //! Only this crate and `node` use openraft, and only this crate uses sled. Every durable byte goes through
 //! `interlock-disk`. Invariant (S5): nothing is acknowledged before it is synced. A failed write is never retried: it
@@ -15,6 +15,7 @@ mod canonical;
 mod chain_history;
 pub mod codec;
 mod divergence;
+mod event_pages;
 pub mod fatal;
 pub mod flushed;
 pub mod identity;
@@ -46,6 +47,7 @@ pub use backup::{Backup, BackupError, BackupLabel, BackupOrigin, write_backup};
 pub use batch::{Batch, BatchError};
 pub use chain_history::{CHAIN_HISTORY_ENTRIES, ChainHistory};
 pub use divergence::DivergenceMark;
+pub use event_pages::EventPages;
 pub use fatal::{EXIT_DIVERGED, EXIT_STORAGE_FAILED, EXIT_TOO_OLD, FatalError, FatalHook};
 pub use flushed::{Flushed, Mark};
 pub use identity::{Expected, FormatError, FormatSpec, FoundingMember, Identity, IdentityError, format};

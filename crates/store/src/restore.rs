@@ -10,14 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use interlock_core::State;
 use interlock_core::book::NotUnderstood;
-use interlock_core::{LogPosition, State};
+use interlock_core::events::Page;
 use interlock_disk::{DirectoryLock, Disk, DiskError, LockError, read_all};
 use openraft::RaftLogReader as _;
 use openraft::storage::RaftLogStorage as _;
 use thiserror::Error;
 
 use crate::divergence::DivergenceMark;
+use crate::event_pages::EventPages;
 use crate::fatal::{Fatal, FatalHook};
 use crate::identity::{
     self, Expected, FirstSnapshot, FormatError, FormatSpec, FoundingMember, Identity, IdentityError,
@@ -27,6 +29,7 @@ use crate::log_store::LogStore;
 use crate::revocation_file::{RevocationFile, RevocationFileError};
 use crate::roster::Roster;
 use crate::snapshot::{self, SnapshotError, SnapshotFiles, SnapshotOpenError};
+use crate::state_machine::apply_batch;
 use crate::types::{LeaderId, LogId, Membership, Payload, SnapshotMeta, StoredMembership};
 use crate::wal::{Owner, WalOpenError, WalOptions};
 
@@ -82,6 +85,7 @@ pub struct Survivor {
     pub doubt: Option<String>,
     /// The newest members in its log, and the revocations that it has loaded.
     pub roster: Roster,
+    pub event_pages: Vec<Page>,
 }
 
 /// Why a dead node's directory was not read. Nothing in it changed.
@@ -136,9 +140,11 @@ pub async fn read_survivor(disk: Arc<dyn Disk>, path: &Path, copy: &Path) -> Res
     let members = snapshots.current().map(|current| current.meta.last_membership.membership().clone());
     let mut members = members.unwrap_or_default();
     let state = state.unwrap_or_else(|| State::genesis(identity.cluster_id));
+    let pages = EventPages::new(Arc::clone(&disk), path);
     let mut log = open_log(disk, &identity, copy.join(LOG_DIRECTORY), lock)?;
-    let (state, last) = replay(&mut log, state, &mut members, covered).await?;
-    Ok(Survivor { identity, state, last, doubt, roster: Roster::of(&members, revocations) })
+    let (state, last) = replay(&mut log, state, &mut members, covered, &pages).await?;
+    let event_pages = state.trail().iter().flat_map(|trail| pages.newest_first(&trail.outline)).collect();
+    Ok(Survivor { identity, state, last, doubt, roster: Roster::of(&members, revocations), event_pages })
 }
 
 fn copy_data(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), DiskError> {
@@ -172,6 +178,7 @@ async fn replay(
     mut state: State,
     members: &mut Membership,
     covered: Option<LogId>,
+    pages: &EventPages,
 ) -> Result<(State, Option<LogId>), SurvivorError> {
     let held = log.get_log_state().await.map_err(SurvivorError::Entry)?;
     let purged = held.last_purged_log_id;
@@ -189,10 +196,7 @@ async fn replay(
             members.clone_from(changed);
         }
         let Payload::Normal(batch) = entry.payload else { continue };
-        for (item, command) in (0_u32..).zip(batch.commands()) {
-            state.book().understands(command)?;
-            state.apply(LogPosition { log_index: entry.log_id.index(), item }, command);
-        }
+        apply_batch(&mut state, entry.log_id, batch, pages)?;
     }
     Ok((state, last))
 }

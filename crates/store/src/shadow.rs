@@ -11,7 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use interlock_core::{AuditChain, ClusterId, LogPosition, State};
+use interlock_core::{AuditChain, ClusterId, State};
 use interlock_host::Worker;
 use thiserror::Error;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -187,9 +187,8 @@ impl Applied {
                 self.meta.last_membership = StoredMembership::new(Some(log_id), membership);
             }
             Payload::Normal(batch) => {
-                for (item, command) in (0_u32..).zip(batch.commands()) {
-                    self.state.apply(LogPosition { log_index: log_id.index(), item }, command);
-                }
+                let verdicts = self.state.apply_batch(log_id.index(), batch.commands());
+                self.state.record(log_id.index(), batch.stamp(), batch.commands(), &verdicts);
             }
         }
         self.meta.last_log_id = Some(log_id);

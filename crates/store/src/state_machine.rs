@@ -10,6 +10,7 @@ use std::time::{Instant, SystemTime};
 
 use futures::{Stream, StreamExt as _};
 use interlock_core::book::NotUnderstood;
+use interlock_core::events::{Event, Recorded};
 use interlock_core::{AuditChain, ClusterId, LogPosition, State};
 use interlock_disk::DirectoryLock;
 use interlock_host::Mutex;
@@ -20,6 +21,7 @@ use tokio::sync::{broadcast, oneshot, watch};
 use crate::audit::AuditTrail;
 use crate::batch::Batch;
 use crate::chain_history::ChainHistory;
+use crate::event_pages::EventPages;
 use crate::fatal::{Fatal, FatalError};
 use crate::reading::Reading;
 use crate::shadow::{Shadow, StatePosition};
@@ -65,10 +67,18 @@ pub struct AppliedEntry {
     pub chain_before: AuditChain,
     /// The audit chain after each command.
     pub chain: Vec<AuditChain>,
+    pub events: Vec<Event>,
     /// When this node started to apply it.
     pub began: Instant,
     /// When this node finished applying it.
     pub ended: Instant,
+}
+
+impl AppliedEntry {
+    /// The time that the leader gave the entry. Under older rule versions: the present time of this node.
+    pub fn unix_ms(&self) -> Option<u64> {
+        self.batch.stamp().map(|stamp| stamp.unix_ms).or_else(wall_clock_ms)
+    }
 }
 
 /// openraft's state machine. Clones share it.
@@ -112,6 +122,7 @@ struct Shared {
     fatal: Fatal,
     shadow: Shadow,
     audit: AuditTrail,
+    pages: Arc<EventPages>,
     timing: TimingHook,
     /// Released after the audit trail has closed, because fields are dropped in order.
     _lock: Arc<DirectoryLock>,
@@ -123,7 +134,7 @@ impl StateMachine {
         cluster: ClusterId,
         snapshots: SnapshotFiles,
         state: Option<State>,
-        audit: AuditTrail,
+        (audit, pages): (AuditTrail, Arc<EventPages>),
         fatal: Fatal,
         timing: TimingHook,
         lock: Arc<DirectoryLock>,
@@ -142,6 +153,7 @@ impl StateMachine {
             fatal,
             shadow,
             audit,
+            pages,
             timing,
             _lock: lock,
         };
@@ -171,6 +183,10 @@ impl StateHandle {
             // The newest entry was just applied here, and will reach the second copy soon.
             tokio::task::yield_now().await;
         }
+    }
+
+    pub fn event_pages(&self) -> Arc<EventPages> {
+        Arc::clone(&self.shared.pages)
     }
 
     /// The newest applied entry, with its changes.
@@ -203,7 +219,7 @@ impl Shared {
                 applied.membership = StoredMembership::new(Some(log_id), membership);
                 None
             }
-            Payload::Normal(batch) => match apply_batch(&mut applied.state, log_id, batch) {
+            Payload::Normal(batch) => match apply_batch(&mut applied.state, log_id, batch, &self.pages) {
                 Ok(entry) => Some(entry),
                 Err(cause) => {
                     drop(applied);
@@ -281,6 +297,7 @@ impl Shared {
 
     /// Makes a snapshot durable and the current one, unless a newer one exists. A failed write stops the store.
     fn keep(&self, snapshot: Snapshot) -> Result<Snapshot, io::Error> {
+        self.pages.write().map_err(|error| self.fatal.raise("write the event trail", &error))?;
         let mut files = self.snapshots.lock();
         let kept = files.keep(snapshot).map_err(|error| self.fatal.raise("write a snapshot", &error))?;
         *self.current.lock() = files.current();
@@ -288,7 +305,12 @@ impl Shared {
     }
 }
 
-fn apply_batch(state: &mut State, log_id: LogId, batch: Batch) -> Result<AppliedEntry, NotUnderstood> {
+pub(crate) fn apply_batch(
+    state: &mut State,
+    log_id: LogId,
+    batch: Batch,
+    pages: &EventPages,
+) -> Result<AppliedEntry, NotUnderstood> {
     let began = Instant::now();
     let count = batch.commands().len();
     let chain_before = state.audit_chain();
@@ -300,8 +322,11 @@ fn apply_batch(state: &mut State, log_id: LogId, batch: Batch) -> Result<Applied
         verdicts.push(state.apply(LogPosition { log_index: log_id.index(), item }, command));
         chain.push(state.audit_chain());
     }
+    let Recorded { events, full_pages } =
+        state.record(log_id.index(), batch.stamp(), batch.commands(), &verdicts);
+    pages.add(full_pages);
     let (verdicts, ended) = (Verdicts(verdicts), Instant::now());
-    Ok(AppliedEntry { log_id, batch, verdicts, chain_before, chain, began, ended })
+    Ok(AppliedEntry { log_id, batch, verdicts, chain_before, chain, events, began, ended })
 }
 
 /// The current time by this machine's clock, in ms since 1970; `None` before 1970. Only for operators.
@@ -330,16 +355,20 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             let started = Instant::now();
             let (verdicts, applied) = self.shared.apply(entry.log_id, entry.payload)?;
             self.shared.timing.applied(started.elapsed());
+            let is_leader = responder.is_some();
             if let Some(responder) = responder {
                 responder.send(verdicts);
             }
             self.shared.shadow.apply(log_id, payload).await?;
             let Some(applied) = applied else { continue };
             let many = applied.batch.commands().len() >= COMMANDS_AT_ONCE;
-            let applied_at_ms = wall_clock_ms();
+            let applied_at_ms = applied.unix_ms();
             // There may be no subscriber.
             let _ = self.shared.entries.send(Arc::clone(&applied));
-            self.shared.audit.append(applied, applied_at_ms).await?;
+            // No approval waits for the audit trail. It gets a gap instead, which the other nodes do not have.
+            if !is_leader || self.shared.audit.has_room() {
+                self.shared.audit.append(applied, applied_at_ms).await?;
+            }
             if many {
                 tokio::task::yield_now().await;
             }

@@ -8,6 +8,7 @@ use thiserror::Error;
 
 use crate::audit::{AuditOptions, AuditOptionsError, AuditReader, AuditTrail, SyncedEnd};
 use crate::divergence::DivergenceMark;
+use crate::event_pages::EventPages;
 use crate::fatal::{Fatal, FatalHook};
 use crate::flushed::Flushed;
 use crate::identity::{
@@ -135,6 +136,7 @@ impl Store {
         let synced = snapshot.zip(state.as_ref());
         let synced =
             synced.map(|(id, state)| SyncedEnd { log_index: id.index(), chain: state.audit_chain() });
+        let pages = Arc::new(EventPages::new(Arc::clone(&disk), path));
         let trail =
             AuditTrail::open(disk, path.join(AUDIT_DIRECTORY), &options.audit, synced, fatal.clone())?;
         let audited = trail.last_at_open.map(|last| last.log_index);
@@ -143,8 +145,9 @@ impl Store {
         }
         let audit = trail.reader();
         let timing = options.wal.timing.clone();
-        let machine = StateMachine::new(identity.cluster_id, snapshots, state, trail, fatal, timing, lock)
-            .map_err(StoreOpenError::Thread)?;
+        let machine =
+            StateMachine::new(identity.cluster_id, snapshots, state, (trail, pages), fatal, timing, lock)
+                .map_err(StoreOpenError::Thread)?;
         let (flushed, state) = (log.flushed(), machine.handle());
         Ok(Store { identity, log, state, machine, audit, peers, flushed, inbox, divergence, revocations })
     }

@@ -59,6 +59,7 @@ pub(crate) struct Current {
     revoked: usize,
     lists: Vec<AuthorityList>,
     expiries: [Expiry; 2],
+    lifetime_seconds: i64,
     generation: u64,
 }
 
@@ -135,6 +136,11 @@ impl TlsMaterial {
     /// The identity in our certificate.
     pub fn identity(&self) -> &Identity {
         &self.inner.identity
+    }
+
+    /// For how long its own certificate was issued.
+    pub fn lifetime_seconds(&self) -> i64 {
+        self.current().lifetime_seconds
     }
 
     pub fn status(&self) -> TlsStatus {
@@ -334,7 +340,8 @@ impl Current {
             tracing::error!("own certificate: {failure}");
         }
         let leaf = chain.first().ok_or_else(|| malformed(files, "it is empty".to_owned()))?;
-        let ends = facts_of(leaf).map_err(|error| TlsError::of_owner(&files.cert, error))?.until_unix_seconds;
+        let facts = facts_of(leaf).map_err(|error| TlsError::of_owner(&files.cert, error))?;
+        let ends = facts.until_unix_seconds;
         let expiries = [Expiry { of: Of::Own, at_unix_seconds: ends }, trust.expiry];
         let (mut numbers, revoked) = (trust.numbers, trust.revoked);
         // This includes CAs that are not trusted now. If such a CA returns, its revocations still apply.
@@ -356,6 +363,7 @@ impl Current {
             revoked,
             lists: trust.by_authority,
             expiries,
+            lifetime_seconds: ends.saturating_sub(facts.from_unix_seconds),
             generation,
         })
     }

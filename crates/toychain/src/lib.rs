@@ -23,7 +23,7 @@ pub use config::ChainConfig;
 pub use error::ChainError;
 pub use event::{DoubleSignOutcome, Event, Step};
 pub use ledger::{Conflict, Report, SignatureRecord};
-pub use rpc::{Rpc, VoteEvents};
+pub use rpc::{Rpc, VoteEvents, websocket_answer};
 
 // Types of the configuration, so that users of this crate need neither of the two other crates.
 pub use ed25519_dalek::{Signer, SigningKey, VerifyingKey};

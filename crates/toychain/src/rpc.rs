@@ -67,6 +67,14 @@ impl VoteEvents {
     }
 }
 
+/// Accepts a WebSocket whose request has this key.
+pub fn websocket_answer(key: &str) -> String {
+    let salted = format!("{key}{WEBSOCKET_SALT}");
+    let accept = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, salted.as_bytes());
+    let head = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade";
+    format!("{head}\r\nSec-WebSocket-Accept: {}\r\n\r\n", BASE64.encode(accept))
+}
+
 impl Rpc {
     /// A chain without blocks. `validators` includes ours.
     pub fn new(chain_id: &str, key: &VerifyingKey, validators: u8) -> Arc<Self> {
@@ -145,14 +153,7 @@ impl Rpc {
 
     /// Takes each query as one for votes. Like a node, it sends a vote once for each subscription.
     async fn send_votes(&self, mut stream: BufReader<TcpStream>, key: &str) -> io::Result<()> {
-        let salted = format!("{key}{WEBSOCKET_SALT}");
-        let accept = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, salted.as_bytes());
-        let head = "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade";
-        stream
-            .write_all(
-                format!("{head}\r\nSec-WebSocket-Accept: {}\r\n\r\n", BASE64.encode(accept)).as_bytes(),
-            )
-            .await?;
+        stream.write_all(websocket_answer(key).as_bytes()).await?;
 
         let mut subscriptions = BTreeMap::new();
         answer_request(&mut stream, &mut subscriptions).await?;

@@ -15,14 +15,15 @@ pub fn check(url: &str) -> Result<(), String> {
 pub fn target_of(url: &str) -> Result<Target, String> {
     match url.parse() {
         Err(TargetError::HasCredentials) => {
-            Err("it has a user name or a password, so it is not used: remove them".to_owned())
+            Err("it has a user name or a password, so it is not used: remove them, and use credentials_file"
+                .to_owned())
         }
         Ok(_) if url.contains('?') => Err("remove the question mark and everything after it".to_owned()),
         Ok(target) => Ok(target),
         Err(TargetError::Malformed) => with_ipv6_brackets(url)
             .and_then(|url| url.parse().ok())
             .ok_or_else(|| "use http://HOST:PORT or https://HOST:PORT".to_owned()),
-        Err(error) => Err(error.to_string()),
+        Err(_) => Err("use http://HOST:PORT or https://HOST:PORT".to_owned()),
     }
 }
 

@@ -1,15 +1,12 @@
 //! Follows one node: its status every second, each commit, and its votes. No part waits for another.
 
-use crate::Subject;
 use crate::notes::{NodeHead, Notes};
 use crate::rpc::{CometNode, check_block_age, height_at, status_of};
-use crate::stream::read_votes;
-use crate::wire::CommitAnswer;
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
+use crate::stream::{connect, read_socket};
+use crate::wire::{CommitAnswer, JsonVote};
+use crate::{Node, Subject, credentials, slashing};
 use interlock_proto::WITNESSED_MAX;
-use interlock_proto::v1::Standing;
-use prost::Message as _;
+use interlock_proto::v1::{Downtime, Standing};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +14,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 const STATUS_EVERY: Duration = Duration::from_secs(1);
+/// A node that has reached its rate limit is asked less often for this long. That leaves the requests for the commits.
+const LIMIT_LASTS: Duration = Duration::from_secs(600);
+const LIMITED_STATUS_EVERY: Duration = Duration::from_secs(5);
+const LIMITS_EVERY: Duration = Duration::from_secs(600);
+const COUNTER_EVERY: Duration = Duration::from_secs(30);
+const STANDING_EVERY: Duration = Duration::from_secs(5);
+const REDIAL_MAX: Duration = Duration::from_secs(30);
 /// The least time between two dials. So a connection that has lasted is replaced at once.
 const REDIAL: Duration = Duration::from_secs(5);
 /// At the start, this many blocks are read again. The last process may not have recorded them.
@@ -30,7 +34,7 @@ struct Follower {
     subject: Arc<Subject>,
     notes: watch::Sender<Notes>,
     index: usize,
-    name: String,
+    settings: Node,
     node: CometNode,
 }
 
@@ -44,23 +48,25 @@ struct Progress {
     open: BTreeMap<u64, u8>,
     /// The hash of a validator set, and whether the key is in it.
     membership: Option<(String, bool)>,
+    limits: Option<Downtime>,
+    outside: Option<Standing>,
+    /// A block was missed after the counter was read.
+    has_missed: bool,
+    /// When each query is due.
+    limits_at: Option<Instant>,
+    counter_at: Option<Instant>,
+    outside_at: Option<Instant>,
 }
 
-pub(crate) async fn run(
-    subject: Arc<Subject>,
-    notes: watch::Sender<Notes>,
-    index: usize,
-    name: String,
-    url: String,
-) {
-    let node = match CometNode::at(&url) {
+pub(crate) async fn run(subject: Arc<Subject>, notes: watch::Sender<Notes>, index: usize, settings: Node) {
+    let node = match CometNode::at(&settings.address) {
         Ok(node) => node,
         Err(problem) => {
-            tracing::warn!(key = %subject.name, node = %name, "cannot read the height of the validator node: {problem}");
+            tracing::warn!(key = %subject.name, node = %settings.name, "cannot read the height of the validator node: {problem}");
             return notes.send_modify(|notes| notes.nodes[index].head = Err(problem));
         }
     };
-    let (follower, heads) = (Follower { subject, notes, index, name, node }, watch::Sender::new(None));
+    let (follower, heads) = (Follower { subject, notes, index, settings, node }, watch::Sender::new(None));
     tokio::join!(
         follower.follow_status(&heads),
         follower.follow_commits(heads.subscribe()),
@@ -73,15 +79,26 @@ impl Follower {
     async fn follow_status(&self, heads: &watch::Sender<Option<NodeHead>>) {
         let (mut ticks, mut has_warned) = (interval(STATUS_EVERY), false);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut credentials = self.load_credentials().await;
         loop {
             ticks.tick().await;
-            let head = self.head().await;
+            if has_warned {
+                credentials = self.load_credentials().await;
+            }
+            // A node that needs no credentials is read even if their file is wrong.
+            let head = self.head().await.map_err(|problem| match &credentials {
+                Ok(()) => problem,
+                Err(wrong) => format!("{problem}; {wrong}"),
+            });
+            if head.is_ok() && self.node.was_limited(LIMIT_LASTS) {
+                ticks.reset_after(LIMITED_STATUS_EVERY);
+            }
             if let (Err(problem), false) = (&head, std::mem::replace(&mut has_warned, head.is_err())) {
-                let (key, node) = (&self.subject.name, &self.name);
+                let (key, node) = (&self.subject.name, &self.settings.name);
                 tracing::warn!(%key, %node, "cannot read the height of the validator node: {problem}");
             }
             heads.send_replace(head.clone().ok().filter(|head| !head.catching_up));
-            self.notes.send_modify(|notes| notes.nodes[self.index].head = head);
+            self.notes.send_modify(|notes| notes.set_head(self.index, head));
         }
     }
 
@@ -97,24 +114,51 @@ impl Follower {
             earliest: height_at(&body, "/result/sync_info/earliest_block_height").unwrap_or(1),
             catching_up: status.catching_up,
             stands_still: check_block_age(&body).is_err(),
+            names_key: body
+                .pointer("/result/validator_info/address")
+                .is_some_and(|it| *it == hex::encode_upper(self.subject.address)),
             asked_at,
         })
     }
 
+    /// After an error, the file is read again: an operator may have changed the password.
+    async fn load_credentials(&self) -> Result<(), String> {
+        let Some(file) = self.settings.credentials_file.clone() else { return Ok(()) };
+        let server = self.node.to_string();
+        let headers = interlock_host::blocking(move || credentials::read(&file, &server)).await;
+        *self.node.headers.lock() = headers.map_err(|error| error.to_string())??;
+        Ok(())
+    }
+
     async fn follow_votes(&self, mut heads: watch::Receiver<Option<NodeHead>>) {
         let (address, mut has_logged) = (hex::encode_upper(self.subject.address), false);
-        while heads.wait_for(Option::is_some).await.is_ok() {
+        let set = |votes| self.notes.send_modify(|notes| notes.nodes[self.index].votes = Some(votes));
+        let mut pause = REDIAL;
+
+        while !self.settings.only_commits && heads.wait_for(Option::is_some).await.is_ok() {
             let dialed_at = Instant::now();
-            let ended = read_votes(&self.node, &address, |vote| {
-                let vote = vote.verify(&self.subject, false)?;
-                self.notes.send_modify(|notes| notes.add_vote(vote));
-                Ok(())
-            });
-            if let (Err(problem), false) = (ended.await, std::mem::replace(&mut has_logged, true)) {
-                let (key, node) = (&self.subject.name, &self.name);
+            let ended = async {
+                let socket = connect(&self.node).await?;
+                set(Ok(()));
+                let note = |vote: JsonVote| {
+                    let vote = vote.verify(&self.subject, false)?;
+                    self.notes.send_modify(|notes| notes.add_vote(vote));
+                    Ok(())
+                };
+                read_socket(socket, &address, note).await
+            };
+            let problem = ended.await.err().unwrap_or_else(|| "it closed the connection".to_owned());
+            if !std::mem::replace(&mut has_logged, true) {
+                let (key, node) = (&self.subject.name, &self.settings.name);
                 tracing::info!(%key, %node, "no live votes from this node, only commits; retrying: {problem}");
             }
-            sleep_until(dialed_at + REDIAL).await;
+            set(Err(problem));
+
+            if dialed_at.elapsed() > REDIAL_MAX {
+                pause = REDIAL;
+            }
+            sleep_until(dialed_at + pause).await;
+            pause = (pause + REDIAL / 2).min(REDIAL_MAX);
         }
     }
 
@@ -128,13 +172,18 @@ impl Follower {
                 self.notes.send_modify(|notes| notes.nodes[self.index].is_essential = is_essential);
             }
             progress.extend(head);
-            for _ in 0..COMMITS_AT_ONCE {
+            let most = if self.node.was_limited(LIMIT_LASTS) { 5 * COMMITS_AT_ONCE } else { COMMITS_AT_ONCE };
+            for _ in 0..most {
                 let Some((height, errors)) = progress.open.pop_last() else { break };
                 let read = self.read_commit(height, height + 1 == head.height, &mut progress).await;
                 if read.is_err() {
-                    progress.open.extend((errors + 1 < ATTEMPTS).then_some((height, errors + 1)));
+                    let errors = errors + u8::from(!self.node.was_limited(Duration::ZERO));
+                    progress.open.extend((errors < ATTEMPTS).then_some((height, errors)));
                     break;
                 }
+            }
+            if let Err(problem) = self.read_downtime(&mut progress).await {
+                tracing::debug!(key = %self.subject.name, "cannot read the distance to jail: {problem}");
             }
         }
     }
@@ -142,7 +191,11 @@ impl Follower {
     /// Only the newest commit says something about the present.
     async fn read_commit(&self, height: u64, is_newest: bool, progress: &mut Progress) -> Result<(), ()> {
         let standing = match self.note_commit(height, progress).await {
-            Ok(false) if is_newest => Ok(self.standing_outside().await.unwrap_or(Standing::NotInSet)),
+            Ok(false) if is_newest => Ok(self.standing_outside(progress).await),
+            Ok(true) if is_newest => {
+                (progress.outside, progress.outside_at) = (None, None);
+                Ok(Standing::InSet)
+            }
             noted => noted.map(|_| Standing::InSet),
         };
         let read = standing.as_ref().map(drop).map_err(drop);
@@ -150,6 +203,15 @@ impl Follower {
             self.notes.send_modify(|notes| notes.nodes[self.index].standing = standing);
         }
         read
+    }
+
+    /// A failed query ends no jail.
+    async fn standing_outside(&self, progress: &mut Progress) -> Standing {
+        if is_due(&mut progress.outside_at, STANDING_EVERY) {
+            progress.outside =
+                slashing::standing(&self.node, &self.subject.address).await.ok().or(progress.outside);
+        }
+        progress.outside.unwrap_or(Standing::NotInSet)
     }
 
     /// Returns whether the key is in the validator set of this height.
@@ -163,39 +225,40 @@ impl Follower {
             _ => self.node.voting_power(Some(height), self.subject.address).await?.0 > 0,
         };
         progress.membership = Some((commit.validators_hash.clone(), is_in_set));
+        progress.has_missed |= is_in_set && commit.vote.is_none();
         let is_new = Some(height) >= progress.first;
-        self.notes.send_modify(|notes| notes.add_commit(height, commit, is_in_set, is_new));
+        self.notes.send_modify(|notes| notes.add_commit(self.index, height, commit, is_in_set, is_new));
         Ok(is_in_set)
     }
 
-    /// Why the Cosmos SDK has removed the validator. `None`: it has not, or this is another application.
-    /// Source: `x/slashing/types/keys.go` and `x/staking/types/keys.go`.
-    async fn standing_outside(&self) -> Option<Standing> {
-        #[derive(prost::Message)]
-        struct SigningInfo {
-            #[prost(bool, tag = "5")]
-            tombstoned: bool,
+    /// A query holds a lock in the node. So the counter is read at once only after a missed block.
+    async fn read_downtime(&self, progress: &mut Progress) -> Result<(), String> {
+        if is_due(&mut progress.limits_at, LIMITS_EVERY) {
+            let limits = slashing::limits(&self.node).await;
+            progress.limits =
+                limits.inspect_err(|_| progress.limits_at = Some(Instant::now() + COUNTER_EVERY))?;
         }
-        #[derive(prost::Message)]
-        struct Validator {
-            #[prost(bool, tag = "3")]
-            jailed: bool,
-        }
-        let address = &self.subject.address;
-        if SigningInfo::decode(&*self.stored("slashing", 0x01, address).await?).ok()?.tombstoned {
-            return Some(Standing::Tombstoned);
-        }
-        let operator = self.stored("staking", 0x22, address).await?;
-        let validator = Validator::decode(&*self.stored("staking", 0x21, &operator).await?).ok()?;
-        validator.jailed.then_some(Standing::Jailed)
+        let is_wanted = is_due(&mut progress.counter_at, COUNTER_EVERY) || progress.has_missed;
+        let downtime = match progress.limits {
+            Some(_) if !is_wanted => return Ok(()),
+            Some(limits) => slashing::missed(&self.node, &self.subject.address)
+                .await?
+                .map(|missed| Downtime { missed, ..limits }),
+            None => None,
+        };
+        progress.has_missed = false;
+        self.notes.send_modify(|notes| notes.nodes[self.index].downtime = downtime);
+        Ok(())
     }
+}
 
-    async fn stored(&self, store: &str, prefix: u8, address: &[u8]) -> Option<Vec<u8>> {
-        let key = hex::encode([&[prefix, address.len().try_into().ok()?], address].concat());
-        let answer =
-            self.node.get(&format!("/abci_query?path=%22/store/{store}/key%22&data=0x{key}")).await.ok()?;
-        BASE64.decode(answer.pointer("/result/response/value")?.as_str()?).ok()
+/// If the time has come, sets the next one.
+fn is_due(at: &mut Option<Instant>, every: Duration) -> bool {
+    let is_due = at.is_none_or(|at| Instant::now() >= at);
+    if is_due {
+        *at = Some(Instant::now() + every);
     }
+    is_due
 }
 
 impl Progress {

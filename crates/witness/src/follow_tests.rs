@@ -3,27 +3,38 @@
 
 use super::*;
 use crate::testing::{ADDRESS, commit_json, subject, vote_json};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_proto::v1::{BlockOutcome, ChainReport};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 use tokio::time::sleep;
 
-async fn node(answer: impl Fn(&str) -> Option<Value> + Send + 'static) -> (String, String) {
+/// `proxy` gets each request first, and can answer it with a status line and headers.
+async fn behind(
+    mut proxy: impl FnMut(&str) -> Option<&'static str> + Send + 'static,
+    answer: impl Fn(&str) -> Option<Value> + Send + 'static,
+) -> Node {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
+    let address = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move {
         while let Ok((mut stream, _)) = listener.accept().await {
             let mut request = [0; 1024];
             let read = stream.read(&mut request).await.unwrap();
-            let reply = match String::from_utf8_lossy(&request[..read]).split(' ').nth(1).and_then(&answer) {
-                Some(result) => format!("HTTP/1.0 200 OK\r\n\r\n{}", json!({"result": result})),
-                None => "HTTP/1.0 500 x\r\n\r\n".to_owned(),
+            let request = String::from_utf8_lossy(&request[..read]);
+            let reply = match (proxy(&request), request.split(' ').nth(1).and_then(&answer)) {
+                (None, Some(result)) => format!("HTTP/1.0 200 OK\r\n\r\n{}", json!({"result": result})),
+                (status, _) => format!("HTTP/1.0 {}\r\n\r\n", status.unwrap_or("500 x")),
             };
             let _gone = stream.write_all(reply.as_bytes()).await;
         }
     });
-    ("node".to_owned(), url)
+    Node { address, ..Node::default() }
+}
+
+async fn node(answer: impl Fn(&str) -> Option<Value> + Send + 'static) -> Node {
+    behind(|_| None, answer).await
 }
 
 /// At height 6, without the blocks before 3. The key signs 3, misses 4, and is jailed at 5.
@@ -34,7 +45,8 @@ fn chain(network: &str, path: &str) -> Option<Value> {
     let sync_info = json!({"latest_block_height": "6", "earliest_block_height": "3", "catching_up": false});
     let mut other_set = commit_json(5, None);
     other_set["signed_header"]["header"]["validators_hash"] = json!("BB");
-    Some(match path.replace(&ADDRESS.to_lowercase(), "+").as_str() {
+    let path = path.replace(&ADDRESS.to_lowercase(), "+");
+    Some(match path.as_str() {
         "/status" => json!({"node_info": {"network": network}, "sync_info": sync_info}),
         "/commit?height=3" => commit_json(3, Some(vote_json(network, 3, true))),
         "/commit?height=4" => commit_json(4, None),
@@ -44,14 +56,18 @@ fn chain(network: &str, path: &str) -> Option<Value> {
         "/abci_query?path=%22/store/slashing/key%22&data=0x0114+" => stored(&[0x30, 9]),
         "/abci_query?path=%22/store/staking/key%22&data=0x2214+" => stored(&[7]),
         "/abci_query?path=%22/store/staking/key%22&data=0x210107" => stored(&[0x18, 1]),
+        // A window of 45 blocks, of which half must be signed.
+        "/abci_query?path=%22/cosmos.slashing.v1beta1.Query/Params%22" => {
+            stored(b"\x0a\x16\x08\x2d\x12\x12500000000000000000")
+        }
         _ => return None,
     })
 }
 
-async fn report_when(nodes: Vec<(String, String)>, is_done: impl Fn(&ChainReport) -> bool) -> ChainReport {
+async fn report_when(nodes: Vec<Node>, is_done: impl Fn(&ChainReport) -> bool) -> ChainReport {
     let notes = watch::Sender::new(Notes::new(nodes.len(), 0));
     let (_followers, deadline) =
-        (crate::watch(subject(), nodes, &notes), Instant::now() + Duration::from_secs(30));
+        (crate::watch(subject(), nodes, &notes), Instant::now() + Duration::from_secs(90));
     loop {
         let mut report = ChainReport::default();
         notes.send_modify(|notes| {
@@ -92,6 +108,54 @@ async fn one_honest_node_is_enough_and_the_others_give_no_block() {
     assert_eq!((report.votes.len(), report.blind), (1, None));
 }
 
+/// The node is pruned, has no WebSocket, wants a password, and limits the requests for one commit more often than a
+/// witness tries after other errors.
+#[tokio::test]
+async fn a_node_with_all_bad_habits_loses_no_block_and_each_habit_shows() {
+    let mut limited = 0;
+    let proxy = move |request: &str| {
+        if !request.contains("Basic dXNlcjpzM2NyZXQ=") || request.contains("other") {
+            return Some("401 x");
+        }
+        limited += u8::from(request.contains("/commit?height=3"));
+        (request.contains("/commit?height=3") && limited <= ATTEMPTS).then_some("429 x\r\nRetry-After: 1")
+    };
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let bad = Node {
+        credentials_file: Some(file.path().to_owned()),
+        ..behind(proxy, |path| chain("c-1", path)).await
+    };
+    let has_error =
+        |report: &ChainReport, part| report.nodes[0].error.as_ref().is_some_and(|it| it.contains(part));
+
+    std::fs::write(&file, "user:s3cret\n").unwrap();
+    let report = report_when(vec![bad.clone()], |report| has_error(report, "401")).await;
+    assert!(
+        report.blind.is_some() && has_error(&report, "line 1") && !format!("{report:?}").contains("s3cret")
+    );
+
+    std::fs::write(
+        &file,
+        format!("# ours\r\n{}/ password user:s3cret\r\nhttp://127.0.0.1:1 header Key: other\n", bad.address),
+    )
+    .unwrap();
+    let report = report_when(vec![bad.clone()], |it| it.blocks.len() == 3 && it.downtime.is_some()).await;
+    assert!(
+        report.blind.is_none() && !report.nodes[0].live_votes && report.nodes[0].votes_error.is_some(),
+        "{report:?}"
+    );
+    assert_eq!(report.downtime, Some(Downtime { window: 45, allowed: 23, missed: 9 }));
+
+    let ahead =
+        node(|path| match path.strip_prefix("/commit?height=").map(|height| height.parse().unwrap()) {
+            Some(height) => Some(commit_json(height, Some(vote_json("c-1", height, true)))),
+            None => serde_json::from_str(&chain("c-1", path)?.to_string().replace("\"6\"", "\"60\"")).ok(),
+        });
+    let report =
+        report_when(vec![bad, Node { only_commits: true, ..ahead.await }], |it| has_error(it, "stuck")).await;
+    assert_eq!((report.height, &report.blind, &report.nodes[1].votes_error), (60, &None, &None));
+}
+
 #[test]
 fn a_false_height_does_no_lasting_harm() {
     let mut progress = Progress::default();
@@ -101,6 +165,7 @@ fn a_false_height_does_no_lasting_harm() {
             earliest: 1,
             catching_up: false,
             stands_still: false,
+            names_key: false,
             asked_at: Instant::now(),
         });
         let open = (progress.open.len(), progress.open.last_key_value().map(|(height, _)| *height));

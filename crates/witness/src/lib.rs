@@ -8,9 +8,11 @@
 //! reports.
 
 pub mod address;
+mod credentials;
 mod follow;
 mod notes;
 pub mod rpc;
+mod slashing;
 mod stream;
 mod subscription;
 #[cfg(test)]
@@ -20,6 +22,7 @@ mod wire;
 pub use notes::{Notes, Start};
 
 use interlock_core::ChainId;
+use std::path::PathBuf;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -36,9 +39,23 @@ pub struct Subject {
     pub verify: Verify,
 }
 
-/// Reads the nodes until the result is dropped. Each is a name for the log and an RPC address, in the order of `notes`.
-pub fn watch(subject: Subject, nodes: Vec<(String, String)>, notes: &watch::Sender<Notes>) -> JoinSet<()> {
+/// A chain node to read.
+#[derive(Clone, Default)]
+pub struct Node {
+    /// For people. The address can have a secret.
+    pub name: String,
+    pub address: String,
+    /// It is not asked for live votes.
+    pub only_commits: bool,
+    pub credentials_file: Option<PathBuf>,
+}
+
+/// Reads the nodes until the result is dropped. They are in the order of `notes`.
+pub fn watch(subject: Subject, nodes: Vec<Node>, notes: &watch::Sender<Notes>) -> JoinSet<()> {
     let subject = std::sync::Arc::new(subject);
-    let follower = |(index, (name, url))| follow::run(subject.clone(), notes.clone(), index, name, url);
+    notes.send_modify(|notes| {
+        notes.nodes.iter_mut().zip(&nodes).for_each(|(known, node)| known.name.clone_from(&node.name))
+    });
+    let follower = |(index, node)| follow::run(subject.clone(), notes.clone(), index, node);
     nodes.into_iter().enumerate().map(follower).collect()
 }

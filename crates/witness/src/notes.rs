@@ -15,6 +15,12 @@ const VOTES_KEPT: usize = 64;
 const BLOCKS_DUE: usize = 100;
 /// An older status says nothing about the present height of a node.
 const HEAD_LASTS: Duration = Duration::from_secs(2);
+/// A node that is more heights behind shows a copy too late.
+const BEHIND_MAX: u64 = 20;
+/// A node that stops closes its port for the signer a moment before its RPC.
+const CLOSED_MIN: Duration = Duration::from_secs(2);
+/// Recorded blocks that are remembered.
+const BLOCKS_KEPT: usize = 128;
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct NodeHead {
@@ -24,17 +30,35 @@ pub(crate) struct NodeHead {
     pub(crate) catching_up: bool,
     /// Its newest block is old, or it has none.
     pub(crate) stands_still: bool,
+    /// It says that it validates with the key.
+    pub(crate) names_key: bool,
     pub(crate) asked_at: Instant,
 }
 
 /// Each error says why the node cannot be read.
 #[derive(Debug, Clone)]
 pub(crate) struct NodeNotes {
+    pub(crate) name: String,
     pub(crate) head: Result<NodeHead, String>,
     /// From its newest commit.
     pub(crate) standing: Result<Standing, String>,
     /// The chain cannot make a block without the key. `None`: unknown.
     pub(crate) is_essential: Option<bool>,
+    /// Whether it sends live votes. `None`: it was not asked for them.
+    pub(crate) votes: Option<Result<(), String>>,
+    pub(crate) downtime: Option<v1::Downtime>,
+    /// Its last status was far below the highest known height.
+    is_behind: bool,
+    /// Since when nothing listens for the signer at this validator node.
+    closed_since: Option<Instant>,
+}
+
+/// The best that a node has shown about a height.
+#[derive(Debug)]
+struct KnownBlock {
+    block: v1::SeenBlock,
+    node: usize,
+    is_recorded: bool,
 }
 
 /// Whether a key may begin to sign.
@@ -54,8 +78,9 @@ pub struct Notes {
     own: BTreeMap<Position, Content>,
     /// Votes that may be of another signer, each with whether the guard cluster has got it.
     votes: VecDeque<(Verified, bool)>,
-    /// The blocks that the audit trail may lack.
-    blocks: BTreeMap<u64, v1::SeenBlock>,
+    blocks: BTreeMap<u64, KnownBlock>,
+    /// The newest height that a validator node has asked to sign.
+    pub asked_height: u64,
     wait_blocks: usize,
     /// The newest height with a signature of the key.
     signed_height: u64,
@@ -71,8 +96,19 @@ impl Notes {
     /// A starting key waits for `wait_blocks` new blocks without a signature of it.
     pub fn new(nodes: usize, wait_blocks: usize) -> Self {
         let head = Err("it has not answered yet".to_owned());
+        let node = NodeNotes {
+            name: String::new(),
+            head,
+            standing: Ok(Standing::Unspecified),
+            is_essential: None,
+            votes: None,
+            downtime: None,
+            is_behind: false,
+            closed_since: None,
+        };
         Self {
-            nodes: vec![NodeNotes { head, standing: Ok(Standing::Unspecified), is_essential: None }; nodes],
+            nodes: vec![node; nodes],
+            asked_height: 0,
             own: BTreeMap::new(),
             votes: VecDeque::new(),
             blocks: BTreeMap::new(),
@@ -88,6 +124,29 @@ impl Notes {
     pub fn heads(&self, count: usize, now: Instant) -> impl Iterator<Item = (u64, bool)> {
         let heads = self.nodes.iter().take(count).flat_map(|node| &node.head);
         heads.filter(move |head| now < head.asked_at + HEAD_LASTS).map(|head| (head.height, head.catching_up))
+    }
+
+    /// The height of another node counts only if that node has shown its commit.
+    fn is_old(&self, height: u64) -> bool {
+        let shown = self
+            .nodes
+            .iter()
+            .flat_map(NodeNotes::present)
+            .filter(|(_, standing)| *standing != Standing::Unspecified);
+        shown.map(|(height, _)| height).fold(self.asked_height, u64::max) > height.saturating_add(BEHIND_MAX)
+    }
+
+    pub(crate) fn set_head(&mut self, node: usize, head: Result<NodeHead, String>) {
+        let height = head.as_ref().map(|head| head.height).ok();
+        self.nodes[node].head = head;
+        self.nodes[node].is_behind = height.is_some_and(|height| self.is_old(height));
+    }
+
+    /// Notes whether the last dial of a validator node found its port closed.
+    pub fn dialed(&mut self, name: &str, is_closed: bool, now: Instant) {
+        for node in self.nodes.iter_mut().filter(|node| node.name == name) {
+            node.closed_since = node.closed_since.or(Some(now)).filter(|_| is_closed);
+        }
     }
 
     /// Notes a signature of this signer. Another vote at its position is reported again, because now it can be judged.
@@ -112,7 +171,14 @@ impl Notes {
         }
     }
 
-    pub(crate) fn add_commit(&mut self, height: u64, commit: SeenCommit, is_in_set: bool, is_new: bool) {
+    pub(crate) fn add_commit(
+        &mut self,
+        node: usize,
+        height: u64,
+        commit: SeenCommit,
+        is_in_set: bool,
+        is_new: bool,
+    ) {
         let is_own_precommit = |at: &Position| at.height == height && at.step == Step::Precommit;
         let outcome = match commit.vote {
             Some(_) => BlockOutcome::Signed,
@@ -121,12 +187,19 @@ impl Notes {
             None => BlockOutcome::Missed,
         };
         commit.vote.into_iter().for_each(|vote| self.add_vote(vote));
-        if is_new && height > self.signed_height && self.quiet.len() < self.wait_blocks {
+        let could_show_copy = is_new && is_in_set && !self.is_old(height);
+        if could_show_copy && height > self.signed_height && self.quiet.len() < self.wait_blocks {
             self.quiet.insert(height);
         }
         let block = v1::SeenBlock { height, unix_seconds: commit.unix_seconds, outcome: outcome.into() };
-        let known = self.blocks.entry(height).or_insert(block);
-        known.outcome = known.outcome.max(block.outcome);
+        let known = self.blocks.entry(height).or_insert(KnownBlock { block, node, is_recorded: false });
+        // Only the node that has shown a block can say that it was rolled back. So no other one can hide it.
+        if known.node == node && block.unix_seconds > known.block.unix_seconds {
+            *known = KnownBlock { block, node, is_recorded: false };
+        } else if block.outcome > known.block.outcome {
+            let unix_seconds = block.unix_seconds.max(known.block.unix_seconds);
+            *known = KnownBlock { block: v1::SeenBlock { unix_seconds, ..block }, node, is_recorded: false };
+        }
         if self.blocks.len() > WITNESSED_MAX {
             self.blocks.pop_first();
         }
@@ -154,10 +227,15 @@ impl Notes {
         let votes = votes.collect();
         let newest = self.nodes.iter().flat_map(NodeNotes::present).max();
         let (height, standing) = newest.unwrap_or_default();
+        let blocks: Vec<_> =
+            self.blocks.values().filter(|known| !known.is_recorded).map(|known| known.block).collect();
+        let readable = self.nodes.iter().filter(|node| node.present().is_ok());
         v1::ChainReport {
             votes,
-            blocks: self.blocks.values().copied().collect(),
-            record: record || self.blocks.len() >= BLOCKS_DUE,
+            record: record || blocks.len() >= BLOCKS_DUE,
+            blocks,
+            nodes: self.nodes.iter().map(NodeNotes::describe).collect(),
+            downtime: readable.filter_map(|node| node.downtime).max_by_key(|downtime| downtime.missed),
             height,
             standing: standing.into(),
             waiting: match self.start() {
@@ -175,7 +253,11 @@ impl Notes {
             return self.votes.iter_mut().for_each(|(_, is_sent)| *is_sent = false);
         };
         if report.record {
-            self.blocks.retain(|_, block| !report.blocks.contains(block));
+            let oldest = self.blocks.keys().nth_back(BLOCKS_KEPT).copied();
+            self.blocks.retain(|height, known| {
+                known.is_recorded |= report.blocks.contains(&known.block);
+                !known.is_recorded || Some(*height) > oldest
+            });
         }
         self.is_starting = Some(answer.starting);
         if !(answer.starting && answer.active) {
@@ -193,9 +275,12 @@ impl Notes {
             return Start::Now;
         }
         let synced = || {
-            self.nodes
-                .iter()
-                .filter_map(|node| Some((node, node.head.as_ref().ok().filter(|head| !head.catching_up)?)))
+            self.nodes.iter().filter_map(|node| {
+                Some((
+                    node,
+                    node.head.as_ref().ok().filter(|head| !head.catching_up && !self.is_old(head.height))?,
+                ))
+            })
         };
         let stands_still = synced().next().is_some() && synced().all(|(_, head)| head.stands_still);
         if stands_still || synced().any(|(node, _)| node.is_essential == Some(true)) {
@@ -220,7 +305,7 @@ impl Notes {
     /// Why the first node cannot be read, if no node can.
     fn blindness(&self) -> Option<String> {
         let problems: Option<Vec<&str>> = self.nodes.iter().map(|node| node.present().err()).collect();
-        problems?.first().map(|problem| (*problem).to_owned())
+        Some(problems?.first().copied().unwrap_or("give its validator node an rpc_address").to_owned())
     }
 }
 
@@ -228,7 +313,26 @@ impl NodeNotes {
     fn present(&self) -> Result<(u64, Standing), &str> {
         let head = self.head.as_ref().map_err(String::as_str)?;
         let standing = self.standing.as_ref().map_err(String::as_str)?;
-        if head.catching_up { Err("it is catching up") } else { Ok((head.height, *standing)) }
+        match (head.catching_up, self.is_behind) {
+            (true, _) => Err("it is catching up"),
+            (_, true) => Err("it is stuck, or far behind the chain"),
+            _ => Ok((head.height, *standing)),
+        }
+    }
+
+    fn describe(&self) -> v1::WatchedNode {
+        let head = self.head.as_ref().ok();
+        v1::WatchedNode {
+            name: self.name.clone(),
+            height: head.map(|head| head.height),
+            live_votes: self.votes == Some(Ok(())),
+            error: self.present().err().map(str::to_owned),
+            votes_error: self.votes.clone().and_then(Result::err),
+            has_key_file: head
+                .zip(self.closed_since)
+                .is_some_and(|(head, since)| head.names_key && head.asked_at >= since + CLOSED_MIN),
+            signer: String::new(),
+        }
     }
 }
 

@@ -13,7 +13,14 @@ fn vote(height: u64) -> Verified {
 }
 
 fn head(catching_up: bool, stands_still: bool) -> Result<NodeHead, String> {
-    Ok(NodeHead { height: 10, earliest: 1, catching_up, stands_still, asked_at: Instant::now() })
+    Ok(NodeHead {
+        height: 10,
+        earliest: 1,
+        catching_up,
+        stands_still,
+        names_key: true,
+        asked_at: Instant::now(),
+    })
 }
 
 fn answer(notes: &mut Notes, active: bool, starting: bool) {
@@ -40,24 +47,24 @@ fn a_key_begins_after_new_blocks_without_its_signature_and_waits_again_after_a_f
     for (height, is_signed, is_new) in
         [(8, false, false), (9, false, false), (10, false, true), (11, true, true), (12, false, true)]
     {
-        notes.add_commit(height, commit(height, is_signed), true, is_new);
+        notes.add_commit(0, height, commit(height, is_signed), true, is_new);
         assert!(waits(&notes), "{height}");
     }
     notes.add_vote(vote(14));
     for height in [13, 14, 15, 15] {
-        notes.add_commit(height, commit(height, false), true, true);
+        notes.add_commit(0, height, commit(height, false), true, true);
         assert!(
             waits(&notes) && notes.report(false).waiting.is_some(),
             "{height}: a node had a vote at height 14"
         );
     }
-    notes.add_commit(16, commit(16, false), true, true);
+    notes.add_commit(0, 16, commit(16, false), true, true);
     assert_eq!(notes.start(), Start::Now);
     notes.begin();
     notes.add_vote(vote(17));
     answer(&mut notes, true, true);
     assert_eq!(notes.start(), Start::Now, "its own vote, and an answer from before its approval");
-    (18..21).for_each(|height| notes.add_commit(height, commit(height, false), true, true));
+    (18..21).for_each(|height| notes.add_commit(0, height, commit(height, false), true, true));
     answer(&mut notes, false, true);
     answer(&mut notes, true, true);
     assert!(waits(&notes));
@@ -108,14 +115,14 @@ fn blocks_stay_until_they_are_recorded_and_the_greatest_outcome_counts() {
     for (height, is_signed, is_in_set) in
         [(1, false, false), (2, false, true), (3, false, true), (4, true, true), (4, false, true)]
     {
-        notes.add_commit(height, commit(height, is_signed), is_in_set, true);
+        notes.add_commit(0, height, commit(height, is_signed), is_in_set, true);
     }
     let outcomes =
         |report: &v1::ChainReport| report.blocks.iter().map(v1::SeenBlock::outcome).collect::<Vec<_>>();
     answer(&mut notes, true, false);
     let recorded = notes.report(true);
     assert_eq!(outcomes(&recorded), [NotInSet, Missed, NotIncluded, Signed]);
-    notes.add_commit(2, commit(2, true), true, true);
+    notes.add_commit(0, 2, commit(2, true), true, true);
     notes.answered(&recorded, Some(&v1::WitnessResponse::default()));
     assert_eq!(outcomes(&notes.report(false)), [Signed]);
 }
@@ -128,4 +135,50 @@ fn an_old_status_says_nothing_about_the_height() {
         (notes.heads(0, Instant::now()).count(), notes.heads(2, Instant::now() + HEAD_LASTS).count()),
         (0, 0)
     );
+}
+
+#[test]
+fn only_a_block_that_could_show_a_copy_is_quiet() {
+    for (is_in_set, asked_height, begins) in [(true, 13, true), (false, 13, false), (true, 500, false)] {
+        let mut notes = waiting();
+        notes.asked_height = asked_height;
+        (10..13).for_each(|height| notes.add_commit(0, height, commit(height, false), is_in_set, true));
+        assert_eq!(notes.start() == Start::Now, begins, "{is_in_set} {asked_height}");
+    }
+    let mut notes = waiting();
+    notes.asked_height = 500;
+    notes.set_head(0, head(false, true));
+    assert!(matches!(notes.start(), Start::Undecided(_)), "a stuck node is no halted chain");
+}
+
+#[test]
+fn only_the_node_that_showed_a_block_can_roll_it_back() {
+    let mut notes = Notes::new(2, 0);
+    notes.add_commit(0, 5, commit(5, true), true, true);
+    let recorded = notes.report(true);
+    notes.answered(&recorded, Some(&v1::WitnessResponse::default()));
+    for (node, reported) in [(1, 0), (0, 1)] {
+        notes.add_commit(node, 5, SeenCommit { unix_seconds: 900, ..commit(5, false) }, true, true);
+        assert_eq!(notes.report(false).blocks.len(), reported);
+    }
+}
+
+#[test]
+fn a_node_has_the_key_file_if_it_names_the_key_while_its_port_stays_closed() {
+    for (names_key, is_closed, lasted, has_it) in
+        [(true, true, 3, true), (false, true, 3, false), (true, false, 3, false), (true, true, 1, false)]
+    {
+        let (mut notes, now) = (Notes::new(1, 0), Instant::now());
+        notes.dialed("", true, now);
+        notes.dialed("", is_closed, now + Duration::from_secs(lasted));
+        notes.set_head(
+            0,
+            head(false, false).map(|it| NodeHead {
+                names_key,
+                asked_at: now + Duration::from_secs(lasted),
+                ..it
+            }),
+        );
+        assert_eq!(notes.report(false).nodes[0].has_key_file, has_it);
+    }
 }

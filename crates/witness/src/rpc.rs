@@ -8,6 +8,8 @@
 //! people.
 
 use crate::address::target_of;
+use crate::credentials::Headers;
+use interlock_host::Mutex;
 use interlock_http::header::{ACCEPT, HeaderValue};
 use interlock_http::{Client, Request, Settings, StatusCode};
 use serde::Deserialize;
@@ -16,11 +18,15 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
+use tokio::time::{Instant, sleep_until};
 
 /// Longest wait for one answer, connecting included.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// A status has about 2 KiB, a commit of 200 validators about 50 KiB, or 1 MiB with ML-DSA-65 keys.
 const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The pause after an answer of a rate limit.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// Each has 100 validators.
 const PAGES_MAX: u64 = 20;
 /// On known chains, blocks are seconds apart. If the newest block is older than this, the node stands still.
@@ -49,6 +55,9 @@ pub async fn head(url: &str) -> Result<Head, String> {
 #[display("{}", self.client)]
 pub struct CometNode {
     pub(crate) client: Client,
+    pub(crate) headers: Mutex<Headers>,
+    /// The end of the last pause that its rate limit has asked for.
+    paused_until: Mutex<Option<Instant>>,
 }
 
 impl CometNode {
@@ -62,7 +71,25 @@ impl CometNode {
             reuse: true,
         };
         let client = Client::new(target_of(url)?, &settings).map_err(|error| error.to_string())?;
-        Ok(Self { client })
+        Ok(Self { client, headers: Mutex::default(), paused_until: Mutex::default() })
+    }
+
+    /// Whether a pause for its rate limit has not ended, or ended less than `ago`.
+    pub(crate) fn was_limited(&self, ago: Duration) -> bool {
+        self.paused_until.lock().is_some_and(|until| Instant::now() < until + ago)
+    }
+
+    /// Waits for the end of a pause, and adds the credentials.
+    pub(crate) async fn request(&self, path: &str) -> Request {
+        let paused_until = || self.paused_until.lock().filter(|until| Instant::now() < *until);
+        while let Some(until) = paused_until() {
+            sleep_until(until).await;
+        }
+        self.headers
+            .lock()
+            .iter()
+            .cloned()
+            .fold(Request::get(path), |request, (name, value)| request.header(name, value))
     }
 
     /// The head of its chain. A node that is catching up or stands still gives an error.
@@ -145,10 +172,15 @@ impl CometNode {
     }
 
     async fn body(&self, path: &str) -> Result<impl AsRef<[u8]>, String> {
-        let request = Request::get(path).header(ACCEPT, HeaderValue::from_static("application/json"));
+        let request = self.request(path).await.header(ACCEPT, HeaderValue::from_static("application/json"));
         let answer = self.client.send(request).await.map_err(|error| error.to_string())?;
         match answer.status {
             StatusCode::OK => {}
+            StatusCode::TOO_MANY_REQUESTS => {
+                let pause = answer.retry_after.unwrap_or_default().clamp(PAUSE_MIN, PAUSE_MAX);
+                *self.paused_until.lock() = Some(Instant::now() + pause);
+                return Err("HTTP status 429: its rate limit is reached".to_owned());
+            }
             StatusCode::NOT_FOUND => {
                 return Err("HTTP status 404: give the RPC address without a path".to_owned());
             }

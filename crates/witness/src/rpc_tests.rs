@@ -98,7 +98,7 @@ fn an_address_that_cannot_be_asked_is_refused_and_none_shows_its_path() {
     for (url, problem) in [
         ("localhost:26657", "use http://HOST:PORT"),
         ("http://localhost:0", "use http://HOST:PORT"),
-        ("tcp://localhost:26657", "only https"),
+        ("tcp://localhost:26657", "use http://HOST:PORT"),
         ("https://u:p@localhost", "a password"),
         ("https://localhost/?key=s3cret", "question mark"),
     ] {

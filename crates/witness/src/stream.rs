@@ -6,9 +6,14 @@
 use crate::rpc::{CometNode, parse};
 use crate::subscription::Subscription;
 use crate::wire::JsonVote;
-use interlock_http::Request;
-use interlock_http::header::{CONNECTION, HeaderValue, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use interlock_http::header::{
+    CONNECTION, HeaderValue, SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION, UPGRADE,
+};
 use memchr::memmem;
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+use ring::rand::{SecureRandom as _, SystemRandom};
 use serde_json::Value;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
@@ -32,23 +37,35 @@ const CLOSE: u8 = 8;
 const PING: u8 = 9;
 const PONG: u8 = 10;
 
-/// Calls `each` for the votes that name this address, for some of them twice. Returns why the stream ended.
-pub(crate) async fn read_votes(
-    node: &CometNode,
-    address: &str,
-    each: impl FnMut(JsonVote) -> Result<(), String>,
-) -> Result<(), String> {
-    // The key only keeps caches from answering, and proves nothing.
-    let request = Request::get("/websocket")
+/// RFC 6455, section 1.3.
+const ACCEPT_SALT: &str = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
+
+pub(crate) async fn connect(node: &CometNode) -> Result<impl AsyncRead + AsyncWrite + Unpin, String> {
+    let key = BASE64.encode(random::<16>()?);
+    let request = node
+        .request("/websocket")
+        .await
         .header(CONNECTION, HeaderValue::from_static("Upgrade"))
         .header(UPGRADE, HeaderValue::from_static("websocket"))
         .header(SEC_WEBSOCKET_VERSION, HeaderValue::from_static("13"))
-        .header(SEC_WEBSOCKET_KEY, HeaderValue::from_static("aW50ZXJsb2NrIHdpdG5lcw=="));
-    let socket = node.client.upgrade(request).await.map_err(|error| error.to_string())?;
-    read_socket(socket, address, each).await
+        .header(SEC_WEBSOCKET_KEY, HeaderValue::from_str(&key).map_err(|error| error.to_string())?);
+    let (headers, socket) = node.client.upgrade(request).await.map_err(|error| error.to_string())?;
+
+    let expected = BASE64.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, (key + ACCEPT_SALT).as_bytes()));
+    if headers.get(SEC_WEBSOCKET_ACCEPT).is_none_or(|accept| *accept != expected) {
+        return Err("its answer is not that of a WebSocket".to_owned());
+    }
+    Ok(socket)
 }
 
-async fn read_socket(
+fn random<const N: usize>() -> Result<[u8; N], String> {
+    let mut bytes = [0; N];
+    SystemRandom::new().fill(&mut bytes).map_err(|_| "the operating system gives no random bytes")?;
+    Ok(bytes)
+}
+
+/// Calls `each` for the votes that name this address, for some of them twice. Returns why the stream ended.
+pub(crate) async fn read_socket(
     mut socket: impl AsyncRead + AsyncWrite + Unpin,
     address: &str,
     mut each: impl FnMut(JsonVote) -> Result<(), String>,
@@ -64,7 +81,11 @@ async fn read_socket(
         while let Some((first, payload, after)) = frame(rest) {
             rest = after;
             match first & !LAST_FRAME {
-                CLOSE => return Ok(()),
+                CLOSE => {
+                    // The node need not wait for this answer.
+                    let _gone = send(&mut socket, CLOSE, &[payload.get(..2).unwrap_or_default()]).await;
+                    return Ok(());
+                }
                 PING => send(&mut socket, PONG, &[payload.get(..125).unwrap_or(payload)]).await?,
                 PONG => {}
                 _ if first & LAST_FRAME == 0 => message.extend(payload),
@@ -132,15 +153,19 @@ fn frame(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     Some((*first, payload, rest))
 }
 
-/// Each payload has at most 125 bytes. The mask is zero: it protects proxies from scripts in browsers.
+/// Each payload has at most 125 bytes.
 async fn send(
     socket: &mut (impl AsyncWrite + Unpin),
     opcode: u8,
     payloads: &[impl AsRef<[u8]>],
 ) -> Result<(), String> {
-    let frame =
-        |payload: &[u8]| [&[LAST_FRAME | opcode, MASKED | payload.len() as u8, 0, 0, 0, 0], payload].concat();
-    let frames: Vec<u8> = payloads.iter().flat_map(|payload| frame(payload.as_ref())).collect();
+    let mut frames = Vec::new();
+    for payload in payloads.iter().map(AsRef::as_ref) {
+        let mask = random::<4>()?;
+        frames.extend([LAST_FRAME | opcode, MASKED | payload.len() as u8]);
+        frames.extend(mask);
+        frames.extend(payload.iter().zip(mask.iter().cycle()).map(|(byte, mask)| byte ^ mask));
+    }
     let write = async {
         socket.write_all(&frames).await?;
         socket.flush().await

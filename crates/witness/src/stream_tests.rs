@@ -38,7 +38,19 @@ async fn play(sent: Vec<u8>, at_once: usize) -> (Result<(), String>, usize, Vec<
         to_us.write_all(&sent),
         from_us.read_to_end(&mut got)
     );
+    let mut rest = &mut got[..];
+    while let Some((head, after)) = rest.split_at_mut_checked(6) {
+        let (payload, after) = after.split_at_mut(usize::from(head[1] & !MASKED));
+        unmask(&mut head[2..], payload);
+        rest = after;
+    }
     (ended, votes, got)
+}
+
+/// Leaves the same frame with a mask of zero.
+fn unmask(mask: &mut [u8], payload: &mut [u8]) {
+    payload.iter_mut().zip(mask.iter().cycle()).for_each(|(byte, mask)| *byte ^= mask);
+    mask.fill(0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -60,6 +72,7 @@ async fn only_our_votes_are_passed_on_however_the_bytes_arrive() {
             &[0x81, 0x80 | SUBSCRIBE.len() as u8, 0, 0, 0, 0],
             SUBSCRIBE.as_bytes(),
             &[0x8a, 0x80, 0, 0, 0, 0],
+            &[0x88, 0x80, 0, 0, 0, 0],
         ];
         assert_eq!(got, expected.concat());
     }
@@ -143,6 +156,7 @@ impl LeakyNode {
                 read?;
                 let mut request = vec![0; usize::from(head[1] & !MASKED)];
                 socket.read_exact(&mut request).await?;
+                unmask(&mut head[2..], &mut request);
                 messages.extend(self.answer(&serde_json::from_slice(&request).unwrap()));
             }
 

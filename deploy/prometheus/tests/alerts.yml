@@ -412,6 +412,7 @@ tests:
     input_series:
       - { series: 'interlock_problem{kind="foreign_signature",severity="critical",about="key foreign_signature",instance="a"}', values: '_x20 1x80' }
       - { series: 'interlock_problem{kind="jailed",severity="critical",about="key jailed",instance="a"}', values: '_x20 1x80' }
+      - { series: 'interlock_problem{kind="jail_near",severity="critical",about="key val",instance="a"}', values: '_x20 1x80' }
       - { series: 'interlock_problem{kind="missing_blocks",severity="critical",about="key missing_blocks",instance="a"}', values: '_x20 1x80' }
       - { series: 'interlock_problem{kind="waiting",severity="critical",about="key waiting",instance="a"}', values: '_x20 1x80' }
       - { series: 'interlock_problem{kind="not_in_set",severity="warning",about="key not_in_set",instance="a"}', values: '_x20 1x80' }
@@ -431,6 +432,12 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, about: key jailed }
             exp_annotations: { summary: "key jailed: its validator is jailed", runbook_url: docs/operating/alerts/InterlockJailed.md }
+      - { eval_time: 4m, alertname: InterlockJailNear, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: InterlockJailNear
+        exp_alerts:
+          - exp_labels: { severity: critical, about: key val }
+            exp_annotations: { summary: "key val: it has missed half of the blocks that its chain allows", runbook_url: docs/operating/alerts/InterlockJailNear.md }
       - { eval_time: 4m, alertname: InterlockMissingBlocks, exp_alerts: [] }
       - eval_time: 5m
         alertname: InterlockMissingBlocks

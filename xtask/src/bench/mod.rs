@@ -4,6 +4,7 @@
 
 mod chains;
 mod compare;
+mod events;
 mod failover;
 mod figures;
 mod gate;
@@ -40,6 +41,8 @@ pub(crate) enum Bench {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         options: Vec<String>,
     },
+    /// Disk, start, reports and backups with 400 days of events of 80 chains
+    Events(events::Options),
     /// How long a key does not sign after each fault, on the hosts of a simulated network. Needs root or user
     /// namespaces, and /dev/net/tun
     Failover(failover::Options),
@@ -84,6 +87,7 @@ pub(crate) fn run(what: &Bench) -> Outcome<()> {
         Bench::Chains(options) => chains::run(options),
         Bench::Compare { options } => compare::run(&as_str(options)),
         Bench::Ethereum { options } => single::run("ethereum", &as_str(options)),
+        Bench::Events(options) => events::run(options),
         Bench::Failover(options) => failover::run(options),
         Bench::Figures { options } => failover::as_root().unwrap_or_else(|| figures::run(&as_str(options))),
         Bench::Gate { write, votes_of } => failover::as_root()

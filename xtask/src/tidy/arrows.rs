@@ -91,7 +91,7 @@ const ARROWS: [Arrow; 38] = [
     arrow(LEASE, &[CORE, DOCUMENT, MESSAGES, GATE, DISK, CLIENT, PROTO, LEASE_ENGINE], &[]),
     arrow(LEASE_ENGINE, &[CORE, MESSAGES, GATE, DISK, HEALTH, HOST, CLIENT, PROTO, TELEMETRY], &[PRIVVAL]),
     // Not GATE, KEYSTORES or CLIENT: it reads what strangers send, so it must not sign or ask for approvals.
-    arrow(WITNESS, &[CORE, MESSAGES, PRIVVAL, PROTO, HTTP], &[]),
+    arrow(WITNESS, &[CORE, MESSAGES, PRIVVAL, PROTO, HTTP, DOCUMENT, HOST], &[]),
     // Not PERMIT and not SHARES: this crate must not create permits or sign.
     arrow(
         SIGNER,
@@ -146,15 +146,15 @@ const ARROWS: [Arrow; 38] = [
         TURMOIL,
         &[
             CORE, DISK, HOST, PROTO, STORE, NODE, CLIENT, SIGNER, HTTP, TLS, TOYCHAIN, CHECKER, CHAOS,
-            TESTKIT, MESSAGES, PRIVVAL, SHARES,
+            TESTKIT, MESSAGES, PRIVVAL, SHARES, HEALTH,
         ],
         &[],
     ),
     arrow(
         FUZZ,
         &[
-            CORE, MESSAGES, HISTORY, PRIVVAL, PROTO, STORE, DISK, NODE, SIGNER, TLS, SHARES, CLIENT, GATE,
-            KEYSTORES, WITNESS,
+            TOYCHAIN, CORE, MESSAGES, HISTORY, PRIVVAL, PROTO, STORE, DISK, NODE, SIGNER, TLS, SHARES,
+            CLIENT, GATE, KEYSTORES, WITNESS,
         ],
         &[],
     ),

@@ -22,7 +22,7 @@ const ORDERS: [Order; 2] = [
             &["cluster", "proposer", "restore"],
             &["failover"],
             &["divergence", "health", "leader_follows", "webhook"],
-            &["slow"],
+            &["slow", "trail"],
             &["service"],
             &["status_page"],
             &["http"],

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use interlock_privval::{BlockId, PartSetHeader, SignedMsgType, Timestamp, Vote};
 use interlock_testkit::files::key_sections;
 use interlock_testkit::json;
+use interlock_testkit::link::Link;
 use interlock_testkit::process::Process;
 use interlock_toychain::{Chain, ChainConfig, Rpc, SigningKey, VoteEvents};
 use serde::Serialize;
@@ -22,7 +23,7 @@ const BLOCK_TIME: Duration = Duration::from_secs(1);
 /// The votes of a block arrive in this many groups, spread over the block time.
 const GROUPS: u32 = 25;
 /// Connections open, and the witness reads earlier blocks.
-const WARM_UP: Duration = Duration::from_secs(15);
+pub(super) const WARM_UP: Duration = Duration::from_secs(15);
 /// The unit of processor times in `/proc`.
 const TICKS_PER_SECOND: f64 = 100.0;
 
@@ -37,7 +38,7 @@ pub(super) struct Options {
     /// Length of each of the two measurements
     #[arg(long, value_name = "S", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     seconds: u64,
-    /// The nodes send no votes of other validators, so this measures mostly the commits
+    /// The witness reads no live votes
     #[arg(long)]
     commits_only: bool,
 }
@@ -50,6 +51,8 @@ struct Usage {
     guard_nodes_percent: f64,
     /// For each chain. The signer works less if the machine cannot keep the pace.
     signed_blocks_per_second: f64,
+    /// Between the signer and one watched node.
+    kb_per_second: f64,
 }
 
 struct ToyChain {
@@ -57,6 +60,8 @@ struct ToyChain {
     chain: Chain,
     rpc: Arc<Rpc>,
     rpc_url: String,
+    /// Counts the traffic of the first chain.
+    link: Option<Link>,
     /// The sections of its key in the signer's configuration, without a witness.
     sections: String,
 }
@@ -73,6 +78,7 @@ pub(super) fn run(options: &Options, interlock: &Path, directory: &Path) -> Outc
         "added_guard_nodes_percent": round(with.guard_nodes_percent - without.guard_nodes_percent),
         "without_witness": without,
         "with_witness": with,
+        "real_nodes": super::node_cost::measure(interlock, &directory.join("real"), options.seconds)?,
     });
     println!("{result}");
     require(
@@ -89,8 +95,10 @@ fn measure(options: &Options, interlock: &Path, directory: &Path, has_witness: b
     let chains = chains.collect::<Outcome<Vec<_>>>()?;
     let sections = chains.iter().map(|toy| match has_witness {
         true => format!(
-            "{}rpc_address = {:?}\n[key.witness]\non_foreign = \"freeze\"\n",
-            toy.sections, toy.rpc_url
+            "{}rpc_address = {:?}\n[key.witness]\non_foreign = \"freeze\"\nlive_votes = {:?}\n",
+            toy.sections,
+            toy.rpc_url,
+            if options.commits_only { "none" } else { "all" }
         ),
         false => toy.sections.clone(),
     });
@@ -108,16 +116,17 @@ fn measure(options: &Options, interlock: &Path, directory: &Path, has_witness: b
     let usage = usage(options, &signer, &guard, &chains)?;
     signer.must_run()?;
     for toy in chains.iter().filter(|_| has_witness) {
-        toy.require_witness(&guard)?;
+        toy.require_witness(&guard, options)?;
     }
     Ok(usage)
 }
 
 fn usage(options: &Options, signer: &Process, guard: &Guard, chains: &[ToyChain]) -> Outcome<Usage> {
-    let counters = || -> Outcome<[f64; 3]> {
+    let counters = || -> Outcome<[f64; 4]> {
         let nodes = guard.nodes.iter().map(processor_seconds).sum::<Outcome<f64>>()?;
         let signed = chains.iter().map(|toy| toy.chain.report().signed).sum::<u64>();
-        Ok([processor_seconds(signer)?, nodes, signed as f64])
+        let bytes = chains.iter().flat_map(|toy| &toy.link).map(Link::bytes).sum::<u64>();
+        Ok([processor_seconds(signer)?, nodes, signed as f64, bytes as f64])
     };
     let before = counters()?;
     let began = Instant::now();
@@ -129,11 +138,12 @@ fn usage(options: &Options, signer: &Process, guard: &Guard, chains: &[ToyChain]
         signer_peak_mb: peak_mb(signer)?,
         guard_nodes_percent: 100.0 * per_second(1),
         signed_blocks_per_second: per_second(2) / chains.len() as f64,
+        kb_per_second: per_second(3) / 1e3,
     })
 }
 
 /// `utime` and `stime`, also of threads that have ended.
-fn processor_seconds(process: &Process) -> Outcome<f64> {
+pub(super) fn processor_seconds(process: &Process) -> Outcome<f64> {
     let stat = std::fs::read_to_string(format!("/proc/{}/stat", process.id()))?;
     let fields = stat.rsplit(") ").next().unwrap_or_default().split(' ');
     Ok(fields.skip(11).take(2).map(str::parse::<f64>).sum::<Result<f64, _>>()? / TICKS_PER_SECOND)
@@ -145,7 +155,9 @@ impl ToyChain {
         let key = SigningKey::from_bytes(&[index; 32]);
         let rpc = Rpc::new(&name, &key.verifying_key(), options.validators);
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let rpc_url = format!("http://{}", listener.local_addr()?);
+        let address = listener.local_addr()?;
+        let link = (index == 0).then(|| Link::to(address)).transpose()?;
+        let rpc_url = format!("http://{}", link.as_ref().map_or(address, Link::address));
         tokio::spawn(Arc::clone(&rpc).serve(listener));
         let mut config = ChainConfig::new(&name, key.verifying_key(), vec!["tcp://127.0.0.1:0".parse()?]);
         config.block_interval_ms = BLOCK_TIME.as_millis().try_into()?;
@@ -154,11 +166,11 @@ impl ToyChain {
         let store =
             guard.add_key(&name, &key, &format!("--chain-id {name} --never-signed --signer alpha"))?;
         let sections = key_sections((&name, &name), &store, (&name, &chain.addresses()[0].to_string()));
-        Ok(Self { name, chain, rpc, rpc_url, sections })
+        Ok(Self { name, chain, rpc, rpc_url, link, sections })
     }
 
     /// A witness that does not keep up would be cheap.
-    fn require_witness(&self, guard: &Guard) -> Outcome<()> {
+    fn require_witness(&self, guard: &Guard, options: &Options) -> Outcome<()> {
         let committed = self.chain.height().unsigned_abs();
         let shown = guard.show_key(&self.name)?;
         let newest = json::number(&shown, "/activity/chain/newest_height")?;
@@ -167,7 +179,9 @@ impl ToyChain {
             format!("the witness of {} is at {newest} of {committed}", self.name),
         )?;
         require(json::text(&shown, "/state")? == "active", format!("{} was frozen", self.name))?;
-        wait("a subscription to votes", || require(self.rpc.announce(VoteEvents::of(&[])) > 0, &self.name))
+        wait("a subscription to votes", || {
+            require(options.commits_only || self.rpc.announce(VoteEvents::of(&[])) > 0, &self.name)
+        })
     }
 }
 

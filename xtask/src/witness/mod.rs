@@ -1,6 +1,8 @@
 //! `cargo xtask witness`: measures the witness of the chain.
 
 mod cost;
+mod downtime;
+mod node_cost;
 mod runs;
 mod trial;
 mod verdict;
@@ -28,7 +30,7 @@ pub(crate) struct Options {
 enum Task {
     /// Copies of keys, outages and jailing on a Cosmos SDK chain that slashes; one JSON line for each run and scenario
     Runs(runs::Options),
-    /// Processor time and memory of the witness for many chains; one JSON line
+    /// Processor time, memory and traffic of the witness for many chains, and its load on a real node; one JSON line
     Cost(cost::Options),
 }
 

@@ -14,7 +14,7 @@ use super::world::World;
 use crate::{Outcome, go};
 
 /// Downtime is no race, so more runs would show nothing new.
-const DOWNTIME_RUNS_MAX: usize = 3;
+const DOWNTIME_RUNS_MAX: usize = 2;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Options {
@@ -52,7 +52,7 @@ pub(super) enum Scenario {
     Control,
     /// An outage and two failovers; the audit report must count like the chain
     Uptime,
-    /// The validator is offline until the chain jails it
+    /// The validator loses all blocks, or a quarter, until the chain jails it
     Downtime,
 }
 

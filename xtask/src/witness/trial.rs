@@ -17,6 +17,7 @@ use serde_json::Value;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
+use super::downtime::{self, Countdown};
 use super::runs::Scenario;
 use super::verdict::{Run, Uptime};
 use super::world::World;
@@ -48,6 +49,7 @@ pub(super) struct Trial<'w> {
     copy_started: Option<u64>,
     /// What `key show` said about the jail, while the witness still had a node to read.
     jailed: Option<String>,
+    countdown: Option<Countdown>,
 }
 
 /// A signer with its validator node.
@@ -73,6 +75,7 @@ impl<'w> Trial<'w> {
             seen: Vec::new(),
             copy_started: None,
             jailed: None,
+            countdown: None,
         };
         if world.scenario != Scenario::CopyFirst {
             trial.add_key("--never-signed")?;
@@ -98,7 +101,7 @@ impl<'w> Trial<'w> {
             Scenario::CopyFirst => self.add_key_beside_copy(),
             Scenario::CopyLater | Scenario::Control => self.start_copy(),
             Scenario::Uptime => self.outage_and_failovers(),
-            Scenario::Downtime => self.stay_offline(),
+            Scenario::Downtime => self.lose_blocks(),
         }
     }
 
@@ -170,14 +173,11 @@ impl<'w> Trial<'w> {
     }
 
     /// The validator node runs on, so the witness can read the chain without another node.
-    fn stay_offline(&mut self) -> Outcome<()> {
+    fn lose_blocks(&mut self) -> Outcome<()> {
         let _turn = self.world.turn(self.index);
         self.wait_for_vote()?;
-        self.world.guard.insist(&format!("key freeze {} --reason test", self.name))?;
-        wait("the jail", || {
-            let info = self.world.relay().signing_info(&self.address, self.world.height()?)?;
-            require(info.was_jailed, format!("{info:?}"))
-        })?;
+        let loss_percent = [100, 25][self.index % 2];
+        self.countdown = Some(downtime::lose_blocks(self.world, &self.name, &self.address, loss_percent)?);
         self.wait_for_report_of_jail()
     }
 
@@ -202,7 +202,10 @@ impl<'w> Trial<'w> {
             is_frozen: json::text(&shown, "/state")?.starts_with("frozen"),
             evidence: world.evidence_against(&self.address)?,
             jailed: self.jailed.take(),
-            uptime: (world.scenario == Scenario::Uptime).then(|| self.uptime(ended_at)).transpose()?,
+            countdown: self.countdown,
+            uptime: matches!(world.scenario, Scenario::Uptime | Scenario::Downtime)
+                .then(|| self.uptime(ended_at))
+                .transpose()?,
         })
     }
 
@@ -234,16 +237,22 @@ impl<'w> Trial<'w> {
         let signed = blocks("signed")?;
         let missed = blocks("missed")? + blocks("not_included")?;
         // The validator is in the set from the first block on. The chain counts a commit in the next block.
-        let last_height = signed + missed + blocks("unknown")?;
-        let counted = self.world.relay().signing_info(&self.address, last_height + 1)?;
-        require(counted.missed > 0, "the outage cost no block")?;
-        Ok(Uptime {
-            unreported: ended_at.saturating_sub(last_height),
-            signed,
-            missed,
-            chain_signed: counted.blocks - counted.missed,
-            chain_missed: counted.missed,
-        })
+        let jailed = blocks("jailed")?;
+        let last_height = signed + missed + jailed + blocks("not_in_set")? + blocks("unknown")?;
+        let [chain_signed, chain_missed, chain_jailed] = if self.countdown.is_some() {
+            let page = self
+                .world
+                .guard
+                .insist(&format!("audit report --from {}-01 --to {to} --format html", &to[..7]))?;
+            std::fs::write(crate::workspace_root().join("target/witness/report.html"), page)?;
+            downtime::count_commits(self.world, &self.address, last_height)?
+        } else {
+            let counted = self.world.relay().signing_info(&self.address, last_height + 1)?;
+            [counted.blocks - counted.missed, counted.missed, 0]
+        };
+        require(chain_missed > 0, "the outage cost no block")?;
+        let unreported = ended_at.saturating_sub(last_height);
+        Ok(Uptime { unreported, signed, missed, jailed, chain_signed, chain_missed, chain_jailed })
     }
 
     /// Adds the key, and starts its first signer.
@@ -261,7 +270,7 @@ impl<'w> Trial<'w> {
         let node = world.chain.node(&name, Signing::Remote)?;
         let mut keys = key_sections((&self.name, CHAIN_ID), &self.store, (&name, &node.signer_address));
         keys += &format!("rpc_address = \"http://{}\"\n", node.rpc.address());
-        if world.scenario == Scenario::Control {
+        if matches!(world.scenario, Scenario::Control | Scenario::Downtime) {
             keys += "\n[key.witness]\non_foreign = \"alarm\"\n";
         } else {
             keys += &format!("\n[key.witness]\non_foreign = \"freeze\"\nwait_blocks = {WAIT_BLOCKS}\n");

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::downtime::Countdown;
 use super::runs::Scenario;
 
 /// A commit is final one block later, and the witness asks once a second.
@@ -26,6 +27,7 @@ pub(super) struct Run {
     pub(super) evidence: Option<u64>,
     /// How Interlock reports the jail.
     pub(super) jailed: Option<String>,
+    pub(super) countdown: Option<Countdown>,
     pub(super) uptime: Option<Uptime>,
 }
 
@@ -36,8 +38,10 @@ pub(super) struct Uptime {
     pub(super) unreported: u64,
     pub(super) signed: u64,
     pub(super) missed: u64,
+    pub(super) jailed: u64,
     pub(super) chain_signed: u64,
     pub(super) chain_missed: u64,
+    pub(super) chain_jailed: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -64,7 +68,9 @@ impl Run {
     /// Evidence after a later copy is no problem: that is a race, and the summary counts it.
     fn problem(&self, own_node_only: bool) -> Option<&'static str> {
         let names = |reason: &str| self.jailed.as_ref().is_some_and(|text| text.contains(reason));
-        let is_equal = |it: Uptime| it.signed == it.chain_signed && it.missed == it.chain_missed;
+        let is_equal = |it: Uptime| {
+            it.signed == it.chain_signed && it.missed == it.chain_missed && it.jailed == it.chain_jailed
+        };
         let is_in_time = self.blocks_until_stop().is_some_and(|blocks| blocks <= 1 || own_node_only);
         let checks: &[(bool, &str)] = match self.scenario {
             Scenario::CopyFirst => &[
@@ -87,7 +93,18 @@ impl Run {
                 (!self.is_frozen, "the key was frozen without a copy"),
                 (self.evidence.is_none(), "the validator was slashed"),
             ],
-            Scenario::Downtime => &[(names("downtime"), "the jail for downtime was not reported")],
+            Scenario::Downtime => &[
+                (names("downtime"), "the jail for downtime was not reported"),
+                (self.countdown.is_some_and(Countdown::was_in_time), "the warning of the jail came too late"),
+                (
+                    self.countdown.is_some_and(Countdown::agrees),
+                    "the blocks that are left differ from the chain",
+                ),
+                (
+                    self.uptime.is_some_and(|it| it.jailed > 0 && is_equal(it)),
+                    "the report differs from the chain",
+                ),
+            ],
         };
         checks.iter().find(|(holds, _)| !holds).map(|(_, problem)| *problem)
     }
@@ -133,6 +150,7 @@ mod tests {
             is_frozen: false,
             evidence: None,
             jailed: None,
+            countdown: None,
             uptime: None,
         }
     }

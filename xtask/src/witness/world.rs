@@ -13,8 +13,6 @@ use super::verdict::Run;
 use crate::Outcome;
 use crate::guard::{Guard, Timing, require, wait};
 
-/// A validator that is offline is jailed after half of these blocks.
-const SHORT_WINDOW: u64 = 16;
 /// Longer than any run, so the chain's counter has every missed block.
 const LONG_WINDOW: u64 = 10_000;
 /// Evidence needs some blocks to reach a proposer.
@@ -50,7 +48,11 @@ impl<'a> World<'a> {
         let guard = Guard::start(interlock, &directory.join("guard"), Timing::Patient)?;
         let settings = Settings {
             timeout_commit: Duration::from_millis(options.commit_ms),
-            signed_blocks_window: if scenario == Scenario::Downtime { SHORT_WINDOW } else { LONG_WINDOW },
+            signed_blocks_window: if scenario == Scenario::Downtime {
+                super::downtime::WINDOW
+            } else {
+                LONG_WINDOW
+            },
         };
         let chain = StakeChain::start(genesis, &directory.join("nodes"), settings)?;
         // The chain halts if a third of the validators is offline.

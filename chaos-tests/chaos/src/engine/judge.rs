@@ -40,6 +40,7 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     life(outcome, seen, &mut violations);
     let facts = health::Facts {
         looks: &seen.observed.looks,
+        messages: seen.observed.messages.as_deref(),
         planned: &seen.observed.planned,
         faults: &outcome.faults,
         keys: &outcome.keys,

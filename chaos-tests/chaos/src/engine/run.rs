@@ -39,6 +39,7 @@ pub(super) struct Observed {
     pub(super) planned: Vec<Scheduled>,
     pub(super) faults: Vec<FaultRecord>,
     pub(super) looks: Vec<Look>,
+    pub(super) messages: Option<Vec<health::Message>>,
     pub(super) healed: Instant,
     pub(super) life: life::Life,
     pub(super) rtt: Option<Duration>,
@@ -141,8 +142,21 @@ fn observe(
         looks.push(last);
         (faults, looks, healed, life, rtt.ok().map(|rtt| rtt.median()))
     });
+    let messages = health::wait_for_ends(world, Instant::now() + health::promised(&scenario.load));
     let unseen_keys = witness::unseen_keys(world);
-    Observed { planned, faults, looks, healed, life, rtt, not_possible, program, supervisor, unseen_keys }
+    Observed {
+        planned,
+        faults,
+        looks,
+        messages,
+        healed,
+        life,
+        rtt,
+        not_possible,
+        program,
+        supervisor,
+        unseen_keys,
+    }
 }
 
 /// Stops the supervisor at the end of its scope, which waits for it. This also works if code in the scope panics.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Shown;
+use crate::outcome::FaultRecord;
 use crate::scenario::{DiskTrouble, Fault, Shape, Target};
 
 /// A disk hangs if each sync takes this long.
@@ -58,6 +59,12 @@ pub(super) struct Expected {
 impl Expected {
     fn new(about: String, kinds: &'static [&'static str]) -> Self {
         Self { about, kinds, text: "" }
+    }
+
+    /// The violation if a place does not show it.
+    pub(super) fn missing(&self, place: &str, fault: &FaultRecord) -> String {
+        let problem = format!("{}: {} {}", self.about, self.kinds.join(" or "), self.text);
+        format!("{place} did not name fault {} ({}) in time: {}", fault.number, fault.what, problem.trim())
     }
 
     pub(super) fn accepts(&self, problem: &Shown) -> bool {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::expected::{Expected, JudgedKey, expected};
+use super::messages::{self, Message};
 use super::{Look, PLACES, Shown};
 use crate::outcome::{FaultRecord, HealthRecord, KeyOutcome, Promise, Violation};
 use crate::scenario::LoadPlan;
@@ -10,6 +11,8 @@ use crate::schedule::Scheduled;
 
 pub(crate) struct Facts<'a> {
     pub(crate) looks: &'a [Look],
+    /// `None`: the scenario has no webhook.
+    pub(crate) messages: Option<&'a [Message]>,
     pub(crate) planned: &'a [Scheduled],
     pub(crate) faults: &'a [FaultRecord],
     pub(crate) keys: &'a [KeyOutcome],
@@ -46,33 +49,23 @@ pub(crate) fn judge(facts: &Facts<'_>, violations: &mut Vec<Violation>) -> Vec<H
             }
         }
     }
-    let is_quiet = |at_ms: u64| {
-        at_ms >= promised_ms && facts.spans().all(|(_, from, to)| at_ms < from || at_ms >= to + promised_ms)
-    };
-    if let Some(look) = facts.looks.iter().find(|look| is_quiet(look.at_ms) && !look.is_well()) {
+    for text in facts.messages.iter().flat_map(|sent| messages::judge(sent, facts)) {
+        add(None, text);
+    }
+    if let Some(look) = facts.looks.iter().find(|look| facts.is_quiet(look.at_ms) && !look.is_well()) {
         let text = look.problems().next().map_or_else(|| "no answer".to_owned(), Shown::line);
         add(None, format!("there was no fault at {} ms, but not all was well: {text}", look.at_ms));
     }
     let record = |(fault, from_ms, to_ms): (&FaultRecord, u64, u64)| {
-        let planned = facts.planned.iter().find(|planned| planned.number == fault.number);
-        let expected =
-            planned.map_or_else(Vec::new, |planned| expected(&planned.fault, &fault.what, facts.judged_keys));
+        let expected = facts.expected(fault);
         let until_ms = to_ms.min(from_ms + promised_ms);
-        // Another fault can hide this one. Without a leader, for example, nothing is known about signers.
-        let is_alone = facts.spans().filter(|(_, from, to)| *from < to_ms && *to > from_ms).count() == 1;
-        let is_judged = is_alone && to_ms >= from_ms + promised_ms;
+        let is_judged = facts.is_alone(from_ms, to_ms) && to_ms >= from_ms + promised_ms;
         let mut named = Vec::new();
         for expected in &expected {
             let shown = facts.first_shown(from_ms, until_ms, |problem| expected.accepts(problem));
             let missing = shown.as_ref().err().copied().or_else(|| facts.dropped_by(until_ms, expected));
             if let Some(place) = missing.filter(|_| is_judged) {
-                let Expected { about, kinds, text } = expected;
-                let problem = format!("{about}: {} {text}", kinds.join(" or "));
-                let (number, what) = (fault.number, &fault.what);
-                add(
-                    None,
-                    format!("{place} did not name fault {number} ({what}) in time: {}", problem.trim()),
-                );
+                add(None, expected.missing(place, fault));
             }
             named.extend(shown);
         }
@@ -95,8 +88,23 @@ pub(crate) fn judge(facts: &Facts<'_>, violations: &mut Vec<Violation>) -> Vec<H
 
 impl Facts<'_> {
     /// The faults that happened, each with its start and its end.
-    fn spans(&self) -> impl Iterator<Item = (&FaultRecord, u64, u64)> {
+    pub(super) fn spans(&self) -> impl Iterator<Item = (&FaultRecord, u64, u64)> {
         self.faults.iter().filter_map(|fault| Some((fault, fault.from_ms?, fault.to_ms?)))
+    }
+
+    pub(super) fn is_quiet(&self, at_ms: u64) -> bool {
+        at_ms >= self.promised_ms
+            && self.spans().all(|(_, from, to)| at_ms < from || at_ms >= to + self.promised_ms)
+    }
+
+    /// Another fault can hide this one. Without a leader, for example, nothing is known about signers.
+    pub(super) fn is_alone(&self, from_ms: u64, to_ms: u64) -> bool {
+        self.spans().filter(|(_, from, to)| *from < to_ms && *to > from_ms).count() == 1
+    }
+
+    pub(super) fn expected(&self, fault: &FaultRecord) -> Vec<Expected> {
+        let planned = self.planned.iter().find(|planned| planned.number == fault.number);
+        planned.map_or_else(Vec::new, |planned| expected(&planned.fault, &fault.what, self.judged_keys))
     }
 
     /// A place whose last answer until this time lacks the problem. A problem that appears only briefly pages no one.
@@ -129,7 +137,7 @@ impl Facts<'_> {
 }
 
 impl Shown {
-    fn line(&self) -> String {
+    pub(super) fn line(&self) -> String {
         format!("{}: {}", self.about, self.text)
     }
 }

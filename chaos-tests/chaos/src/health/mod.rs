@@ -2,13 +2,17 @@
 
 mod expected;
 mod judge;
+mod messages;
+mod receiver;
 #[cfg(test)]
 mod tests;
 mod watch;
 
 pub(crate) use expected::{JudgedKey, KeyKind, KeySigner};
 pub(crate) use judge::{Facts, judge, promised};
-pub(crate) use watch::{wait_until_well, watch};
+pub(crate) use messages::Message;
+pub(crate) use receiver::Receiver;
+pub(crate) use watch::{wait_for_ends, wait_until_well, watch};
 
 /// One problem, as the product shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]

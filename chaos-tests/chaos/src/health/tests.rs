@@ -4,13 +4,19 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::expected::expected;
-use super::{Facts, JudgedKey, KeyKind, KeySigner, Look, Shown, judge};
+use super::{Facts, JudgedKey, KeyKind, KeySigner, Look, Message, Shown, judge};
 use crate::outcome::{FaultRecord, Gap, HealthRecord, KeyOutcome};
 use crate::scenario::{Fault, Target};
 use crate::schedule::Scheduled;
 
-/// Guard node 2 is dead from second 40 to second 80. The first `places` show this problem in these seconds.
-fn run(about: &str, seconds: &Range<u64>, places: usize, gaps: Vec<Gap>) -> (Vec<HealthRecord>, Vec<String>) {
+/// Guard node 2 is dead from second 40 to second 90. The first `places` show this problem in these seconds.
+fn run(
+    about: &str,
+    seconds: &Range<u64>,
+    places: usize,
+    gaps: Vec<Gap>,
+    messages: Option<&[Message]>,
+) -> (Vec<HealthRecord>, Vec<String>) {
     let problem = Shown { kind: "node_down".into(), about: about.into(), text: "dead".into() };
     let look = |second: u64| Look {
         at_ms: second * 1_000,
@@ -25,12 +31,13 @@ fn run(about: &str, seconds: &Range<u64>, places: usize, gaps: Vec<Gap>) -> (Vec
         what: "kill -9: guard-2".into(),
         planned_ms: 40_000,
         from_ms: Some(40_000),
-        to_ms: Some(80_000),
+        to_ms: Some(90_000),
         remark: None,
         failed: false,
     };
     let facts = Facts {
         looks: &(0..200).map(look).collect::<Vec<_>>(),
+        messages,
         planned: &[Scheduled { number: 1, at, lasts: at, fault, draw: 0 }],
         faults: &[happened],
         keys: &[KeyOutcome { gaps, ..KeyOutcome::default() }],
@@ -46,22 +53,22 @@ fn run(about: &str, seconds: &Range<u64>, places: usize, gaps: Vec<Gap>) -> (Vec
 fn a_fault_that_is_named_in_time_is_in_the_table() {
     let text = Some("guard node 2: dead".to_owned());
     let record = HealthRecord { fault: 1, reported_after_ms: Some(5_000), text, well_after_ms: Some(2_000) };
-    assert_eq!(run("guard node 2", &(45..82), 3, Vec::new()), (vec![record], Vec::new()));
+    assert_eq!(run("guard node 2", &(45..92), 3, Vec::new(), None), (vec![record], Vec::new()));
 }
 
 #[test]
 fn each_broken_promise_is_a_violation() {
     let outage = Gap { from_ms: 120_000, to_ms: 160_000 };
     for (about, seconds, places, gaps, expected) in [
-        ("guard node 2", 71..82, 3, vec![], "interlock status did not name fault 1"),
+        ("guard node 2", 71..92, 3, vec![], "interlock status did not name fault 1"),
         ("guard node 2", 45..60, 3, vec![], "interlock status did not name fault 1"),
-        ("guard node 3", 45..82, 3, vec![], "interlock status did not name fault 1"),
-        ("guard node 2", 45..82, 2, vec![], "the metrics did not name fault 1"),
-        ("guard node 2", 45..111, 3, vec![], "there was no fault at 110000 ms"),
-        ("guard node 2", 39..82, 3, vec![], "there was no fault at 39000 ms"),
-        ("guard node 2", 45..82, 3, vec![outage], "no signature after 120000 ms"),
+        ("guard node 3", 45..92, 3, vec![], "interlock status did not name fault 1"),
+        ("guard node 2", 45..92, 2, vec![], "the metrics did not name fault 1"),
+        ("guard node 2", 45..121, 3, vec![], "there was no fault at 120000 ms"),
+        ("guard node 2", 39..92, 3, vec![], "there was no fault at 39000 ms"),
+        ("guard node 2", 45..92, 3, vec![outage], "no signature after 120000 ms"),
     ] {
-        let (_, violations) = run(about, &seconds, places, gaps);
+        let (_, violations) = run(about, &seconds, places, gaps, None);
         assert!(violations.len() == 1 && violations[0].starts_with(expected), "{expected}: {violations:?}");
     }
 }
@@ -86,4 +93,30 @@ fn a_lost_signer_is_named_with_its_effect_on_each_of_its_keys() {
         |text: &str| Shown { kind: "shares_missing".into(), about: "key split".into(), text: text.into() };
     assert!(found[0].accepts(&shown("2 of 3 shares answer, so one more failure stops the key")));
     assert!(!found[0].accepts(&shown("1 of 3 shares answer")));
+}
+
+#[test]
+fn the_webhook_must_send_one_start_in_time_and_one_end() {
+    for (sent, expected) in [
+        (&[(65, "warning"), (70, "alarm"), (92, "alarm_over")][..], None),
+        (&[], Some("did not name fault 1")),
+        (&[(86, "warning"), (92, "warning_over")], Some("did not name fault 1")),
+        (&[(65, "warning"), (70, "warning_over")], Some("did not name fault 1")),
+        (&[(65, "warning")], Some("no end")),
+        (&[(65, "warning"), (70, "warning"), (92, "warning_over")], Some("a second start")),
+        (&[(65, "warning"), (92, "warning_over"), (93, "warning_over")], Some("an end without a start")),
+        (&[(35, "warning"), (92, "warning_over")], Some("a start without a fault")),
+    ] {
+        let problem = Shown { kind: "node_down".into(), about: "guard node 2".into(), text: "dead".into() };
+        let message = |&(second, kind): &(u64, &str)| Message {
+            at_ms: second * 1_000,
+            kind: kind.into(),
+            problem: problem.clone(),
+        };
+        let messages: Vec<_> = sent.iter().map(message).collect();
+
+        let (_, violations) = run("guard node 2", &(45..92), 3, Vec::new(), Some(&messages));
+        assert_eq!(violations.len(), expected.iter().len(), "{sent:?}: {violations:?}");
+        assert!(expected.is_none_or(|text| violations[0].contains(text)), "{sent:?}: {violations:?}");
+    }
 }

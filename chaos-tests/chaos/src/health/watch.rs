@@ -6,6 +6,7 @@ use interlock_testkit::http;
 use interlock_testkit::process::RunError;
 use serde_json::Value;
 
+use super::messages::{Message, open};
 use super::{Look, Shown};
 use crate::error::ChaosError;
 use crate::world::{Supervisor, World};
@@ -32,6 +33,19 @@ pub(crate) fn wait_until_well(world: &World, deadline: Instant) -> Look {
             return look;
         }
         std::thread::sleep(LOOK_EVERY / 8);
+    }
+}
+
+/// Returns the messages of the webhook when each start has its end, or after the deadline.
+pub(crate) fn wait_for_ends(world: &World, deadline: Instant) -> Option<Vec<Message>> {
+    let receiver = world.receiver.as_ref()?;
+    loop {
+        // A new leader sends its first sign of life within this time.
+        std::thread::sleep(3 * LOOK_EVERY);
+        let messages = receiver.messages(world);
+        if Instant::now() >= deadline || open(&messages).is_empty() {
+            return Some(messages);
+        }
     }
 }
 
@@ -72,7 +86,7 @@ fn look(world: &World) -> Look {
     Look { at_ms: world.now_ms(), shown }
 }
 
-fn no_leader() -> Shown {
+pub(super) fn no_leader() -> Shown {
     Shown { kind: "no_leader".to_owned(), about: "guard cluster".to_owned(), text: "no answer".to_owned() }
 }
 

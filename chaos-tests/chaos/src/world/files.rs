@@ -1,5 +1,6 @@
 //! The configurations of a world: its timing, its spare nodes and its keys.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -42,6 +43,8 @@ pub(crate) struct Files {
     founders: usize,
     /// The sections `[failover]` and `[timing]` of the guard nodes.
     settings: String,
+    /// Their sections `[[webhook]]`, by node ID.
+    pub(super) webhooks: BTreeMap<u64, String>,
 }
 
 impl Deref for Files {
@@ -73,7 +76,7 @@ impl Files {
              election_timeout_max_ms = {most}\n"
         );
         let settings = if scenario.cluster.default_settings { String::new() } else { settings };
-        Ok(Self { cluster, members, founders, settings })
+        Ok(Self { cluster, members, founders, settings, webhooks: BTreeMap::new() })
     }
 
     pub(crate) fn members(&self) -> &[Member] {
@@ -108,7 +111,8 @@ impl Files {
         data: &Path,
         founders: &[Member],
     ) -> Result<PathBuf, FilesError> {
-        self.write_node(&member, data, founders, &self.settings)
+        let webhooks = self.webhooks.get(&member.id).map_or("", String::as_str);
+        self.write_node(&member, data, founders, &format!("{}{webhooks}", self.settings))
     }
 
     /// The configuration of a process of signer `name`. The process is called `process`, and its state is in `state`.

@@ -26,7 +26,7 @@ use std::time::{Duration, Instant};
 use interlock_testkit::lab::{Lab, LineSettings};
 
 use crate::error::ChaosError;
-use crate::health::{JudgedKey, KeyKind, KeySigner};
+use crate::health::{JudgedKey, KeyKind, KeySigner, Receiver};
 use crate::load::{Answers, Chain, ChainClock, Validator};
 use crate::scenario::Scenario;
 
@@ -58,6 +58,8 @@ pub(crate) struct World {
     pub(crate) unchecked_keys: Vec<String>,
     pub(crate) answers: Arc<Answers>,
     pub(crate) files: files::Files,
+    /// Only with every kind of key.
+    pub(crate) receiver: Option<Receiver>,
     pub(crate) net: net::Net,
     pub(crate) founders: usize,
     spares_used: AtomicUsize,

@@ -18,6 +18,7 @@ use super::station::Station;
 use super::{Ethereum, PlacedValidator, World, WorldPlan, claims, ethereum, more_kinds, programs, unix_ms};
 use crate::disk::Disk;
 use crate::error::ChaosError;
+use crate::health::Receiver;
 use crate::load::{Answers, Chain, ChainPlan};
 use crate::scenario::Scenario;
 
@@ -39,7 +40,13 @@ pub(super) fn start(
     }
     let founders = scenario.cluster.nodes;
     let members = members(&lab, founders + scenario.cluster.spares)?;
-    let files = Files::create(program, home, members, founders, scenario)?;
+    let mut files = Files::create(program, home, members, founders, scenario)?;
+    let receiver = scenario.load.every_kind.then(Receiver::default);
+    if let Some(receiver) = &receiver {
+        for (id, index) in (1..).zip(0..files.members().len()) {
+            files.webhooks.insert(id, lab.host(&node_host(index))?.within(|| receiver.listen())?);
+        }
+    }
     let mut world = World {
         validators: Vec::new(),
         nodes: Vec::new(),
@@ -51,6 +58,7 @@ pub(super) fn start(
         unchecked_keys: Vec::new(),
         answers: Arc::new(Answers::default()),
         files,
+        receiver,
         net: Net::new(plan),
         founders,
         spares_used: AtomicUsize::new(0),

@@ -38,11 +38,11 @@ fn no_promise_breaks_under_faults_of_ethereum_signers() {
 
 /// The run itself checks the reports. This test also checks that every fault happened, and was over before the next.
 #[test]
-#[ignore = "needs 15 minutes"]
+#[ignore = "needs 19 minutes"]
 fn each_lasting_fault_is_named_in_time() {
     in_own_namespaces(|| {
         // With this seed, faults hit the hosts of the Tezos key and the agents, and the disk of the third share.
-        let outcome = good_run("health", 900, 12);
+        let outcome = good_run("health", 1110, 12);
         let is_complete =
             |record: &&HealthRecord| record.reported_after_ms.and(record.well_after_ms).is_some();
         let reported = outcome.health.iter().filter(is_complete).count();

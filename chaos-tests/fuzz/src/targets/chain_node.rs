@@ -66,7 +66,11 @@ fn report_after(time: Duration, wait_blocks: usize, answers: Answers) -> ChainRe
     };
     answers.serve(async |url| {
         let notes = watch::Sender::new(Notes::new(1, wait_blocks));
-        let _followers = interlock_witness::watch(subject, vec![("node".to_owned(), url)], &notes);
+        let _followers = interlock_witness::watch(
+            subject,
+            vec![interlock_witness::Node { address: url, ..Default::default() }],
+            &notes,
+        );
         tokio::time::sleep(time).await;
         notes.send_replace(Notes::new(1, 0)).report(true)
     })

@@ -78,7 +78,7 @@ pub(crate) fn member(id: u64) -> Member {
     Member { id, peer_address: peer_address(id), client_address: client_address(id) }
 }
 
-fn config(plan: &Plan, id: u64, authority: &Authority, member: Vec<Member>) -> NodeConfig {
+pub(crate) fn config(plan: &Plan, id: u64, authority: &Authority, member: Vec<Member>) -> NodeConfig {
     let everywhere = |port| SocketAddr::from(([0, 0, 0, 0], port));
     NodeConfig {
         node_id: id,
@@ -107,7 +107,7 @@ fn config(plan: &Plan, id: u64, authority: &Authority, member: Vec<Member>) -> N
         leader_follows: LeaderFollows::default(),
         metrics: Metrics::default(),
         limits: Limits::default(),
-        webhook: None,
+        webhook: Vec::new(),
     }
 }
 

@@ -13,11 +13,14 @@ pub(crate) enum AuditCommand {
     Verify {
         #[command(flatten)]
         source: AuditSourceArgs,
+        /// Check this file of `audit export`; no node is asked
+        #[arg(long, value_name = "FILE", conflicts_with_all = ["node", "data_dir"])]
+        file: Option<PathBuf>,
         #[command(flatten)]
         output: OutputFormat,
     },
     /// Write all records that are kept, oldest first, one line of JSON each
-    Export(AuditSourceArgs),
+    Export(AuditExportArgs),
     /// Write the uptime and what happened in a period, for a customer or an audit
     Report(AuditReportArgs),
 }
@@ -57,9 +60,24 @@ pub(crate) struct AuditSourceArgs {
 }
 
 #[derive(Debug, Args)]
+pub(crate) struct AuditExportArgs {
+    #[command(flatten)]
+    pub(crate) source: AuditSourceArgs,
+    /// Export the event trail, which has all that a report needs, and no approvals
+    #[arg(long)]
+    pub(crate) events: bool,
+    /// Write to this file, and continue after its last line
+    #[arg(long, value_name = "FILE")]
+    pub(crate) append: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
 pub(crate) struct AuditReportArgs {
     #[command(flatten)]
     pub(crate) source: AuditSourceArgs,
+    /// Read this file of `audit export`; no node is asked
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["node", "data_dir"])]
+    pub(crate) file: Option<PathBuf>,
     /// Start of the period: a date, or a time such as 2026-12-31T18:00:00Z
     #[arg(long, value_name = "TIME", required_unless_present = "month")]
     pub(crate) from: Option<String>,

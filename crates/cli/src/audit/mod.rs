@@ -1,21 +1,30 @@
 //! `interlock audit`: the requests to the cluster and their results, as one node recorded them.
 
 pub(crate) mod args;
+mod export;
+mod export_file;
 mod report;
 pub(crate) mod source;
+mod trail;
+
+pub(crate) use export::note_export;
 
 use crate::error::{CliError, codes};
 use crate::operator::{connect, read_key};
 use crate::output::{self, OutputFormat, table};
 use args::{AuditCommand, AuditSourceArgs, AuditTailArgs};
+use export_file::Line;
 use interlock_client::OperatorClient;
+use interlock_core::events::Link;
 use interlock_core::{KeyId, LogPosition};
 use interlock_node::{ChainCheck, ChainReport};
 use interlock_proto::v1;
 use serde::Serialize;
 use source::{BEGINNING, Source};
-use std::time::Duration;
+use std::path::Path;
+use std::time::{Duration, SystemTime};
 use time::OffsetDateTime;
+use trail::{Holes, PageError, Trail};
 
 /// Pause between two requests for new records.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(300);
@@ -25,7 +34,7 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(300);
 struct RecordView {
     log_index: u64,
     item: u32,
-    /// When the node that answers applied it, by its own clock, in ms since 1970.
+    /// In ms since 1970.
     applied_at_ms: Option<u64>,
     key_id: String,
     rule: u32,
@@ -53,6 +62,51 @@ struct VerifyView {
     gaps: Vec<[String; 2]>,
     gap_count: u64,
     holds: bool,
+    events: EventsView,
+}
+
+/// The result of a check of the event trail.
+#[derive(Debug, Default, Serialize)]
+struct EventsView {
+    count: u64,
+    /// The number of the last event, and the digest after it.
+    last: u64,
+    chain: Option<String>,
+    gaps: Vec<String>,
+}
+
+impl EventsView {
+    fn add(&mut self, link: Link) {
+        self.count += 1;
+        (self.last, self.chain) = (link.number, Some(link.chain.to_string()));
+    }
+
+    /// Returns the damage.
+    async fn check(&mut self, source: &mut Source) -> Result<Vec<String>, CliError> {
+        let Some(trail) = Trail::open(source).await? else { return Ok(Vec::new()) };
+        let mut holes = Holes::default();
+        for (index, _) in trail.view.outline.labels() {
+            match trail.own_page(index).await {
+                Ok(events) => events.into_iter().for_each(|(link, _)| self.add(link)),
+                Err(error) => holes.add(&trail.view.outline, index, error),
+            }
+        }
+        self.gaps = [PageError::Absent, PageError::Damaged].map(|error| holes.texts(error)).concat();
+        Ok(holes.texts(PageError::Damaged))
+    }
+}
+
+impl std::fmt::Display for EventsView {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Some(chain) = &self.chain {
+            writeln!(f, "{} events; digest after number {}: {chain}", self.count, self.last)?;
+        }
+        self.gaps.iter().try_for_each(|gap| writeln!(f, "gap: {gap}"))
+    }
+}
+
+fn now_ms() -> u64 {
+    interlock_proto::millis(SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default())
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -64,8 +118,8 @@ struct PlaceView {
 pub(crate) async fn run(command: &AuditCommand) -> Result<(), CliError> {
     match command {
         AuditCommand::Tail(args) => tail(args).await,
-        AuditCommand::Verify { source, output } => verify(source, *output).await,
-        AuditCommand::Export(args) => export(args).await,
+        AuditCommand::Verify { source, file, output } => verify(source, file.as_deref(), *output).await,
+        AuditCommand::Export(args) => export::run(args).await,
         AuditCommand::Report(args) => report::run(args).await,
     }
 }
@@ -129,20 +183,34 @@ fn show(format: OutputFormat, records: Vec<v1::AuditRecord>, with_header: bool) 
     }
 }
 
-async fn export(args: &AuditSourceArgs) -> Result<(), CliError> {
-    let mut source = Source::open(args)?;
-    require_undamaged(&source.read_all(|page| show(OutputFormat::Json, page.records, false)).await?)
-}
+async fn verify(args: &AuditSourceArgs, file: Option<&Path>, format: OutputFormat) -> Result<(), CliError> {
+    let (mut check, mut events) = (ChainCheck::default(), EventsView::default());
+    let (mut node, mut damage) = (None, Vec::new());
+    if let Some(file) = file {
+        export_file::read(file, |line, is_after_gap| {
+            events.gaps.extend(
+                is_after_gap.then(|| format!("events after number {} are not in this file", events.last)),
+            );
+            match line {
+                Line::Record(stored) => check.add(&stored),
+                Line::Event { after, .. } => events.add(after),
+                Line::Checkpoint(_) => {}
+            }
+        })?;
+    } else {
+        let mut source = Source::open(args)?;
+        let reading = source.read_all(|page| {
+            page.stored.iter().for_each(|stored| check.add(stored));
+            Ok(())
+        });
+        damage = reading.await?;
+        damage.extend(events.check(&mut source).await?);
+        node = source.node_id();
+    }
 
-async fn verify(args: &AuditSourceArgs, format: OutputFormat) -> Result<(), CliError> {
-    let (mut source, mut check) = (Source::open(args)?, ChainCheck::default());
-    let damage = source.read_all(|page| {
-        page.stored.iter().for_each(|stored| check.add(stored));
-        Ok(())
-    });
-    let damage = damage.await?;
     let report = check.finish();
-    output::show(format, &VerifyView::read(source.node_id(), &report), render_verified)?;
+    let render = |view: &VerifyView| view.events.to_string() + &render_verified(view);
+    output::show(format, &VerifyView { events, ..VerifyView::read(node, &report) }, render)?;
     if let Some(first) = report.breaks.first() {
         let problem = format!(
             "at {} the chain is {}, but the previous record gives {} ({} such places)",
@@ -195,6 +263,7 @@ impl VerifyView {
             gaps: report.gaps.iter().map(|gap| [gap.after.to_string(), gap.before.to_string()]).collect(),
             gap_count: report.gap_count,
             holds: report.holds(),
+            events: EventsView::default(),
         }
     }
 }
@@ -228,7 +297,7 @@ pub(crate) fn time_of(ms: u64) -> String {
 
 fn render_verified(view: &VerifyView) -> String {
     let (Some(first), Some(last), Some(chain)) = (&view.first, &view.last, &view.chain) else {
-        return "no records are kept\n".to_owned();
+        return if view.events.count > 0 { String::new() } else { "no records are kept\n".to_owned() };
     };
     let from = view.node.map_or_else(String::new, |id| format!("node {id}: "));
     let mut text = format!("{from}{} records from {first} to {last}\nchain {chain}\n", view.records);

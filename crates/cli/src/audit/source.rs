@@ -5,8 +5,11 @@ use crate::error::{CliError, codes};
 use crate::operator::connect;
 use interlock_client::OperatorClient;
 use interlock_core::{KeyId, LogPosition};
-use interlock_node::{AuditReader, StoredRecord, audit_record_to_wire, stored_record_from_wire};
+use interlock_disk::RealDisk;
+use interlock_node::{AuditReader, EventPages, StoredRecord, stored_record_from_wire, stored_record_to_wire};
 use interlock_proto::v1;
+use std::ops::Range;
+use std::sync::Arc;
 
 /// Records in one request.
 const PAGE_RECORDS: u32 = 1000;
@@ -25,10 +28,10 @@ pub(crate) struct Page {
 
 pub(crate) enum Source {
     Node { client: OperatorClient, id: Option<u64> },
-    Directory(AuditReader),
+    Directory(AuditReader, Arc<EventPages>),
 }
 
-fn unreadable(error: impl std::fmt::Display) -> CliError {
+pub(super) fn unreadable(error: impl std::fmt::Display) -> CliError {
     CliError::new(&codes::AUDIT_UNREADABLE, format!("cannot read the audit trail: {error}"))
 }
 
@@ -38,26 +41,36 @@ impl Source {
             let client = connect(&args.operator)?;
             return Ok(Self::Node { client, id: args.node });
         };
-        interlock_node::open_audit(directory).map(Self::Directory).map_err(unreadable)
+        let pages = Arc::new(EventPages::new(Arc::new(RealDisk), directory));
+        Ok(Self::Directory(interlock_node::open_audit(directory).map_err(unreadable)?, pages))
     }
 
     /// The node that answers. `None`: no node has answered yet, or the source is a directory.
     pub(crate) fn node_id(&self) -> Option<u64> {
         match self {
             Self::Node { id, .. } => *id,
-            Self::Directory(_) => None,
+            Self::Directory(..) => None,
         }
     }
 
     /// Gives each page to `take`, in order. Returns the damage that was found.
     pub(crate) async fn read_all(
         &mut self,
+        take: impl FnMut(Page) -> Result<(), CliError>,
+    ) -> Result<Vec<String>, CliError> {
+        self.read(0..u64::MAX, take).await
+    }
+
+    /// The same for some log indexes. The last page reaches beyond them, if the trail does.
+    pub(crate) async fn read(
+        &mut self,
+        indexes: Range<u64>,
         mut take: impl FnMut(Page) -> Result<(), CliError>,
     ) -> Result<Vec<String>, CliError> {
-        let (mut next, mut damage) = (Some(BEGINNING), Vec::new());
+        let (mut next, mut damage) = (Some(LogPosition { log_index: indexes.start, item: 0 }), Vec::new());
         while let Some(from) = next {
             let mut page = self.page(from, None).await?;
-            next = (!page.end).then_some(page.next);
+            next = (!page.end && page.next.log_index < indexes.end).then_some(page.next);
             damage.append(&mut page.damage);
             take(page)?;
         }
@@ -85,10 +98,10 @@ impl Source {
                     damage: page.damage,
                 })
             }
-            Self::Directory(reader) => {
+            Self::Directory(reader, _) => {
                 let page = reader.page(from, PAGE_RECORDS as usize, key).map_err(unreadable)?;
                 Ok(Page {
-                    records: page.records.iter().map(|stored| audit_record_to_wire(&stored.record)).collect(),
+                    records: page.records.iter().map(stored_record_to_wire).collect(),
                     stored: page.records,
                     next: page.next,
                     end: page.end,

@@ -7,13 +7,14 @@ use crate::audit::time_of;
 use crate::error::CliError;
 use crate::key::view::KeyView;
 use crate::node;
-use crate::operator::{OperatorArgs, connect, wrong_argument};
+use crate::operator::{OperatorArgs, connect, operator_config, wrong_argument};
 use crate::output::{self, OutputFormat};
 use crate::restore::{FloorFlags, Origin};
 use clap::{Args, Subcommand};
 use interlock_core::{ClusterId, KeyRecord};
 use interlock_disk::RealDisk;
 use interlock_node::{Backup, BackupLabel, Restored, write_backup};
+use interlock_proto::Role;
 use roster::RosterView;
 use serde::Serialize;
 use std::num::NonZeroUsize;
@@ -146,6 +147,12 @@ async fn save(args: &BackupSaveArgs) -> Result<(), CliError> {
         return Err(wrong_argument("--dir", &missing.display().to_string(), problem));
     }
     let bytes = connect(&args.operator)?.save_backup().await?;
+    let role = operator_config(&args.operator)?.1.tls.load().map(|tls| tls.identity().role);
+    if args.dir.is_some() && role.is_ok_and(|role| role == Role::Operator) {
+        output::note(
+            "advice: this certificate can change every key; give a job one from `interlock pki issue --role backup`",
+        );
+    }
     let in_series = args.dir.as_ref().map(|dir| dir.join(series::name(OffsetDateTime::now_utc())));
     let Some(path) = in_series.as_ref().or(args.out.as_ref()) else {
         unreachable!("clap requires --out or --dir")

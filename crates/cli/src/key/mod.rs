@@ -3,6 +3,7 @@
 pub(crate) mod add;
 mod all;
 pub(crate) mod args;
+mod chain_view;
 pub(crate) mod change;
 mod check_stopped;
 mod explain;

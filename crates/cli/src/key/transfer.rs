@@ -1,5 +1,6 @@
 //! `interlock key import` and `export`: imports what a key signed elsewhere, and exports what it may have signed here.
 
+use crate::audit::note_export;
 use crate::error::{CliError, codes};
 use crate::input_file::wrong;
 use crate::key::all::freeze::record_export;
@@ -141,14 +142,24 @@ pub(crate) fn public_key(key: &v1::Key) -> Result<PublicKey, CliError> {
 pub(crate) async fn export(args: &KeyExportArgs) -> Result<(), CliError> {
     let client = connect(&args.operator)?;
     let key = read_key(&client, &args.name).await?;
+    let history = history_in_form(&client, args, key.clone()).await?;
+    note_export(&client, v1::NoteExportRequest { of_histories: true, key_id: Some(key.key_id) }).await;
+    output::data(&history)
+}
+
+async fn history_in_form(
+    client: &OperatorClient,
+    args: &KeyExportArgs,
+    key: v1::Key,
+) -> Result<String, CliError> {
     let key_protocol = protocol(&key.protocol)?;
     let form = match (args.form, key_protocol) {
-        (ExportForm::Claim, _) => return output::data(&dated_claim(&client, &args.name).await?),
+        (ExportForm::Claim, _) => return dated_claim(client, &args.name).await,
         (ExportForm::Eip3076, Protocol::Ethereum) => {
             check_out_of_use(&key)?;
             let history = interchange(&key)?;
-            record_export(&client, &[key]).await?;
-            return output::data(&history);
+            record_export(client, &[key]).await?;
+            return Ok(history);
         }
         (ExportForm::Cometbft, Protocol::Cometbft) => StateForm::Cometbft,
         (ExportForm::Tmkms, Protocol::Cometbft) => StateForm::Tmkms,
@@ -157,7 +168,7 @@ pub(crate) async fn export(args: &KeyExportArgs) -> Result<(), CliError> {
             return Err(CliError::ClaimMissing { problem });
         }
     };
-    output::data(&state_file(form, &key)?)
+    state_file(form, &key)
 }
 
 fn state_file(form: StateForm, key: &v1::Key) -> Result<String, CliError> {

@@ -1,5 +1,6 @@
 //! A key in the output. Programs depend on the JSON names, so they must not change.
 
+use super::chain_view::ChainView;
 use crate::automation;
 use crate::error::CliError;
 use crate::key::future::future_watermark;
@@ -129,43 +130,6 @@ impl ActivityView {
 
     pub(crate) fn shares_text(&self) -> Option<String> {
         Some(format!("{} of {} shares answer", self.shares_answering?, self.shares?))
-    }
-}
-
-/// The newest blocks that a witness saw.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub(crate) struct ChainView {
-    standing: Option<String>,
-    signed: u32,
-    missed: u32,
-    not_included: u32,
-    foreign: u32,
-    newest_height: Option<u64>,
-    /// What the signature of a copy causes. Null: no witness is known to read the chain.
-    on_foreign: Option<String>,
-}
-
-impl ChainView {
-    fn read(wire: v1::ChainActivity) -> Self {
-        let v1::ChainActivity { standing, signed, missed, not_included, foreign, newest_height, on_foreign } =
-            wire;
-        Self { standing, signed, missed, not_included, foreign, newest_height, on_foreign }
-    }
-
-    /// `None`: no block was seen with the key in the validator set.
-    pub(crate) fn short_text(&self) -> Option<String> {
-        let all: u64 =
-            [self.signed, self.missed, self.not_included, self.foreign].map(u64::from).iter().sum();
-        (all > 0).then(|| format!("in {} of {all} blocks", self.signed))
-    }
-
-    fn text(&self) -> String {
-        let Self { signed, missed, not_included, foreign, .. } = self;
-        let standing = self.standing.as_deref().unwrap_or("unknown standing").replace('_', " ");
-        let Some(height) = self.newest_height else { return format!("{standing}; no block seen") };
-        format!(
-            "{standing}; up to height {height}: {signed} signed, {missed} missed, {not_included} not included, {foreign} foreign"
-        )
     }
 }
 
@@ -432,7 +396,7 @@ pub(crate) fn render_key(key: &KeyView) -> String {
     ];
     let split = key.split.as_ref().map(|split| ("split", split.text()));
     let chain =
-        key.activity.as_ref().and_then(|activity| Some(("on chain", activity.chain.as_ref()?.text())));
+        key.activity.as_ref().and_then(|activity| Some(activity.chain.as_ref()?.lines())).unwrap_or_default();
     let copy = (key.protocol == "cometbft").then(|| ("a copy signs", copy_text(key).to_owned()));
     let run = key.testnet_run.map(|run| ("testnet run", run.to_string()));
     lines

@@ -176,7 +176,7 @@ pub(crate) fn read(path: &Path) -> Result<(ConfigFile, NodeConfig), CliError> {
     if let Some(token_file) = &mut config.metrics.token_file {
         file.resolve(token_file);
     }
-    if let Some(webhook) = &mut config.webhook {
+    for webhook in &mut config.webhook {
         let files = [&mut webhook.ca_file, &mut webhook.token_file, &mut webhook.url_file];
         files.into_iter().flatten().for_each(|named| file.resolve(named));
     }
@@ -223,7 +223,7 @@ mod tests {
         let at = |name: &str| scratch.path().join(name);
         let found = [config.data_dir, config.tls.ca, config.tls.cert, config.tls.key];
         assert_eq!(found, ["data", "ca", "cert", "key"].map(at));
-        let webhook = config.webhook.unwrap();
+        let webhook = config.webhook[0].clone();
         let found = [config.metrics.token_file, webhook.url_file, webhook.token_file, webhook.ca_file];
         assert_eq!(found, ["metrics", "url", "token", "roots"].map(at).map(Some));
     }

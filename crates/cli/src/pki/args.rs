@@ -42,7 +42,7 @@ pub(crate) struct PkiIssueArgs {
     /// Directory of the CA
     #[arg(long, value_name = "PKI")]
     pub(crate) dir: PathBuf,
-    /// What the owner may do: node, signer, operator or viewer
+    /// What the owner may do: node, signer, operator, viewer or backup
     #[arg(long)]
     pub(crate) role: String,
     /// Name of the owner; for a node, its ID
@@ -60,7 +60,7 @@ pub(crate) struct PkiRenewArgs {
     /// Directory of the CA
     #[arg(long, value_name = "PKI")]
     pub(crate) dir: PathBuf,
-    /// Role of the owner: node, signer, operator or viewer
+    /// Role of the owner: node, signer, operator, viewer or backup
     #[arg(long, required_unless_present = "all")]
     pub(crate) role: Option<String>,
     /// Name of the owner; for a node, its ID

@@ -104,7 +104,9 @@ fn place_of(Identity { name, role }: &Identity) -> String {
     match role {
         Role::Node => format!("/etc/interlock on guard node {name}"),
         Role::Signer => format!("/etc/interlock on signer {name}"),
-        Role::Operator | Role::Viewer => format!("the directory of the operator.toml of {name}"),
+        Role::Operator | Role::Viewer | Role::Backup => {
+            format!("the directory of the operator.toml of {name}")
+        }
     }
 }
 

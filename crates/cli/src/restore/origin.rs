@@ -8,11 +8,13 @@ use crate::error::{CliError, codes};
 use crate::output;
 use interlock_client::{GuardEndpoint, RunningNodes};
 use interlock_core::State;
+use interlock_core::events::Page;
 use interlock_core::text::word;
 use interlock_disk::RealDisk;
-use interlock_node::{Backup, FloorSource, NodeConfig, Restored, Roster, Survivor};
+use interlock_node::{Backup, EventPages, FloorSource, NodeConfig, Restored, Roster, Survivor};
 use serde::Serialize;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 pub(crate) struct Origin {
@@ -23,6 +25,7 @@ pub(crate) struct Origin {
     written_at: Option<SystemTime>,
     /// A data directory without any log entry.
     is_empty_node: bool,
+    event_pages: Vec<Page>,
 }
 
 /// Programs rely on the JSON names.
@@ -51,7 +54,14 @@ impl Origin {
             doubt: None,
         };
         let written_at = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(label.saved_at_unix_seconds));
-        Ok(Self { state, roster: label.roster, view, written_at, is_empty_node: false })
+        Ok(Self {
+            state,
+            roster: label.roster,
+            view,
+            written_at,
+            is_empty_node: false,
+            event_pages: label.event_pages,
+        })
     }
 
     /// `directory` is where the survivor was read.
@@ -68,6 +78,7 @@ impl Origin {
         Self {
             state: survivor.state,
             roster: survivor.roster,
+            event_pages: survivor.event_pages,
             view,
             written_at,
             is_empty_node: survivor.last.is_none(),
@@ -120,6 +131,12 @@ impl Origin {
     ) -> Result<Restored, CliError> {
         let restored = interlock_node::restore(config, &self.state, &evidence.sources, reason)?;
         interlock_node::inherit_revocations(&self.roster, &config.data_dir)?;
+
+        let pages = EventPages::new(Arc::new(RealDisk), &config.data_dir);
+        pages.add(self.event_pages.iter().cloned());
+        if let Err(error) = pages.write() {
+            output::note(&format!("cannot write the older events, so reports will lack them: {error}"));
+        }
         Ok(restored)
     }
 

@@ -13,7 +13,7 @@ for owner in $owners; do
     # Only a renewal leaves a key here.
     [ -e "$here/$owner.key" ] || continue
     case $owner:$(listed "$owner") in
-        operator-*: | viewer-*:)
+        operator-*: | viewer-*: | backup-*:)
             if [ -e "$owner.pem" ]; then
                 cp "$here/$owner.key" "$here/$owner.pem" .
             else

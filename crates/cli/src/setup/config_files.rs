@@ -113,7 +113,7 @@ pub(crate) fn node_name(number: usize, signer: &str) -> String {
 }
 
 /// Ends the section of a CometBFT key. A wait needs an RPC address that is known to work, so the operator sets it.
-pub(super) const WITNESS: &str = "\n# The signer watches the chain at each rpc_address above, and at these.\n\
+pub(super) const WITNESS: &str = "\n# The signer watches the chain at each rpc_address above, and at these. Without any, no witness runs.\n\
     [key.witness]\nrpc_addresses = []\non_foreign = \"freeze\"    # if a copy of this key signs\n\
     # wait_blocks = 3        # before a new key begins: the old signer may still run\n";
 

@@ -123,7 +123,8 @@ fn shares(
     let people = args.operators.iter().map(|name| (name, Role::Operator, None));
     let people = people.chain(args.viewers.iter().map(|name| (name, Role::Viewer, None)));
     let on_machines = args.machines.iter().zip(homes).map(|(on, home)| (&on.name, Role::Viewer, Some(home)));
-    for (name, role, home) in people.chain(on_machines) {
+    let job = "daily".to_owned();
+    for (name, role, home) in people.chain(on_machines).chain([(&job, Role::Backup, None)]) {
         let certificate = format!("{role}-{name}");
         shares.push(Share {
             identity: identity(name, role)?,

@@ -2,6 +2,7 @@
 //!
 //! It sees what the guard cluster sees. `interlock doctor` checks the files and processes of a machine.
 
+use crate::audit::time_of;
 use crate::cluster::status::keys::KeyStatus;
 use crate::cluster::status::problems::{self, Problem, age};
 use crate::cluster::status::{self, ClusterView};
@@ -59,6 +60,9 @@ struct StatusView {
     /// The guard nodes and signers that answer, by their release. Older releases are `unknown`.
     versions: BTreeMap<String, Vec<String>>,
     rule_version: Option<u32>,
+    /// How far back the trails of the best node reach, in ms since 1970. Null: unknown.
+    events_from_ms: Option<u64>,
+    approvals_from_ms: Option<u64>,
     /// The signers that get no lease.
     in_maintenance: Vec<String>,
     problems: Vec<Problem>,
@@ -113,7 +117,7 @@ pub(crate) async fn run(args: &StatusArgs) -> Result<(), CliError> {
     let view = StatusView::of(&cluster, signer);
     output::show(args.output, &view, render)?;
     cluster.confirm()?;
-    match view.problems.len() {
+    match problems::causes(&view.problems).len() {
         0 => Ok(()),
         problems => Err(CliError::new(&codes::NOT_WELL, format!("{problems} problem(s), as listed above"))),
     }
@@ -162,6 +166,8 @@ impl StatusView {
             signer,
             versions: versions(cluster),
             rule_version: cluster.nodes.iter().filter_map(|node| node.rule_version).max(),
+            events_from_ms: cluster.nodes.iter().filter_map(|node| node.events_from_ms).min(),
+            approvals_from_ms: cluster.nodes.iter().filter_map(|node| node.approvals_from_ms).min(),
             in_maintenance: cluster.automation.iter().flat_map(|it| it.in_maintenance.clone()).collect(),
             problems,
             advice: problems::advice(cluster),
@@ -216,7 +222,7 @@ impl KeyView {
 }
 
 fn render(view: &StatusView) -> String {
-    let mut text = match view.problems.len() {
+    let mut text = match problems::causes(&view.problems).len() {
         0 => match view.idle_keys.unwrap_or(0) {
             0 => "All is well.\n\n".to_owned(),
             1 => "All is well, but 1 key is idle.\n\n".to_owned(),
@@ -230,6 +236,9 @@ fn render(view: &StatusView) -> String {
         text += &format!("version {version}: {}\n", names.join(", "));
     }
     text.extend(view.rule_version.map(|rules| format!("rule version {rules}\n")));
+    for (trail, from_ms) in [("events", view.events_from_ms), ("approvals", view.approvals_from_ms)] {
+        text.extend(from_ms.map(|ms| format!("{trail} are kept since {}\n", time_of(ms))));
+    }
     for signer in &view.in_maintenance {
         text += &format!("signer {signer} is in maintenance, until `interlock failover --allow {signer}`\n");
     }
@@ -244,7 +253,12 @@ fn render(view: &StatusView) -> String {
     }
     if let Some(keys) = view.keys.as_ref().filter(|keys| !keys.is_empty()) {
         let head = ["KEY NAME", "STATE", "HOLDER", "READY STANDBYS", "LAST SIGNATURE"];
-        text += &format!("\n{}", table(head, keys.iter().take(ROWS_MAX).map(KeyView::row)));
+        let mut rows: Vec<&KeyView> = keys.iter().collect();
+        let place = |key: &KeyView| {
+            view.problems.iter().position(|it| it.about.strip_prefix("key ") == Some(&key.key_name))
+        };
+        rows.sort_by_cached_key(|key| (key.state.starts_with("retired"), place(key).unwrap_or(usize::MAX)));
+        text += &format!("\n{}", table(head, rows.into_iter().take(ROWS_MAX).map(KeyView::row)));
         if keys.len() > ROWS_MAX || view.more_keys {
             text += "there are more keys: run `interlock key list`\n";
         }

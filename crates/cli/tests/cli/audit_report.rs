@@ -114,3 +114,110 @@ pub(crate) fn has_the_failovers_and_the_drill(guard: &Guard) {
     );
     assert_eq!((&view["chain"]["holds"], &view["double_signs"]), (&json!(true), &json!([])), "{view}");
 }
+
+fn guard_with_events() -> Guard {
+    let guard = guard_with_a_frozen_key();
+    guard.json("cluster raise-rules --newest");
+    guard
+}
+
+fn succeed(guard: &Guard, line: &str) -> String {
+    let ended = guard.scratch.run(line);
+    assert_eq!(ended.code, 0, "{line}: {ended:?}");
+    ended.stdout
+}
+
+/// The kind and the author of each change, without the steps of the rule version that have none.
+fn acts(view: &Value) -> Vec<String> {
+    let changes = view["changes"].as_array().unwrap().iter();
+    changes.filter_map(|it| Some(format!("{} {}", it["kind"].as_str()?, it["by"].as_str()?))).collect()
+}
+
+#[test]
+fn each_privileged_act_has_its_author_and_the_older_trail_stays_in_the_report() {
+    let guard = guard_with_events();
+    succeed(&guard, "pki issue --dir pki --role backup --name daily");
+    let operator = std::fs::read_to_string(guard.scratch.path("operator.toml")).unwrap();
+    guard.scratch.write("job.toml", &operator.replace("operator-ops", "backup-daily"));
+
+    guard.json(&format!(
+        "key add --name two --chain-id chain-2 --public-key {PUBLIC_KEY} --signer alpha --at-height 7"
+    ));
+    succeed(&guard, "backup save saved --config job.toml");
+    for _ in 0..2 {
+        succeed(&guard, "key export val --config viewer.toml");
+    }
+    for forbidden in ["key freeze two --reason x", "key list"] {
+        assert!(guard.scratch.run(&format!("{forbidden} --config job.toml")).stderr.contains("may not call"));
+    }
+
+    let view = report(&guard);
+    let found = acts(&view);
+    assert_eq!(
+        found[..4],
+        [
+            "frozen operator ops",
+            "rules-raised operator ops",
+            "added operator ops",
+            "backup-saved backup daily"
+        ]
+    );
+    assert!(found.len() == 5 && found[4].starts_with("exported viewer"), "{found:?}");
+    assert_eq!(view["chain"]["digest"], guard.json("audit verify")["chain"]);
+    let events = succeed(&guard, "events --config viewer.toml");
+    assert!(events.contains("stolen") && events.contains("by backup daily"), "{events}");
+
+    succeed(&guard, "pki revoke --dir pki --role backup --name daily");
+    guard.wait_for_log("node.log", "reloaded");
+    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(60);
+    while !report(&guard).to_string().contains("certificate-revoked") {
+        assert!(std::time::Instant::now() < deadline, "no event about the revocation");
+    }
+}
+
+#[test]
+fn an_export_continues_after_any_interruption_and_no_change_of_it_passes() {
+    let guard = guard_with_events();
+    let read = |file: &str| std::fs::read_to_string(guard.scratch.path(file)).unwrap();
+    for (file, flag) in [("events", " --events"), ("records", "")] {
+        let (export, from) = (format!("audit export{flag} --append {file} --config viewer.toml"), now());
+        for (verb, lost_bytes) in [("unfreeze", 0), ("freeze", 1), ("unfreeze", 100), ("freeze", 1_000)] {
+            guard.json(&format!("key {verb} val --reason round-{lost_bytes}"));
+            succeed(&guard, &export);
+            let text = read(file);
+            guard.scratch.write(file, &text[..text.len() - lost_bytes]);
+        }
+        let period = format!("audit report --key val --from {from} --to {}", now());
+        guard.json(&format!("key freeze val --reason after-{file}"));
+        guard.json("audit verify");
+        succeed(&guard, &export);
+
+        let of_file: Value =
+            serde_json::from_str(&succeed(&guard, &format!("{period} --file {file} --output json"))).unwrap();
+        assert_eq!((&of_file["changes"], acts(&of_file).len()), (&guard.json(&period)["changes"], 4));
+        succeed(&guard, &format!("audit verify --file {file}"));
+
+        let text = read(file);
+        let without: Vec<&str> = text.lines().filter(|line| !line.contains("round-100)")).collect();
+        for changed in [
+            text.replace(&hex::encode("round-100"), &hex::encode("round-999")),
+            without.join("\n"),
+            text.repeat(2),
+        ] {
+            guard.scratch.write("changed", &changed);
+            assert_ne!(guard.scratch.run(&format!("{period} --file changed")).code, 0, "{changed}");
+        }
+    }
+
+    let other = guard_with_events();
+    for (file, flag) in
+        [("events", " --events"), ("records", ""), ("records", " --events"), ("operator.toml", "")]
+    {
+        other.scratch.write("foreign", &read(file));
+        assert_ne!(
+            other.scratch.run(&format!("audit export{flag} --append foreign --config viewer.toml")).code,
+            0
+        );
+        assert_eq!(std::fs::read_to_string(other.scratch.path("foreign")).unwrap(), read(file));
+    }
+}

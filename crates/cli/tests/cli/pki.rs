@@ -250,13 +250,14 @@ fn all_certificates_are_renewed_at_once_and_each_says_where_it_goes() {
     assert_eq!(
         places,
         [
+            ("cluster/authority/backup-daily.pem", "the directory of the operator.toml of daily"),
             ("cluster/authority/node-1.pem", "/etc/interlock on guard node 1"),
             ("cluster/authority/operator-ops.pem", "the directory of the operator.toml of ops"),
             ("cluster/authority/signer-alpha.pem", "/etc/interlock on signer alpha"),
         ]
     );
     let table = scratch.run(&format!("pki renew {pki} --all"));
-    let row = table.stdout.lines().nth(1).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
+    let row = table.stdout.lines().nth(2).unwrap().split_whitespace().collect::<Vec<_>>().join(" ");
     let expected = "cluster/authority/node-1.pem cluster/authority/node-1.key /etc/interlock on guard node 1";
     assert_eq!(row, expected, "{table:?}");
 }

@@ -41,7 +41,7 @@ pub(super) fn list(config: &ConfigFile, chain_dir: Option<&Path>) -> Result<Vec<
 /// The sections of one file. Their paths start in `base`.
 pub fn read(path: &Path, base: &Path) -> Result<Vec<KeyConfig>, ConfigError> {
     let mut keys = ConfigFile::read::<ChainFile>(path)?.1.key;
-    keys.iter_mut().for_each(|key| key.place.resolve_paths(base));
+    keys.iter_mut().for_each(|key| key.resolve_paths(base));
     Ok(keys)
 }
 

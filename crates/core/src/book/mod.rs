@@ -54,7 +54,7 @@ pub const RULES_OLDEST: u32 = 1;
 ///   test networks have runs.
 /// - 8: a lift that comes before the reports is stored; a quarantine can wait for the confirmation of a jump;
 ///   a restored cluster knows its ancestors, and keeps every report; a public key has one protocol on a chain;
-///   a record says whether its witnesses freeze the key by default.
+///   a record says whether its witnesses freeze the key by default; log entries have stamps for the event trail.
 pub const RULES_NEWEST: u32 = 8;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
@@ -92,6 +92,8 @@ pub const RULES_WITH_STORED_LIFTS: u32 = 8;
 pub const RULES_WITH_KEPT_REPORTS: u32 = 8;
 pub(crate) const RULES_WITH_ONE_PROTOCOL: u32 = 8;
 const RULES_WITH_DEFAULT_FREEZE: u32 = 8;
+/// Every node can read a [`crate::events::Stamp`].
+pub const RULES_WITH_EVENTS: u32 = 8;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -153,6 +155,11 @@ impl Book {
     /// All keys, by id.
     pub fn keys(&self) -> impl ExactSizeIterator<Item = (KeyId, &KeyRecord)> {
         self.keys.iter().map(|(key, record)| (*key, &**record))
+    }
+
+    /// The number of keys, with the removed ones.
+    pub(crate) fn keys_ever(&self) -> usize {
+        self.keys.len() + self.removed.len()
     }
 
     /// The keys after this one, sorted by ID; without an argument, all keys.

@@ -8,6 +8,7 @@ mod claims;
 mod conflict;
 mod encoding;
 mod ethereum;
+mod events;
 mod filepv;
 mod golden;
 mod lock;

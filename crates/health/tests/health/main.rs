@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a test")]
 
 mod cluster;
+mod expiry;
 mod keys;
 mod manual;
 mod probes;

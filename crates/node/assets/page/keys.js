@@ -3,12 +3,15 @@ import { chip, el, fill, known, lasting, plain, table } from "./dom.js";
 
 const at = (id) => document.getElementById(id);
 const HEARD = { now: "well", silent: "critical", closed: "critical", never: "unknown" };
+/** With more keys, each has one line. */
+const DETAILED_MAX = 10;
 /** The sign and the words of each outcome of a block. The signs differ without color. */
 const OUTCOMES = {
   signed: ["", "signed"],
   missed: ["\u00d7", "missed"],
   not_included: ["o", "signed, but not included"],
   foreign: ["!", "signed by a copy"],
+  jailed: ["#", "in jail"],
   not_in_set: ["\u2013", "not in the set"],
   unknown: ["?", "unknown"],
 };
@@ -44,18 +47,37 @@ export function showKeys(found, askAgain) {
     return;
   }
   const columns = [
-    ["Key", (key) => el("span", "", el("b", "", key.name), el("span", "line small soft", short(key.chain))), ""],
+    ["Key", (key) => el("span", "", name(key, askAgain), el("span", "line small soft", short(key.chain))), ""],
     ["State", state, "state"],
     ["Holder", holder, ""],
     ["Other signers", standbys, ""],
     ["Height", height, "number"],
-    ["Lease epoch", (key) => plain(key.epoch), "number"],
+    ["Uptime 24 h", (key) => uptime(key.uptime?.[0]), "number"],
+    ["30 days", (key) => uptime(key.uptime?.[1]), "number"],
     ["Last signature", (key) => known(key.signed_ms_ago, (ms) => `${lasting(ms)} ago`), "number"],
   ];
   const gone = wanted.group === "" ? "no matching key" : "the keys of this group have changed and are in other groups";
   const nothing = found.total === 0 ? "this cluster has no keys" : gone;
-  fill(at("keys"), table(columns, found.keys, nothing, (key) => key.blocks && strip(key.blocks)));
+  const isShort = found.matching > DETAILED_MAX;
+  at("keys").classList.toggle("short", isShort);
+  fill(at("keys"), table(columns, found.keys, nothing, (key) => (isShort ? null : key.blocks && strip(key.blocks))));
   showPages(found, askAgain);
+}
+
+/** A click shows only this key, with its details. */
+function name(key, askAgain) {
+  const made = button(key.name, () => {
+    Object.assign(wanted, { text: key.id.slice(0, 12), group: "", page: 0 });
+    at("filter-text").value = wanted.text;
+    askAgain();
+  });
+  made.className = "name";
+  return made;
+}
+
+function uptime(counts) {
+  const unseen = counts?.unknown > 0 ? el("span", "small soft", ` ${plain(counts.unknown)} unknown`) : null;
+  return el("span", "", known(counts?.percent ?? null, (percent) => `${percent.toFixed(3)} %`), unseen);
 }
 
 function showGroups(groups, askAgain) {
@@ -67,6 +89,7 @@ function showGroups(groups, askAgain) {
     ["Height", (group) => `up to ${plain(group.height)}`, "number"],
     ["Such as", (group) => group.names.join(", "), "small soft"],
   ];
+  at("keys").classList.remove("short");
   fill(at("keys"), table(columns, groups, ""));
 }
 
@@ -113,7 +136,7 @@ function holder(key) {
   const { name, heard, silent_ms: silent } = key.holder;
   const how = { now: "connected", silent: `unreachable for ${lasting(silent ?? 0)}`, closed: "disconnected", never: "not connected to this node" }[heard];
   const [signer, process] = name.split("/");
-  return el("span", "", signer, " ", el("span", "small soft", process), el("span", `line small ${HEARD[heard]}`, how));
+  return el("span", "", signer, " ", el("span", `line small ${HEARD[heard]}`, how), el("span", "line small soft", `${process}, lease epoch ${plain(key.epoch)}`));
 }
 
 function readiness(signer) {

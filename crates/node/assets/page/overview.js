@@ -33,12 +33,23 @@ function concernLine({ severity, about, text, lasted_ms: lasted, page }) {
   return el("li", "", chip(severity, WORDS[severity]), el("b", "", about), `: ${text}`, el("span", "line small soft", since, help));
 }
 
+/** Each problem that follows from another one stands below it. */
+function causeLines(concerns) {
+  const causeOf = (effect) => concerns.find((it) => it.kind === effect.cause?.kind && it.about === effect.cause.about) ?? effect;
+  return [...new Set(concerns.map(causeOf))].map((cause) => {
+    const all = concerns.filter((it) => causeOf(it) === cause);
+    const line = concernLine({ ...cause, severity: all[0].severity });
+    line.append(...all.filter((it) => it !== cause).map((it) => el("span", "effect small", `so ${it.about}: ${it.text}`)));
+    return line;
+  });
+}
+
 function showVerdict({ severity, concerns, more_concerns: more, advice, more_advice: moreAdvice, keys, cluster }) {
   const place = at("verdict");
   place.className = severity;
   const isIdle = severity === "well" && keys.idle > 0;
   place.querySelector("h2").textContent = isIdle ? "No problems, but some keys are idle" : VERDICTS[severity];
-  const lines = concerns.map(concernLine);
+  const lines = causeLines(concerns);
   if (more > 0) lines.push(el("li", "", `and ${plain(more)} more`));
   if (cluster.leader !== null && concerns.some((concern) => concern.severity === "unknown")) {
     lines.push(el("li", "", `Only the leader knows all signers. Open the status page of node ${cluster.leader}.`));

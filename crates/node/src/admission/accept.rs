@@ -2,8 +2,10 @@
 
 use crate::admission::account::{Accounts, AdmissionCounts, CallerInfo, try_take};
 use crate::config::Limits;
+use interlock_core::Reason;
+use interlock_core::events::UsedCertificate;
 use interlock_host::{AddressSlots, Listener, Slot, Stream};
-use interlock_tls::{Guarded, OwnerError, Speaks, TlsMaterial, Watch, Watched, owner_of};
+use interlock_tls::{Guarded, OwnerError, Speaks, TlsMaterial, Watch, Watched, facts_of, owner_of};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -126,6 +128,14 @@ impl Acceptor {
         let stream = self.tls.accept(stream, self.speaks).await?;
         let certificates = stream.stream.get_ref().1.peer_certificates().unwrap_or_default();
         let owner = certificates.first().ok_or(OwnerError::NoName).and_then(|leaf| owner_of(leaf));
+        if let (Ok(owner), Some(Ok(facts))) = (&owner, certificates.first().map(|leaf| facts_of(leaf))) {
+            let used = UsedCertificate {
+                from: facts.from_unix_seconds,
+                until: facts.until_unix_seconds,
+                serial: Reason::lossy(&facts.serial),
+            };
+            self.accounts.counts.certificates.lock().insert(owner.clone(), used);
+        }
         let account = self.accounts.of(owner.as_ref().ok());
         let Some(slots) = account.connect() else { return Ok(None) };
         // HTTP/1.1 has no preface. There the server's own timeout applies.

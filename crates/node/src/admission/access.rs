@@ -9,6 +9,8 @@ const READ: &[Role] = &[Role::Operator, Role::Viewer];
 const KEY: &[Role] = &[Role::Signer, Role::Operator, Role::Viewer];
 /// A guard node reads the members to check a new client address.
 const MEMBERS: &[Role] = &[Role::Node, Role::Operator, Role::Viewer];
+const CLIENT: &[Role] = &[Role::Signer, Role::Operator, Role::Viewer, Role::Backup];
+const BACKUP: &[Role] = &[Role::Operator, Role::Backup];
 const ALL: &[Role] = &Role::ALL;
 
 /// What a call costs this node.
@@ -35,13 +37,14 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 59] = [
+pub(crate) const METHODS: [Method; 62] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
     method("/interlock.raft.v1.Raft/Append", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/AppendStream", NODE, Kind::Stream),
     method("/interlock.raft.v1.Raft/CompareChain", NODE, Kind::Plain),
+    method("/interlock.raft.v1.Raft/EventPage", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/InstallSnapshot", NODE, Kind::Stream),
     method("/interlock.raft.v1.Raft/Introduce", NODE, Kind::Plain),
     method("/interlock.raft.v1.Raft/KnownRules", NODE, Kind::Plain),
@@ -66,12 +69,13 @@ pub(crate) const METHODS: [Method; 59] = [
     method("/interlock.v1.Membership/ChangeMembers", CHANGE, Kind::Plain),
     method("/interlock.v1.Membership/Members", MEMBERS, Kind::Plain),
     method("/interlock.v1.Membership/TransferLeader", CHANGE, Kind::Plain),
-    method("/interlock.v1.Membership/WatchMembers", KEY, Kind::Stream),
+    method("/interlock.v1.Membership/WatchMembers", CLIENT, Kind::Stream),
     method("/interlock.v1.Operator/AddKey", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/AddKeys", CHANGE, Kind::Large),
     method("/interlock.v1.Operator/AuditPage", READ, Kind::Large),
     method("/interlock.v1.Operator/AuditTail", READ, Kind::Large),
     method("/interlock.v1.Operator/DiscardJumps", CHANGE, Kind::Large),
+    method("/interlock.v1.Operator/EventTrail", READ, Kind::Large),
     method("/interlock.v1.Operator/Events", READ, Kind::Stream),
     method("/interlock.v1.Operator/ExplainKey", READ, Kind::Plain),
     method("/interlock.v1.Operator/Failover", CHANGE, Kind::Plain),
@@ -83,12 +87,13 @@ pub(crate) const METHODS: [Method; 59] = [
     method("/interlock.v1.Operator/LiftQuarantines", CHANGE, Kind::Large),
     method("/interlock.v1.Operator/ListKeys", READ, Kind::Large),
     method("/interlock.v1.Operator/NodeStatus", READ, Kind::Large),
+    method("/interlock.v1.Operator/NoteExport", READ, Kind::Plain),
     method("/interlock.v1.Operator/RaiseRules", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/RecordExports", READ, Kind::Large),
     method("/interlock.v1.Operator/RemoveKey", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/RemovedVersions", READ, Kind::Large),
     method("/interlock.v1.Operator/RetireKey", CHANGE, Kind::Plain),
-    method("/interlock.v1.Operator/SaveBackup", CHANGE, Kind::Large),
+    method("/interlock.v1.Operator/SaveBackup", BACKUP, Kind::Large),
     method("/interlock.v1.Operator/SetAutomation", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/SetPolicy", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/SetSigners", CHANGE, Kind::Plain),

@@ -3,6 +3,7 @@
 use crate::admission::access::{Kind, Method};
 use crate::admission::bucket::Bucket;
 use crate::config::Limits;
+use interlock_core::events::UsedCertificate;
 use interlock_host::Mutex;
 use interlock_proto::{Identity, Role};
 use interlock_telemetry::metrics::Counter;
@@ -30,6 +31,8 @@ pub(crate) struct AdmissionCounts {
     pub(crate) at_once: Counter,
     pub(crate) memory: Counter,
     pub(crate) role: Counter,
+    /// The certificate with which each caller has last connected.
+    pub(crate) certificates: Mutex<BTreeMap<Identity, UsedCertificate>>,
 }
 
 /// All callers of one port.

@@ -65,7 +65,7 @@ impl Limits {
     pub(crate) fn of_role(&self, role: Option<Role>) -> (u32, usize) {
         match role {
             Some(Role::Signer) => (self.signer_requests_per_s, self.signer_requests_max),
-            Some(Role::Node | Role::Operator | Role::Viewer) | None => {
+            Some(Role::Node | Role::Operator | Role::Viewer | Role::Backup) | None => {
                 (self.operator_requests_per_s, self.operator_requests_max)
             }
         }

@@ -14,7 +14,7 @@ pub(crate) use limits::CLIENT_MESSAGE_BYTES_MAX;
 pub use limits::Limits;
 pub use peer_override::PeerOverride;
 pub(crate) use webhook::Receiver;
-pub use webhook::{ChatId, Format, SecretUrl, Webhook, WebhookError};
+pub use webhook::{ChatId, Format, Level, SecretUrl, Webhook, WebhookError};
 
 use interlock_core::ClusterId;
 use interlock_core::book::RULES_NEWEST;
@@ -69,7 +69,8 @@ pub struct NodeConfig {
     #[serde(default)]
     pub limits: Limits,
     /// Where alarms are posted. Absent: they are not posted.
-    pub webhook: Option<Webhook>,
+    #[serde(default, deserialize_with = "webhook::one_or_many")]
+    pub webhook: Vec<Webhook>,
 }
 
 fn on() -> bool {
@@ -122,6 +123,8 @@ impl Default for Timing {
     }
 }
 
+const EVENTS_DAYS_MIN: u64 = 35;
+
 /// How much of the log and the audit trail is kept.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -133,6 +136,8 @@ pub struct Storage {
     pub audit_retain_mib: u64,
     /// Parts of the audit trail that are this many log entries old are removed too. Absent: their age does not matter.
     pub audit_retain_entries: Option<u64>,
+    /// Pages of the event trail are removed at this age. Nothing else removes them.
+    pub events_retain_days: u64,
 }
 
 impl Default for Storage {
@@ -142,6 +147,7 @@ impl Default for Storage {
             keep_entries: 5_000,
             audit_retain_mib: 1024,
             audit_retain_entries: None,
+            events_retain_days: 400,
         }
     }
 }
@@ -226,11 +232,16 @@ impl NodeConfig {
                 "storage: audit_retain_mib is {found}: use {AUDIT_RETAIN_MIB_MIN} or more"
             ));
         }
+        if self.storage.events_retain_days < EVENTS_DAYS_MIN {
+            return refuse(format!(
+                "storage: events_retain_days is too short for a monthly report: use {EVENTS_DAYS_MIN} or more"
+            ));
+        }
         leader_follows::check_region(self.region.as_deref())?;
         self.leader_follows.check()?;
         self.failover.check()?;
         self.limits.check()?;
-        self.webhook.as_ref().map_or(Ok(()), Webhook::check)?;
+        Webhook::check_all(&self.webhook)?;
         let found = self.metrics.keys_max;
         if found > METRICS_KEYS_MAX {
             return refuse(format!("metrics: keys_max is {found}: use {METRICS_KEYS_MAX} or less"));
@@ -316,7 +327,7 @@ mod tests {
             leader_follows: LeaderFollows::default(),
             metrics: Metrics::default(),
             limits: Limits::default(),
-            webhook: None,
+            webhook: Vec::new(),
         }
     }
 

@@ -1,8 +1,11 @@
 //! Settings for posting alarms. The address can contain a secret, so it is never printed.
 
 use crate::config::{ConfigError, refuse};
+use interlock_health::Severity;
 use interlock_telemetry::http::{Token, TokenError};
 use interlock_telemetry::post::{Options, Poster, TargetError, check};
+use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
+use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,6 +13,8 @@ use std::time::Duration;
 /// With a shorter timeout, no connection succeeds. With a shorter pause, all attempts follow at once.
 const TIME_MS_MIN: u64 = 100;
 const TIME_MS_MAX: u64 = 60_000;
+const RECEIVERS_MAX: usize = 16;
+const EVERY_SECONDS_MAX: u64 = 7 * 86_400;
 const PAGERDUTY: &str = "https://events.pagerduty.com/v2/enqueue";
 const TELEGRAM: &str = "https://api.telegram.org";
 
@@ -29,6 +34,17 @@ pub enum Format {
     /// For PagerDuty's Events API v2.
     PagerDuty,
     Telegram,
+    /// No messages, but a sign of life while the cluster can approve.
+    Heartbeat,
+}
+
+/// The least serious messages that a receiver gets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Level {
+    Critical,
+    Warning,
+    Advice,
 }
 
 /// A Telegram chat: its number, or the `@name` of a public channel.
@@ -64,6 +80,12 @@ pub struct Webhook {
     pub timeout_ms: u64,
     /// Pause after the first failed attempt, in ms. It doubles with each attempt, up to 30 s.
     pub retry_first_ms: u64,
+    /// Names of keys, in which `*` stands for any text. Absent: all keys. What is about no key always passes.
+    pub keys: Option<Vec<String>>,
+    pub except_keys: Vec<String>,
+    pub severity: Level,
+    /// The time between two signs of life, or two messages about one critical problem.
+    pub every_seconds: Option<u64>,
 }
 
 impl Default for Webhook {
@@ -79,6 +101,10 @@ impl Default for Webhook {
             allow_http: false,
             timeout_ms: 5_000,
             retry_first_ms: 1_000,
+            keys: None,
+            except_keys: Vec::new(),
+            severity: Level::Advice,
+            every_seconds: None,
         }
     }
 }
@@ -106,6 +132,37 @@ impl Webhook {
     /// A webhook to this address, with defaults for all other settings.
     pub fn to(url: &str) -> Self {
         Self { url: Some(SecretUrl(url.to_owned())), ..Self::default() }
+    }
+
+    pub(crate) fn every(&self) -> Duration {
+        Duration::from_secs(self.every_seconds.unwrap_or(if self.format == Format::Heartbeat {
+            60
+        } else {
+            3_600
+        }))
+    }
+
+    /// Whether this receiver wants a message about these keys, or about none.
+    pub(crate) fn wants<'a>(&self, severity: Severity, keys: impl IntoIterator<Item = &'a str>) -> bool {
+        let least = match self.severity {
+            Level::Critical => Severity::Critical,
+            Level::Warning => Severity::Warning,
+            Level::Advice => Severity::Advice,
+        };
+        let is_in = |patterns: &[String], key| patterns.iter().any(|pattern| matches(pattern, key));
+        let is_wanted =
+            |key| self.keys.as_ref().is_none_or(|keys| is_in(keys, key)) && !is_in(&self.except_keys, key);
+        let mut keys = keys.into_iter().peekable();
+        severity <= least && (keys.peek().is_none() || keys.any(is_wanted))
+    }
+
+    pub(super) fn check_all(all: &[Self]) -> Result<(), ConfigError> {
+        if all.len() > RECEIVERS_MAX {
+            return refuse(format!(
+                "webhook: use at most {RECEIVERS_MAX} receivers, and Alertmanager for more"
+            ));
+        }
+        all.iter().try_for_each(Self::check)
     }
 
     /// Checks all settings that can be checked without reading other files.
@@ -136,7 +193,17 @@ impl Webhook {
             _ if self.token_file.is_some() && self.token_env.is_some() => {
                 Some("use either token_file or token_env")
             }
-            Format::Json | Format::Slack if !has_url => Some("url is missing: give url or url_file"),
+            _ if self.every_seconds.is_some_and(|every| !(1..=EVERY_SECONDS_MAX).contains(&every)) => {
+                Some("every_seconds: use 1 to 604800")
+            }
+            Format::Heartbeat
+                if self.keys.is_some() || !self.except_keys.is_empty() || self.severity != Level::Advice =>
+            {
+                Some("a heartbeat gets no messages: remove keys, except_keys and severity")
+            }
+            Format::Json | Format::Slack | Format::Heartbeat if !has_url => {
+                Some("url is missing: give url or url_file")
+            }
             Format::Slack if has_token => {
                 Some("Slack uses no token: its address is the secret; put it into url_file")
             }
@@ -147,7 +214,7 @@ impl Webhook {
                 Some("the token of the Telegram bot is missing: give token_file or token_env")
             }
             Format::Telegram if !chat => Some("chat_id is missing: the chat that the Telegram bot writes to"),
-            Format::Json | Format::Slack | Format::PagerDuty if chat => {
+            Format::Json | Format::Slack | Format::PagerDuty | Format::Heartbeat if chat => {
                 Some("chat_id is for format = \"telegram\"")
             }
             _ => None,
@@ -187,6 +254,36 @@ impl Webhook {
         let from_env = self.token_env.as_deref().map(|name| read("token_env", Token::from_env(name)));
         from_file.or(from_env).transpose()
     }
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    let mut parts = pattern.split('*');
+    let rest = name.strip_prefix(parts.next().unwrap_or_default());
+    let Some(last) = parts.next_back() else { return pattern == name };
+    let rest = rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)));
+    rest.is_some_and(|rest| rest.ends_with(last))
+}
+
+/// Reads `[webhook]` or `[[webhook]]`. An untagged enum would lose the name of a wrong setting.
+pub(super) fn one_or_many<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Webhook>, D::Error> {
+    struct Sections;
+
+    impl<'de> Visitor<'de> for Sections {
+        type Value = Vec<Webhook>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+            f.write_str("a section [webhook], or several [[webhook]]")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+            Ok(vec![Webhook::deserialize(MapAccessDeserializer::new(map))?])
+        }
+
+        fn visit_seq<A: SeqAccess<'de>>(self, all: A) -> Result<Self::Value, A::Error> {
+            Vec::deserialize(SeqAccessDeserializer::new(all))
+        }
+    }
+    deserializer.deserialize_any(Sections)
 }
 
 fn read(field: &'static str, token: Result<Token, TokenError>) -> Result<Token, WebhookError> {

@@ -1,10 +1,11 @@
 //! Asks a peer for its audit chain value at one log index. It alternates between the channel for votes and the channel
 //! for log entries, which keeps both open. The leader also answers with its current alarms.
 
-use crate::failover::{AlarmKind, Alarms, Findings, HeardAlarm};
+use crate::failover::{Alarm, AlarmKind, Alarms, Findings};
 use crate::raft::{Lane, PeerNetwork, with_timeout};
 use interlock_core::AuditChain;
-use interlock_health::one_line;
+use interlock_core::events::{self, AlarmRecord};
+use interlock_health::{Kind, Problem, Severity, Subject, one_line};
 use interlock_proto::{key_id, raft as proto};
 use interlock_store::{GuardNode, StoredMembership, codec};
 use std::sync::Arc;
@@ -53,6 +54,11 @@ impl ChainAsker {
         metrics.round_trip(target, asked_at.elapsed(), answer.disk_error.as_deref().map(one_line));
         peers.accept_presence(target, answer.presence.as_ref())?;
         self.findings.alarms.hear_answer(&answer);
+        let problems = answer.problems.iter().filter_map(|problem| {
+            let (severity, kind) = (Severity::from_name(&problem.severity), Kind::from_label(&problem.kind)?);
+            Some(Problem::new(severity, kind, &Subject::Node(target), one_line(&problem.text)))
+        });
+        self.findings.peers.lock().insert(target, (one_line(&answer.region), problems.collect()));
         let chain = answer.chain.as_deref().map(codec::decode_chain).transpose();
         chain.map_err(|error| Status::invalid_argument(format!("field chain: {error}")))
     }
@@ -68,9 +74,10 @@ impl Alarms {
 }
 
 /// Returns `None` for a kind of alarm that only a later release knows.
-fn heard_alarm(alarm: &proto::LeaderAlarm) -> Option<HeardAlarm> {
+fn heard_alarm(alarm: &proto::LeaderAlarm) -> Option<AlarmRecord> {
     let (key, kind) = (key_id(&alarm.key_id).ok()?, AlarmKind::from_label(&alarm.kind)?);
-    Some(HeardAlarm { key, kind, raised_at_ms: alarm.raised_at_ms })
+    events::from_bytes(&alarm.record)
+        .or_else(|| Some(Alarm::of_older_leader((key, kind), alarm.raised_at_ms)))
 }
 
 #[cfg(test)]
@@ -79,11 +86,12 @@ mod tests {
     use interlock_core::{KeyId, KeyName};
 
     /// What a node inherits after these answers. Each has the labels of the leader's alarms, or is from a follower.
-    fn inherited(answers: &[Option<Vec<&str>>]) -> Vec<HeardAlarm> {
+    fn inherited(answers: &[Option<Vec<&str>>]) -> Vec<(KeyId, AlarmKind, Option<u64>)> {
         let alarm = |kind: &&str| proto::LeaderAlarm {
             key_id: vec![7; 32],
             kind: (*kind).to_owned(),
             raised_at_ms: Some(5),
+            record: Vec::new(),
         };
         let known = Alarms::default();
         for kinds in answers {
@@ -92,13 +100,13 @@ mod tests {
             known.hear_answer(&proto::ChainAnswer { alarms, ..proto::ChainAnswer::default() });
         }
         known.inherit(|_| KeyName::parse("val").ok(), Instant::now());
-        known.of_leader().unwrap()
+        known.list().0.into_iter().map(|(key, kind, alarm)| (key, kind, alarm.raised_at_ms)).collect()
     }
 
     #[test]
     fn each_list_of_the_leader_replaces_the_alarms_even_if_it_is_empty() {
         let first = || Some(vec!["no_candidate"]);
-        let only = |kind| [HeardAlarm { key: KeyId([7; 32]), kind, raised_at_ms: Some(5) }];
+        let only = |kind| [(KeyId([7; 32]), kind, Some(5))];
         assert_eq!(inherited(&[first(), Some(vec![])]), []);
         assert_eq!(inherited(&[first(), None]), only(AlarmKind::NoCandidate));
         for kind in AlarmKind::ALL {

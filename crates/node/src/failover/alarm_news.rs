@@ -21,7 +21,7 @@ impl AlarmNews {
             self.reported.clear();
         }
         let (mut now, mut news) = (BTreeMap::new(), Vec::new());
-        let (alarms, _) = raised.list_with_warnings();
+        let (alarms, _) = raised.list();
         for (key, kind, alarm) in alarms.into_iter().filter(|(key, ..)| only.is_none_or(|only| only == *key))
         {
             // The previous leader has reported an inherited alarm, and it may have ended since.
@@ -48,7 +48,6 @@ impl AlarmNews {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::failover::HeardAlarm;
     use interlock_core::KeyName;
     use std::time::{Duration, Instant};
 
@@ -100,7 +99,7 @@ mod tests {
     #[test]
     fn the_end_of_an_inherited_alarm_is_told() {
         let mut world = World::new();
-        world.raised.hear(vec![HeardAlarm { key: KEY, kind: AlarmKind::NoCandidate, raised_at_ms: Some(7) }]);
+        world.raised.hear(vec![Alarm::of_older_leader((KEY, AlarmKind::NoCandidate), Some(7))]);
         world.raised.inherit(|_| KeyName::parse("val").ok(), world.start);
         assert_eq!(world.tick(None), []);
         world.raised.clear(KEY, AlarmKind::NoCandidate);

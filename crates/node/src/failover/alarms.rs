@@ -1,95 +1,31 @@
-//! Alarms for operators. They are in memory, their number is limited, and each is reported once.
+//! The open alarms. The leader raises and ends them here, and the next leader inherits them.
+//!
+//! Other nodes know them from the log. Before rule version 8, they know them from the answers of the leader.
 
+use super::alarm::{Alarm, AlarmId, AlarmKind};
 use crate::wall_clock::unix_ms;
+use interlock_core::events::AlarmRecord;
 use interlock_core::{KeyId, KeyName};
-use interlock_health::{Delivery, Kind};
+use interlock_health::{Kind, Subject};
 use interlock_host::Mutex;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-/// Most alarms at the same time. Further ones are only counted, because an operator with that many reads the log.
+/// With this many alarms, further ones of the failure detector are only counted. Health limits its problems itself.
 const ALARMS_MAX: usize = 1000;
 /// Number of ended alarms that are kept.
 const ENDED_MAX: usize = 200;
 /// How long a new leader needs to find the problems of the previous one.
 const TIME_TO_FIND: Duration = Duration::from_secs(15);
 
-/// The kind of an alarm. A key has at most one alarm of each kind.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum AlarmKind {
-    /// A lease should move, but no standby is ready.
-    NoCandidate,
-    /// A signer reports a signature that was never approved.
-    SignedUnapproved,
-    /// A lease should move, but an operator has paused automatic failover.
-    AutomationPaused,
-    /// Two processes of one signer serve a key at the same time.
-    SignerTwice,
-    /// A problem that the health of the cluster has. The failure detector does not raise or end it.
-    Problem(Kind),
-}
-
-impl AlarmKind {
-    /// The alarms of the failure detector.
-    pub(crate) const ALL: [Self; 4] =
-        [Self::NoCandidate, Self::SignedUnapproved, Self::AutomationPaused, Self::SignerTwice];
-
-    /// A warning is about the whole cluster, and goes only to the webhook. The same holds for advice.
-    pub(crate) fn is_warning(self) -> bool {
-        matches!(self, Self::Problem(kind) if kind.delivery() == Delivery::Warning) || self.is_advice()
-    }
-
-    pub(crate) fn is_advice(self) -> bool {
-        matches!(self, Self::Problem(kind) if kind.delivery() == Delivery::Advice)
-    }
-
-    /// The kind with this label. `None`: only a later release knows it.
-    pub(crate) fn from_label(label: &str) -> Option<Self> {
-        let of_detector = Self::ALL.into_iter().find(|kind| kind.label() == label);
-        of_detector.or_else(|| Kind::from_label(label).map(Self::Problem))
-    }
-
-    /// The name in APIs and metrics.
-    pub(crate) fn label(self) -> &'static str {
-        match self {
-            Self::NoCandidate => "no_candidate",
-            Self::SignedUnapproved => "signed_unapproved",
-            Self::AutomationPaused => "automation_paused",
-            Self::SignerTwice => "signer_twice",
-            Self::Problem(kind) => kind.label(),
-        }
-    }
-}
-
-/// A problem that an operator must solve.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Alarm {
-    pub(crate) name: KeyName,
-    /// One line for display.
-    pub(crate) text: String,
-    /// When this node raised or inherited it.
-    pub(crate) since: Instant,
-    /// The same time for display, in ms since 1970.
-    pub(crate) raised_at_ms: Option<u64>,
-    /// The previous leader raised it, and this leader has not found the same problem yet.
-    pub(crate) inherited: bool,
-}
+pub(crate) type AlarmSet = BTreeMap<AlarmId, Alarm>;
 
 /// A present problem that can be an alarm.
 #[derive(Debug, Clone)]
 pub(crate) struct FoundProblem {
-    pub(crate) name: KeyName,
-    pub(crate) text: String,
+    pub(crate) alarm: Alarm,
     /// It has lasted long enough. Otherwise it only keeps an inherited alarm.
     pub(crate) is_due: bool,
-}
-
-/// An alarm of the leader, as the other nodes know it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct HeardAlarm {
-    pub(crate) key: KeyId,
-    pub(crate) kind: AlarmKind,
-    pub(crate) raised_at_ms: Option<u64>,
 }
 
 /// An alarm that was raised, changed or ended.
@@ -106,7 +42,7 @@ pub(crate) struct News {
 
 #[derive(Debug, Default)]
 struct Inner {
-    alarms: BTreeMap<(KeyId, AlarmKind), Alarm>,
+    alarms: AlarmSet,
     /// How often an alarm was not kept, because there were already [`ALARMS_MAX`].
     not_kept: u64,
     /// The newest is last.
@@ -114,38 +50,45 @@ struct Inner {
     /// How often this node stopped being the leader.
     step_downs: u64,
     leads: bool,
-    /// The alarms of the leader, while this node is not the leader.
-    heard: Vec<HeardAlarm>,
+    /// The alarms of the leader, until this node has taken them over.
+    heard: Vec<AlarmRecord>,
+    /// What the receivers took for open when this node took over. `None`: it has not.
+    delivered_before: Option<AlarmSet>,
+    /// What each receiver takes for open.
+    delivered: Vec<BTreeSet<AlarmId>>,
 }
 
 impl Inner {
-    fn raise(&mut self, id: (KeyId, AlarmKind), name: &KeyName, text: String, now: Instant) -> bool {
-        if let Some(known) = self.alarms.get_mut(&id) {
-            let news = known.text != text || known.inherited;
-            (known.text, known.inherited) = (text, false);
-            return news;
-        }
-        if self.alarms.len() >= ALARMS_MAX {
-            self.not_kept += 1;
-            return false;
-        }
-        let (name, raised_at_ms) = (name.clone(), unix_ms());
-        self.alarms.insert(id, Alarm { name, text, since: now, raised_at_ms, inherited: false });
-        true
+    fn raise(&mut self, id: AlarmId, alarm: Alarm) -> bool {
+        let Some(known) = self.alarms.get_mut(&id) else {
+            self.alarms.insert(id, alarm);
+            return true;
+        };
+        let is_news = known.text != alarm.text || known.inherited;
+        *known = Alarm { since: known.since, raised_at_ms: known.raised_at_ms, ..alarm };
+        is_news
     }
 
-    fn clear(&mut self, (key, kind): (KeyId, AlarmKind)) {
-        let Some(alarm) = self.alarms.remove(&(key, kind)).filter(|_| !kind.is_warning()) else { return };
+    fn clear(&mut self, (key, kind): AlarmId) {
+        let Some(alarm) = self.alarms.remove(&(key, kind)).filter(|_| kind.is_listed()) else { return };
         if self.ended.len() >= ENDED_MAX {
             self.ended.pop_front();
         }
         self.ended.push_back(News { key, kind, alarm, over: true, ended_at_ms: unix_ms() });
     }
-}
 
-/// The name in a warning, in place of the name of a key.
-pub(crate) fn cluster_name() -> KeyName {
-    KeyName::parse("cluster").expect("a valid name")
+    fn heard(&self, wanted: fn(&&AlarmRecord) -> bool, now: Instant) -> AlarmSet {
+        self.heard.iter().filter(wanted).filter_map(|record| Alarm::from_record(record, now)).collect()
+    }
+
+    fn inherit(&mut self, now: Instant) {
+        self.alarms.retain(|_, alarm| !alarm.inherited);
+        for (id, alarm) in self.heard(|record| record.is_open, now) {
+            let raised_at_ms = alarm.raised_at_ms;
+            let own = self.alarms.entry(id).or_insert(alarm);
+            own.raised_at_ms = raised_at_ms.or(own.raised_at_ms);
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -163,40 +106,51 @@ impl Alarms {
         text: String,
         now: Instant,
     ) -> bool {
-        self.inner.lock().raise((key, kind), name, text, now)
+        let mut inner = self.inner.lock();
+        if inner.alarms.len() >= ALARMS_MAX && !inner.alarms.contains_key(&(key, kind)) {
+            inner.not_kept += 1;
+            return false;
+        }
+        inner.raise((key, kind), Alarm::critical(Subject::Key(name.clone(), key), text, now))
     }
 
-    /// Makes the alarms about problems equal to `found`. Returns those that are new, or have a new text.
-    pub(crate) fn set_problems(
-        &self,
-        found: BTreeMap<(KeyId, Kind), FoundProblem>,
-        now: Instant,
-    ) -> Vec<FoundProblem> {
+    /// Makes the alarms about problems equal to `found`. Returns the new ones.
+    pub(crate) fn set_problems(&self, found: BTreeMap<AlarmId, FoundProblem>, now: Instant) -> Vec<Alarm> {
         let mut inner = self.inner.lock();
         if !inner.leads {
             return Vec::new();
         }
-        let is_over = |((key, kind), alarm): &(&(KeyId, AlarmKind), &Alarm)| {
+        let is_over = |(id, alarm): &(&AlarmId, &Alarm)| {
             let is_settled = !alarm.inherited || now.saturating_duration_since(alarm.since) >= TIME_TO_FIND;
-            is_settled && matches!(kind, AlarmKind::Problem(kind) if !found.contains_key(&(*key, *kind)))
+            is_settled && matches!(id.1, AlarmKind::Problem(_)) && !found.contains_key(id)
         };
         let over: Vec<_> = inner.alarms.iter().filter(is_over).map(|(id, _)| *id).collect();
         over.into_iter().for_each(|id| inner.clear(id));
-        let news = found.into_iter().filter(|((key, kind), problem)| {
-            let id = (*key, AlarmKind::Problem(*kind));
-            (problem.is_due || inner.alarms.contains_key(&id))
-                && inner.raise(id, &problem.name, problem.text.clone(), now)
-        });
-        news.map(|(_, problem)| problem).collect()
+
+        let mut raised = Vec::new();
+        for (id, FoundProblem { alarm, is_due }) in found {
+            if inner.alarms.contains_key(&id) {
+                inner.raise(id, alarm);
+            } else if is_due {
+                inner.raise(id, alarm.clone());
+                raised.push(alarm);
+            }
+        }
+        raised
+    }
+
+    /// The open alarms of the cluster, as far as this node knows them.
+    pub(crate) fn known(&self) -> AlarmSet {
+        let inner = self.inner.lock();
+        let mut known = inner.heard(|record| record.is_open, Instant::now());
+        known.extend(inner.alarms.clone());
+        known
     }
 
     /// The keys with an alarm about their silence, at this node or at the leader.
     pub(crate) fn silent_keys(&self) -> BTreeSet<KeyId> {
-        let inner = self.inner.lock();
-        let all = inner.alarms.keys().copied().chain(inner.heard.iter().map(|heard| (heard.key, heard.kind)));
-        let silent =
-            all.filter(|(_, kind)| matches!(kind, AlarmKind::Problem(Kind::Silent | Kind::NotVoting)));
-        silent.map(|(key, _)| key).collect()
+        let is_silence = |id: &AlarmId| matches!(id.1, AlarmKind::Problem(Kind::Silent | Kind::NotVoting));
+        self.known().into_keys().filter(is_silence).map(|(key, _)| key).collect()
     }
 
     /// The texts of the alarms of this kind, by key.
@@ -211,13 +165,70 @@ impl Alarms {
     pub(crate) fn inherit(&self, name: impl Fn(KeyId) -> Option<KeyName>, now: Instant) {
         let mut inner = self.inner.lock();
         inner.leads = true;
-        for HeardAlarm { key, kind, raised_at_ms } in std::mem::take(&mut inner.heard) {
-            if let Some(name) = if kind.is_warning() { Some(cluster_name()) } else { name(key) } {
-                let text = "raised by the leader before this one".to_owned();
-                let alarm = Alarm { name, text, since: now, raised_at_ms, inherited: true };
-                inner.alarms.entry((key, kind)).or_insert(alarm);
+        inner.heard.retain_mut(|record| match name(record.id.0) {
+            Some(name) => {
+                record.subject = Subject::Key(name, record.id.0).to_string();
+                true
             }
+            None => !AlarmKind::from_label(&record.id.1).is_some_and(AlarmKind::is_listed),
+        });
+        inner.inherit(now);
+    }
+
+    /// Whether this node leads, and has not called [`Self::take_over`] yet.
+    pub(crate) fn must_take_over(&self) -> bool {
+        let inner = self.inner.lock();
+        inner.leads && inner.delivered_before.is_none()
+    }
+
+    /// Lets the webhook begin. `logged`: the alarms in the state after a confirmed read, if it has an event trail.
+    pub(crate) fn take_over(&self, logged: Option<Vec<AlarmRecord>>, now: Instant) {
+        let mut inner = self.inner.lock();
+        if !inner.leads {
+            return;
         }
+        if let Some(logged) = logged {
+            inner.heard = logged;
+            inner.inherit(now);
+        }
+        let before = inner.heard(|record| record.is_delivered, now);
+        inner.delivered.fill(before.keys().copied().collect());
+        inner.delivered_before = Some(before);
+        inner.heard.clear();
+    }
+
+    /// Returns the index of a new receiver.
+    pub(crate) fn add_receiver(&self) -> usize {
+        let mut inner = self.inner.lock();
+        inner.delivered.push(BTreeSet::new());
+        inner.delivered.len() - 1
+    }
+
+    /// `None`: this node has not taken over.
+    pub(crate) fn delivered_before(&self) -> Option<AlarmSet> {
+        self.inner.lock().delivered_before.clone()
+    }
+
+    /// The receiver has got each message up to the time when these alarms were open.
+    pub(crate) fn set_delivered(&self, receiver: usize, open: BTreeSet<AlarmId>) {
+        self.inner.lock().delivered[receiver] = open;
+    }
+
+    /// The records that make the log equal to the alarms of this leader.
+    pub(crate) fn unlogged(&self, logged: &[AlarmRecord]) -> Vec<AlarmRecord> {
+        let Some(open) = self.of_leader() else { return Vec::new() };
+        let mut logged: BTreeMap<_, _> = logged.iter().map(|record| (record.id.clone(), record)).collect();
+        let mut changes: Vec<_> =
+            open.into_iter().filter(|record| logged.remove(&record.id) != Some(record)).collect();
+
+        let inner = self.inner.lock();
+        for ((key, label), record) in logged {
+            let id = AlarmKind::from_label(&label).map(|kind| (key, kind));
+            let is_delivered = id.is_some_and(|id| inner.delivered.iter().any(|open| open.contains(&id)));
+            let ended = AlarmRecord { is_open: false, is_delivered, ..record.clone() };
+            changes.extend(Some(ended).filter(|ended| ended != record));
+        }
+        changes
     }
 
     /// Inherited alarms of the failure detector that this leader has not raised itself yet, with the time when it
@@ -230,19 +241,21 @@ impl Alarms {
     }
 
     /// The alarms for the other nodes. `None`: this node is not the leader.
-    pub(crate) fn of_leader(&self) -> Option<Vec<HeardAlarm>> {
+    pub(crate) fn of_leader(&self) -> Option<Vec<AlarmRecord>> {
         let inner = self.inner.lock();
-        let heard = |((key, kind), alarm): (&(KeyId, AlarmKind), &Alarm)| HeardAlarm {
-            key: *key,
-            kind: *kind,
-            raised_at_ms: alarm.raised_at_ms,
-        };
-        inner.leads.then(|| inner.alarms.iter().map(heard).collect())
+        let is_delivered =
+            |id| !inner.delivered.is_empty() && inner.delivered.iter().all(|open| open.contains(id));
+        inner
+            .leads
+            .then(|| inner.alarms.iter().map(|(id, alarm)| alarm.to_record(*id, is_delivered(id))).collect())
     }
 
-    /// Stores the alarms of the leader.
-    pub(crate) fn hear(&self, heard: Vec<HeardAlarm>) {
-        self.inner.lock().heard = heard;
+    /// Stores the alarms of the leader, unless that is this node.
+    pub(crate) fn hear(&self, heard: Vec<AlarmRecord>) {
+        let mut inner = self.inner.lock();
+        if !inner.leads {
+            inner.heard = heard;
+        }
     }
 
     /// Ends an alarm, if it exists.
@@ -264,7 +277,8 @@ impl Alarms {
         let heard = self.of_leader().unwrap_or_default();
         let mut inner = self.inner.lock();
         let ended = std::mem::take(&mut inner.ended);
-        *inner = Inner { step_downs: inner.step_downs + 1, ended, heard, ..Inner::default() };
+        let delivered = std::mem::take(&mut inner.delivered);
+        *inner = Inner { step_downs: inner.step_downs + 1, ended, delivered, heard, ..Inner::default() };
     }
 
     /// This number changes when this node stops being the leader. If an alarm disappears then, it may not have ended.
@@ -279,15 +293,10 @@ impl Alarms {
 
     /// The alarms about keys, by key, and the number of further ones that were not kept.
     pub(crate) fn list(&self) -> (Vec<(KeyId, AlarmKind, Alarm)>, u64) {
-        let (mut list, not_kept) = self.list_with_warnings();
-        list.retain(|(_, kind, _)| !kind.is_warning());
-        (list, not_kept)
-    }
-
-    pub(crate) fn list_with_warnings(&self) -> (Vec<(KeyId, AlarmKind, Alarm)>, u64) {
         let inner = self.inner.lock();
-        let list = inner.alarms.iter().map(|((key, kind), alarm)| (*key, *kind, alarm.clone())).collect();
-        (list, inner.not_kept)
+        let listed =
+            inner.alarms.iter().filter(|((_, kind), alarm)| kind.is_listed() && alarm.key_name().is_some());
+        (listed.map(|((key, kind), alarm)| (*key, *kind, alarm.clone())).collect(), inner.not_kept)
     }
 }
 
@@ -341,7 +350,7 @@ mod tests {
     #[test]
     fn an_inherited_problem_ends_only_when_this_leader_could_have_found_it() {
         let (alarms, now, kind) = (Alarms::default(), Instant::now(), AlarmKind::Problem(Kind::Refused));
-        alarms.hear(vec![HeardAlarm { key: KeyId([0; 32]), kind, raised_at_ms: None }]);
+        alarms.hear(vec![Alarm::of_older_leader((KeyId([0; 32]), kind), None)]);
         alarms.inherit(|_| KeyName::parse("val").ok(), now);
         for (after, left) in [(TIME_TO_FIND / 2, 1), (TIME_TO_FIND, 0)] {
             alarms.set_problems(BTreeMap::new(), now + after);
@@ -378,7 +387,7 @@ mod tests {
         raise(&alarms, 0, "own");
         let own = alarms.list();
         let (kept, removed) = (KeyId([0; 32]), KeyId([1; 32]));
-        alarms.hear([kept, removed].map(|key| HeardAlarm { key, kind, raised_at_ms: None }).to_vec());
+        alarms.hear([kept, removed].map(|key| Alarm::of_older_leader((key, kind), None)).to_vec());
         alarms.inherit(|key| KeyName::parse("val").ok().filter(|_| key == kept), now);
         assert_eq!(alarms.list(), own);
     }

@@ -2,8 +2,8 @@
 
 use crate::cluster::Cluster;
 use crate::config::Failover;
+use crate::failover::AlarmKind;
 use crate::failover::Findings;
-use crate::failover::alarms::AlarmKind;
 use crate::failover::cause::Cause;
 use crate::failover::commit_wait::CommitWait;
 use crate::failover::drain::Drains;

@@ -19,6 +19,7 @@
 //! key. It may be alive only for its other keys. A key is checked when something changed or a time limit has ended, and
 //! otherwise every ten seconds. So 100,000 keys cost little.
 
+mod alarm;
 mod alarm_news;
 mod alarms;
 mod attention;
@@ -60,8 +61,9 @@ mod tick_tests;
 #[cfg(test)]
 mod worlds_tests;
 
+pub(crate) use alarm::{Alarm, AlarmId, AlarmKind, alarm_id};
 pub(crate) use alarm_news::AlarmNews;
-pub(crate) use alarms::{Alarm, AlarmKind, Alarms, FoundProblem, HeardAlarm, News, cluster_name};
+pub(crate) use alarms::{AlarmSet, Alarms, FoundProblem, News};
 pub(crate) use cause::Cause;
 pub(crate) use counts::FailoverCounts;
 pub(crate) use driver::{Driver, run};
@@ -69,13 +71,17 @@ pub(crate) use seek::Seeker;
 pub(crate) use signer_health::AUTOMATIC;
 
 use interlock_core::KeyId;
-use interlock_health::Refusals;
+use interlock_health::{Problem, Refusals};
 use interlock_host::Mutex;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 /// Alarms and counters for operators, in the memory of this node.
 #[derive(Debug, Default)]
 pub(crate) struct Findings {
+    /// The region and the own problems of each peer, from its last answer.
+    pub(crate) peers: Mutex<BTreeMap<u64, (String, Vec<Problem>)>>,
+    /// The alarm that only a node without a leader can send.
+    pub(crate) leaderless: Mutex<AlarmSet>,
     pub(crate) alarms: Alarms,
     pub(crate) counts: FailoverCounts,
     pub(crate) denials: Mutex<HashMap<KeyId, Refusals>>,

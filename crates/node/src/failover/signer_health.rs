@@ -4,7 +4,7 @@
 //! A tick checks only keys with changes, and keys whose time limit has ended.
 
 use crate::config::Failover;
-use crate::failover::alarms::AlarmKind;
+use crate::failover::AlarmKind;
 use crate::failover::attention::Attention;
 use crate::failover::backoff::History;
 use crate::failover::cause::Cause;

@@ -1,6 +1,6 @@
 //! What a node remembers from the log, and how that affects the next tick.
 
-use super::alarms::AlarmKind;
+use super::AlarmKind;
 use super::cause::Cause;
 use super::detector::View;
 use super::signer_health::{CheckedKeys, SignerHealth};

@@ -5,7 +5,6 @@
 //! may be disconnected. It also respects planned failovers and pauses by operators.
 
 use crate::config::Failover;
-use crate::failover::alarms::{AlarmKind, Alarms};
 use crate::failover::attention::Attention;
 use crate::failover::blocked::BlockedMoves;
 use crate::failover::cause::Cause;
@@ -15,6 +14,7 @@ use crate::failover::overrun::is_running;
 use crate::failover::signer_health::{CheckedKeys, SignerHealth};
 use crate::failover::suspicion::{Response, Suspicion};
 use crate::failover::watch::{TICK, Watch};
+use crate::failover::{AlarmKind, Alarms};
 use crate::proposer::IdentityLeases;
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{KeyId, KeyRecord, KeyState, State, identity};

@@ -1,6 +1,5 @@
 //! Whole looks of the failure detector at several keys, one every 100 ms.
 
-use super::alarms::{AlarmKind, Alarms, HeardAlarm};
 use super::cause::Cause;
 use super::drain::Drains;
 use super::testing::{
@@ -8,6 +7,7 @@ use super::testing::{
     set_paused,
 };
 use super::tick::{Decisions, Detector, TickInput};
+use super::{Alarm, AlarmKind, Alarms};
 use crate::sessions::KeyReport;
 use interlock_core::book::RULES_NEWEST;
 use interlock_core::generic::GenericIntent;
@@ -366,7 +366,7 @@ async fn inherited_alarms_end_unless_the_problem_is_found_again_or_the_key_is_st
     node.is_leader = false;
     node.tick().await;
     let all = [(0, AlarmKind::NoCandidate), (1, AlarmKind::NoCandidate), (2, AlarmKind::SignedUnapproved)];
-    let heard = |key, kind| HeardAlarm { key, kind, raised_at_ms: None };
+    let heard = |key, kind| Alarm::of_older_leader((key, kind), None);
     let removed = heard(KeyId([9; 32]), AlarmKind::NoCandidate);
     node.alarms.hear([removed].into_iter().chain(all.map(|(at, kind)| heard(node.keys[at], kind))).collect());
     node.is_leader = true;

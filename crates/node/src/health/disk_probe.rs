@@ -1,7 +1,7 @@
 //! Writes and syncs a small file regularly. An idle cluster writes nothing else, so a hung disk would show only when
 //! the quorum needs it.
 
-use interlock_disk::{Disk, DiskError};
+use interlock_disk::{Disk, DiskError, replace_file};
 use interlock_host::{Mutex, Stopwatch};
 use interlock_store::identity::PROBE_FILE;
 use std::path::{Path, PathBuf};
@@ -11,6 +11,9 @@ use std::time::{Duration, Instant};
 const PROBE_EVERY: Duration = Duration::from_secs(5);
 /// A disk hangs if a probe takes longer. A busy disk can need some seconds.
 const HANGS_AFTER: Duration = Duration::from_secs(10);
+
+/// An empty file, while this node has an open alarm about a missing leader.
+const LEADERLESS_FILE: &str = "no-leader";
 
 pub(crate) struct DiskProbe {
     disk: Arc<dyn Disk>,
@@ -48,6 +51,20 @@ impl DiskProbe {
     /// Free space at the last probe. `None`: the system does not report it.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         self.state.lock().free_bytes
+    }
+
+    pub(crate) fn was_leaderless(&self) -> bool {
+        self.disk.open_to_read(&self.data_dir.join(LEADERLESS_FILE)).is_ok()
+    }
+
+    /// Does not wait, because a hung disk may be why there is no leader.
+    pub(super) fn mark_leaderless(&self, is_open: bool) {
+        let (disk, path) = (Arc::clone(&self.disk), self.data_dir.join(LEADERLESS_FILE));
+        tokio::spawn(interlock_host::blocking(move || {
+            if let Err(error) = if is_open { replace_file(&*disk, &path, &[]) } else { disk.remove(&path) } {
+                tracing::warn!(%error, "cannot remember the alarm about a missing leader");
+            }
+        }));
     }
 
     pub(super) async fn run(&self) {

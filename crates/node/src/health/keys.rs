@@ -1,11 +1,13 @@
 //! The facts about keys: their records, the sessions of their signers, and the answer of the failure detector.
 
 use super::Monitor;
+use super::alarms::merge;
+use super::witnessed::chain_facts;
 use crate::failover::AlarmKind;
 use crate::failover::detector::View;
 use crate::sessions::{Session, of_signer};
 use interlock_core::{Holder, KeyId, KeyRecord, Position, SignerId};
-use interlock_health::{KeyFacts, KeyHealth, Link, Signature, SignerFacts, Viewpoint};
+use interlock_health::{KeyFacts, KeyHealth, Link, Problem, Signature, SignerFacts, Subject, Viewpoint};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -15,13 +17,25 @@ pub(crate) struct KeyLook<'a> {
     viewpoint: Viewpoint,
     silent_keys: BTreeSet<KeyId>,
     unapproved: BTreeMap<KeyId, String>,
+    of_leader: BTreeMap<KeyId, Vec<Problem>>,
 }
 
 impl<'a> KeyLook<'a> {
     pub(crate) fn new(monitor: &'a Monitor, viewpoint: Viewpoint) -> Self {
         let alarms = &monitor.findings.alarms;
         let (silent_keys, unapproved) = (alarms.silent_keys(), alarms.texts(AlarmKind::SignedUnapproved));
-        Self { monitor, viewpoint, silent_keys, unapproved }
+        Self { monitor, viewpoint, silent_keys, unapproved, of_leader: BTreeMap::new() }
+    }
+
+    /// For the status page, which shows the same on each node.
+    pub(crate) async fn with_findings_of_leader(monitor: &'a Monitor) -> Self {
+        let mut look = Self::new(monitor, monitor.viewpoint().await);
+        for problem in monitor.problems_of_leader(look.viewpoint).into_iter().filter(|it| !it.is_advice()) {
+            if let Subject::Key(_, key) = problem.subject {
+                look.of_leader.entry(key).or_default().push(problem);
+            }
+        }
+        look
     }
 
     /// Calls `each` for the keys that still exist. Heartbeats and `apply` wait meanwhile, so pass few keys.
@@ -60,12 +74,15 @@ impl<'a> KeyLook<'a> {
                         denials.remove(&key);
                     }
                     let witnessed = witnesses.get(&key).filter(|_| self.viewpoint == Viewpoint::Leader);
-                    let chain = witnessed.map(|witnessed| witnessed.facts(record, now));
+                    let logged = applied.state.trail().and_then(|trail| trail.chains.get(&key));
+                    let chain = chain_facts(record, witnessed, logged, now);
                     let duplicate =
                         applied.state.book().under_other_protocol(&record.chain, &record.public_key);
                     let facts =
                         KeyFacts { duplicate, denials: denials.get(&key), chain: chain.as_ref(), ..facts };
-                    each(&facts, history.assess(&facts, now));
+                    let mut health = history.assess(&facts, now);
+                    merge(&mut health.problems, self.of_leader.get(&key).into_iter().flatten());
+                    each(&facts, health);
                 }
             });
         });

@@ -3,7 +3,7 @@
 //! One look reads all keys in small steps, so it delays no heartbeat. Every node looks regularly, to learn the rhythm
 //! of each key. The leader also turns the problems into alarms.
 
-mod alarms;
+pub(crate) mod alarms;
 mod disk_probe;
 mod keys;
 mod members;
@@ -17,21 +17,26 @@ pub(crate) use disk_probe::DiskProbe;
 pub(crate) use keys::KeyLook;
 pub(crate) use processes::mistakes;
 
+use crate::admission::AdmissionCounts;
 use crate::cluster::Cluster;
 use crate::config::Failover;
 use crate::failover::Findings;
 use crate::metrics::Metrics;
 use crate::raft::Peers;
+use crate::revocations;
 use crate::sessions::Sessions;
+use crate::wall_clock::unix_ms;
 use interlock_core::KeyId;
 use interlock_health::{
     Assessment, Certificate, ClusterFacts, FirstSeen, KeyHistory, Kind, LOOK_EVERY, MemberFacts, NodeFacts,
-    Problem, Subject, Viewpoint, assess_cluster, assess_node, assess_rules, assess_signer,
+    Problem, SpaceTrend, Subject, Viewpoint, assess_cluster, assess_node, assess_rules, assess_signer,
+    assess_upkeep, link_causes, urgency,
 };
 use interlock_host::Mutex;
-use interlock_tls::{Expiry, TlsMaterial, unix_seconds};
+use interlock_store::RevocationFile;
+use interlock_tls::{Expiry, Of, TlsMaterial, unix_seconds};
 use openraft::async_runtime::WatchReceiver as _;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::watch;
@@ -41,6 +46,9 @@ pub(crate) const KEYS_AT_ONCE: usize = 128;
 /// With many keys, the pause after a look is this many times its duration, up to [`PAUSE_MAX`].
 const PAUSE_FACTOR: u32 = 10;
 const PAUSE_MAX: Duration = Duration::from_secs(4);
+
+/// Peers learn a problem of this node after this time. A start takes less.
+const SHARED_AFTER: Duration = Duration::from_secs(5);
 
 /// The sources of the facts, and what earlier looks have shown.
 pub(crate) struct Monitor {
@@ -53,6 +61,10 @@ pub(crate) struct Monitor {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) trusted: watch::Receiver<bool>,
     pub(crate) disk: DiskProbe,
+    pub(crate) admission: Arc<AdmissionCounts>,
+    pub(crate) revocations: Arc<RevocationFile>,
+    /// Empty: not configured.
+    pub(crate) region: String,
     pub(crate) memory: Memory,
 }
 
@@ -62,6 +74,8 @@ pub(crate) struct Memory {
     keys: Mutex<HashMap<KeyId, KeyHistory>>,
     pub(crate) witnesses: witnessed::Witnesses,
     pub(crate) slow_parts: Mutex<slow_parts::SlowParts>,
+    /// What only this node knows about itself, from its last look.
+    own_problems: Mutex<Vec<Problem>>,
     /// Only one look runs at a time.
     looks: tokio::sync::Mutex<Looks>,
     /// The last result, and until when readers get it instead of a new look.
@@ -71,6 +85,9 @@ pub(crate) struct Memory {
 #[derive(Default)]
 struct Looks {
     members: members::Members,
+    space: SpaceTrend,
+    /// It outlasts the sessions of a site that is down.
+    signer_sites: BTreeMap<Subject, String>,
     first_seen: FirstSeen<(Kind, Subject)>,
 }
 
@@ -105,7 +122,15 @@ impl Monitor {
             is_state_confirmed: *self.trusted.borrow(),
             free_bytes: self.disk.free_bytes(),
             disk_error: self.disk.error(now),
-            certificates: tls.expiries.iter().filter_map(certificate).collect(),
+            certificates: tls
+                .expiries
+                .iter()
+                .filter_map(|it| certificate(it, Some(self.tls.lifetime_seconds())))
+                .collect(),
+            missing_serials: revocations::to_wire(&self.revocations, &self.tls)
+                .into_iter()
+                .flat_map(|it| it.missing_serials)
+                .collect(),
             certificate_error: tls.problem,
             webhook_error: (undelivered > 0).then_some(why),
         }
@@ -139,11 +164,30 @@ impl Monitor {
         let members = looks.members.facts(self, viewpoint, now);
         let cluster = ClusterFacts { has_leader: node.leader.is_some(), has_keys, members };
         let of_cluster = assess_cluster(&cluster);
-        let mut others = [of_cluster.problems, assess_node(&node)].concat();
+        let mut own = assess_node(&node);
+        own.extend(node.free_bytes.and_then(|bytes| looks.space.assess(node.id, bytes, now)));
+        let mut others = [of_cluster.problems, own.clone()].concat();
+        let mut sites = self.signer_sites(looks);
+        for (id, (region, problems)) in self.findings.peers.lock().iter() {
+            let Some(member) = cluster.members.iter().find(|member| member.id == *id) else { continue };
+            others.extend(problems.iter().filter(|_| member.answers()).cloned());
+            sites.insert(Subject::Node(*id), region.clone());
+        }
+        sites.retain(|_, region| !region.is_empty() && *region != self.region);
         others.extend(signers.iter().flat_map(assess_signer));
         others.extend(assess_rules(self.cluster.state.read(|applied| applied.state.rule_version())));
+        others.extend(
+            self.cluster
+                .state
+                .read(|applied| Some(assess_upkeep(applied.state.trail()?, unix_ms()?)))
+                .unwrap_or_default(),
+        );
         others.extend(self.memory.slow_parts.lock().problems(now));
-        let found = keys.problems(others, &mut looks.first_seen, now);
+        let mut found = keys.problems(others, &mut looks.first_seen, now);
+        link_causes(&mut found, &sites);
+        let is_lasting =
+            |it: &&Problem| it.lasted >= Some(SHARED_AFTER) && own.iter().any(|own| own.id() == it.id());
+        *self.memory.own_problems.lock() = found.iter().filter(is_lasting).cloned().collect();
         let (advice, problems) = found.into_iter().partition(Problem::is_advice);
         let health = Arc::new(Health {
             viewpoint,
@@ -158,6 +202,25 @@ impl Monitor {
         // The result must outlast the pause and the next look.
         self.memory.last.send_replace(Some((Arc::clone(&health), now + pause * 3 / 2)));
         (health, pause)
+    }
+
+    pub(crate) fn own_problems(&self) -> Vec<Problem> {
+        self.memory.own_problems.lock().clone()
+    }
+
+    /// A signer is forgotten when it has neither a session nor a problem.
+    fn signer_sites(&self, looks: &mut Looks) -> BTreeMap<Subject, String> {
+        if let Some((last, _)) =
+            self.memory.last.borrow().as_ref().filter(|(last, _)| last.viewpoint == Viewpoint::Leader)
+        {
+            looks.signer_sites.retain(|signer, _| last.problems.iter().any(|it| it.subject == *signer));
+        }
+        self.sessions.read(|table| {
+            for (holder, session) in table.iter() {
+                looks.signer_sites.insert(Subject::Signer(holder.signer.clone()), session.region.clone());
+            }
+        });
+        looks.signer_sites.clone()
     }
 
     /// Also returns whether there are any keys.
@@ -192,6 +255,7 @@ impl Monitor {
                 if health.viewpoint == Viewpoint::Leader {
                     self.raise_alarms(&health);
                 }
+                self.report_missing_leader(&health);
             }
         };
         tokio::select! {
@@ -212,7 +276,9 @@ fn viewpoint(node: &NodeFacts) -> Viewpoint {
 }
 
 /// `None`: the certificate is valid for long enough.
-pub fn certificate(expiry: &Expiry) -> Option<Certificate> {
+pub fn certificate(expiry: &Expiry, lifetime_seconds: Option<i64>) -> Option<Certificate> {
     let now = unix_seconds(SystemTime::now());
-    Some(Certificate { warning: expiry.warning(now)?, has_expired: expiry.at_unix_seconds <= now })
+    let left = expiry.at_unix_seconds.saturating_sub(now);
+    let severity = urgency(left, lifetime_seconds.filter(|_| expiry.of == Of::Own))?;
+    Some(Certificate { warning: expiry.warning(now)?, severity, has_expired: left <= 0 })
 }

@@ -4,6 +4,7 @@ use super::{KEYS_AT_ONCE, Monitor, certificate};
 use crate::sessions::{Table, of_signer, side_by_side};
 use interlock_core::{Holder, KeyId, State};
 use interlock_health::ProcessFacts;
+use interlock_proto::{Identity, Role};
 use interlock_tls::{Expiry, Of, unix_seconds};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -19,7 +20,12 @@ pub(super) async fn facts(monitor: &Monitor) -> Vec<ProcessFacts> {
     });
     let mut all = Vec::new();
     for holder in connected {
-        let Some((mut facts, mut keys)) = sessions.read(|table| of_process(table, &holder)) else { continue };
+        let owner = Identity::new(holder.signer.as_str(), Role::Signer).ok();
+        let lifetime = owner
+            .and_then(|owner| monitor.admission.certificates.lock().get(&owner).map(|it| it.until - it.from));
+        let Some((mut facts, mut keys)) = sessions.read(|table| of_process(table, &holder, lifetime)) else {
+            continue;
+        };
         // In order, the same mistakes are named at each look, and the state is read faster.
         keys.sort_unstable();
         for some in keys.chunks(KEYS_AT_ONCE) {
@@ -39,7 +45,11 @@ pub(super) async fn facts(monitor: &Monitor) -> Vec<ProcessFacts> {
     all
 }
 
-fn of_process(table: &Table, holder: &Holder) -> Option<(ProcessFacts, Vec<KeyId>)> {
+fn of_process(
+    table: &Table,
+    holder: &Holder,
+    lifetime_seconds: Option<i64>,
+) -> Option<(ProcessFacts, Vec<KeyId>)> {
     let (session, now) = (table.get(holder)?, unix_seconds(SystemTime::now()));
     let expiry = session.certificate_expires_at.map(|at| Expiry { of: Of::Own, at_unix_seconds: at });
     let facts = ProcessFacts {
@@ -47,7 +57,11 @@ fn of_process(table: &Table, holder: &Holder) -> Option<(ProcessFacts, Vec<KeyId
         mistakes: Vec::new(),
         load_error: session.report.load_error.clone(),
         fork: session.report.fork.clone(),
-        certificate: expiry.as_ref().and_then(certificate),
+        certificate: expiry.and_then(|expiry| certificate(&expiry, lifetime_seconds)),
+        fork_seconds: session.report.fork.at_unix_seconds.map(|at| at.saturating_sub(now)),
+        witness_error: session.report.witness_error.clone(),
+        signs_any_exit: session.report.signs_any_exit,
+        token_lifetime_seconds: session.token_lifetime_seconds,
         token_seconds: session.token_expires_at.map(|at| at.saturating_sub(now)),
     };
     Some((facts, session.keys.keys().copied().collect()))

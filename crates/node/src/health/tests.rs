@@ -1,14 +1,14 @@
 //! The facts that a real node gathers, and the alarms that it makes of problems.
 
 use super::*;
-use crate::failover::testing::{CLUSTER, acquire, holder, position, report};
+use crate::failover::testing::{acquire, holder, position, report};
 use crate::sessions::KeyReport;
 use crate::test_services::LoneNode;
 use interlock_core::command::AddKey;
 use interlock_core::generic::GenericClaim;
 use interlock_core::{Action, ChainIdentity, Claim, Epoch, Policy};
 use interlock_disk::SimDisk;
-use interlock_health::{ForkReport, Refusals, Severity, SignerReport};
+use interlock_health::{ForkReport, Refusals, SignerReport};
 use std::path::Path;
 use std::time::Duration;
 
@@ -60,8 +60,8 @@ async fn a_key_that_stops_signing_becomes_an_alarm_although_all_are_connected() 
         }
         assert_eq!(problems_at(&node, key, at(height * 3)), []);
     }
-    let alarms = alarms::select(&problems_at(&node, key, at(18 + 21)), KeyId::of_cluster(CLUSTER));
-    assert!(alarms.len() == 1 && alarms[&(key, Kind::Silent)].is_due);
+    let alarms = alarms::select(&problems_at(&node, key, at(18 + 21)), &BTreeMap::new(), Instant::now());
+    assert!(alarms.len() == 1 && alarms[&(key, crate::failover::AlarmKind::Problem(Kind::Silent))].is_due);
 }
 
 #[tokio::test]
@@ -93,25 +93,6 @@ async fn the_refusals_of_a_signer_are_a_problem_of_its_key() {
     assert!(texts.contains(&"signer alpha refuses its requests: S7 too low"), "{texts:?}");
 }
 
-#[test]
-fn the_problems_of_one_kind_are_one_warning_that_is_due_with_the_oldest() {
-    let cluster = KeyId::of_cluster(CLUSTER);
-    let down = |id| Problem {
-        is_expected: false,
-        severity: Severity::Warning,
-        kind: Kind::NodeDown,
-        subject: Subject::Node(id),
-        text: "down".into(),
-        lasted: Some(Duration::from_secs(id * 5)),
-    };
-    let warning = |count| {
-        let problems: Vec<Problem> = (1..=count).map(down).collect();
-        alarms::select(&problems, cluster).remove(&(cluster, Kind::NodeDown)).unwrap()
-    };
-    assert!(!warning(3).is_due && warning(4).is_due);
-    assert!(warning(4).text.ends_with("guard node 3: down; more in `interlock status`"));
-}
-
 #[tokio::test]
 async fn a_disk_that_fails_is_an_error_until_it_works_again() {
     let disk = Arc::new(SimDisk::new());
@@ -129,7 +110,11 @@ async fn advice_is_no_problem_and_that_about_a_fork_reaches_the_webhook() {
     let node = LoneNode::with_rules(5).await;
     let alpha = holder("alpha", 1);
     node.connect(&alpha, &[], report(None));
-    let fork = ForkReport { advice: Some("set it".into()), conflict: Some("it differs".into()) };
+    let fork = ForkReport {
+        at_unix_seconds: None,
+        advice: Some("set it".into()),
+        conflict: Some("it differs".into()),
+    };
     node.sessions.report(&alpha, SignerReport { fork, ..SignerReport::default() });
 
     let health = node.health.look().await;
@@ -138,8 +123,8 @@ async fn advice_is_no_problem_and_that_about_a_fork_reaches_the_webhook() {
     assert!(kinds(&health.problems).contains(&Kind::ForkEpochDiffers));
     assert!(!health.problems.iter().any(Problem::is_advice));
 
-    let sent = alarms::select(&health.advice, KeyId::of_cluster(CLUSTER));
-    assert_eq!(sent.values().map(|it| it.text.as_str()).collect::<Vec<_>>(), ["signer alpha: set it"]);
+    let sent = alarms::select(&health.advice, &BTreeMap::new(), Instant::now());
+    assert!(sent.values().any(|it| it.alarm.text == "set it"));
 }
 
 /// Bug: with an open window, a program that waits for the lease never counted as a ready standby.

@@ -1,10 +1,11 @@
-//! What the leader remembers of the reports of witnesses. A new leader begins with nothing, and learns it again.
+//! What the leader remembers of the reports of witnesses. The log has the blocks and the findings for the next leader.
 
 use crate::wall_clock::unix_ms;
-use interlock_core::cometbft::Timestamp;
+use interlock_core::cometbft::{Position, Step, Timestamp};
+use interlock_core::events::ChainRecord;
 use interlock_core::witness::{Approvals, Block, Judgement, Outcome, Sighting};
 use interlock_core::{KeyId, KeyRecord, SignerId};
-use interlock_health::{ChainFacts, CopyResponse, Standing};
+use interlock_health::{ChainFacts, CopyResponse, Downtime, Standing, WatchedNode};
 use interlock_host::Mutex;
 use interlock_store::StateHandle;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -35,6 +36,9 @@ pub(crate) struct ChainView {
     pub(crate) blind: Option<String>,
     /// `None`: it would not see a copy.
     pub(crate) response: Option<CopyResponse>,
+    pub(crate) is_unwatched: bool,
+    pub(crate) downtime: Option<Downtime>,
+    pub(crate) nodes: Vec<WatchedNode>,
 }
 
 #[derive(Debug)]
@@ -50,6 +54,8 @@ struct Finding {
 pub(crate) struct WitnessedKey {
     pub(crate) views: BTreeMap<SignerId, ChainView>,
     approvals: Option<Approvals>,
+    /// The highest vote that a witness has verified, except its own.
+    highest_vote: Option<Position>,
     /// Each with whether the audit trail has it. In the order of arrival, so that false heights do not stay.
     blocks: VecDeque<(Block, bool)>,
     finding: Option<Finding>,
@@ -57,9 +63,20 @@ pub(crate) struct WitnessedKey {
 
 impl WitnessedKey {
     /// Judges each vote. `record` must be the applied one: call this inside [`StateHandle::read`].
-    pub(crate) fn judge(&mut self, record: &KeyRecord, votes: &[Sighting]) -> Vec<Judgement> {
+    pub(crate) fn judge(
+        &mut self,
+        record: &KeyRecord,
+        logged: Option<&ChainRecord>,
+        votes: &[Sighting],
+    ) -> Vec<Judgement> {
         self.approvals.take_if(|approvals| !approvals.fits(record));
-        let approvals = self.approvals.get_or_insert_with(|| Approvals::new(record, now()));
+        let approvals = self.approvals.get_or_insert_with(|| {
+            let copied = logged.iter().flat_map(|it| &it.recent).filter(|it| it.outcome == Outcome::Foreign);
+            let copied =
+                copied.map(|it| Position { height: it.height, round: u32::MAX, step: Step::Precommit });
+            Approvals::new(record, now()).after(copied.max().max(self.highest_vote.take()))
+        });
+        self.highest_vote = votes.iter().map(|vote| vote.position).max().max(self.highest_vote);
         votes.iter().map(|vote| approvals.judge(record, vote)).collect()
     }
 
@@ -69,7 +86,7 @@ impl WitnessedKey {
         for block in blocks {
             match self.blocks.iter_mut().rev().find(|(known, _)| known.height == block.height) {
                 Some((known, is_recorded)) => {
-                    if block.outcome > known.outcome {
+                    if block.replaces(known) {
                         (*known, *is_recorded) = (*block, false);
                     }
                     unrecorded.extend((!*is_recorded).then_some(*known));
@@ -100,6 +117,16 @@ impl WitnessedKey {
         })
     }
 
+    pub(crate) fn unrecorded(&self) -> Vec<Block> {
+        self.blocks.iter().filter(|(_, is_recorded)| !is_recorded).map(|(block, _)| *block).collect()
+    }
+
+    /// Call this while another node leads. Else old blocks would later be joined to new ones.
+    pub(crate) fn forget_chain(&mut self) {
+        self.blocks.clear();
+        self.finding = None;
+    }
+
     pub(crate) fn set_recorded(&mut self, blocks: &[Block]) {
         for (known, is_recorded) in &mut self.blocks {
             *is_recorded |= blocks.contains(known);
@@ -123,21 +150,55 @@ impl WitnessedKey {
         times.all(|at| now.duration_since(at) >= MEMORY_LASTS)
     }
 
-    pub(super) fn facts(&self, record: &KeyRecord, now: Instant) -> ChainFacts {
-        let mut blocks: Vec<Block> = self.blocks.iter().map(|(block, _)| *block).collect();
-        blocks.sort_unstable_by_key(|block| block.height);
-        let views = || self.views.values().filter(|view| now.duration_since(view.at) < VIEW_LASTS);
-        let newest = views().filter(|view| view.standing.is_some()).max_by_key(|view| view.height);
-        let is_read = views().any(|view| view.blind.is_none());
-        ChainFacts {
-            blocks: blocks.split_off(blocks.len().saturating_sub(BLOCKS_SHOWN)),
-            standing: newest.and_then(|view| view.standing),
-            foreign: self.finding(record, now),
-            waiting: views().find_map(|view| view.waiting.clone()),
-            blind: views().find_map(|view| view.blind.clone()).filter(|_| !is_read),
-            response: views().filter_map(|view| view.response).max(),
-        }
+    fn present_views(&self, now: Instant) -> impl Iterator<Item = &ChainView> {
+        self.views.values().filter(move |view| now.duration_since(view.at) < VIEW_LASTS)
     }
+
+    pub(crate) fn standing(&self, now: Instant) -> Option<Standing> {
+        self.present_views(now)
+            .filter(|view| view.standing.is_some())
+            .max_by_key(|view| view.height)?
+            .standing
+    }
+}
+
+/// `witnessed` is absent on a follower. `None`: nothing is known about the chain.
+pub(super) fn chain_facts(
+    record: &KeyRecord,
+    witnessed: Option<&WitnessedKey>,
+    logged: Option<&ChainRecord>,
+    now: Instant,
+) -> Option<ChainFacts> {
+    let reported = witnessed.iter().flat_map(|it| &it.blocks).map(|(block, _)| block);
+    let mut blocks: Vec<Block> = logged.iter().flat_map(|it| &it.recent).chain(reported).copied().collect();
+    blocks.sort_by_key(|block| block.height);
+    blocks.dedup_by(|block, kept| {
+        if block.height == kept.height && block.replaces(kept) {
+            *kept = *block;
+        }
+        block.height == kept.height
+    });
+    blocks.drain(..blocks.len().saturating_sub(BLOCKS_SHOWN));
+
+    let Some(witnessed) = witnessed else {
+        return (!blocks.is_empty()).then(|| ChainFacts { blocks, ..ChainFacts::default() });
+    };
+    let views = || witnessed.present_views(now);
+    let is_read = views().any(|view| view.response.is_some());
+    Some(ChainFacts {
+        blocks,
+        standing: witnessed.standing(now),
+        foreign: witnessed.finding(record, now),
+        waiting: views().find_map(|view| view.waiting.clone()),
+        blind: views().find_map(|view| view.blind.clone()).filter(|_| !is_read),
+        response: views().filter_map(|view| view.response).max(),
+        is_unwatched: views().any(|view| view.is_unwatched),
+        downtime: views()
+            .filter(|view| view.downtime.is_some())
+            .max_by_key(|view| view.height)
+            .and_then(|view| view.downtime),
+        nodes: views().flat_map(|view| view.nodes.clone()).collect(),
+    })
 }
 
 /// A clock that is ahead only makes votes unknown. One that is behind leaves the judgement to the signing history.

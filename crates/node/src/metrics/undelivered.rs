@@ -20,10 +20,10 @@ struct Inner {
 pub(crate) struct UndeliveredAlarms(Mutex<Inner>);
 
 impl UndeliveredAlarms {
-    /// Stores how many alarms failed and wait for another attempt. `why`: the newest failure.
-    pub(crate) fn wait(&self, waiting: usize, why: Option<&str>) {
+    /// Changes how many alarms of one receiver failed and wait for another attempt. `why`: the newest failure.
+    pub(crate) fn wait(&self, before: usize, waiting: usize, why: Option<&str>) {
         let mut inner = self.0.lock();
-        inner.waiting = waiting;
+        inner.waiting = inner.waiting.saturating_sub(before) + waiting;
         if let Some(why) = why {
             why.clone_into(&mut inner.why);
         }
@@ -55,10 +55,10 @@ mod tests {
     fn a_lost_alarm_counts_for_an_hour_and_a_late_one_until_it_arrives() {
         let (alarms, start) = (UndeliveredAlarms::default(), Instant::now());
         assert_eq!(alarms.read(start).0, 0);
-        alarms.wait(2, Some("it answered 429"));
+        alarms.wait(0, 2, Some("it answered 429"));
         alarms.lose("it answered 404", start);
         assert_eq!(alarms.read(start), (3, "it answered 404".to_owned()));
-        alarms.wait(0, None);
+        alarms.wait(2, 0, None);
         assert_eq!(alarms.read(start + REMEMBERED - Duration::from_secs(1)).0, 1);
         assert_eq!(alarms.read(start + REMEMBERED).0, 0);
     }

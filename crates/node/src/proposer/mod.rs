@@ -7,6 +7,7 @@
 
 pub(crate) mod applied_log;
 mod identity;
+mod notes;
 mod own_disk;
 mod reply;
 mod trace;
@@ -22,7 +23,7 @@ use crate::proposer::trace::ApprovalTrace;
 use futures::future::join_all;
 use interlock_core::book::{NotUnderstood, RULES_NEWEST, RULES_WITH_SHARED};
 use interlock_core::identity::Move;
-use interlock_core::{Action, Command, Denial, Epoch, State, Verdict};
+use interlock_core::{Action, Command, Denial, Epoch, Reason, State, Verdict};
 use interlock_proto::RequestId;
 use interlock_store::{Batch, LeaderId, Raft, StateHandle, TypeConfig};
 use openraft::errors::{ClientWriteError, Fatal, ForwardReason, ForwardToLeader, RaftError};
@@ -88,6 +89,9 @@ struct Appender {
     /// The newest rule version that was seen in force. Rule versions never decrease, so every node can read at least
     /// the commands of this version.
     rules: Arc<AtomicU32>,
+    state: StateHandle,
+    /// See [`Proposer::by`].
+    author: Option<Reason>,
 }
 
 /// Handle for proposing commands. Cheap to clone.
@@ -109,7 +113,14 @@ impl Proposer {
     ) -> Self {
         let (queue, waiting) = mpsc::channel(QUEUE_COMMANDS_MAX);
         let identity = Arc::new(IdentityLeases::new(raft.clone(), state.clone()));
-        let appender = Appender { identity, raft, own_disk: OwnDisk::new(leadership), rules: Arc::default() };
+        let appender = Appender {
+            identity,
+            raft,
+            own_disk: OwnDisk::new(leadership),
+            rules: Arc::default(),
+            state: state.clone(),
+            author: None,
+        };
         tokio::spawn(run(appender.clone(), waiting, Arc::new(Semaphore::new(BATCHES_IN_FLIGHT_MAX))));
         Self { queue, state, appender, metrics }
     }
@@ -130,16 +141,27 @@ impl Proposer {
         id: Option<RequestId>,
         command: Command,
     ) -> Result<Verdict, ProposeError> {
-        match self.submit(id, command)? {
+        match self.submit(id, command, |waiting| self.queue.try_send(waiting).is_ok())? {
             Submitted::Refused(denial) => Ok(Verdict::Denied(denial)),
             Submitted::Waits(verdict) => decided(verdict, Instant::now() + VERDICT_TIMEOUT).await,
         }
     }
 
     /// Proposes many commands in this order and waits for the result of each. They use the same queue and the same
-    /// batches as other commands.
+    /// batches as other commands, unless they have an author.
     pub(crate) async fn propose_each(&self, commands: Vec<Command>) -> Vec<Result<Verdict, ProposeError>> {
-        let submitted: Vec<_> = commands.into_iter().map(|command| self.submit(None, command)).collect();
+        let mut signed = Vec::new();
+        let mut enqueue = |waiting| match self.appender.author {
+            Some(_) => {
+                signed.push(waiting);
+                true
+            }
+            None => self.queue.try_send(waiting).is_ok(),
+        };
+        let submitted: Vec<_> =
+            commands.into_iter().map(|command| self.submit(None, command, &mut enqueue)).collect();
+        self.send_apart(signed);
+
         let deadline = Instant::now() + VERDICT_TIMEOUT;
         let mut verdicts = Vec::with_capacity(submitted.len());
         for verdict in submitted {
@@ -164,7 +186,12 @@ impl Proposer {
         }
     }
 
-    fn submit(&self, id: Option<RequestId>, command: Command) -> Result<Submitted, ProposeError> {
+    fn submit(
+        &self,
+        id: Option<RequestId>,
+        command: Command,
+        enqueue: impl FnOnce(Waiting) -> bool,
+    ) -> Result<Submitted, ProposeError> {
         if self.needs_state_check(&command) {
             let readable = self.state.read(|applied| {
                 self.appender.rules.store(applied.state.rule_version(), Ordering::Relaxed);
@@ -180,7 +207,7 @@ impl Proposer {
         }
         let (answer, mut verdict) = reply::open(&self.metrics, &command);
         verdict.trace = ApprovalTrace::begin(id, &command);
-        if self.queue.try_send(Waiting { command, answer }).is_err() {
+        if !enqueue(Waiting { command, answer }) {
             return Err(not_proposed(format!(
                 "overloaded: {QUEUE_COMMANDS_MAX} commands are waiting; retry"
             )));
@@ -221,9 +248,18 @@ impl Proposer {
             let (answer, verdict) = reply::open(&self.metrics, &command);
             (Waiting { command, answer }, verdict)
         };
-        let (mut waiting, verdicts): (Vec<_>, Vec<_>) = commands.into_iter().map(open).unzip();
+        let (waiting, verdicts): (Vec<_>, Vec<_>) = commands.into_iter().map(open).unzip();
+        self.send_apart(waiting);
+        let deadline = Instant::now() + VERDICT_TIMEOUT;
+        join_all(verdicts.into_iter().map(|verdict| decided(verdict, deadline))).await
+    }
+
+    fn send_apart(&self, mut waiting: Vec<Waiting>) {
+        if waiting.is_empty() {
+            return;
+        }
         let appender = self.appender.clone();
-        // The task continues after a timeout here. So the admitted moves are settled when their result is known,
+        // The task continues after a timeout. So the admitted moves are settled when their result is known,
         // however late.
         tokio::spawn(async move {
             while !waiting.is_empty() {
@@ -231,8 +267,6 @@ impl Proposer {
                 send_all(appender.clone(), std::mem::replace(&mut waiting, rest), &mut None).await;
             }
         });
-        let deadline = Instant::now() + VERDICT_TIMEOUT;
-        join_all(verdicts.into_iter().map(|verdict| decided(verdict, deadline))).await
     }
 }
 
@@ -312,16 +346,14 @@ async fn send(appender: Appender, waiting: Vec<Waiting>, mut slots: Slots) {
 
 /// Appends the commands and answers their callers. Frees `unsynced` when the batch is on this node's disk. If the
 /// commands need more than one batch, the last batch frees it.
-async fn send_all(
-    Appender { raft, own_disk, identity, rules }: Appender,
-    waiting: Vec<Waiting>,
-    unsynced: &mut Option<OwnedSemaphorePermit>,
-) {
+async fn send_all(appender: Appender, waiting: Vec<Waiting>, unsynced: &mut Option<OwnedSemaphorePermit>) {
+    let stamp = appender.stamp();
+    let Appender { raft, own_disk, identity, rules, .. } = appender;
     let leader = identity.leadership();
     let (mut commands, mut sent) = admit_all(&identity, leader, waiting);
     while !sent.is_empty() {
         let begun = Instant::now();
-        let batch = Batch::of_front(&mut commands, rules.load(Ordering::Relaxed));
+        let batch = Batch::of_front(&mut commands, rules.load(Ordering::Relaxed), stamp.clone());
         // A command that cannot be encoded is rejected alone.
         let rest = sent.split_off(batch.as_ref().map_or(1, |batch| batch.commands().len()));
         let these = std::mem::replace(&mut sent, rest);

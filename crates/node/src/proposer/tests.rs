@@ -130,7 +130,8 @@ impl Stuck {
         let (queue, waiting) = mpsc::channel(QUEUE_COMMANDS_MAX);
         let identity = Arc::new(IdentityLeases::new(raft.clone(), state.clone()));
         let own_disk = OwnDisk::new(Leadership::new(raft.clone()));
-        let appender = Appender { identity, raft, own_disk, rules: Arc::default() };
+        let appender =
+            Appender { identity, raft, own_disk, rules: Arc::default(), state: state.clone(), author: None };
         let in_flight = Arc::new(Semaphore::new(1));
         let slot = Arc::clone(&in_flight).acquire_owned().await.unwrap();
         tokio::spawn(run(appender.clone(), waiting, in_flight));
@@ -171,7 +172,12 @@ async fn what_waits_while_nothing_is_committed_is_turned_away_and_never_proposed
 async fn what_nobody_waits_for_any_more_is_not_proposed() {
     let stuck = Stuck::new().await;
     for _ in 0..3 {
-        drop(stuck.proposer.submit(None, denied(ClusterId([1; 16]))).unwrap());
+        drop(
+            stuck
+                .proposer
+                .submit(None, denied(ClusterId([1; 16])), |it| stuck.proposer.queue.try_send(it).is_ok())
+                .unwrap(),
+        );
     }
     assert_eq!(stuck.applied_with_one_more().await, 1);
 }

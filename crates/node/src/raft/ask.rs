@@ -29,7 +29,33 @@ pub(crate) struct SilentVoter {
     pub(crate) why: String,
 }
 
+/// Longest wait for a page of the event trail.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A connection for pages of the event trail. It delays no entry of the log.
+pub(crate) struct PageSource {
+    peers: Arc<Peers>,
+    node_id: u64,
+    client: RaftClient<Channel>,
+}
+
+impl PageSource {
+    pub(crate) async fn ask(&mut self, index: Option<u64>) -> Result<proto::EventPageResponse, Status> {
+        let question = proto::EventPageRequest { sender: Some(self.peers.sender(self.node_id)), index };
+        let answer = tokio::time::timeout(PAGE_TIMEOUT, self.client.event_page(question)).await;
+        let answer =
+            self.peers.answer(answer.map_err(|_| Status::deadline_exceeded("no answer in time"))?)?;
+        self.peers.accept_presence(self.node_id, answer.presence.as_ref())?;
+        Ok(answer)
+    }
+}
+
 impl PeerAsker {
+    pub(crate) fn page_source(&self, node_id: u64, node: &GuardNode) -> Result<PageSource, Status> {
+        let client = self.client(node_id, &node.peer_address, CONNECT_TIMEOUT)?;
+        Ok(PageSource { peers: Arc::clone(&self.peers), node_id, client })
+    }
+
     /// Returns the region of a node (empty: none is configured), and for how many keys it has a signer that could sign.
     /// An older release does not count these keys, or does not know the request.
     pub(crate) async fn region(

@@ -95,7 +95,9 @@ impl RunningNode {
     /// The present alarms, one line each. Only the leader has any.
     pub fn alarms(&self) -> Vec<String> {
         let (alarms, untold) = self.findings.alarms.list();
-        let lines = alarms.into_iter().map(|(_, _, alarm)| format!("{}: {}", alarm.name, alarm.text));
+        let lines = alarms
+            .into_iter()
+            .map(|(_, _, alarm)| format!("{}: {}", alarm.key_name().unwrap_or_default(), alarm.text));
         lines.chain((untold > 0).then(|| format!("and {untold} more"))).collect()
     }
 

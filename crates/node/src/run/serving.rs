@@ -82,6 +82,7 @@ pub(crate) fn client_router(shared: &Arc<Shared>, port: &Port) -> Layered {
     let members = MembershipService {
         cluster: Arc::clone(&shared.cluster),
         asker: shared.asker.clone(),
+        proposer: shared.proposer.clone(),
         stopping: shared.stopping.clone(),
     };
     server(Admit::Limited)

@@ -1,9 +1,9 @@
 //! `node start` opens the data directory, joins Raft and serves requests. The order matters: first the lock and the
 //! identity, then the log, then peers, then signers and operators.
 
-use crate::admission::{AdmissionCounts, Port};
+use crate::admission::Port;
 use crate::cluster::Cluster;
-use crate::config::{ConfigError, NodeConfig, Storage, Webhook, WebhookError};
+use crate::config::{ConfigError, Format, NodeConfig, Storage, Webhook, WebhookError};
 use crate::divergence::{self, ChainAsker, Comparison};
 use crate::failover::{self, Driver, Findings};
 use crate::health::{DiskProbe, Memory, Monitor};
@@ -25,6 +25,7 @@ use crate::slow::{self, KeyTrials};
 use crate::status_page::{self, Scraped, StatusPage};
 use crate::stopping::until;
 use crate::tls;
+use crate::trail::Recorder;
 use crate::webhook::{self, Connection};
 use futures::FutureExt as _;
 use interlock_disk::{Disk, RealDisk};
@@ -83,14 +84,14 @@ pub enum StartError {
 struct Files {
     tls: TlsMaterial,
     token: Option<Token>,
-    webhook: Option<Connection>,
+    webhook: Vec<Connection>,
 }
 
 fn open_files(config: &NodeConfig) -> Result<Files, StartError> {
     config.check()?;
     let tls = tls::load(&config.tls, config.node_id)?;
     let token = config.metrics.token_file.as_deref().map(Token::load).transpose()?;
-    Ok(Files { tls, token, webhook: config.webhook.as_ref().map(Webhook::open).transpose()? })
+    Ok(Files { tls, token, webhook: config.webhook.iter().map(Webhook::open).collect::<Result<_, _>>()? })
 }
 
 /// Does the same checks as a start, up to the point where it opens the data directory.
@@ -159,18 +160,20 @@ pub async fn start_on(
         metrics: Arc::clone(&metrics),
         trusted: outlook.trusted.clone(),
         disk: probe,
+        admission: Arc::default(),
+        revocations: store.revocations,
+        region: config.region.clone().unwrap_or_default(),
         memory: Memory::default(),
     };
-    let region = config.region.clone().unwrap_or_default();
-    let shared =
-        Arc::new(Shared::new(health, store.audit.clone(), store.revocations, region, stopping.clone()));
+    health.set_leaderless(health.disk.was_leaderless());
+    let shared = Arc::new(Shared::new(health, store.audit.clone(), stopping.clone()));
     let address = |listener: &Listener, asked| listener.local_addr().unwrap_or(asked);
     let at = (address(&peers, config.listen.peers), address(&clients, config.listen.clients));
     let mut tasks = JoinSet::new();
     let trials = shared.node_trials(network.clone());
     let service =
         PeerService { shared: Arc::clone(&shared), heard: outlook.heard, inbox: store.inbox, trials };
-    let admission_control = Arc::new(AdmissionCounts::default());
+    let admission_control = Arc::clone(&shared.health.admission);
     let port = |name, listener| Port::new(name, listener, &tls, config.limits, &admission_control);
     serve(&mut tasks, port("peer server", peers), ready(()), peer_router(service), stopping.clone());
     serve_clients(&mut tasks, &shared, &outlook.trusted, port("client server", clients))?;
@@ -193,7 +196,7 @@ fn start_observers(
     shared: &Arc<Shared>,
     config: &NodeConfig,
     comparison: Comparison,
-    webhook: Option<Connection>,
+    webhook: Vec<Connection>,
     first_rules: Option<u32>,
 ) {
     let Shared { stopping, cluster, findings, health, .. } = &**shared;
@@ -214,6 +217,9 @@ fn start_observers(
     };
     tasks.spawn(until(stopping.clone(), failover::run(driver, config.failover.clone())));
     tasks.spawn(until(stopping.clone(), Arc::clone(health).run()));
+    let recorder = Recorder { health: Arc::clone(health), proposer: shared.proposer.clone() };
+    tasks.spawn(until(stopping.clone(), recorder.run()));
+    tasks.spawn(until(stopping.clone(), Arc::clone(&shared.keeper).run(config.storage.events_retain_days)));
     if let Some(target) = config.raise_rules_to {
         tasks.spawn(until(stopping.clone(), raise_to(Arc::clone(shared), target)));
     } else if let Some(target) = first_rules {
@@ -222,10 +228,14 @@ fn start_observers(
     if applied_log::is_wanted() {
         tasks.spawn(until(stopping.clone(), applied_log::run(shared.state.clone(), config.node_id)));
     }
-    if let Some((connection, settings)) = webhook.zip(config.webhook.as_ref()) {
-        let pause = Duration::from_millis(settings.retry_first_ms);
-        let metrics = Arc::clone(&health.metrics.webhook);
-        let posting = webhook::run(Arc::clone(cluster), Arc::clone(findings), connection, pause, metrics);
+    for (connection, settings) in webhook.into_iter().zip(&config.webhook) {
+        let (cluster, metrics) = (Arc::clone(cluster), Arc::clone(&health.metrics.webhook));
+        let posting = match settings.format {
+            Format::Heartbeat => {
+                webhook::beat(cluster, shared.proposer.clone(), connection.0, settings.every()).boxed()
+            }
+            _ => webhook::run(cluster, Arc::clone(findings), connection, settings, metrics).boxed(),
+        };
         tasks.spawn(until(stopping.clone(), posting));
     }
     if config.leader_follows_lease {
@@ -399,6 +409,7 @@ mod tests {
             keep_entries: 5,
             audit_retain_mib: 6,
             audit_retain_entries: Some(7),
+            events_retain_days: 400,
         };
         let raft = raft_config(&config).unwrap();
         assert_eq!(

@@ -1,8 +1,9 @@
 //! Answers from the audit trail. They need files, so they never run on a thread of the runtime.
 
 use crate::audit_wire::stored_record_to_wire;
+use crate::service::Shared;
 use crate::service::answer::internal;
-use interlock_core::{KeyId, LogPosition};
+use interlock_core::{KeyId, LogPosition, events};
 use interlock_proto::v1;
 use interlock_store::{AuditReader, AuditRecord, DiskError};
 use tonic::Status;
@@ -31,6 +32,21 @@ pub(super) async fn page(
         end: page.end,
         damage: page.damage,
     })
+}
+
+pub(super) async fn event_trail(
+    shared: &Shared,
+    page: Option<u64>,
+) -> Result<v1::EventTrailResponse, Status> {
+    if let Some(index) = page {
+        return Ok(v1::EventTrailResponse {
+            encoded: shared.keeper.page(index).await.map_err(internal)?,
+            confirmed: false,
+        });
+    }
+    let confirmed = shared.linearizable().await.is_ok();
+    let view = shared.state.read(|applied| applied.state.trail_view());
+    Ok(v1::EventTrailResponse { encoded: view.as_ref().map(events::to_bytes), confirmed })
 }
 
 pub(super) async fn read<T: Send + 'static>(

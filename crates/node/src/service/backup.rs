@@ -2,8 +2,9 @@
 
 use crate::revocations;
 use crate::service::Shared;
-use crate::service::answer::internal;
+use crate::service::answer::{internal, no_verdict};
 use futures::{Stream, stream};
+use interlock_core::events::Act;
 use interlock_proto::{Identity, v1};
 use interlock_store::{Backup, BackupOrigin, Roster};
 use std::pin::Pin;
@@ -13,12 +14,18 @@ use tonic::Status;
 /// Size of one chunk, in bytes. It is far below the message limit.
 const CHUNK_BYTES: usize = 256 * 1024;
 
+/// About 256 MiB. A backup is made in memory, and must never fail because of old events.
+const EVENT_PAGES_MAX: usize = 2_048;
+
 pub(super) type BackupStream = Pin<Box<dyn Stream<Item = Result<v1::BackupChunk, Status>> + Send>>;
 
 /// Takes a backup. It contains everything that was acknowledged before the call.
 pub(super) async fn save(shared: &Shared, who: &Identity) -> Result<BackupStream, Status> {
     let cluster = &shared.cluster;
     cluster.linearizable().await?;
+    let detail = format!("from guard node {}", cluster.local.node_id);
+    shared.proposer.note_act(who, Act::Backup, &detail).await.map_err(no_verdict)?;
+    let pages = cluster.state.event_pages();
     let state = cluster.state.copy().await.map_err(internal)?;
     let origin = BackupOrigin {
         node_id: cluster.local.node_id,
@@ -31,6 +38,9 @@ pub(super) async fn save(shared: &Shared, who: &Identity) -> Result<BackupStream
     let encode = move || {
         let mut backup = Backup::of(state, origin);
         backup.label.roster = roster;
+        if let Some(trail) = backup.state.trail() {
+            backup.label.event_pages = pages.newest_first(&trail.outline).take(EVENT_PAGES_MAX).collect();
+        }
         backup.encode()
     };
     // Digests and encoding of a large state take long, so they do not run on a thread of the runtime.

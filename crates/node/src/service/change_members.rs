@@ -1,10 +1,12 @@
 //! Does one step of a membership change for an operator.
 
-use crate::cluster::Cluster;
 use crate::membership::{Goal, Proposal, Refused, Stage, Step, commit, next_step, view};
 use crate::raft::PeerAsker;
+use crate::service::MembershipService;
+use crate::service::answer::no_verdict;
 use futures::future::join_all;
-use interlock_proto::{MembersRefusal, NotCommitted, not_committed};
+use interlock_core::events::Act;
+use interlock_proto::{Identity, MembersRefusal, NotCommitted, not_committed};
 use interlock_store::TypeConfig;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use std::time::Duration;
@@ -15,8 +17,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Does one step towards the goal. Returns what is committed now, and the voters whose links could not be checked.
 pub(super) async fn step(
-    cluster: &Cluster,
-    asker: &PeerAsker,
+    MembershipService { cluster, asker, proposer, .. }: &MembershipService,
+    who: &Identity,
     goal: &Goal,
 ) -> Result<(Stage, Vec<u64>), Status> {
     cluster.linearizable().await?;
@@ -33,8 +35,38 @@ pub(super) async fn step(
         Some(proposal) => check_links(asker, &proposal).await.map_err(|refused| refusal(&refused))?,
         None => Vec::new(),
     };
+    let has_pages =
+        cluster.state.read(|applied| applied.state.trail().is_some_and(|it| !it.outline.full.is_empty()));
+    if let (Goal::Voters { join: Some((id, node)), .. }, Stage::Joint, true) = (goal, stage, has_pages) {
+        // Otherwise the events would leave with the last old node.
+        let behind = asker.page_source(*id, node)?.ask(None).await.map_or(u64::MAX, |it| it.pages_behind);
+        if behind > 0 {
+            return Ok((Stage::CatchingUp { behind }, unchecked));
+        }
+    }
+
+    // The event comes first, because a leader that has removed itself can write none.
+    proposer.note_act(who, Act::MembersChange, &describe(goal, stage)).await.map_err(no_verdict)?;
     tracing::info!(?step, "membership change started");
     in_time(own, commit(&cluster.raft, step, seen)).await.map(|()| (stage, unchecked))
+}
+
+fn describe(goal: &Goal, stage: Stage) -> String {
+    let goal = match goal {
+        Goal::Address { id, node } => format!("move guard node {id} to {node}"),
+        Goal::Voters { join, leave } => {
+            let join = join.iter().map(|(id, node)| format!("add guard node {id} at {}", node.peer_address));
+            join.chain(leave.map(|id| format!("remove guard node {id}"))).collect::<Vec<_>>().join(", ")
+        }
+    };
+    let step = match stage {
+        Stage::Prepared => "prepare",
+        Stage::Learner | Stage::CatchingUp { .. } => "learner",
+        Stage::Joint => "old and new voters",
+        Stage::NewVoters => "new voters",
+        Stage::Done => "finish",
+    };
+    format!("{goal} (step: {step})")
 }
 
 /// Asks each future voter which addresses it reaches. Returns the voters that cannot report this.

@@ -5,7 +5,7 @@ use crate::service::Shared;
 use interlock_core::witness::Outcome;
 use interlock_core::{KeyId, KeyState, Position};
 use interlock_health::{Activity, ChainFacts, KeyFacts, KeyHealth, Viewpoint};
-use interlock_proto::{millis, position_to_wire, v1};
+use interlock_proto::{millis, position_to_wire, v1, watched_node_to_wire};
 use std::collections::HashMap;
 
 /// Adds the present problems of each key. Call this after a linearizable read, which only the leader can do.
@@ -58,5 +58,8 @@ fn chain_activity(chain: &ChainFacts) -> v1::ChainActivity {
         foreign: count(Outcome::Foreign),
         newest_height: chain.blocks.last().map(|block| block.height),
         on_foreign: chain.response.map(|response| response.label().to_owned()),
+        nodes: chain.nodes.iter().map(watched_node_to_wire).collect(),
+        blocks_to_jail: chain.distance_to_jail().map(|(blocks, _)| blocks),
+        seconds_to_jail: chain.distance_to_jail().and_then(|(_, seconds)| seconds),
     }
 }

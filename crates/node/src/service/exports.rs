@@ -1,13 +1,51 @@
-//! Records that the signing history of frozen keys is exported.
+//! Records exports, as events and in the records of frozen keys.
 //!
-//! Invariant: a viewer may call this, so it only removes the note of `key freeze-all`. It proposes nothing for a key
-//! without a note, and no text of the caller.
+//! Invariant: a viewer may call this, so its only change of a key is to remove the note of `key freeze-all`. It
+//! proposes no text of the caller.
 
 use crate::service::Shared;
+use crate::service::answer::no_verdict;
 use crate::service::many::{self, Step};
+use interlock_core::events::Act;
 use interlock_core::{Action, Command, Denial, KeyId, KeyState, Reason, Rule, State, Verdict};
+use interlock_host::Mutex;
 use interlock_proto::{Identity, freeze_note, key_id, v1};
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 use tonic::Status;
+
+/// The same export of the same caller is one event in this time, so that a viewer cannot flood the trail.
+const SAME_EXPORT: Duration = Duration::from_secs(60);
+/// In that time, only so many events name their key.
+const NAMED_MAX: usize = 100;
+
+#[derive(Default)]
+pub(super) struct RecentExports(Mutex<BTreeMap<(String, String), Instant>>);
+
+impl RecentExports {
+    pub(super) async fn note(
+        &self,
+        shared: &Shared,
+        who: &Identity,
+        request: &v1::NoteExportRequest,
+    ) -> Result<(), Status> {
+        self.0.lock().retain(|_, at| at.elapsed() < SAME_EXPORT);
+        let key =
+            request.key_id.as_deref().map(key_id).transpose()?.filter(|_| self.0.lock().len() < NAMED_MAX);
+        let what = match shared.state.read(|applied| Some(applied.state.key(key?)?.name.clone())) {
+            _ if !request.of_histories => "the audit trail".to_owned(),
+            Some(name) => format!("the signing history of key {name}"),
+            None => "signing histories".to_owned(),
+        };
+
+        let export = (who.to_string(), what);
+        if !self.0.lock().contains_key(&export) {
+            shared.proposer.note_act(who, Act::Export, &export.1).await.map_err(no_verdict)?;
+            self.0.lock().insert(export, Instant::now());
+        }
+        Ok(())
+    }
+}
 
 pub(super) async fn record(
     shared: &Shared,

@@ -3,7 +3,7 @@
 //! Nothing is proposed unless every change is valid. The whole call returns "not committed" only if no change was
 //! committed. Otherwise, the caller may repeat the changes without an outcome, which is harmless.
 
-use crate::proposer::ProposeError;
+use crate::proposer::{ProposeError, Proposer};
 use crate::service::Shared;
 use crate::service::answer::{changed, no_verdict};
 use crate::service::approve_batch::none_committed;
@@ -31,9 +31,17 @@ pub(super) fn share(command: &mut Command) {
 }
 
 pub(super) async fn propose(shared: &Shared, commands: Vec<Command>) -> Result<v1::ChangesResponse, Status> {
+    propose_with(&shared.proposer, shared, commands).await
+}
+
+pub(super) async fn propose_with(
+    proposer: &Proposer,
+    shared: &Shared,
+    commands: Vec<Command>,
+) -> Result<v1::ChangesResponse, Status> {
     commands.iter().try_for_each(|command| super::signer_support::check(shared, command))?;
     let keys: Vec<KeyId> = commands.iter().map(|command| command.key).collect();
-    response(keys, shared.proposer.propose_each(commands).await)
+    response(keys, proposer.propose_each(commands).await)
 }
 
 /// What the leader does with one change, after a linearizable read.

@@ -4,12 +4,14 @@ use crate::admission::caller::caller;
 use crate::cluster::Cluster;
 use crate::leadership::TransferError;
 use crate::membership::{Goal, Stage, highest_id, view};
+use crate::proposer::Proposer;
 use crate::raft::PeerAsker;
 use crate::service::answer::Reply;
 use crate::service::change_members::{retry, step};
 use crate::service::outlet::{EventSender, Events};
 use crate::stopping::stopped;
 use interlock_core::book::{Book, RULES_WITH_REPORTS};
+use interlock_core::events::Act;
 use interlock_proto::v1::change_members_request::Goal as WireGoal;
 use interlock_proto::v1::membership_server::Membership;
 use interlock_proto::{NotCommitted, Role, millis, not_committed, v1};
@@ -22,9 +24,12 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
+const NOTE_TIMEOUT: std::time::Duration = std::time::Duration::from_millis(500);
+
 pub(crate) struct MembershipService {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) asker: PeerAsker,
+    pub(crate) proposer: Proposer,
     pub(crate) stopping: watch::Receiver<bool>,
 }
 
@@ -173,7 +178,7 @@ impl Membership for MembershipService {
         &self,
         request: Request<v1::WatchMembersRequest>,
     ) -> Reply<Self::WatchMembersStream> {
-        caller(&request, &[Role::Signer, Role::Operator, Role::Viewer])?;
+        caller(&request, &[Role::Signer, Role::Operator, Role::Viewer, Role::Backup])?;
         let (events, out) = EventSender::new(1);
         let (gone, stopped) = (events.gone(), stopped(self.stopping.clone()));
         let sending = send_members(Arc::clone(&self.cluster), events);
@@ -204,7 +209,7 @@ impl Membership for MembershipService {
         let who = caller(&request, &[Role::Operator])?;
         let goal = parse_goal(request.get_ref())?;
         tracing::info!(%who, ?goal, "membership change requested");
-        let (stage, unchecked) = step(&self.cluster, &self.asker, &goal).await?;
+        let (stage, unchecked) = step(self, &who, &goal).await?;
         Ok(Response::new(stage_to_wire(stage, unchecked)))
     }
 
@@ -215,6 +220,15 @@ impl Membership for MembershipService {
         let who = caller(&request, &[Role::Operator])?;
         let (to, own) = (request.get_ref().to, self.cluster.local.node_id);
         tracing::info!(%who, ?to, "leadership transfer requested");
+        if to != Some(own) {
+            let detail = format!("from guard node {own}");
+            let noted = tokio::time::timeout(
+                NOTE_TIMEOUT,
+                self.proposer.note_act(&who, Act::LeaderTransfer, &detail),
+            );
+            // The operator may transfer the leadership because this node commits nothing.
+            drop(noted.await);
+        }
         let leader =
             self.cluster.leadership.transfer(to).await.map_err(|error| not_transferred(own, &error))?;
         Ok(Response::new(v1::TransferLeaderResponse { leader, already: leader == own }))

@@ -27,6 +27,7 @@ async fn a_leader_that_is_not_confirmed_neither_lists_nor_changes_members() {
     let service = MembershipService {
         cluster: Arc::clone(&leader.cluster),
         asker: leader.asker.clone(),
+        proposer: leader.proposer.clone(),
         stopping: leader.stopping.clone(),
     };
     let remove = v1::ChangeMembersRequest { goal: Some(v1::change_members_request::Goal::Remove(3)) };

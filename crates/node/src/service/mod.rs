@@ -61,6 +61,7 @@ use crate::proposer::Proposer;
 use crate::raft::{PeerAsker, PeerNetwork, Peers};
 use crate::sessions::Sessions;
 use crate::slow::NodeTrials;
+use crate::trail::Keeper;
 use interlock_core::KeyId;
 use interlock_store::{AuditReader, RevocationFile};
 use interlock_tls::{TlsMaterial, unix_seconds};
@@ -74,6 +75,7 @@ use tokio::sync::watch;
 pub(crate) struct Shared {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) audit: AuditReader,
+    pub(crate) keeper: Arc<Keeper>,
     pub(crate) sessions: Arc<Sessions>,
     pub(crate) peers: Arc<Peers>,
     pub(crate) proposer: Proposer,
@@ -108,13 +110,7 @@ impl Shared {
     }
 
     /// Starts the proposer. The services use the same parts as `health`.
-    pub(crate) fn new(
-        health: Monitor,
-        audit: AuditReader,
-        revocations: Arc<RevocationFile>,
-        region: String,
-        stopping: watch::Receiver<bool>,
-    ) -> Self {
+    pub(crate) fn new(health: Monitor, audit: AuditReader, stopping: watch::Receiver<bool>) -> Self {
         let Cluster { raft, state, leadership, .. } = &*health.cluster;
         let asker = PeerAsker { tls: health.tls.clone(), peers: Arc::clone(&health.peers) };
         let seeker = Seeker {
@@ -126,6 +122,7 @@ impl Shared {
         let proposals = Arc::clone(&health.metrics.proposals);
         Self {
             cluster: Arc::clone(&health.cluster),
+            keeper: Arc::new(Keeper::new(Arc::clone(&health.cluster), asker.clone(), audit.clone())),
             audit,
             sessions: Arc::clone(&health.sessions),
             peers: Arc::clone(&health.peers),
@@ -134,11 +131,11 @@ impl Shared {
             asker,
             seeker: Arc::new(seeker),
             tls: health.tls.clone(),
-            revocations,
+            revocations: Arc::clone(&health.revocations),
             settings: health.settings.clone(),
             drains: Arc::default(),
             paces: Mutex::default(),
-            region,
+            region: health.region.clone(),
             started_at: Instant::now(),
             stopping,
             health: Arc::new(health),

@@ -1,5 +1,5 @@
-//! The calls of operators. Reads are linearizable, except `NodeStatus`, `AuditTail`, `AuditPage` and `Events`. These
-//! return what this node knows.
+//! The calls of operators. Reads are linearizable, except `NodeStatus`, `AuditTail`, `AuditPage`, `EventTrail` and
+//! `Events`. These return what this node knows.
 
 use crate::admission::caller::caller;
 use crate::audit_wire::encoded_record_to_wire;
@@ -28,11 +28,16 @@ pub(crate) struct OperatorService {
     shared: Arc<Shared>,
     /// Has a permit for each stream of events that may be open.
     event_streams: Arc<Semaphore>,
+    exports: super::exports::RecentExports,
 }
 
 impl OperatorService {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared, event_streams: Arc::new(Semaphore::new(super::events::STREAMS_MAX)) }
+        Self {
+            shared,
+            exports: Default::default(),
+            event_streams: Arc::new(Semaphore::new(super::events::STREAMS_MAX)),
+        }
     }
 
     async fn change<T: KeyChange>(&self, request: Request<T>) -> Reply<v1::ChangeResponse> {
@@ -168,7 +173,11 @@ pub(super) fn find_applied(
 impl Operator for OperatorService {
     async fn add_key(&self, request: Request<v1::AddKeyRequest>) -> Reply<v1::ChangeResponse> {
         let who = caller(&request, CHANGE)?;
-        self.propose(self.add_key_command(request.get_ref(), &who)?).await
+        let command = self.add_key_command(request.get_ref(), &who)?;
+        signer_support::check(&self.shared, &command)?;
+        let key = command.key;
+        let verdict = self.shared.proposer.by(&who).propose_each(vec![command]).await.remove(0);
+        many::change(key, &verdict.map_err(no_verdict)?).map(Response::new)
     }
 
     async fn add_keys(&self, request: Request<v1::AddKeysRequest>) -> Reply<v1::ChangesResponse> {
@@ -178,7 +187,7 @@ impl Operator for OperatorService {
         if shared {
             commands.iter_mut().for_each(many::share);
         }
-        many::propose(&self.shared, commands).await.map(Response::new)
+        many::propose_with(&self.shared.proposer.by(&who), &self.shared, commands).await.map(Response::new)
     }
 
     async fn removed_versions(
@@ -284,6 +293,16 @@ impl Operator for OperatorService {
         Ok(Response::new(super::audit::page(&self.shared.audit, from, request.count as usize, key).await?))
     }
 
+    async fn event_trail(&self, request: Request<v1::EventTrailRequest>) -> Reply<v1::EventTrailResponse> {
+        caller(&request, READ)?;
+        super::audit::event_trail(&self.shared, request.get_ref().page).await.map(Response::new)
+    }
+
+    async fn note_export(&self, request: Request<v1::NoteExportRequest>) -> Reply<v1::NoteExportResponse> {
+        self.exports.note(&self.shared, &caller(&request, READ)?, request.get_ref()).await?;
+        Ok(Response::new(v1::NoteExportResponse {}))
+    }
+
     async fn set_policy(&self, request: Request<v1::SetPolicyRequest>) -> Reply<v1::ChangeResponse> {
         let who = caller(&request, CHANGE)?;
         self.propose(self.set_policy_command(request.get_ref(), &who)?).await
@@ -349,14 +368,14 @@ impl Operator for OperatorService {
     }
 
     async fn raise_rules(&self, request: Request<v1::RaiseRulesRequest>) -> Reply<v1::RaiseRulesResponse> {
-        caller(&request, CHANGE)?;
-        super::rules::raise(&self.shared).await.map(Response::new)
+        let who = caller(&request, CHANGE)?;
+        super::rules::raise(&self.shared, &who).await.map(Response::new)
     }
 
     type SaveBackupStream = super::backup::BackupStream;
 
     async fn save_backup(&self, request: Request<v1::SaveBackupRequest>) -> Reply<Self::SaveBackupStream> {
-        let who = caller(&request, CHANGE)?;
+        let who = caller(&request, &[Role::Operator, Role::Backup])?;
         super::backup::save(&self.shared, &who).await.map(Response::new)
     }
 

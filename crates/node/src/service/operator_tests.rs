@@ -306,7 +306,7 @@ async fn a_reader_of_one_key_gets_only_its_events_and_alarms_also_those_that_end
     use crate::failover::AlarmKind;
     use futures::TryStreamExt as _;
     use v1::EventKind::{Alarm, AlarmOver, Change};
-    let node = LoneNode::leader().await;
+    let node = LoneNode::with_rules(7).await;
     let (keys, alarms) = (node.add_keys(2, Policy::default()).await, &node.findings.alarms);
     for key in &keys {
         for kind in [AlarmKind::NoCandidate, AlarmKind::SignerTwice] {

@@ -4,12 +4,12 @@
 
 use crate::admission::caller::caller;
 use crate::divergence::PeerReports;
-use crate::failover::HeardAlarm;
 use crate::raft::{append_in, snapshot_in, wire};
 use crate::service::Shared;
-use crate::service::answer::Reply;
+use crate::service::answer::{Reply, internal};
 use crate::slow::NodeTrials;
 use interlock_core::book::RULES_NEWEST;
+use interlock_core::events::{self, AlarmRecord};
 use interlock_proto::Role;
 use interlock_proto::raft as proto;
 use interlock_proto::raft::raft_server::Raft;
@@ -163,15 +163,34 @@ impl Raft for PeerService {
         self.heard.note(log_index, asking, theirs);
         let chain = self.shared.state.read(|applied| applied.chains.at(log_index));
         let chain = chain.map(|chain| chain.as_bytes().to_vec());
-        let alarm = |HeardAlarm { key, kind, raised_at_ms }| proto::LeaderAlarm {
-            key_id: key.0.to_vec(),
-            kind: kind.label().to_owned(),
-            raised_at_ms,
+        let alarm = |record: AlarmRecord| proto::LeaderAlarm {
+            record: events::to_bytes(&record),
+            key_id: record.id.0.0.to_vec(),
+            kind: record.id.1,
+            raised_at_ms: record.raised_at_ms,
         };
-        let alarms = self.shared.findings.alarms.of_leader();
+        let is_logged = self.shared.state.read(|applied| applied.state.trail().is_some());
+        let alarms = if is_logged { None } else { self.shared.findings.alarms.of_leader() };
         let alarms = alarms.map(|all| proto::LeaderAlarms { alarms: all.into_iter().map(alarm).collect() });
         let (presence, disk_error) =
             (Some(self.shared.peers.presence()), self.shared.health.disk.error(Instant::now()));
-        Ok(Response::new(proto::ChainAnswer { chain, presence, alarms, disk_error }))
+        let problems = self.shared.health.own_problems().into_iter().map(|problem| proto::NodeProblem {
+            kind: problem.kind.label().to_owned(),
+            severity: problem.severity.name().to_owned(),
+            text: problem.text,
+        });
+        let (problems, region) = (problems.collect(), self.shared.region.clone());
+        Ok(Response::new(proto::ChainAnswer { chain, presence, alarms, disk_error, problems, region }))
+    }
+
+    async fn event_page(&self, request: Request<proto::EventPageRequest>) -> Reply<proto::EventPageResponse> {
+        self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
+        let page = match request.get_ref().index {
+            Some(index) => self.shared.keeper.page(index).await.map_err(internal)?,
+            None => None,
+        };
+        let (presence, pages_behind) =
+            (Some(self.shared.peers.presence()), self.shared.keeper.pages_behind());
+        Ok(Response::new(proto::EventPageResponse { presence, page, pages_behind }))
     }
 }

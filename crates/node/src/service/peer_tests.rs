@@ -183,6 +183,10 @@ impl Raft for FakePeer {
         Ok(Response::new(proto::KnownRulesResponse { newest: 1, presence: self.presence(Call::KnownRules)? }))
     }
 
+    async fn event_page(&self, _: Request<proto::EventPageRequest>) -> Answer<proto::EventPageResponse> {
+        Err(Status::unimplemented("as an older release"))
+    }
+
     async fn trial(&self, _: Request<proto::TrialRequest>) -> Answer<proto::TrialResponse> {
         Ok(Response::new(proto::TrialResponse {
             presence: self.presence(Call::Trial)?,

@@ -3,8 +3,9 @@
 use crate::service::Shared;
 use crate::service::answer::{no_verdict, unexpected_verdict};
 use interlock_core::book::RULES_OLDEST;
+use interlock_core::events::Act;
 use interlock_core::{Action, Command, KeyId, Verdict};
-use interlock_proto::{denied_to_wire, v1};
+use interlock_proto::{Identity, denied_to_wire, v1};
 use std::sync::Arc;
 use std::time::Duration;
 use tonic::Status;
@@ -56,9 +57,16 @@ pub(crate) async fn raise_once(shared: Arc<Shared>, target: u32) -> String {
 }
 
 /// Raises the rule version by one, if every voter knows the new version.
-pub(super) async fn raise(shared: &Shared) -> Result<v1::RaiseRulesResponse, Status> {
+pub(super) async fn raise(shared: &Shared, who: &Identity) -> Result<v1::RaiseRulesResponse, Status> {
     shared.linearizable().await?;
-    raise_from(shared, shared.state.read(|applied| applied.state.rule_version())).await
+    let in_force = || shared.state.read(|applied| applied.state.rule_version());
+    let before = in_force();
+    let answer = raise_from(shared, before).await?;
+    if in_force() > before {
+        let detail = format!("rule version {}", in_force());
+        shared.proposer.note_act(who, Act::RulesRaised, &detail).await.map_err(no_verdict)?;
+    }
+    Ok(answer)
 }
 
 async fn raise_from(shared: &Shared, in_force: u32) -> Result<v1::RaiseRulesResponse, Status> {

@@ -220,6 +220,7 @@ mod tests {
         let verdicts = vec![approved(&commands[0]), approved(&commands[1]), refused, changed];
         let chain_before = AuditChain::start();
         let entry = AppliedEntry {
+            events: Vec::new(),
             log_id: LogId::new(LeaderId { term: 1, node_id: 1 }, 1),
             batch: Batch::new(commands).unwrap(),
             verdicts: Verdicts(verdicts),

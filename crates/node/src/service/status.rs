@@ -27,6 +27,7 @@ pub(super) fn status(shared: &Shared, leader: Option<u64>, is_brief: bool) -> v1
             voter: voters.contains(node_id),
         })
         .collect();
+    let reach = shared.keeper.reach();
     let certificates = shared.tls.status();
     let (signers, disconnected_signers) = signers(shared, is_brief);
     v1::NodeStatusResponse {
@@ -45,7 +46,11 @@ pub(super) fn status(shared: &Shared, leader: Option<u64>, is_brief: bool) -> v1
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         rule_version: Some(shared.state.read(|applied| applied.state.rule_version())),
         members,
-        audit: Some(status_to_wire(&shared.audit.summary())),
+        audit: Some(v1::AuditStatus {
+            first_at_ms: reach.approvals_ms,
+            events_from_ms: reach.events_ms,
+            ..status_to_wire(&shared.audit.summary())
+        }),
         region: shared.region.clone(),
         automation: Some(shared.automation()),
         admitted: Some(shared.peers.admission.check().is_ok()),

@@ -4,18 +4,22 @@ use crate::audit_wire::hex;
 use crate::health::witnessed::{ChainView, WitnessedKey};
 use crate::service::Shared;
 use crate::service::answer::no_verdict;
-use interlock_core::book::RULES_WITH_WITNESS;
+use interlock_core::book::{RULES_WITH_EVENTS, RULES_WITH_WITNESS};
+use interlock_core::events::{ChainRecord, Note};
 use interlock_core::witness::{
     Block, Judgement, Outcome, REASON_PREFIX, Run, Sighting, Witnessed, was_idle_in,
 };
 use interlock_core::{Action, Command, KeyId, KeyRecord, KeyState, Protocol, Reason, SignerId, Verdict};
-use interlock_health::{CopyResponse, one_line};
+use interlock_health::{CopyResponse, Downtime, Standing, one_line};
 use interlock_proto::v1::witness_request::Seen;
 use interlock_proto::{
     WITNESSED_MAX, block_from_wire, cluster_id, key_id, sighting_from_wire, standing_from_wire, v1,
+    watched_node_from_wire,
 };
 use std::time::Instant;
 use tonic::Status;
+
+const NODES_MAX: usize = 32;
 
 /// One call of one signer.
 struct Call<'a> {
@@ -53,6 +57,16 @@ impl Call<'_> {
         let foreign: Vec<_> =
             judged.filter(|(_, it)| *it == Judgement::Foreign).map(|(vote, _)| vote).collect();
         let mut blocks: Vec<Block> = report.blocks.iter().filter_map(block_from_wire).collect();
+        let has_events = self.shared.state.read(|applied| applied.state.rule_version()) >= RULES_WITH_EVENTS;
+        let is_jailed =
+            matches!(standing_from_wire(report.standing), Some(Standing::Jailed | Standing::Tombstoned));
+        for block in blocks
+            .iter_mut()
+            .rev()
+            .take_while(|it| has_events && is_jailed && it.outcome == Outcome::NotInSet)
+        {
+            block.outcome = Outcome::Jailed;
+        }
         for block in &mut blocks {
             if foreign.iter().any(|(wire, vote)| wire.in_commit && vote.position.height == block.height) {
                 block.outcome = Outcome::Foreign;
@@ -64,7 +78,15 @@ impl Call<'_> {
                 .await?;
         }
         if report.record && !unrecorded.is_empty() {
-            self.propose(self.entry(key, Witnessed::Blocks(Run::of(&unrecorded)))).await?;
+            if has_events {
+                self.shared
+                    .proposer
+                    .note(vec![Note::Blocks(key, unrecorded.clone())])
+                    .await
+                    .map_err(no_verdict)?;
+            } else {
+                self.propose(self.entry(key, Witnessed::Blocks(Run::of(&unrecorded)))).await?;
+            }
             self.shared.health.memory.witnesses.lock().entry(key).or_default().set_recorded(&unrecorded);
         }
         Ok(v1::WitnessResponse {
@@ -95,9 +117,9 @@ impl Call<'_> {
         votes: &[Sighting],
     ) -> Result<(KeyRecord, Vec<Judgement>), Status> {
         let judge = || {
-            self.with_key(key, Protocol::Cometbft, |record, witnessed| {
-                witnessed.views.insert(self.signer.clone(), view(report, record));
-                (record.clone(), witnessed.judge(record, votes))
+            self.with_key(key, Protocol::Cometbft, |record, logged, witnessed| {
+                witnessed.views.insert(self.signer.clone(), view(&self.signer, report, record));
+                (record.clone(), witnessed.judge(record, logged, votes))
             })
         };
         if let Some((record, judgements)) = self.shared.raft.is_leader().then(judge).flatten()
@@ -148,7 +170,7 @@ impl Call<'_> {
         self.shared.linearizable().await?;
         let (mut answer, mut commands) = (v1::WitnessResponse::default(), Vec::new());
         for key in keys {
-            let idle = |record: &KeyRecord, _: &mut _| {
+            let idle = |record: &KeyRecord, _: Option<&_>, _: &mut _| {
                 was_idle_in(record, epoch, report.first_slot).then(|| record.clone())
             };
             let Some(record) = self.with_key(key, Protocol::Ethereum, idle).flatten() else { continue };
@@ -172,13 +194,14 @@ impl Call<'_> {
         &self,
         key: KeyId,
         of: Protocol,
-        read: impl FnOnce(&KeyRecord, &mut WitnessedKey) -> T,
+        read: impl FnOnce(&KeyRecord, Option<&ChainRecord>, &mut WitnessedKey) -> T,
     ) -> Option<T> {
         self.shared.state.read(|applied| {
             let is_its =
                 |record: &&KeyRecord| record.is_registered(&self.signer) && record.chain.protocol() == of;
             let record = applied.state.key(key).filter(is_its)?;
-            Some(read(record, self.shared.health.memory.witnesses.lock().entry(key).or_default()))
+            let logged = applied.state.trail().and_then(|trail| trail.chains.get(&key));
+            Some(read(record, logged, self.shared.health.memory.witnesses.lock().entry(key).or_default()))
         })
     }
 
@@ -238,11 +261,23 @@ fn response(report: &v1::ChainReport, record: &KeyRecord) -> CopyResponse {
     }
 }
 
-fn view(report: &v1::ChainReport, record: &KeyRecord) -> ChainView {
+fn view(signer: &SignerId, report: &v1::ChainReport, record: &KeyRecord) -> ChainView {
     let blind = report.blind.as_deref().or(report.blind_by_default.as_deref());
     let is_needed = report.blind.is_some() || record.freezes_by_default;
     ChainView {
         at: Instant::now(),
+        is_unwatched: report.freeze && report.blind_by_default.is_some(),
+        downtime: report.downtime.map(|v1::Downtime { window, allowed, missed }| Downtime {
+            window,
+            allowed,
+            missed,
+        }),
+        nodes: report
+            .nodes
+            .iter()
+            .take(NODES_MAX)
+            .map(|node| watched_node_from_wire(signer.as_str(), node))
+            .collect(),
         height: report.height,
         standing: standing_from_wire(report.standing),
         waiting: report.waiting.as_deref().map(one_line),

@@ -65,6 +65,8 @@ pub(crate) struct Session {
     /// The earliest expiry of its key store tokens, in seconds since 1970. `None`: no token needs replacing by an
     /// operator.
     pub(crate) token_expires_at: Option<i64>,
+    /// By how much the last renewal has moved that time. The token lasts at least this long.
+    pub(crate) token_lifetime_seconds: Option<i64>,
     pub(crate) report: Arc<SignerReport>,
     pub(crate) keys: HashMap<KeyId, KeyHealth>,
     /// Whether it was unreachable at the last look.
@@ -249,6 +251,7 @@ impl Sessions {
             region: String::new(),
             certificate_expires_at: None,
             token_expires_at: None,
+            token_lifetime_seconds: None,
             report: Arc::default(),
             keys: HashMap::new(),
             silent: false,
@@ -299,6 +302,10 @@ impl Sessions {
     /// A process reports the earliest expiry of its key store tokens. `None` removes the stored time.
     pub(crate) fn token(&self, holder: &Holder, expires_at: Option<i64>) {
         if let Some(session) = self.inner().table.get_mut(holder) {
+            let moved = expires_at.zip(session.token_expires_at).map(|(new, old)| new.saturating_sub(old));
+            // The same end varies a little, because the signer calculates it.
+            session.token_lifetime_seconds =
+                moved.filter(|seconds| *seconds > 60).or(session.token_lifetime_seconds);
             session.token_expires_at = expires_at;
         }
     }

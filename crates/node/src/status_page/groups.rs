@@ -118,6 +118,8 @@ pub(super) mod tests {
 
     pub(in crate::status_page) fn with(severity: Severity, kind: Kind) -> KeyHealth {
         let problem = Problem {
+            cause: None,
+            keys: Vec::new(),
             severity,
             kind,
             subject: Subject::Cluster,

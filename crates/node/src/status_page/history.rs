@@ -1,7 +1,7 @@
 //! The recent history of leases, keys and rules. It is pure, and gets the applied commands in the order of the log.
 //!
 //! Each list has a limit, and unknown values stay unknown. The time without a signature is measured between two
-//! approvals that this node has applied, with its own clock. If it did not apply both, the time is unknown.
+//! approvals that this node has applied. If it did not apply both, the time is unknown.
 
 use crate::audit_wire::{Item, summary};
 use interlock_core::{Action, Grounds, Holder, KeyId, LogPosition, Verdict};
@@ -106,10 +106,15 @@ impl History {
 
     /// Some applied entries were missed. Values that depend on them are unknown from now on.
     pub(super) fn lost_some(&mut self) {
+        self.forget_approvals();
+        self.lost = true;
+    }
+
+    /// The approvals around the last command are unknown.
+    pub(super) fn forget_approvals(&mut self) {
         self.approvals.clear();
         self.moves.iter_mut().for_each(|known| known.waiting = false);
         self.waiting.clear();
-        self.lost = true;
     }
 
     fn signed(&mut self, item: &Item<'_>) {

@@ -5,7 +5,7 @@ use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::witness::Outcome::{Foreign, Missed, NotInSet, NotIncluded, Signed};
 use interlock_core::{KeyId, KeyRecord, KeyState, SignerId};
-use interlock_health::{Activity, ChainFacts, Viewpoint};
+use interlock_health::{Activity, ChainFacts, Viewpoint, WatchedNode};
 use interlock_telemetry::metrics::{Kind, Page};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -69,7 +69,11 @@ impl Keys {
             checks.check(&ids, |facts, health| {
                 if let Ok(index) = ids.binary_search(&facts.key) {
                     some[index].activity = health.activity;
-                    some[index].chain = facts.chain.cloned().unwrap_or_default();
+                    some[index].chain = facts
+                        .chain
+                        .filter(|_| facts.viewpoint == Viewpoint::Leader)
+                        .cloned()
+                        .unwrap_or_default();
                 }
             });
             tokio::task::yield_now().await;
@@ -156,6 +160,38 @@ impl Keys {
         page.family("interlock_key_standing", Kind::Gauge, help);
         for (key, standing) in self.listed.iter().filter_map(|key| Some((key, key.chain.standing?))) {
             page.sample(&[("key", &key.name), ("standing", standing.label())], 1);
+        }
+        let help = "Blocks that the key may still miss without a jail, by key; only on the leader.";
+        self.by_key(page, "interlock_key_blocks_to_jail", help, |key| Some(key.chain.distance_to_jail()?.0));
+        let help = "Blocks of its window that the chain lets the key miss, by key; only on the leader.";
+        self.by_key(page, "interlock_key_blocks_allowed", help, |key| Some(key.chain.downtime?.allowed));
+
+        let help = "1 if a watched node shows new commits; only on the leader.";
+        self.by_node(page, "interlock_watched_node_up", help, |node| Some(node.error.is_none().into()));
+        let help = "1 if a watched node sends live votes; only on the leader.";
+        self.by_node(page, "interlock_watched_node_live_votes", help, |node| {
+            Some(node.has_live_votes.into())
+        });
+        self.by_node(
+            page,
+            "interlock_watched_node_height",
+            "Height of a watched node; only on the leader.",
+            |node| node.height,
+        );
+    }
+
+    fn by_node(
+        &self,
+        page: &mut Page,
+        name: &'static str,
+        help: &str,
+        value: fn(&WatchedNode) -> Option<u64>,
+    ) {
+        page.family(name, Kind::Gauge, help);
+        for key in &self.listed {
+            for (node, value) in key.chain.nodes.iter().filter_map(|node| Some((node, value(node)?))) {
+                page.sample(&[("key", &key.name), ("signer", &node.signer), ("watched", &node.name)], value);
+            }
         }
     }
 

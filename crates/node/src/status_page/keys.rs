@@ -4,10 +4,10 @@
 //! One look reads all keys in small steps, and simultaneous requests share it. Invariant: a page has at most
 //! [`PAGE_KEYS`] keys or groups, and no look holds a lock for long.
 
-use super::StatusPage;
 use super::groups::{Group, Groups};
 use super::key_counts::States;
 use super::strip::Strip;
+use super::{StatusPage, Uptimes};
 use crate::health::KeyLook;
 use crate::service::Shared;
 use crate::sessions::KEYS_AT_ONCE;
@@ -71,9 +71,10 @@ pub(crate) async fn key_page(
     let rows = if is_grouped { scan.groups.len() } else { scan.listed.len() };
     let from = page.saturating_mul(PAGE_KEYS).min(rows);
     let groups = if is_grouped { scan.groups.rows(from, PAGE_KEYS) } else { Vec::new() };
-    let checks = KeyLook::new(&shared.health, shared.health.viewpoint().await);
+    let checks = KeyLook::with_findings_of_leader(&shared.health).await;
+    let uptimes = status_page.uptimes(shared).await;
     let listed = scan.listed.iter().skip(from).take(PAGE_KEYS);
-    let keys: Vec<_> = listed.filter_map(|(_, _, key)| row(&checks, status_page, *key)).collect();
+    let keys: Vec<_> = listed.filter_map(|(_, _, key)| row(&checks, status_page, &uptimes, *key)).collect();
     json!({
         "total": scan.total,
         "matching": scan.matching,
@@ -117,7 +118,7 @@ impl Scans {
 /// Looks at all keys. `opened`: keys of an open list, which are shown even if they no longer match.
 async fn look(shared: &Shared, filter: &Filter, opened: &BTreeSet<KeyId>) -> Scan {
     let ids: Vec<KeyId> = shared.state.read(|applied| applied.state.keys().map(|(key, _)| key).collect());
-    let checks = KeyLook::new(&shared.health, shared.health.viewpoint().await);
+    let checks = KeyLook::with_findings_of_leader(&shared.health).await;
     let (mut scan, mut matching) = (Scan::default(), Vec::new());
     for some in ids.chunks(KEYS_AT_ONCE) {
         checks.check(some, |&KeyFacts { key, record, .. }, health| {
@@ -198,7 +199,7 @@ impl Filter {
 }
 
 /// The sessions and the history have their own locks, so they are read after the check.
-fn row(checks: &KeyLook<'_>, status_page: &StatusPage, key: KeyId) -> Option<Value> {
+fn row(checks: &KeyLook<'_>, status_page: &StatusPage, uptimes: &Uptimes, key: KeyId) -> Option<Value> {
     let mut found = None;
     checks.check(&[key], |facts, health| {
         found = Some((describe(facts, &health), facts.record.clone(), facts.chain.cloned()));
@@ -207,6 +208,11 @@ fn row(checks: &KeyLook<'_>, status_page: &StatusPage, key: KeyId) -> Option<Val
     if let Some(process) = record.holder.filter(|_| row["holder"].is_object()) {
         row["holder"]["silent_ms"] = checks.silence_of(&process).map(millis).into();
     }
+    row["uptime"] = json!(
+        uptimes
+            .get(&key)
+            .map(|both| both.map(|it| json!({ "percent": it.percent(), "unknown": it.unknown })))
+    );
     let history = status_page.history.lock();
     row["approved_at_ms"] = history.approved_at_ms(key).into();
     row["blocks"] =

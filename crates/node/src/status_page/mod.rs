@@ -5,8 +5,8 @@
 //! data has a limit. No reader delays `apply` or heartbeats for longer than a look at
 //! [`KEYS_AT_ONCE`](crate::sessions::KEYS_AT_ONCE) keys.
 //!
-//! Some data is known only to the leader. Other nodes do not fetch it, because then the page would show less when it is
-//! needed most.
+//! Other nodes learn the findings of the leader from the log. They fetch nothing, because then the page would show
+//! less when it is needed most.
 
 mod groups;
 mod history;
@@ -23,9 +23,11 @@ pub(crate) use overview::overview;
 use crate::audit_wire::Item;
 use crate::cluster::Cluster;
 use crate::raft::PeerAsker;
+use crate::trail::{newest_events, uptimes};
 use crate::wall_clock::unix_ms;
 use history::History;
 use interlock_core::{Action, Command, KeyId};
+use interlock_health::uptime::Counts;
 use interlock_host::Mutex;
 use interlock_store::AuditReader;
 use std::collections::BTreeMap;
@@ -35,10 +37,16 @@ use tokio::sync::broadcast::error::RecvError;
 
 /// Number of audit records that are read for the time before this process started.
 const OLD_RECORDS: usize = 2_000;
+const OLD_EVENTS: usize = 500;
+/// The uptimes are counted again at least this often. Below that, it takes a hundredth of the time.
+const UPTIMES_AGAIN: Duration = Duration::from_secs(60);
 /// Pause before a known region is requested again. A missing region is requested at every look.
 const REGIONS_AGAIN: Duration = Duration::from_secs(60);
 /// Pause between two looks for missing regions.
 const REGIONS_LOOK: Duration = Duration::from_secs(5);
+
+/// Of 24 hours, and of 30 days.
+type Uptimes = BTreeMap<KeyId, [Counts; 2]>;
 
 /// The data that the status page keeps between requests.
 #[derive(Debug, Default)]
@@ -48,6 +56,8 @@ pub(crate) struct StatusPage {
     regions: Mutex<BTreeMap<u64, (String, Instant)>>,
     /// Only one request at a time looks at all keys.
     scans: tokio::sync::Mutex<keys::Scans>,
+    /// With the time until which they are shown.
+    uptimes: tokio::sync::Mutex<Option<(Instant, Arc<Uptimes>)>>,
 }
 
 /// Collects the applied commands while the node runs.
@@ -58,27 +68,73 @@ pub(crate) async fn follow(
 ) -> String {
     // The order matters: entries that are applied after the audit trail is read arrive through the channel.
     let mut applied = cluster.state.subscribe();
-    match interlock_host::try_blocking(move || reader.tail(OLD_RECORDS)).await {
-        Ok(records) => {
-            let mut history = status_page.history.lock();
-            for record in &records {
-                history.take(&Item::of_record(record), || name_of(&cluster, &record.command));
-            }
-        }
-        // The history then starts with the next entry, and the page shows that.
-        Err(error) => tracing::warn!(%error, "status page: cannot read the audit trail"),
-    }
+    let history = read_history(&cluster, reader.clone()).await;
+    *status_page.history.lock() = history;
+    let mut chain = None;
     loop {
-        match applied.recv().await {
-            Ok(entry) => {
-                let mut history = status_page.history.lock();
-                for item in Item::of_entry(&entry, unix_ms()) {
-                    history.take(&item, || name_of(&cluster, item.command));
-                }
-            }
-            Err(RecvError::Lagged(_)) => status_page.history.lock().lost_some(),
+        let entry = match applied.recv().await {
+            Ok(entry) => entry,
+            // The chain of the next entry will show it.
+            Err(RecvError::Lagged(_)) => continue,
             Err(RecvError::Closed) => return "no more events from the state".to_owned(),
+        };
+        let known = chain.replace(entry.chain.last().copied().unwrap_or(entry.chain_before));
+        if known != Some(entry.chain_before) && entry.batch.stamp().is_some() {
+            let history = read_history(&cluster, reader.clone()).await;
+            *status_page.history.lock() = history;
+        } else if known.is_some_and(|known| known != entry.chain_before) {
+            status_page.history.lock().lost_some();
         }
+
+        let mut history = status_page.history.lock();
+        for item in Item::of_entry(&entry, entry.unix_ms()) {
+            history.take(&item, || name_of(&cluster, item.command));
+        }
+    }
+}
+
+/// Only the audit trail has approvals, and only the event trail has what this node missed. If they cannot be read, the
+/// history starts with the next entry, and the page shows that.
+async fn read_history(cluster: &Cluster, reader: AuditReader) -> History {
+    let outline = cluster.state.read(|applied| Some(applied.state.trail()?.outline.clone()));
+    let pages = cluster.state.event_pages();
+    let read = interlock_host::try_blocking(move || {
+        let events =
+            outline.map(|it| newest_events(&pages, &it, OLD_EVENTS, |it| Item::of_event(it).is_some()).0);
+        reader.tail(OLD_RECORDS).map(|records| (records, events.unwrap_or_default()))
+    });
+    let (records, events) = read.await.unwrap_or_else(|error| {
+        tracing::warn!(%error, "status page: cannot read the audit trail");
+        Default::default()
+    });
+
+    let events = events.iter().filter_map(Item::of_event).map(|item| (item.at, (item, false)));
+    let items: BTreeMap<_, _> =
+        events.chain(records.iter().map(|it| (it.at, (Item::of_record(it), true)))).collect();
+    let mut history = History::default();
+    for (item, has_approvals) in items.values() {
+        history.take(item, || name_of(cluster, item.command));
+        if !has_approvals {
+            history.forget_approvals();
+        }
+    }
+    history
+}
+
+impl StatusPage {
+    async fn uptimes(&self, cluster: &Cluster) -> Arc<Uptimes> {
+        let mut known = self.uptimes.lock().await;
+        if let Some((_, uptimes)) = known.as_ref().filter(|(until, _)| Instant::now() < *until) {
+            return Arc::clone(uptimes);
+        }
+        let Some(view) = cluster.state.read(|applied| applied.state.trail_view()) else {
+            return Arc::default();
+        };
+        let (pages, began) = (cluster.state.event_pages(), Instant::now());
+        let counted = interlock_host::blocking(move || uptimes(&pages, &view, unix_ms().unwrap_or(0)));
+        let counted = Arc::new(counted.await.unwrap_or_default());
+        *known = Some((began + (began.elapsed() * 100).min(UPTIMES_AGAIN), Arc::clone(&counted)));
+        counted
     }
 }
 

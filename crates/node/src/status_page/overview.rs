@@ -5,10 +5,11 @@ use super::StatusPage;
 use super::keys::{Filter, scan};
 use super::metrics::Scraped;
 use crate::health::Health;
+use crate::health::alarms::merge;
 use crate::membership::behind;
 use crate::service::Shared;
 use crate::wall_clock::unix_ms;
-use interlock_health::{Problem, Severity, Subject};
+use interlock_health::{Problem, Severity, Subject, Viewpoint};
 use interlock_proto::millis;
 use interlock_store::GuardNode;
 use interlock_tls::unix_seconds;
@@ -28,15 +29,19 @@ pub(crate) async fn overview(scraped: &Scraped, status_page: &StatusPage) -> Val
     let scan = scan(status_page, shared, Filter::default()).await;
     let health = shared.health.look().await;
     let leads = health.leader == Some(shared.local.node_id);
-    let (alarms, more_alarms) = alarms(shared, leads);
-    let (advice, more_advice) = concerns(&health.advice);
-    let (concerns, more_concerns) = concerns(&health.problems);
+    let (alarms, more_alarms) = alarms(shared, &health);
+    let (mut problems, mut advice) = (health.problems.clone(), health.advice.clone());
+    let of_leader = shared.health.problems_of_leader(health.viewpoint);
+    merge(&mut problems, of_leader.iter().filter(|it| !it.is_advice()));
+    merge(&mut advice, of_leader.iter().filter(|it| it.is_advice()));
+    let (advice, more_advice) = concerns(&advice);
+    let (concerns, more_concerns) = concerns(&problems);
     let (signers, more_signers) = signers(shared, &health);
     let members = members(status_page, shared, &health);
     let history = status_page.history.lock();
     let (told_from_log_index, lost_some) = history.starts_at();
     json!({
-        "severity": health.problems.first().map_or(Severity::Well, |worst| worst.severity).name(),
+        "severity": problems.first().map_or(Severity::Well, |worst| worst.severity).name(),
         "concerns": concerns,
         "more_concerns": more_concerns,
         "advice": advice,
@@ -64,6 +69,7 @@ fn concern(problem: &Problem) -> Value {
         "about": problem.subject.to_string(),
         "text": problem.text,
         "lasted_ms": problem.lasted.map(millis),
+        "cause": problem.cause.as_ref().map(|(kind, about)| json!({ "kind": kind.label(), "about": about.to_string() })),
         "page": problem.kind.page(),
     })
 }
@@ -138,15 +144,16 @@ fn members(status_page: &StatusPage, shared: &Shared, health: &Health) -> Vec<Va
     membership.nodes().map(member).collect()
 }
 
-/// Only the leader has alarms, because only its failure detector is active.
-fn alarms(shared: &Shared, leads: bool) -> (Option<Vec<Value>>, u64) {
-    if !leads {
+/// A node without a leader does not know the alarms.
+fn alarms(shared: &Shared, health: &Health) -> (Option<Vec<Value>>, u64) {
+    if health.viewpoint == Viewpoint::Detached {
         return (None, 0);
     }
-    let (alarms, not_kept) = shared.findings.alarms.list();
-    let more = (alarms.len().saturating_sub(ALARMS_LISTED)) as u64 + not_kept;
-    let listed = alarms.into_iter().take(ALARMS_LISTED).map(|(_, _, alarm)| {
-        json!({ "key": alarm.name.to_string(), "text": alarm.text, "for_ms": millis(alarm.since.elapsed()) })
+    let mut alarms = shared.findings.alarms.known();
+    alarms.retain(|(_, kind), _| kind.is_listed());
+    let more = (alarms.len().saturating_sub(ALARMS_LISTED)) as u64 + shared.findings.alarms.list().1;
+    let listed = alarms.values().take(ALARMS_LISTED).map(|alarm| {
+        json!({ "key": alarm.key_name().unwrap_or_default(), "text": alarm.text, "for_ms": millis(alarm.age().unwrap_or_default()) })
     });
     (Some(listed.collect()), more)
 }

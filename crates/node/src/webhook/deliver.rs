@@ -24,13 +24,22 @@ pub(super) async fn run(
     first_pause: Duration,
     metrics: Arc<WebhookMetrics>,
 ) {
-    let mut delivery =
-        Delivery { poster, receiver, queue: Queue::default(), metrics, first_pause, failed: 0 };
+    let mut delivery = Delivery {
+        poster,
+        receiver,
+        queue: Queue::default(),
+        metrics,
+        first_pause,
+        failed: 0,
+        late: 0,
+        ticket: None,
+    };
     loop {
         while let Ok(post) = waiting.try_recv() {
             delivery.add(&post);
         }
         let Some(next) = delivery.queue.take() else {
+            delivery.ticket = None;
             match waiting.recv().await {
                 Some(post) => delivery.add(&post),
                 None => return,
@@ -57,10 +66,15 @@ struct Delivery {
     first_pause: Duration,
     /// Failures in a row.
     failed: u32,
+    /// Its part of the late alarms in the metrics.
+    late: usize,
+    /// See [`Post::ticket`].
+    ticket: Option<Arc<()>>,
 }
 
 impl Delivery {
     fn add(&mut self, post: &Post) {
+        self.ticket = Some(Arc::clone(&post.ticket));
         for post in self.receiver.queued_posts(post, Instant::now()) {
             for dropped in self.queue.add(post) {
                 self.metrics.dropped.add_one();
@@ -78,7 +92,7 @@ impl Delivery {
                 }
                 self.failed = 0;
                 self.metrics.delivered.add_one();
-                self.metrics.alarms.wait(self.queue.late_alarms(), None);
+                self.count_late(None);
                 return None;
             }
             Err(error) => error,
@@ -112,7 +126,7 @@ impl Delivery {
         let (tried, pause_ms) = (self.failed, pause.as_millis());
         warn!(webhook = %self.poster, %error, reason, tried, pause_ms, "webhook unreachable; retrying");
         self.keep((at, post), &error);
-        self.metrics.alarms.wait(self.queue.late_alarms(), Some(&why));
+        self.count_late(Some(&why));
         Some(pause)
     }
 
@@ -123,6 +137,11 @@ impl Delivery {
         warn!(webhook = %self.poster, %error, reason, "webhook unreachable; message dropped");
         self.metrics.given_up.add_one();
         self.count_lost_alarm(&lost, &self.receiver.why(error));
+    }
+
+    fn count_late(&mut self, why: Option<&str>) {
+        let before = std::mem::replace(&mut self.late, self.queue.late_alarms());
+        self.metrics.alarms.wait(before, self.late, why);
     }
 
     fn count_lost_alarm(&self, post: &QueuedPost, why: &str) {

@@ -69,8 +69,15 @@ async fn told(format: &str, path: &str, answers: Vec<String>) -> Vec<(String, Va
     let (posts, waiting) = mpsc::channel(1);
     let key = Some("val".to_owned());
     let text = "no standby <is> ready".to_owned();
-    let message =
-        Message { id: "1".to_owned(), kind: "alarm", alarm: Some("no_candidate"), key, text, at_ms: None };
+    let message = Message {
+        id: "1".to_owned(),
+        kind: "alarm",
+        alarm: Some("no_candidate"),
+        key,
+        text,
+        at_ms: None,
+        ..Message::default()
+    };
     let post = Post { messages: vec![message], ..Post::new("4f1e".to_owned(), 2) };
     posts.send(post).await.unwrap();
     drop(posts);
@@ -144,7 +151,7 @@ async fn a_lost_alarm_is_counted_for_operators() {
     let connection = settings(directory.path(), "slack", &url).open().unwrap();
     let (posts, waiting) = mpsc::channel(1);
     let (id, alarm, text) = ("1".to_owned(), Some("no_candidate"), "x".to_owned());
-    let message = Message { id, kind: "alarm", alarm, key: None, text, at_ms: None };
+    let message = Message { id, kind: "alarm", alarm, key: None, text, at_ms: None, ..Message::default() };
     posts.send(Post { messages: vec![message], ..Post::new("4f1e".to_owned(), 2) }).await.unwrap();
     drop(posts);
     let metrics = Arc::new(WebhookMetrics::default());
@@ -156,7 +163,15 @@ async fn a_lost_alarm_is_counted_for_operators() {
 
 fn post_of(kind: &'static str, key: &str) -> Post {
     let (alarm, key) = ((kind == "alarm").then_some("no_candidate"), Some(key.to_owned()));
-    let message = Message { id: "1".to_owned(), kind, alarm, key, text: "x".to_owned(), at_ms: None };
+    let message = Message {
+        id: "1".to_owned(),
+        kind,
+        alarm,
+        key,
+        text: "x".to_owned(),
+        at_ms: None,
+        ..Message::default()
+    };
     Post { messages: vec![message], ..Post::new("4f1e".to_owned(), 2) }
 }
 
@@ -165,7 +180,16 @@ async fn delivery(format: &str, answers: Vec<String>) -> Delivery {
     let (directory, (url, _got)) = (tempfile::tempdir().unwrap(), stand_in(answers).await);
     let settings = Webhook { timeout_ms: 60_000, ..settings(directory.path(), format, &url) };
     let ((poster, receiver), first_pause) = (settings.open().unwrap(), Duration::from_secs(1));
-    Delivery { poster, receiver, queue: Queue::default(), metrics: Arc::default(), first_pause, failed: 0 }
+    Delivery {
+        late: 0,
+        ticket: None,
+        poster,
+        receiver,
+        queue: Queue::default(),
+        metrics: Arc::default(),
+        first_pause,
+        failed: 0,
+    }
 }
 
 /// Tries the next post. Returns the pause in seconds, and the number of alarms that operators are warned of.
@@ -281,7 +305,9 @@ async fn a_test_succeeds_only_if_the_receiver_took_the_message() {
     ] {
         let (url, got) = stand_in(answers).await;
         let webhook = Some(settings(directory.path(), "telegram", &url));
-        let result = test_webhook(&NodeConfig { webhook, ..config_in(directory.path()) }).await;
+        let result =
+            test_webhook(&NodeConfig { webhook: Vec::from_iter(webhook), ..config_in(directory.path()) })
+                .await;
         assert_eq!(result.is_err(), why.is_some(), "{result:?}");
         let said = result.unwrap_or_else(|error| error.to_string());
         assert!(said.contains(why.unwrap_or(&url)) && !said.contains("s3cret"), "{said}");

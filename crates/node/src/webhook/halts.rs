@@ -56,7 +56,15 @@ impl Halts {
                 Some(_) => (begun, text.to_owned()),
                 None => (ended, text.to_owned()),
             };
-            Message { id: String::new(), kind, alarm: None, key: name.clone(), text, at_ms: None }
+            Message {
+                id: String::new(),
+                kind,
+                alarm: None,
+                key: name.clone(),
+                text,
+                at_ms: None,
+                ..Message::default()
+            }
         });
         let messages = messages.collect();
         if now != Halt::default() {

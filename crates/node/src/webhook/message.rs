@@ -1,8 +1,9 @@
 //! The content of a post. Other programs rely on the JSON names, which `docs/operating/webhook.md` describes.
 
 use serde::Serialize;
+use std::sync::Arc;
 
-/// What a message is about: a topic, and the key. `None`: all keys.
+/// What a message is about: a topic, and a key or another part. `None`: all keys.
 pub(super) type Subject = (&'static str, Option<String>);
 
 /// Which message goes first.
@@ -27,15 +28,26 @@ pub(super) struct Post {
     /// True if no message is waiting any more after some were left out. Some receivers keep an alert open until then.
     #[serde(skip)]
     pub(super) caught_up: bool,
+    /// Kept until the post is delivered or given up. So its sender can tell when none waits any more.
+    #[serde(skip)]
+    pub(super) ticket: Arc<()>,
 }
 
 impl Post {
     pub(super) fn new(cluster: String, node: u64) -> Self {
-        Self { version: 1, cluster, node, messages: Vec::new(), more: 0, caught_up: false }
+        Self {
+            version: 1,
+            cluster,
+            node,
+            messages: Vec::new(),
+            more: 0,
+            caught_up: false,
+            ticket: Arc::default(),
+        }
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Message {
     /// Each message has its own ID. It stays the same in all attempts.
     pub(super) id: String,
@@ -47,6 +59,15 @@ pub(super) struct Message {
     pub(super) text: String,
     /// When the node noticed it, by its own clock, in ms since 1970.
     pub(super) at_ms: Option<u64>,
+    /// Such as `guard node 3`, if it is about neither one key nor the whole cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) about: Option<String>,
+    /// The problem from which it follows.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) cause: Option<String>,
+    /// The receiver has got its start before.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) repeat: bool,
 }
 
 impl Message {
@@ -61,7 +82,7 @@ impl Message {
     }
 
     pub(super) fn subject(&self) -> Subject {
-        (self.topic(), self.key.clone())
+        (self.topic(), self.key.clone().or_else(|| self.about.clone()))
     }
 
     pub(super) fn urgency(&self) -> Urgency {

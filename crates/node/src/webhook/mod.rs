@@ -1,4 +1,5 @@
-//! Sends alarms and other important changes to a webhook, for operators without Prometheus. Only the leader sends them.
+//! Sends alarms and other important changes to a webhook, for operators without Prometheus. The leader sends them. Each
+//! receiver has its own task.
 //!
 //! `halts`, `news`, `unsent` and `message` select the messages. `queue` orders them, and `deliver` sends them.
 //! `test_post` sends a test. Nothing else may wait for the webhook. A slow, wrong or missing receiver costs this node
@@ -6,6 +7,7 @@
 
 mod deliver;
 mod halts;
+mod heartbeat;
 mod message;
 mod news;
 mod queue;
@@ -15,23 +17,25 @@ mod unsent;
 
 use crate::audit_wire::summary;
 use crate::cluster::Cluster;
-use crate::config::Receiver;
-use crate::failover::{AlarmNews, Findings};
+use crate::config::{Receiver, Webhook};
+use crate::failover::Findings;
 use crate::metrics::WebhookMetrics;
 use crate::sessions::KEYS_AT_ONCE;
 use crate::wall_clock::unix_ms;
 use halts::Halts;
 use interlock_core::{AuditChain, KeyId, Verdict};
+use interlock_health::Severity;
 use interlock_store::{Applied, AppliedEntry};
 use interlock_telemetry::post::Poster;
 use message::{Message, Post};
-use news::{Recent, of_alarm};
+use news::Notifier;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::mpsc;
 use unsent::UnsentAlarms;
 
+pub(crate) use heartbeat::beat;
 pub use test_post::{TestWebhookError, test_webhook};
 
 /// Pause between two looks at the alarms. Alarms that are raised close together are sent together.
@@ -42,22 +46,25 @@ const POSTS_MAX: usize = 64;
 /// The connection to the receiver, and its kind.
 pub(crate) type Connection = (Poster, Receiver);
 
-/// Sends posts while the node runs.
-pub(crate) async fn run(
+/// Sends posts to one receiver while the node runs.
+pub(crate) fn run(
     cluster: Arc<Cluster>,
     findings: Arc<Findings>,
     connection: Connection,
-    first_pause: Duration,
+    settings: &Webhook,
     metrics: Arc<WebhookMetrics>,
-) -> String {
+) -> impl Future<Output = String> + use<> {
     let (posts, waiting) = mpsc::channel(POSTS_MAX);
     let messages_max = connection.1.messages_max();
+    let first_pause = Duration::from_millis(settings.retry_first_ms);
     let delivering = deliver::run(connection, waiting, first_pause, Arc::clone(&metrics));
-    let posting = AlarmPoster::new(cluster, findings, posts, metrics, messages_max).run();
+    let posting = AlarmPoster::new(cluster, findings, posts, metrics, settings, messages_max).run();
     // Both end only with the node.
-    tokio::select! {
-        result = posting => result,
-        () = delivering => "webhook stopped".to_owned(),
+    async {
+        tokio::select! {
+            result = posting => result,
+            () = delivering => "webhook stopped".to_owned(),
+        }
     }
 }
 
@@ -66,8 +73,14 @@ struct AlarmPoster {
     findings: Arc<Findings>,
     posts: mpsc::Sender<Post>,
     metrics: Arc<WebhookMetrics>,
-    alarms: AlarmNews,
-    recent: Recent,
+    settings: Webhook,
+    /// Its index among the receivers.
+    receiver: usize,
+    /// For the leadership after this number of step-downs.
+    notifier: Option<(u64, Notifier)>,
+    leaderless: Notifier,
+    /// See [`Post::ticket`].
+    ticket: Arc<()>,
     halts: Halts,
     /// The audit chain after the last entry that was processed.
     chain: Option<AuditChain>,
@@ -83,15 +96,20 @@ impl AlarmPoster {
         findings: Arc<Findings>,
         posts: mpsc::Sender<Post>,
         metrics: Arc<WebhookMetrics>,
+        settings: &Webhook,
         messages_max: usize,
     ) -> Self {
+        let leaderless = Notifier::new(settings, &findings.leaderless.lock(), Instant::now());
         Self {
+            receiver: findings.alarms.add_receiver(),
             cluster,
             findings,
             posts,
             metrics,
-            alarms: AlarmNews::default(),
-            recent: Recent::default(),
+            settings: settings.clone(),
+            notifier: None,
+            leaderless,
+            ticket: Arc::default(),
             halts: Halts::default(),
             chain: None,
             unsent: UnsentAlarms::default(),
@@ -133,10 +151,14 @@ impl AlarmPoster {
 
     fn look_at(&mut self, keys: &[KeyId], text: &str) {
         let halts = &mut self.halts;
-        let news = self
+        let mut news: Vec<Message> = self
             .cluster
             .state
             .read(|applied| keys.iter().flat_map(|key| halts.look(&applied.state, *key, text)).collect());
+        news.retain(|message| {
+            let severity = if message.topic() == "frozen" { Severity::Critical } else { Severity::Warning };
+            self.settings.wants(severity, message.key.as_deref())
+        });
         self.add_messages(news);
     }
 
@@ -164,36 +186,66 @@ impl AlarmPoster {
 
     async fn look(&mut self) {
         let now = Instant::now();
+        if self.posts.capacity() > 0 {
+            let messages = self.leaderless.tick(&self.findings.leaderless.lock(), now);
+            self.send(Post { messages, ..self.new_post() });
+        }
         if !self.cluster.raft.is_leader() {
-            // Another leader may report the end of these alarms. Then their next start is news.
-            self.recent = Recent::default();
             self.unsent.forget_sent(self.cluster.present_leader().await.is_some(), now);
             return;
         }
-        let news = self.alarms.tick(&self.findings.alarms, None);
-        let news = news.iter().filter(|news| self.recent.is_news(news, now)).map(of_alarm).collect();
-        self.add_messages(news);
-        self.send_waiting();
+
+        let messages = self.alarm_messages(now);
+        self.add_messages(messages);
+        if self.posts.capacity() == 0 {
+            return tracing::warn!("webhook too slow: {POSTS_MAX} posts wait");
+        }
+        let mut post = self.new_post();
+        self.unsent.take(&mut post, self.messages_max);
+        self.send(post);
     }
 
-    fn send_waiting(&mut self) {
-        let Ok(room) = self.posts.try_reserve() else {
-            return tracing::warn!("webhook too slow: {POSTS_MAX} posts wait");
-        };
-        let (node, run) = (self.cluster.local.node_id, self.cluster.local.run);
-        let mut post = Post::new(self.cluster.local.cluster.to_string(), node);
-        if !self.unsent.take(&mut post, self.messages_max) {
-            return;
+    fn alarm_messages(&mut self, now: Instant) -> Vec<Message> {
+        let alarms = &self.findings.alarms;
+        let step_downs = alarms.step_downs();
+        if self.notifier.as_ref().is_none_or(|(since, _)| *since != step_downs) {
+            self.notifier = alarms
+                .delivered_before()
+                .map(|before| (step_downs, Notifier::new(&self.settings, &before, now)));
         }
+        let Some((_, notifier)) = &mut self.notifier else { return Vec::new() };
+
+        let open = alarms.known();
+        let messages = notifier.tick(&open, now);
+        if messages.is_empty() && self.unsent.is_empty() && Arc::strong_count(&self.ticket) == 1 {
+            alarms.set_delivered(self.receiver, open.into_keys().collect());
+        }
+        messages
+    }
+
+    fn new_post(&self) -> Post {
+        let local = self.cluster.local;
+        Post { ticket: Arc::clone(&self.ticket), ..Post::new(local.cluster.to_string(), local.node_id) }
+    }
+
+    /// The channel must have room.
+    fn send(&mut self, mut post: Post) {
+        let (node, run) = (self.cluster.local.node_id, self.cluster.local.run);
         for message in &mut post.messages {
             self.last_number += 1;
-            message.id = format!("{node}-{run:016x}-{}", self.last_number);
+            message.id =
+                format!("{node}-{:016x}-{}", run.wrapping_add(self.receiver as u64), self.last_number);
+            message.at_ms = message.at_ms.or_else(unix_ms);
         }
-        room.send(post);
+        if !post.messages.is_empty() {
+            drop(self.posts.try_send(post));
+        }
     }
 }
 
 #[cfg(test)]
 mod order_tests;
+#[cfg(test)]
+mod pager_tests;
 #[cfg(test)]
 mod poster_tests;

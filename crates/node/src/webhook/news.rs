@@ -1,83 +1,167 @@
-//! Decides which alarms cause a message. It is pure, with time as data.
+//! Decides which messages one receiver gets about the alarms. It is pure, with time as data.
+//!
+//! Invariants: each start has one end. An alarm stays without a message only while the receiver has its cause open,
+//! and that cause is at least as serious.
 
 use super::message::Message;
-use crate::failover::{AlarmKind, News};
-use interlock_core::KeyId;
+use crate::config::{Format, Webhook};
+use crate::failover::{Alarm, AlarmId, AlarmKind, AlarmSet};
+use interlock_health::{Delivery, Kind, Severity, Subject};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 /// If only the text of an alarm changes, the next message waits this long, because causes can change often.
 const SAME_AGAIN: Duration = Duration::from_secs(60);
-/// Number of alarms that are remembered. This is more than there can be at the same time.
-const RECENT_MAX: usize = 4_096;
+/// An effect that comes later than this after the message about its cause is news.
+const SAME_INCIDENT: Duration = Duration::from_secs(45);
+/// An effect may outlast its cause by this time without a message. A site comes back part by part.
+const RECOVERY: Duration = Duration::from_secs(20);
+/// Effects that the message about their cause names.
+const EFFECTS_MAX: usize = 4;
 
-pub(super) fn of_alarm(news: &News) -> Message {
-    let is_warning = news.kind.is_warning();
-    let kind = match (is_warning, news.over) {
-        (false, false) => "alarm",
-        (false, true) => "alarm_over",
-        (true, false) if news.kind.is_advice() => "advice",
-        (true, true) if news.kind.is_advice() => "advice_over",
-        (true, false) => "warning",
-        (true, true) => "warning_over",
+#[derive(Debug)]
+enum Known {
+    /// With its worst severity. `is_own`: this leader has sent the last message.
+    Sent { alarm: Alarm, at: Instant, is_own: bool },
+    /// Its cause stands for it. That was last seen at this time.
+    Folded(Instant),
+}
+
+#[derive(Debug)]
+pub(super) struct Notifier {
+    settings: Webhook,
+    known: BTreeMap<AlarmId, Known>,
+}
+
+impl Notifier {
+    /// `delivered`: the alarms that the previous leader has dealt with.
+    pub(super) fn new(settings: &Webhook, delivered: &AlarmSet, now: Instant) -> Self {
+        let mut notifier = Self { settings: settings.clone(), known: BTreeMap::new() };
+        for (id, alarm) in delivered {
+            if notifier.wants(alarm) {
+                notifier.known.insert(*id, Known::Sent { alarm: alarm.clone(), at: now, is_own: false });
+            }
+        }
+        notifier
+    }
+
+    fn wants(&self, alarm: &Alarm) -> bool {
+        let own = alarm.key_name();
+        self.settings.wants(
+            alarm.severity,
+            own.as_deref().into_iter().chain(alarm.keys.iter().map(|key| key.as_str())),
+        )
+    }
+
+    pub(super) fn tick(&mut self, open: &AlarmSet, now: Instant) -> Vec<Message> {
+        let mut messages = Vec::new();
+        for (id, known) in self.known.extract_if(.., |id, _| !open.contains_key(id)) {
+            if let Known::Sent { alarm, .. } = known
+                && !has_own_message(id)
+            {
+                messages.push(message(id, &alarm, true));
+            }
+        }
+
+        let mut wanted: Vec<_> = open.iter().filter(|(_, alarm)| self.wants(alarm)).collect();
+        wanted.sort_by_key(|(_, alarm)| alarm.cause.is_some());
+        for (&id, alarm) in wanted {
+            let Some(repeat) = self.decide(id, alarm, now) else { continue };
+            self.known.insert(id, Known::Sent { alarm: alarm.clone(), at: now, is_own: true });
+            let start = self.start(id, alarm, open);
+            match id.1 {
+                AlarmKind::Problem(Kind::Frozen) if repeat => {
+                    messages.push(Message { kind: "key_frozen", alarm: None, repeat, ..start });
+                }
+                _ if has_own_message(id) => {}
+                _ => messages.push(Message { repeat, ..start }),
+            }
+        }
+        messages
+    }
+
+    /// `None`: no message is due. Otherwise: whether it only repeats an earlier one.
+    fn decide(&mut self, id: AlarmId, alarm: &Alarm, now: Instant) -> Option<bool> {
+        let since = |at: &Instant| now.saturating_duration_since(*at);
+        // Programs get each effect, and read its cause from the message.
+        let cause_age = match alarm.cause.and_then(|cause| self.known.get(&cause)) {
+            Some(Known::Sent { alarm: cause, .. })
+                if cause.severity <= alarm.severity && self.is_for_people() =>
+            {
+                Some(Duration::from_millis(
+                    alarm.raised_at_ms.unwrap_or(0).saturating_sub(cause.raised_at_ms.unwrap_or(0)),
+                ))
+            }
+            _ => None,
+        };
+        let is_covered = cause_age.is_some_and(|age| age <= SAME_INCIDENT);
+
+        match self.known.get(&id) {
+            None | Some(Known::Folded(_)) if is_covered => {
+                self.known.insert(id, Known::Folded(now));
+                None
+            }
+            None => Some(false),
+            Some(Known::Folded(at)) => (since(at) >= RECOVERY).then_some(false),
+            Some(Known::Sent { alarm: sent, .. }) if alarm.severity < sent.severity => Some(false),
+            Some(Known::Sent { alarm: sent, at, is_own }) => {
+                let has_new_text = id.1.is_listed() && alarm.text != sent.text && since(at) >= SAME_AGAIN;
+                let is_due = alarm.severity == Severity::Critical && since(at) >= self.settings.every();
+                // The previous leader may have folded it. So it needs a message if it outlasts its cause.
+                let is_left =
+                    !is_own && self.is_for_people() && sent.cause.is_some() && alarm.cause.is_none();
+                ((has_new_text || is_due || is_left) && !is_covered).then_some(true)
+            }
+        }
+    }
+
+    fn is_for_people(&self) -> bool {
+        self.settings.format != Format::Json
+    }
+
+    fn start(&self, id: AlarmId, alarm: &Alarm, open: &AlarmSet) -> Message {
+        let mut start = message(id, alarm, false);
+        start.cause = alarm.cause.and_then(|cause| open.get(&cause)).map(line);
+        if !self.is_for_people() {
+            return start;
+        }
+
+        start.text.extend(start.cause.iter().map(|cause| format!(". Cause: {cause}")));
+        let mut effects = open.values().filter(|effect| effect.cause == Some(id) && self.wants(effect));
+        let mut named: Vec<String> = effects.by_ref().take(EFFECTS_MAX).map(line).collect();
+        named.extend(Some(effects.count()).filter(|more| *more > 0).map(|more| format!("and {more} more")));
+        if !named.is_empty() {
+            start.text += &format!(". Effects: {}", named.join("; "));
+        }
+        start
+    }
+}
+
+fn has_own_message((_, kind): AlarmId) -> bool {
+    matches!(kind, AlarmKind::Problem(kind) if kind.delivery() == Delivery::OwnMessage)
+}
+
+fn line(alarm: &Alarm) -> String {
+    format!("{}: {}", alarm.subject, alarm.text)
+}
+
+fn message(id: AlarmId, alarm: &Alarm, is_over: bool) -> Message {
+    let [start, end] = match alarm.severity {
+        Severity::Critical => ["alarm", "alarm_over"],
+        Severity::Warning | Severity::Unknown => ["warning", "warning_over"],
+        Severity::Advice | Severity::Well => ["advice", "advice_over"],
     };
-    let (alarm, key) = (Some(news.kind.label()), (!is_warning).then(|| news.alarm.name.to_string()));
-    Message { id: String::new(), kind, alarm, key, text: news.alarm.text.clone(), at_ms: None }
-}
-
-/// When each alarm was last reported.
-#[derive(Debug, Default)]
-pub(super) struct Recent(BTreeMap<(KeyId, AlarmKind), Instant>);
-
-impl Recent {
-    /// Whether to send a message now. The start and the end of an alarm are always sent.
-    pub(super) fn is_news(&mut self, news: &News, now: Instant) -> bool {
-        let place = (news.key, news.kind);
-        if news.over {
-            return self.0.remove(&place).is_some() || news.alarm.inherited;
-        }
-        let lately = |at: &Instant| now.saturating_duration_since(*at) < SAME_AGAIN;
-        if self.0.get(&place).is_some_and(lately) {
-            return false;
-        }
-        if self.0.len() >= RECENT_MAX {
-            // These are left from earlier leaderships. This node does not report their ends.
-            self.0.clear();
-        }
-        self.0.insert(place, now);
-        true
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::failover::Alarm;
-    use interlock_core::KeyName;
-
-    fn news(text: &str, over: bool) -> News {
-        let name = KeyName::parse("val").unwrap();
-        let (key, kind, text) = (KeyId([3; 32]), AlarmKind::NoCandidate, text.to_owned());
-        let alarm = Alarm { name, text, since: Instant::now(), raised_at_ms: Some(1), inherited: false };
-        News { key, kind, alarm, over, ended_at_ms: None }
-    }
-
-    #[test]
-    fn advice_has_its_own_kinds_of_message() {
-        let kind = AlarmKind::Problem(interlock_health::Kind::ForkUnprepared);
-        let messages = [false, true].map(|over| of_alarm(&News { kind, ..news("set it", over) }));
-        assert_eq!(messages.map(|it| (it.kind, it.key)), [("advice", None), ("advice_over", None)]);
-    }
-
-    #[test]
-    fn an_alarm_that_flickers_is_told_once_a_minute_and_its_end_at_once() {
-        let (mut recent, start) = (Recent::default(), Instant::now());
-        let at = |seconds| start + Duration::from_secs(seconds);
-        assert!(recent.is_news(&news("session closed", false), at(0)));
-        assert!(!recent.is_news(&news("heartbeats missed", false), at(1)));
-        assert!(recent.is_news(&news("session closed", false), at(61)));
-        assert!(recent.is_news(&news("session closed", true), at(62)));
-        assert!(!recent.is_news(&news("session closed", true), at(62)), "it was not told");
-        assert!(recent.is_news(&news("session closed", false), at(63)), "it began again");
+    let key = alarm.key_name();
+    Message {
+        kind: if is_over { end } else { start },
+        alarm: Some(id.1.label()),
+        text: if key.is_some() && alarm.severity == Severity::Critical {
+            alarm.text.clone()
+        } else {
+            line(alarm)
+        },
+        about: (key.is_none() && alarm.subject != Subject::Cluster).then(|| alarm.subject.stable_name()),
+        key,
+        ..Message::default()
     }
 }

@@ -1,16 +1,21 @@
 //! Which messages are sent, and in which order, if several keys and topics are involved.
 
 use super::message::{Message, Post};
-use super::news::Recent;
 use super::queue::{Queue, QueuedPost};
 use super::unsent::UnsentAlarms;
-use crate::failover::{Alarm, AlarmKind, News};
-use interlock_core::KeyId;
 use std::time::{Duration, Instant};
 
 fn message(kind: &'static str, key: &str) -> Message {
     let alarm = kind.starts_with("alarm").then_some("no_candidate");
-    Message { id: String::new(), kind, alarm, key: Some(key.to_owned()), text: String::new(), at_ms: None }
+    Message {
+        id: String::new(),
+        kind,
+        alarm,
+        key: Some(key.to_owned()),
+        text: String::new(),
+        at_ms: None,
+        ..Message::default()
+    }
 }
 
 /// The body of each post is its index.
@@ -68,26 +73,6 @@ fn a_full_queue_drops_the_oldest_of_the_least_urgent_until_all_fit() {
         assert_eq!(add(number, kind, 2), [0; 0]);
     }
     assert_eq!(add(4, "alarm", 3), [3, 1]);
-}
-
-#[test]
-fn each_key_and_kind_has_its_own_minute_and_the_end_of_an_inherited_alarm_is_sent() {
-    let (mut recent, now) = (Recent::default(), Instant::now());
-    let news = |key, kind, over, inherited| {
-        let (key, name, text) = (KeyId([key; 32]), "val".parse().unwrap(), String::new());
-        let alarm = Alarm { name, text, since: now, raised_at_ms: None, inherited };
-        News { key, kind, alarm, over, ended_at_ms: None }
-    };
-    for over in [false, true] {
-        for (key, kind) in [
-            (1, AlarmKind::NoCandidate),
-            (2, AlarmKind::NoCandidate),
-            (1, AlarmKind::Problem(interlock_health::Kind::NotVoting)),
-        ] {
-            assert!(recent.is_news(&news(key, kind, over, false), now), "{key} {kind:?} {over}");
-        }
-    }
-    assert!(recent.is_news(&news(3, AlarmKind::NoCandidate, true, true), now));
 }
 
 #[test]

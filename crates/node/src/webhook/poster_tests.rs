@@ -10,7 +10,14 @@ use std::collections::BTreeSet;
 fn poster(node: &LoneNode) -> (AlarmPoster, mpsc::Receiver<Post>) {
     let (posts, waiting) = mpsc::channel(POSTS_MAX);
     (
-        AlarmPoster::new(Arc::clone(&node.cluster), Arc::clone(&node.findings), posts, Arc::default(), 100),
+        AlarmPoster::new(
+            Arc::clone(&node.cluster),
+            Arc::clone(&node.findings),
+            posts,
+            Arc::default(),
+            &Webhook::default(),
+            100,
+        ),
         waiting,
     )
 }
@@ -31,6 +38,8 @@ fn unfreeze(expected_version: u64) -> Action {
 
 fn raise(node: &LoneNode, key: KeyId) {
     let name = node.record(key).name;
+    node.findings.alarms.inherit(|_| None, Instant::now());
+    node.findings.alarms.take_over(None, Instant::now());
     node.findings.alarms.raise(key, AlarmKind::NoCandidate, &name, "no standby".to_owned(), Instant::now());
 }
 
@@ -157,6 +166,7 @@ async fn an_alarm_behind_a_slow_receiver_is_told_later_or_counted_as_lost() {
         key: None,
         text: String::new(),
         at_ms: None,
+        ..Message::default()
     };
     for (later_changes, expected) in [(0, (true, 0)), (10_000, (false, 1))] {
         let (mut poster, mut waiting) = poster(&node);

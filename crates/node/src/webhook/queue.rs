@@ -108,7 +108,7 @@ mod tests {
     fn post(kind: &'static str, key: &str, bytes: usize) -> QueuedPost {
         let alarm = kind.starts_with("alarm").then_some("no_candidate");
         let (id, key, text) = (String::new(), Some(key.to_owned()), String::new());
-        let message = Message { id, kind, alarm, key, text, at_ms: None };
+        let message = Message { id, kind, alarm, key, text, at_ms: None, ..Message::default() };
         let mut body = format!("{kind} {}", message.key.as_deref().unwrap()).into_bytes();
         body.resize(body.len().max(bytes), b' ');
         QueuedPost::new(body, &[message], Instant::now())

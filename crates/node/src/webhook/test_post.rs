@@ -1,7 +1,7 @@
 //! Sends one message to the webhook, so that an operator sees whether it arrives.
 
 use super::message::{Message, Post};
-use crate::config::{NodeConfig, WebhookError};
+use crate::config::{NodeConfig, Webhook, WebhookError};
 use crate::wall_clock::unix_ms;
 use interlock_telemetry::post::PostError;
 
@@ -16,10 +16,17 @@ pub enum TestWebhookError {
     NotDelivered { webhook: String, why: String },
 }
 
-/// Sends one message with the settings of this node. Returns the address without its secret parts.
+/// Sends one message to each receiver of this node. Returns their addresses without the secret parts.
 /// There is only one attempt.
 pub async fn test_webhook(config: &NodeConfig) -> Result<String, TestWebhookError> {
-    let settings = config.webhook.as_ref().ok_or(TestWebhookError::NotConfigured)?;
+    let mut addresses = Vec::new();
+    for settings in &config.webhook {
+        addresses.push(test_one(config, settings).await?);
+    }
+    if addresses.is_empty() { Err(TestWebhookError::NotConfigured) } else { Ok(addresses.join(", ")) }
+}
+
+async fn test_one(config: &NodeConfig, settings: &Webhook) -> Result<String, TestWebhookError> {
     let (poster, mut receiver) = settings.open()?;
     let (node, at_ms) = (config.node_id, unix_ms());
     let message = Message {
@@ -29,6 +36,7 @@ pub async fn test_webhook(config: &NodeConfig) -> Result<String, TestWebhookErro
         key: None,
         text: "sent by `interlock node test-webhook`".to_owned(),
         at_ms,
+        ..Message::default()
     };
     let cluster = config.cluster_id.clone().unwrap_or_else(|| "without cluster_id in node.toml".to_owned());
     let post = Post { messages: vec![message], ..Post::new(cluster, node) };

@@ -29,6 +29,10 @@ impl UnsentAlarms {
         self.waiting.drain(..beyond).any(|(_, message)| message.urgency() == Urgency::Alarm)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
     /// Call this if this node is the leader. It moves up to `room` messages to the post. Returns whether there is
     /// anything to send.
     pub(super) fn take(&mut self, post: &mut Post, room: usize) -> bool {
@@ -63,7 +67,15 @@ mod tests {
     use super::*;
 
     fn message(text: String) -> Message {
-        Message { id: String::new(), kind: "key_frozen", alarm: None, key: None, text, at_ms: None }
+        Message {
+            id: String::new(),
+            kind: "key_frozen",
+            alarm: None,
+            key: None,
+            text,
+            at_ms: None,
+            ..Message::default()
+        }
     }
 
     fn take(unsent: &mut UnsentAlarms, room: usize) -> (Vec<String>, usize, bool) {

@@ -6,7 +6,7 @@ use crate::support::actor::{Actor, Script};
 use crate::support::caller::raise_rules;
 use crate::support::signer::{Signer, add_key, approved, committed, denied_rule, prevote};
 use crate::support::{Cluster, DEADLINE, eventually};
-use interlock_node::config::{Webhook, WebhookError};
+use interlock_node::config::{Format, Webhook, WebhookError};
 use interlock_node::{StartError, start};
 use interlock_proto::v1::set_automation_request::{Change, Subject};
 use interlock_proto::v1::{EventKind, operator_client::OperatorClient};
@@ -58,7 +58,7 @@ async fn cluster_with(url: &str, heartbeat_timeout_ms: u64) -> Cluster {
     let mut cluster = Cluster::formatted();
     for config in &mut cluster.configs {
         config.failover.heartbeat_timeout_ms = heartbeat_timeout_ms;
-        config.webhook = Some(Webhook { retry_first_ms: 100, ..Webhook::to(url) });
+        config.webhook = vec![Webhook { retry_first_ms: 100, ..Webhook::to(url) }];
     }
     for index in 0..3 {
         cluster.start(index).await;
@@ -158,7 +158,7 @@ async fn refused_votes_become_an_alarm_and_a_missing_standby_a_warning() {
     assert_eq!((&alarm["alarm"], &alarm["key"]), (&"refused".into(), &"val".into()), "{alarm}");
     alpha.heartbeat(1).await;
     let warning = receiver.wait_for("warning", "key val: no standby is ready").await;
-    assert_eq!((&warning["alarm"], &warning["key"]), (&"no_standby".into(), &Value::Null), "{warning}");
+    assert_eq!((&warning["alarm"], &warning["key"]), (&"no_standby".into(), &"val".into()), "{warning}");
     let _beta = Actor::start(&cluster, "beta", Script::new(&key, 2));
     receiver.wait_for("warning_over", "no standby is ready").await;
 }
@@ -277,14 +277,51 @@ async fn a_webhook_that_cannot_be_used_stops_the_start() {
     let mut cluster = Cluster::formatted();
     let config = &mut cluster.configs[0];
     config.webhook =
-        Some(Webhook { ca_file: Some("nowhere.pem".into()), ..Webhook::to("https://localhost/s3cret") });
+        vec![Webhook { ca_file: Some("nowhere.pem".into()), ..Webhook::to("https://localhost/s3cret") }];
     let Err(error) = start(config.clone()).await else { panic!("started without authorities") };
     assert!(matches!(error, StartError::Webhook(WebhookError::Target(_))), "{error}");
     assert!(error.to_string().contains("nowhere.pem") && !error.to_string().contains("s3cret"), "{error}");
-    config.webhook = Some(Webhook::to("http://192.0.2.1/s3cret"));
+    config.webhook = vec![Webhook::to("http://192.0.2.1/s3cret")];
     let Err(error) = start(config.clone()).await else { panic!("started with plain http to elsewhere") };
     assert!(
         error.to_string().contains("is another machine") && !error.to_string().contains("s3cret"),
         "{error}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_receiver_gets_its_alarms_and_their_ends_across_a_restart_of_all_nodes() {
+    let [all, other_keys, outside] = [(); 3].map(|()| Receiver::answering(&[]));
+    let mut cluster = Cluster::formatted();
+    for index in 0..3 {
+        cluster.configs[index].webhook = vec![
+            Webhook::to(&all.url()),
+            Webhook { except_keys: vec!["v*".into()], ..Webhook::to(&other_keys.url()) },
+            Webhook { format: Format::Heartbeat, every_seconds: Some(1), ..Webhook::to(&outside.url()) },
+        ];
+        cluster.start(index).await;
+    }
+    let key = add_key(&cluster).await;
+    raise_rules(&cluster).await;
+    Actor::start(&cluster, "alpha", Script::new(&key, 1)).wait_for_lease().await;
+    all.wait_for("alarm", "no standby is ready").await;
+    let signs = outside.posts().len();
+    eventually("signs of life", async || outside.posts().len() >= signs + 4).await;
+
+    cluster.stop(0).await;
+    cluster.stop(1).await;
+    let signs = outside.posts().len();
+    other_keys.wait_for("alarm", "guard node 3: it reaches no leader").await;
+    assert!(outside.posts().len() <= signs + 1, "signs of life without a majority");
+
+    cluster.stop(2).await;
+    for index in 0..3 {
+        cluster.start(index).await;
+    }
+    let _beta = Actor::start(&cluster, "beta", Script::new(&key, 2));
+    other_keys.wait_for("alarm_over", "guard node 3: it reaches no leader").await;
+    let is_end = |message: &Value| message["kind"] == "alarm_over" && message["alarm"] == "no_candidate";
+    eventually("the end of the first alarm", async || all.messages().iter().any(is_end)).await;
+    assert!(other_keys.messages().iter().all(|message| message["key"].is_null()));
+    assert_eq!(outside.messages(), [] as [Value; 0]);
 }

@@ -61,12 +61,24 @@ pub struct EthereumConfig {
     pub https: Option<HttpsConfig>,
     /// Looks for copies of the keys; absent: no beacon node is asked.
     pub witness: Option<BeaconWitnessConfig>,
+    /// Absent: they are allowed, unless there are `exit_clients`.
+    pub voluntary_exits: Option<VoluntaryExits>,
+    /// The only clients that get a voluntary exit, in the form of `known_clients`.
+    pub exit_clients: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum VoluntaryExits {
+    Allow,
+    Refuse,
 }
 
 /// `[ethereum.witness]`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct BeaconWitnessConfig {
+    #[serde(deserialize_with = "super::witness::addresses")]
     pub beacon_nodes: Vec<String>,
     pub on_foreign: OnForeign,
     /// A key that was added, unfrozen or restored begins when it was not live for this many epochs.
@@ -134,6 +146,8 @@ impl Default for EthereumConfig {
             idle_timeout_s: 30,
             https: None,
             witness: None,
+            voluntary_exits: None,
+            exit_clients: None,
         }
     }
 }
@@ -175,13 +189,22 @@ impl EthereumConfig {
         if self.idle_timeout_s == 0 {
             return Err(wrong("idle_timeout_s is 0: give 1 or more"));
         }
+        if self.exit_clients.is_some() && self.voluntary_exits.is_some() {
+            return Err(wrong("use either voluntary_exits or exit_clients"));
+        }
+        if self.exit_clients.is_some() && self.https.as_ref().is_none_or(|https| https.any_client) {
+            return Err(wrong(
+                "exit_clients needs https with known_clients or client_ca, to tell the clients apart",
+            ));
+        }
         self.witness.iter().try_for_each(BeaconWitnessConfig::check).map_err(wrong)?;
         self.https.iter().try_for_each(HttpsConfig::check).map_err(wrong)
     }
 
     pub(crate) fn resolve_paths(&mut self, directory: &Path) {
         let folders = [&mut self.key_configurations, &mut self.keystores, &mut self.passwords];
-        for path in folders.into_iter().chain([&mut self.validator_client]).flatten() {
+        for path in folders.into_iter().chain([&mut self.validator_client, &mut self.exit_clients]).flatten()
+        {
             *path = directory.join(&*path);
         }
         let aws = self.aws_secrets.iter_mut().map(|aws| &mut aws.credentials_file);

@@ -12,7 +12,7 @@ mod tezos;
 mod witness;
 
 pub use cosigners::CosignerConfig;
-pub use ethereum::{BeaconWitnessConfig, EthereumConfig, HttpsConfig};
+pub use ethereum::{BeaconWitnessConfig, EthereumConfig, HttpsConfig, VoluntaryExits};
 pub use generic::{GenericConfig, LocalAddress};
 pub use interlock_keystores::{
     AwsSecrets as AwsSecretsConfig, AzureSecrets as AzureSecretsConfig, GoogleSecrets as GoogleSecretsConfig,
@@ -21,7 +21,7 @@ pub use interlock_lease_engine::timing::{Timing, TimingError, Undecided};
 pub use listen::{Listen, Metrics};
 pub use taken::Taken;
 pub use tezos::TezosConfig;
-pub use witness::{OnForeign, WitnessConfig};
+pub use witness::{LiveVotes, OnForeign, WitnessConfig};
 
 use interlock_client::{
     Channels, ChannelsError, GuardEndpoint, LeaderClient, MemberFile, TlsFiles, TlsMaterial,
@@ -173,6 +173,13 @@ impl TryFrom<KeyFields> for KeyConfig {
 }
 
 impl KeyConfig {
+    pub fn resolve_paths(&mut self, directory: &Path) {
+        self.place.resolve_paths(directory);
+        for file in self.witness.iter_mut().filter_map(|witness| witness.credentials_file.as_mut()) {
+            *file = interlock_host::credentials::resolve(directory, file);
+        }
+    }
+
     /// Checks this section alone, without its files.
     pub fn check(&self) -> Result<(), ConfigError> {
         witness::check(self)?;
@@ -274,7 +281,7 @@ impl SignerConfig {
         self.state_dir = directory.join(&self.state_dir);
         self.tls = self.tls.relative_to(directory);
         for key in &mut self.keys {
-            key.place.resolve_paths(directory);
+            key.resolve_paths(directory);
         }
         if let Some(ethereum) = &mut self.ethereum {
             ethereum.resolve_paths(directory);

@@ -2,7 +2,8 @@
 
 use super::{ConfigError, KeyConfig, KeyProtocol, NODES_PER_KEY_MAX};
 use interlock_witness::address::target_of;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
+use std::path::PathBuf;
 
 const WAIT_BLOCKS_MAX: usize = 100;
 
@@ -11,7 +12,11 @@ const WAIT_BLOCKS_MAX: usize = 100;
 #[serde(deny_unknown_fields, default)]
 pub struct WitnessConfig {
     /// Further nodes of the chain. They see votes that the validator nodes miss.
+    #[serde(deserialize_with = "addresses")]
     pub rpc_addresses: Vec<String>,
+    pub live_votes: LiveVotes,
+    /// Passwords and headers for the watched nodes.
+    pub credentials_file: Option<PathBuf>,
     /// `None`: the guard cluster knows the default of this key.
     pub on_foreign: Option<OnForeign>,
     /// A key that was added, unfrozen or restored begins after this many blocks without a signature of it.
@@ -19,6 +24,23 @@ pub struct WitnessConfig {
     /// The setting of the last validator node. A file of `interlock setup` ends with this section, so a line that a
     /// script appends for that node arrives here. Parsing a key moves it.
     pub rpc_address: Option<String>,
+}
+
+/// Which nodes are asked for each vote. The others show a copy a block later, with a fraction of the traffic.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LiveVotes {
+    #[default]
+    All,
+    /// Only the validator nodes.
+    Own,
+    None,
+}
+
+/// The usual error would repeat the value, which can have an API key.
+pub(super) fn addresses<'de, D: Deserializer<'de>>(list: D) -> Result<Vec<String>, D::Error> {
+    Vec::deserialize(list)
+        .map_err(|_| serde::de::Error::custom("write the addresses as a list: [\"https://HOST\"]"))
 }
 
 /// What a signature causes that the guard cluster did not allow.

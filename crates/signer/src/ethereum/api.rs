@@ -6,8 +6,8 @@ use super::web3signer::answer::{self, Check};
 use super::web3signer::key_manager::{self, ImportRequest};
 use super::web3signer::{Route, route};
 use super::witness::Witness;
-use crate::config::EthereumConfig;
-use crate::http_server::{Handler, HttpRequest, Rejected, Reply};
+use crate::config::{EthereumConfig, VoluntaryExits};
+use crate::http_server::{Handler, HttpRequest, HttpsError, Rejected, Reply, fingerprints};
 use crate::sign::{Refused, SignatureLog};
 use axum::http::StatusCode;
 use interlock_client::Refusal;
@@ -20,6 +20,7 @@ use interlock_messages::ethereum::{
 };
 use interlock_telemetry::metrics::Counter;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
 use time::OffsetDateTime;
@@ -52,6 +53,8 @@ pub(crate) struct Api {
     manager: Option<Arc<Manager>>,
     /// Records each signed block and attestation before the answer is sent.
     signature_log: Option<Arc<SignatureLog>>,
+    /// The certificates that get a voluntary exit. `None`: any client does.
+    exit_clients: Option<BTreeSet<[u8; 32]>>,
 }
 
 impl Handler for Api {
@@ -104,10 +107,27 @@ impl Api {
         signature_log: Option<Arc<SignatureLog>>,
         witness: Option<Arc<Witness>>,
         network: watch::Receiver<Network>,
-    ) -> Self {
+    ) -> Result<Self, HttpsError> {
+        let named = config.exit_clients.as_deref().map(fingerprints).transpose()?;
+        let is_unset = named.is_none() && config.voluntary_exits.is_none();
+        keys.standing.reporter.sender().send_modify(|report| report.signs_any_exit = is_unset);
+        let exit_clients =
+            named.or_else(|| (config.voluntary_exits == Some(VoluntaryExits::Refuse)).then(BTreeSet::new));
+
         let folder = config.key_configurations.clone().filter(|_| config.key_manager);
         let manager = folder.map(|folder| Arc::new(Manager::new(Arc::clone(&keys), disk, folder)));
-        Self { keys, counts: Counts::default(), witness, network, manager, signature_log }
+        Ok(Self { keys, counts: Counts::default(), witness, network, manager, signature_log, exit_clients })
+    }
+
+    /// Logs each request for a voluntary exit, because it cannot be taken back. Returns whether it is refused.
+    fn refuses_exit(&self, key: &str, request: &SignRequest, client: Option<[u8; 32]>) -> bool {
+        if !matches!(request, SignRequest::Unslashable(message) if message.type_name() == "VOLUNTARY_EXIT") {
+            return false;
+        }
+        let allowed =
+            self.exit_clients.as_ref().is_none_or(|named| client.is_some_and(|it| named.contains(&it)));
+        tracing::warn!(key, client = client.map(hex::encode), allowed, "voluntary exit requested");
+        !allowed
     }
 
     /// The checks have the same order as in Web3Signer: the body comes before the key.
@@ -124,6 +144,12 @@ impl Api {
                 return answer::malformed(&error);
             }
         };
+        if self.refuses_exit(identifier, &request, http_request.client) {
+            return answer::error(
+                StatusCode::FORBIDDEN,
+                "this client gets no voluntary exit: see voluntary_exits and exit_clients",
+            );
+        }
         if matches!(request, SignRequest::Unslashable(message) if FINAL_TYPES.contains(&message.type_name()))
             && let Some(key) = self.key(identifier)
         {

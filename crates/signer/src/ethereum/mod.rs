@@ -195,7 +195,7 @@ impl EthereumSigner {
             process.signature_log.clone(),
             witness,
             schedule,
-        ));
+        )?);
         let (listener, address) = listen(ethereum.listen).await?;
         let (hosts, origins) = (Hosts::new(&ethereum.allowed_hosts), ethereum.allowed_origins.clone());
         let server = Server { https, hosts, origins, idle: Duration::from_secs(ethereum.idle_timeout_s) };

@@ -84,7 +84,7 @@ fn issued_by(file: &Path, provider: &Arc<CryptoProvider>) -> Result<Arc<dyn Clie
 }
 
 /// The fingerprints of a list in Web3Signer's form.
-fn fingerprints(file: &Path) -> Result<BTreeSet<[u8; 32]>, HttpsError> {
+pub(crate) fn fingerprints(file: &Path) -> Result<BTreeSet<[u8; 32]>, HttpsError> {
     let text = std::fs::read_to_string(file).map_err(|error| failed(file, error))?;
     let lines = (1..).zip(text.lines().map(str::trim));
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));

@@ -6,3 +6,4 @@ mod server;
 pub(crate) use server::{Handler, Hosts, HttpRequest, Rejected, Reply, Server, stopped};
 
 pub use https::HttpsError;
+pub(crate) use https::fingerprints;

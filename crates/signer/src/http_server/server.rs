@@ -11,6 +11,7 @@ use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use interlock_host::{Listener, Slots, Stream};
+use sha2::{Digest as _, Sha256};
 use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
@@ -42,6 +43,8 @@ pub(crate) struct HttpRequest {
     pub(crate) query: Option<String>,
     pub(crate) accept: Option<String>,
     pub(crate) body: Bytes,
+    /// SHA-256 of the certificate that TLS has verified.
+    pub(crate) client: Option<[u8; 32]>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -181,9 +184,15 @@ impl Server {
             let (server, handler, stop) = (Arc::clone(&server), Arc::clone(&handler), stop.clone());
             connections.spawn(async move {
                 let _slot = slot;
-                let Some(https) = &server.https else { return server.serve(&*handler, stream, stop).await };
+                let Some(https) = &server.https else {
+                    return server.serve(&*handler, stream, None, stop).await;
+                };
                 match timeout(HANDSHAKE_TIMEOUT, https.accept(stream)).await {
-                    Ok(Ok(stream)) => server.serve(&*handler, stream, stop).await,
+                    Ok(Ok(stream)) => {
+                        let certificate = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+                        let client = certificate.map(|certificate| Sha256::digest(certificate).into());
+                        server.serve(&*handler, stream, client, stop).await;
+                    }
                     Ok(Err(error)) => tracing::warn!("validator client rejected: {error}"),
                     Err(_) => tracing::debug!("validator client rejected: TLS handshake timeout"),
                 }
@@ -197,9 +206,10 @@ impl Server {
         &self,
         handler: &impl Handler,
         stream: impl AsyncRead + AsyncWrite + Unpin + Send,
+        client: Option<[u8; 32]>,
         mut stop: watch::Receiver<bool>,
     ) {
-        let service = service_fn(|request| self.respond(handler, request));
+        let service = service_fn(|request| self.respond(handler, client, request));
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new()).header_read_timeout(self.idle.min(IDLE_TIMEOUT_MAX));
         let mut connection = pin!(http.serve_connection(TokioIo::new(stream), service));
@@ -218,16 +228,22 @@ impl Server {
     async fn respond(
         &self,
         handler: &impl Handler,
+        client: Option<[u8; 32]>,
         request: Request<Incoming>,
     ) -> Result<Response<Full<Bytes>>, Infallible> {
-        let answer = self.answer(handler, request).await;
+        let answer = self.answer(handler, client, request).await;
         let mut response = Response::new(Full::new(Bytes::from(answer.body)));
         *response.status_mut() = answer.status;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(answer.content_type));
         Ok(response)
     }
 
-    async fn answer<H: Handler>(&self, handler: &H, request: Request<Incoming>) -> Reply {
+    async fn answer<H: Handler>(
+        &self,
+        handler: &H,
+        client: Option<[u8; 32]>,
+        request: Request<Incoming>,
+    ) -> Reply {
         let (head, body) = request.into_parts();
         if !self.hosts.allow(&head.headers) {
             return handler.reject(Rejected::Host);
@@ -252,7 +268,7 @@ impl Server {
         let accept = (!accept.is_empty()).then_some(accept);
         let path = with_single_slashes(head.uri.path());
         let query = head.uri.query().map(str::to_owned);
-        handler.answer(HttpRequest { method: head.method, path, query, accept, body }).await
+        handler.answer(HttpRequest { method: head.method, path, query, accept, body, client }).await
     }
 }
 

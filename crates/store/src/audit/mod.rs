@@ -1,8 +1,8 @@
 //! The audit trail: append-only segments, written after apply, with an index that can be rebuilt.
 //!
-//! One thread writes the segments, and another one indexes them. Apply waits for the first thread only if its queue is
-//! full, and never for the second. Invariant: no verdict depends on anything in this module. The trail has no
-//! duplicates: replaying the log after a restart adds only missing records.
+//! One thread writes the segments, and another one indexes them. Only a follower waits for the first thread, if its
+//! queue is full. Invariant: no verdict depends on anything in this module. The trail has no duplicates: replaying the
+//! log after a restart adds only missing records.
 
 mod index;
 mod indexer;
@@ -40,8 +40,8 @@ use shared::Shared;
 pub use verify::{Break, ChainCheck, ChainReport, Gap};
 use writer::SegmentWriter;
 
-/// Most applied entries that may wait for the audit thread. If there are more, apply waits.
-const QUEUE_ENTRIES_MAX: usize = 4096;
+/// Most applied entries that may wait for the audit thread.
+const QUEUE_ENTRIES_MAX: usize = QUEUE_KIB_MAX as usize;
 /// Most KiB of encoded commands that may wait for it.
 const QUEUE_KIB_MAX: u32 = 64 * 1024;
 /// The writer waits this long for more entries after it has written all. Waking a thread costs more than writing an
@@ -188,6 +188,11 @@ impl AuditTrail {
 
     pub(crate) fn reader(&self) -> AuditReader {
         AuditReader { shared: Arc::clone(&self.shared) }
+    }
+
+    /// Whether [`Self::append`] would take any entry without waiting.
+    pub(crate) fn has_room(&self) -> bool {
+        self.room.available_permits() > crate::batch::BATCH_BYTES_MAX / 1024
     }
 
     /// Queues the records of one applied entry. Waits if the queue is full.

@@ -22,8 +22,8 @@ pub struct AuditRecord {
     /// The audit chain after this command.
     #[n(3)]
     pub chain: AuditChain,
-    /// When this node applied the command, by its own clock, in ms since 1970. Only for operators: no chain or verdict
-    /// uses it. It differs between nodes, and a replay after a crash records a new time. `None` if it was not recorded.
+    /// In ms since 1970: the stamp of its entry, or else when this node applied it. Only for operators: no chain or
+    /// verdict uses it. `None` if it was not recorded.
     #[n(4)]
     pub applied_at_ms: Option<u64>,
 }
@@ -32,7 +32,7 @@ pub struct AuditRecord {
 pub(super) struct EntryRecords {
     /// The audit chain before the first record.
     pub(super) before: AuditChain,
-    /// In order, at least one record.
+    /// In order.
     pub(super) records: Vec<AuditRecord>,
 }
 

@@ -24,6 +24,7 @@ fn entry(state: &mut State, log_index: u64) -> Arc<AppliedEntry> {
     let command = Command { cluster: ClusterId([1; 16]), key: KeyId([3; 32]), action };
     let verdict = state.apply(LogPosition { log_index, item: 0 }, &command);
     Arc::new(AppliedEntry {
+        events: Vec::new(),
         log_id: LogId::new(LeaderId { term: 1, node_id: 1 }, log_index),
         batch: Batch::new(vec![command]).unwrap(),
         verdicts: Verdicts(vec![verdict]),
@@ -67,7 +68,7 @@ async fn an_index_that_is_being_built_makes_nobody_wait() {
     let held = trail.shared.hold_index();
     let mut written = 3000;
     let appended = tokio::time::timeout(DEADLINE, async {
-        for log_index in 3001..=3000 + 2 * QUEUE_ENTRIES_MAX as u64 {
+        for log_index in 3001..=3000 + 8_192 {
             trail.append(entry(&mut state, log_index), Some(log_index)).await.unwrap();
             written = log_index;
         }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use interlock_core::Command;
 use interlock_core::book::RULES_WITH_SHARED;
+use interlock_core::events::{self, Stamp};
 use thiserror::Error;
 use tokio::sync::Semaphore;
 
@@ -23,9 +24,11 @@ pub const BATCH_COMMANDS_MAX: usize = 8192;
 const COMMAND_HEAP_BYTES: usize = 48;
 /// Version of the batch encoding, its first byte.
 const BATCH_VERSION: u8 = 1;
+/// In this version, a [`Stamp`] comes before the commands, and there may be no command.
+const STAMPED_VERSION: u8 = 2;
 
-/// Most bytes before the commands in an encoded batch: the version, and the number of commands.
-const HEAD_BYTES_MAX: usize = 4;
+/// Most bytes before the commands in an encoded batch: the version, a stamp without notes, and the number of commands.
+const HEAD_BYTES_MAX: usize = 512;
 
 /// Commands that are committed together, then applied one by one in order. Cheap to clone.
 #[derive(Clone, derive_more::Display)]
@@ -35,6 +38,7 @@ pub struct Batch {
 }
 
 struct Content {
+    stamp: Option<Stamp>,
     commands: Vec<Command>,
     encoded: Vec<u8>,
     /// Closed when this node has the batch on its disk. It never has permits.
@@ -80,7 +84,7 @@ impl Batch {
             return Err(BatchError::TooLarge { bytes: encoded.len(), limit: BATCH_BYTES_MAX });
         }
         encoded.shrink_to_fit();
-        Ok(Batch::of_parts(commands, encoded))
+        Ok(Batch::of_parts(None, commands, encoded))
     }
 
     /// Removes as many commands from the front as fit into one batch, and encodes each of them once. `rules` is the
@@ -88,7 +92,11 @@ impl Batch {
     ///
     /// # Errors
     /// If there are no commands, or the first one is too large. That one is removed, and the others stay.
-    pub fn of_front(commands: &mut Vec<Command>, rules: u32) -> Result<Batch, BatchError> {
+    pub fn of_front(
+        commands: &mut Vec<Command>,
+        rules: u32,
+        stamp: Option<Stamp>,
+    ) -> Result<Batch, BatchError> {
         let together = rules >= RULES_WITH_SHARED;
         let mut body = Vec::new();
         let (mut count, mut runs) = (0, 0);
@@ -113,22 +121,40 @@ impl Batch {
         }
         let rest = commands.split_off(count.max(1).min(commands.len()));
         let taken = std::mem::replace(commands, rest);
-        if count == 0 { Err(refused) } else { Batch::of_encoded(taken, runs, &body) }
+        if count == 0 { Err(refused) } else { Batch::of_encoded(stamp, taken, runs, &body) }
     }
 
-    fn of_parts(commands: Vec<Command>, encoded: Vec<u8>) -> Batch {
-        Batch { content: Arc::new(Content { commands, encoded, on_disk: Semaphore::new(0) }) }
+    /// A batch without commands.
+    ///
+    /// # Errors
+    /// If the notes are too large together.
+    pub fn of_notes(stamp: Stamp) -> Result<Batch, BatchError> {
+        Batch::of_encoded(Some(stamp), Vec::new(), 0, &[])
+    }
+
+    fn of_parts(stamp: Option<Stamp>, commands: Vec<Command>, encoded: Vec<u8>) -> Batch {
+        Batch { content: Arc::new(Content { stamp, commands, encoded, on_disk: Semaphore::new(0) }) }
     }
 
     /// Creates a batch. `body` contains the encoded commands as this number of runs.
-    fn of_encoded(commands: Vec<Command>, runs: u64, body: &[u8]) -> Result<Batch, BatchError> {
-        let mut encoded = Vec::with_capacity(HEAD_BYTES_MAX + body.len());
-        encoded.push(BATCH_VERSION);
+    fn of_encoded(
+        stamp: Option<Stamp>,
+        commands: Vec<Command>,
+        runs: u64,
+        body: &[u8],
+    ) -> Result<Batch, BatchError> {
+        let mut encoded = match &stamp {
+            Some(stamp) => [&[STAMPED_VERSION], &*events::to_bytes(stamp)].concat(),
+            None => vec![BATCH_VERSION],
+        };
         let mut head = minicbor::Encoder::new(&mut encoded);
         let written = head.array(runs).map(|_| ());
         written.map_err(|error| BatchError::Malformed(error.to_string()))?;
         encoded.extend_from_slice(body);
-        Ok(Batch::of_parts(commands, encoded))
+        if encoded.len() > BATCH_BYTES_MAX {
+            return Err(BatchError::TooLarge { bytes: encoded.len(), limit: BATCH_BYTES_MAX });
+        }
+        Ok(Batch::of_parts(stamp, commands, encoded))
     }
 
     /// Decodes the bytes from [`Batch::encoded`].
@@ -139,10 +165,7 @@ impl Batch {
         if bytes.len() > BATCH_BYTES_MAX {
             return Err(BatchError::TooLarge { bytes: bytes.len(), limit: BATCH_BYTES_MAX });
         }
-        let (&version, body) = bytes.split_first().ok_or(BatchError::Empty)?;
-        if version != BATCH_VERSION {
-            return Err(BatchError::Version { found: version, known: BATCH_VERSION });
-        }
+        let (stamp, body) = split_stamp(bytes)?;
         let mut decoder = minicbor::Decoder::new(body);
         let runs: Vec<Run> = decoder.decode().map_err(|error| BatchError::Malformed(error.to_string()))?;
         let rest = body.len() - decoder.position();
@@ -150,7 +173,7 @@ impl Batch {
             return Err(BatchError::Malformed(format!("{rest} bytes follow it")));
         }
         let count = runs.iter().map(Run::len).sum();
-        if count == 0 {
+        if count == 0 && stamp.is_none() {
             return Err(BatchError::Empty);
         }
         if count > BATCH_COMMANDS_MAX {
@@ -159,7 +182,11 @@ impl Batch {
         check_canonical(&runs, body)?;
         let mut commands = Vec::with_capacity(count);
         runs.into_iter().for_each(|run| run.expand(&mut commands));
-        Ok(Batch::of_parts(commands, bytes.to_vec()))
+        Ok(Batch::of_parts(stamp, commands, bytes.to_vec()))
+    }
+
+    pub fn stamp(&self) -> Option<&Stamp> {
+        self.content.stamp.as_ref()
     }
 
     pub fn commands(&self) -> &[Command] {
@@ -190,9 +217,24 @@ impl Batch {
     }
 }
 
-/// Encodes the commands again, and only compares the bytes.
-fn check_canonical(commands: &[Run], body: &[u8]) -> Result<(), BatchError> {
-    let compared = compare(commands, body).map_err(|error| BatchError::Malformed(error.to_string()))?;
+/// Returns the stamp of an encoded batch, and the bytes of its commands.
+fn split_stamp(bytes: &[u8]) -> Result<(Option<Stamp>, &[u8]), BatchError> {
+    match bytes.split_first().ok_or(BatchError::Empty)? {
+        (&BATCH_VERSION, body) => Ok((None, body)),
+        (&STAMPED_VERSION, rest) => {
+            let mut decoder = minicbor::Decoder::new(rest);
+            let stamp: Stamp = decoder.decode().map_err(|error| BatchError::Malformed(error.to_string()))?;
+            let (head, body) = rest.split_at(decoder.position());
+            check_canonical(&stamp, head)?;
+            Ok((Some(stamp), body))
+        }
+        (&found, _) => Err(BatchError::Version { found, known: STAMPED_VERSION }),
+    }
+}
+
+/// Encodes the value again, and only compares the bytes.
+fn check_canonical(value: &impl minicbor::Encode<()>, body: &[u8]) -> Result<(), BatchError> {
+    let compared = compare(value, body).map_err(|error| BatchError::Malformed(error.to_string()))?;
     match compared {
         Compared::Same => Ok(()),
         Compared::Other { written } => Err(BatchError::NotCanonical { found: body.len(), known: written }),
@@ -248,11 +290,11 @@ mod tests {
     fn taken_from_the_front_the_bytes_are_the_same() {
         let commands: Vec<Command> = (1..100).map(named).collect();
         let mut waiting = commands.clone();
-        let batch = Batch::of_front(&mut waiting, RULES).unwrap();
+        let batch = Batch::of_front(&mut waiting, RULES, None).unwrap();
         assert!(waiting.is_empty());
         assert_eq!(batch, Batch::new(commands.clone()).unwrap());
         assert_eq!(Batch::decode(batch.encoded()).unwrap().commands(), commands);
-        assert_eq!(Batch::of_front(&mut waiting, RULES), Err(BatchError::Empty));
+        assert_eq!(Batch::of_front(&mut waiting, RULES, None), Err(BatchError::Empty));
     }
 
     #[test]
@@ -260,7 +302,7 @@ mod tests {
         let commands: Vec<Command> = (0..5000).map(|number| named(200 + number % 7)).collect();
         let (mut waiting, mut taken) = (commands.clone(), Vec::new());
         while !waiting.is_empty() {
-            let batch = Batch::of_front(&mut waiting, RULES).unwrap();
+            let batch = Batch::of_front(&mut waiting, RULES, None).unwrap();
             assert!(batch.encoded().len() <= BATCH_BYTES_MAX);
             taken.push(batch.commands().to_vec());
         }
@@ -283,7 +325,7 @@ mod tests {
     fn what_is_asked_for_many_shared_keys_is_written_once() {
         let same: Vec<Command> = (0..1563).map(|key| approve(key, 0, 1)).collect();
         let (together, apart) =
-            [RULES, RULES - 1].map(|rules| Batch::of_front(&mut same.clone(), rules).unwrap()).into();
+            [RULES, RULES - 1].map(|rules| Batch::of_front(&mut same.clone(), rules, None).unwrap()).into();
         assert_eq!((together.commands(), apart.commands()), (&*same, &*same));
         assert_eq!(Batch::decode(together.encoded()).unwrap().commands(), same);
         assert!(together.encoded().len() < 1563 * 34 + 200, "{together}");
@@ -297,7 +339,7 @@ mod tests {
         let mut commands: Vec<Command> =
             (0..).zip(mixed).map(|(key, (epoch, payload))| approve(key, epoch, payload)).collect();
         commands.push(freeze());
-        let batch = Batch::of_front(&mut commands.clone(), RULES).unwrap();
+        let batch = Batch::of_front(&mut commands.clone(), RULES, None).unwrap();
         assert_eq!(batch.encoded()[..2], [BATCH_VERSION, 0x86], "seven commands, two of them together");
         assert_eq!(Batch::decode(batch.encoded()).unwrap().commands(), commands);
     }
@@ -312,7 +354,7 @@ mod tests {
             command
         };
         let commands = [ask("alpha", 1), ask("beta", 2), ask("alpha", 3)];
-        let batch = Batch::of_front(&mut commands.to_vec(), RULES).unwrap();
+        let batch = Batch::of_front(&mut commands.to_vec(), RULES, None).unwrap();
         assert_eq!(Batch::decode(batch.encoded()).unwrap().commands(), commands);
     }
 

@@ -22,7 +22,7 @@ fn approve(key: usize, payload: u8) -> Command {
 }
 
 fn front(commands: &mut Vec<Command>) -> Batch {
-    Batch::of_front(commands, RULES_WITH_SHARED).unwrap()
+    Batch::of_front(commands, RULES_WITH_SHARED, None).unwrap()
 }
 
 /// Makes batches of all commands, and checks what other nodes read. Returns the number of commands in each.

@@ -1,4 +1,4 @@
-//! Reads the records in order, and collects what a report says about them. Pure.
+//! Reads records and events in order, and collects what a report says about them. Pure.
 //!
 //! Approvals are only counted. So the memory depends on the changes in the period, not on the length of the trail.
 
@@ -7,8 +7,10 @@ use super::entry::{Change, Entry, Move};
 use super::period::{Period, rfc3339};
 use super::uptime::{Uptime, Uptimes};
 use crate::key::view::AtView;
-use interlock_core::{Action, AuditChain, KeyId, LogPosition, Position, Rule};
-use interlock_node::{ChainReport, StoredRecord};
+use interlock_core::book::RULES_WITH_EVENTS;
+use interlock_core::events::{Event, Fact, Link};
+use interlock_core::{Action, AuditChain, KeyId, LogPosition, Position, Rule, Verdict};
+use interlock_node::{ChainReport, StoredRecord, audit_record_to_wire, describe_event};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -20,7 +22,7 @@ const DOUBLE_SIGNS_MAX: usize = 1000;
 pub(super) struct Place {
     pub(super) log_index: u64,
     pub(super) item: u32,
-    /// By the clock of the node; null: not recorded.
+    /// Null: not recorded.
     pub(super) applied_at_ms: Option<u64>,
     pub(super) applied_at: Option<String>,
     /// Null: unknown, or about all keys.
@@ -69,6 +71,13 @@ pub(super) struct Collected {
     /// Requests at positions that are not listed, because there were too many.
     #[serde(rename = "unlisted_requests")]
     pub(super) unlisted: u64,
+    /// Automatic failovers that the trail only counts.
+    pub(super) unlisted_failovers: u64,
+    #[serde(skip)]
+    pub(super) is_from_events: bool,
+    /// Something was about the chosen key.
+    #[serde(skip)]
+    pub(super) has_key: bool,
     pub(super) refusals: Vec<RefusalCount>,
     pub(super) uptime: Vec<Uptime>,
     /// `None`: the period has no record.
@@ -77,6 +86,9 @@ pub(super) struct Collected {
     /// Place and digest of the newest record of the period, for a comparison with other nodes.
     #[serde(skip)]
     pub(super) newest: Option<(LogPosition, AuditChain)>,
+    /// The same in the event trail.
+    #[serde(skip)]
+    pub(super) last_event: Option<Link>,
 }
 
 /// What is known about the source after the last record was read.
@@ -87,14 +99,20 @@ pub(super) struct End {
     pub(super) is_current: bool,
 }
 
+#[derive(Debug)]
+pub(super) enum KeyChoice {
+    Id(KeyId),
+    Name(String),
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Collector {
     period: Period,
     /// `None`: all keys.
-    only: Option<KeyId>,
+    only: Option<KeyChoice>,
     names: BTreeMap<KeyId, String>,
     found: Collected,
-    double_signs: BTreeMap<(KeyId, Position), Placed<DoubleSign>>,
+    double_signs: BTreeMap<(Option<KeyId>, Position), Placed<DoubleSign>>,
     refusals: BTreeMap<Rule, u64>,
     uptimes: Uptimes,
     chain: PeriodChain,
@@ -102,6 +120,9 @@ pub(super) struct Collector {
     oldest: Option<(LogPosition, Option<u64>, bool)>,
     newest_ms: Option<u64>,
     has_later_record: bool,
+    events_index: Option<u64>,
+    /// The records go up to the start of the event trail.
+    reaches_events: bool,
 }
 
 impl Collector {
@@ -110,16 +131,51 @@ impl Collector {
     }
 
     /// Lists nothing about other keys, or about the whole cluster: a reason there can name another customer.
-    pub(super) fn only(self, only: Option<KeyId>) -> Self {
+    pub(super) fn only(self, only: Option<KeyChoice>) -> Self {
         Self { only, ..self }
     }
 
-    /// Adds the next record of the trail. Begin with the oldest one.
+    fn is_chosen(&mut self, key: Option<KeyId>) -> bool {
+        let is_chosen = match &self.only {
+            None => true,
+            Some(KeyChoice::Id(id)) => key == Some(*id),
+            Some(KeyChoice::Name(name)) => key.and_then(|key| self.names.get(&key)) == Some(name),
+        };
+        self.found.has_key |= is_chosen;
+        is_chosen
+    }
+
+    pub(super) fn lacks(&mut self, text: String) {
+        self.found.missing.push(text);
+    }
+
+    /// The event trail has the entries from this log index on.
+    pub(super) fn records_end_at(&mut self, log_index: u64) {
+        self.events_index = Some(log_index);
+    }
+
+    /// Call this after the records, if the period begins before the event trail.
+    pub(super) fn events_begin_at(&mut self, ms: u64) {
+        if self.oldest.is_none() {
+            return self.lacks(format!("the records before {} are not in this audit trail", rfc3339(ms)));
+        }
+        self.found.missing.extend(self.missing_start());
+        if !self.has_later_record && !self.reaches_events {
+            let last = self.newest_ms.map_or_else(|| "unknown".to_owned(), rfc3339);
+            self.lacks(format!("the records from {last} to {} are not in this audit trail", rfc3339(ms)));
+        }
+    }
+
+    /// Adds the next record of the audit trail. Begin with the oldest one.
     pub(super) fn add(&mut self, stored: StoredRecord) {
         let record = &stored.record;
+        if self.events_index.is_some_and(|first| record.at.log_index >= first) {
+            return;
+        }
         let begins_cluster = stored.before == Some(AuditChain::start());
         self.oldest.get_or_insert((record.at, record.applied_at_ms, begins_cluster));
         self.newest_ms = record.applied_at_ms.or(self.newest_ms);
+        self.reaches_events |= record.verdict == Verdict::RulesRaised { rules: RULES_WITH_EVENTS };
         if let Action::AddKey(add) = &record.command.action {
             self.names.insert(record.key(), add.name.to_string());
         }
@@ -127,10 +183,12 @@ impl Collector {
         // because it may belong to the period.
         let is_inside = self.newest_ms.is_none_or(|ms| self.period.contains(ms));
         self.has_later_record |= self.newest_ms.is_some_and(|ms| ms >= self.period.to_ms);
-        if self.only.is_none_or(|only| only == record.key()) {
-            self.uptimes.add(self.period, record, is_inside);
-            if is_inside {
-                self.list_or_count(&stored);
+        let key = Some(record.key()).filter(|key| *key != KeyId::of_cluster(record.command.cluster));
+        if self.is_chosen(key) {
+            self.uptimes.add_command(self.period, &record.command, &record.verdict, is_inside);
+            let entry = Entry::read(&record.command, &record.verdict);
+            if is_inside && entry != Entry::Routine {
+                self.list(entry, key, record.at, record.applied_at_ms, audit_record_to_wire(record).summary);
             }
         }
         if is_inside {
@@ -140,50 +198,100 @@ impl Collector {
         self.chain.add(stored, is_inside);
     }
 
-    fn list_or_count(&mut self, stored: &StoredRecord) {
-        let record = &stored.record;
-        let entry = Entry::read(&record.command, &record.verdict);
-        if entry != Entry::Routine {
-            self.uptimes.note(record);
+    /// Adds an event that its reader has checked. One that is pending has no link.
+    pub(super) fn add_event(&mut self, link: Option<Link>, event: &Event) {
+        if event.unix_ms < self.period.to_ms {
+            self.found.last_event = link.or(self.found.last_event);
+            self.found.newest = event.newest_record.or(self.found.newest);
         }
+        let span = event.span_ms();
+        if *span.start() >= self.period.to_ms || *span.end() < self.period.from_ms {
+            return;
+        }
+        if let (Some(key), Some(name)) = (event.key, &event.key_name) {
+            self.names.entry(key).or_insert_with(|| name.to_string());
+        }
+        self.found.records += 1;
+        if let Fact::Restored { since_ms, .. } = event.fact {
+            let [from, to] = [since_ms.max(self.period.from_ms), event.unix_ms].map(rfc3339);
+            self.lacks(format!("the events from {from} to {to} were lost in a restore"));
+        }
+        if !self.is_chosen(event.key) {
+            return;
+        }
+
+        match (&event.fact, event.key) {
+            (Fact::Blocks(runs), Some(key)) => return self.uptimes.add_runs(self.period, key, runs),
+            (Fact::Command(command, verdict), _) => {
+                self.uptimes.add_command(self.period, command, verdict, true)
+            }
+            _ => {}
+        }
+        self.list(Entry::of_event(event), event.key, event.at, Some(event.unix_ms), describe_event(event));
+    }
+
+    fn list(&mut self, entry: Entry, key: Option<KeyId>, at: LogPosition, ms: Option<u64>, text: String) {
+        if let (Some(key), Some(ms)) = (key, ms) {
+            self.uptimes.note(key, ms, &entry, text);
+        }
+        let place = Place {
+            log_index: at.log_index,
+            item: at.item,
+            applied_at_ms: ms,
+            applied_at: ms.map(rfc3339),
+            key_name: key.and_then(|key| self.names.get(&key).cloned()),
+            key_id: key.map(|key| key.to_string()),
+        };
         match entry {
-            Entry::Change(what) => self.found.changes.push(Placed { place: self.place(stored), what }),
-            Entry::Move(what) => self.found.moves.push(Placed { place: self.place(stored), what }),
+            Entry::Change(what) => self.found.changes.push(Placed { place, what }),
+            Entry::Move(what) => self.found.moves.push(Placed { place, what }),
             Entry::DoubleSign { position, signer } => {
                 self.found.double_sign_requests += 1;
-                let at = (record.key(), position);
-                if let Some(known) = self.double_signs.get_mut(&at) {
+                if let Some(known) = self.double_signs.get_mut(&(key, position)) {
                     known.what.requests += 1;
                 } else if self.double_signs.len() < DOUBLE_SIGNS_MAX {
                     let signer = signer.to_string();
                     let what = DoubleSign { at: position.into(), position, signer, requests: 1 };
-                    self.double_signs.insert(at, Placed { place: self.place(stored), what });
+                    self.double_signs.insert((key, position), Placed { place, what });
                 } else {
                     self.found.unlisted += 1;
                 }
             }
             Entry::Refusal(rule) => *self.refusals.entry(rule).or_default() += 1,
-            Entry::Routine => {}
+            Entry::Repeats(Rule::NoConflict, count) => {
+                self.found.double_sign_requests += count;
+                self.found.unlisted += count;
+            }
+            Entry::Repeats(Rule::LeaseGranted, count) => self.found.unlisted_failovers += count,
+            Entry::Repeats(Rule::LeaseReleased | Rule::KeyChanged | Rule::Witnessed, _)
+            | Entry::Alarm(_)
+            | Entry::Routine => {}
+            Entry::Repeats(rule, count) => *self.refusals.entry(rule).or_default() += count,
         }
     }
 
-    fn place(&self, stored: &StoredRecord) -> Place {
-        let record = &stored.record;
-        let is_about_all = record.key() == KeyId::of_cluster(record.command.cluster);
-        Place {
-            log_index: record.at.log_index,
-            item: record.at.item,
-            applied_at_ms: record.applied_at_ms,
-            applied_at: record.applied_at_ms.map(rfc3339),
-            key_name: self.names.get(&record.key()).cloned(),
-            key_id: (!is_about_all).then(|| record.key().to_string()),
-        }
+    /// Returns what was found in the audit trail alone, and what it does not show about the period.
+    pub(super) fn finish(mut self, end: End) -> Collected {
+        self.found.missing.extend(self.missing_start());
+        self.found.missing.extend(self.missing_end(end));
+        self.sum_up(end.now_ms)
     }
 
-    /// Returns what was found, and what the records do not show about the period.
-    pub(super) fn finish(self, end: End) -> Collected {
-        let mut found = Collected { missing: self.missing(end), ..self.found };
-        let until_now = Period { to_ms: self.period.to_ms.min(end.now_ms), ..self.period };
+    /// The same with an event trail that is complete up to `until_ms`.
+    pub(super) fn finish_events(mut self, now_ms: u64, until_ms: u64) -> Collected {
+        self.newest_ms = Some(until_ms);
+        self.found
+            .missing
+            .extend(self.missing_end(End { now_ms, is_current: until_ms >= self.period.to_ms }));
+        self.found.is_from_events = self.oldest.is_none();
+        let mut found = self.sum_up(now_ms);
+        found.chain.get_or_insert_default();
+        found
+    }
+
+    fn sum_up(self, now_ms: u64) -> Collected {
+        let mut found = self.found;
+        let until_now = Period { to_ms: self.period.to_ms.min(now_ms), ..self.period };
         found.uptime = self.uptimes.finish(until_now, &self.names);
         found.chain = self.chain.finish();
         if let Some(chain) = found.chain.as_ref().filter(|chain| chain.gap_count > 0) {
@@ -193,7 +301,9 @@ impl Collector {
             found.missing.push(format!("{} gap(s) in the records, between {places}", chain.gap_count));
         }
         found.double_signs = self.double_signs.into_values().collect();
-        found.double_signs.sort_by_key(|found| (found.place.log_index, found.place.item));
+        found
+            .double_signs
+            .sort_by_key(|found| (found.place.applied_at_ms, found.place.log_index, found.place.item));
         let counted = |(rule, requests): (Rule, u64)| RefusalCount {
             rule: rule.number(),
             rule_name: rule.name(),
@@ -203,25 +313,24 @@ impl Collector {
         found
     }
 
-    fn missing(&self, end: End) -> Vec<String> {
-        let Period { from_ms, to_ms } = self.period;
-        let mut missing = Vec::new();
+    fn missing_start(&self) -> Option<String> {
         match self.oldest {
-            None => missing.push("this audit trail has no records".to_owned()),
-            Some((_, _, true)) => {}
-            Some((at, ms, false)) if ms.is_none_or(|ms| ms > from_ms) => {
+            None => Some("this audit trail has no records".to_owned()),
+            Some((at, ms, false)) if ms.is_none_or(|ms| ms > self.period.from_ms) => {
                 let when = ms.map_or_else(|| "unknown".to_owned(), rfc3339);
-                missing.push(format!("the records before {at} (time: {when}) are not in this audit trail"));
+                Some(format!("the records before {at} (time: {when}) are not in this audit trail"))
             }
-            Some(_) => {}
+            Some(_) => None,
         }
-        if to_ms > end.now_ms {
-            missing.push(format!("the period has not ended; the records end at {}", rfc3339(end.now_ms)));
-        } else if !self.has_later_record && !end.is_current {
-            let when = self.newest_ms.map_or_else(|| "unknown".to_owned(), rfc3339);
-            missing.push(format!("newer records than the last one here (time: {when}) may exist"));
+    }
+
+    fn missing_end(&self, end: End) -> Option<String> {
+        if self.period.to_ms > end.now_ms {
+            return Some(format!("the period has not ended; the records end at {}", rfc3339(end.now_ms)));
         }
-        missing
+        let when = self.newest_ms.map_or_else(|| "unknown".to_owned(), rfc3339);
+        (!self.has_later_record && !end.is_current)
+            .then(|| format!("newer records than the last one here (time: {when}) may exist"))
     }
 }
 

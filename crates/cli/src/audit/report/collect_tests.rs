@@ -368,21 +368,12 @@ fn each_gap_of_the_uptime_has_the_records_of_its_time() {
     let report = |node: &Node| {
         let mut collector = Collector::new(period);
         node.trail.iter().for_each(|stored| collector.add(stored.clone()));
-        let found = collector.finish(End { now_ms: 2_000_000, is_current: true });
-        super::super::view::render(&super::super::view::ReportView::new(
-            period,
-            None,
-            found,
-            Default::default(),
-        ))
+        collector.finish(End { now_ms: 2_000_000, is_current: true })
     };
     node.grant(100_000, "alpha", "automatic: no signer holds the lease", None);
     node.sign(110_000, "alpha", 11, 1);
-    let unseen = report(&node);
-    assert!(
-        unseen.contains("\nval  -       0       0       0             0        0           0, and more\n"),
-        "{unseen}"
-    );
+    let unseen = report(&node).uptime.remove(0);
+    assert!(unseen.percent.is_none() && unseen.gaps[0].heights.is_none(), "{unseen:?}");
 
     node.act(500_000, saw("alpha", 5, 45, Outcome::Signed));
     (0..3).for_each(|_| node.sign(505_000, "beta", 50, 1));
@@ -391,19 +382,20 @@ fn each_gap_of_the_uptime_has_the_records_of_its_time() {
     node.act(530_000, saw("stranger", 50, 30, Outcome::Signed));
     node.act(900_000, Action::Witness { signer: holder("beta").signer, seen: Witnessed::Live { epoch: 3 } });
     node.act(1_100_000, saw("beta", 70, 40, Outcome::Signed));
-    let text = report(&node);
-    assert!(
-        text.contains("\nval  77.777 %  70      2       0             0        0           18\n"),
-        "{text}"
-    );
-    let gap = "val: missed, heights 50 to 51, from 1970-01-01T00:08:20.000Z to 1970-01-01T00:08:30.000Z\n";
-    let (_, after) = text.split_once(gap).expect(&text);
-    let records: Vec<_> = after.lines().take_while(|line| line.starts_with("  ")).collect();
+    let found = report(&node);
+    let key = &found.uptime[0];
+    assert_eq!((key.percent, key.percent_of_seen), (Some(77.777), Some(97.222)));
+    let [missed, unknown] = &key.gaps[..] else { panic!("{key:?}") };
+    assert_eq!((missed.heights, unknown.heights), (Some([50, 51]), Some([52, 69])));
+    let records = &missed.recorded;
     assert!(
         records.len() == 3 && records[0].contains("refused") && records[1].contains("session closed"),
-        "{text}"
+        "{key:?}"
     );
-    assert!(text.contains("val: unknown, heights 52 to 69, ") && text.contains("copy-seen"), "{text}");
+    assert_eq!(
+        (key.outages[0].cause.as_deref(), found.changes[0].what.kind),
+        (Some("failover (session closed)"), "copy-seen")
+    );
 }
 
 #[test]
@@ -414,7 +406,7 @@ fn the_report_of_one_key_lists_nothing_about_another() {
     node.sign(1_030, "alpha", 11, 2);
     node.freeze(1_040, "operator ops: why");
     for (key, count) in [(node.key, 1), (KeyId([9; 32]), 0)] {
-        let mut collector = Collector::new(PERIOD).only(Some(key));
+        let mut collector = Collector::new(PERIOD).only(Some(KeyChoice::Id(key)));
         node.trail.iter().for_each(|stored| collector.add(stored.clone()));
         let found = collector.finish(CURRENT);
         assert_eq!(

@@ -1,8 +1,9 @@
 //! A report as one table for a spreadsheet, by RFC 4180. The first column says what each row is.
 
-use super::document::{Counts, Document, Line};
+use super::document::{Document, Line};
+use interlock_health::uptime::Counts;
 
-const HEAD: &str = "section,key,time_utc,uptime_percent,signed,missed,not_in_set,unknown,text\r\n";
+const HEAD: &str = "section,key,time_utc,uptime_percent,signed,missed,jailed,not_in_set,unknown,text\r\n";
 
 pub(super) fn render(document: &Document) -> String {
     let mut csv = HEAD.to_owned();
@@ -24,11 +25,11 @@ pub(super) fn render(document: &Document) -> String {
 
 fn row(section: &str, key: &str, time: &str, counts: Option<Counts>, text: &str) -> String {
     let numbers = match counts {
-        Some(Counts { percent, signed, missed, not_in_set, unknown }) => {
-            let percent = percent.map(|percent| format!("{percent:.3}")).unwrap_or_default();
-            format!("{percent},{signed},{missed},{not_in_set},{unknown}")
+        Some(counts @ Counts { signed, missed, jailed, not_in_set, unknown }) => {
+            let percent = counts.percent().map(|percent| format!("{percent:.3}")).unwrap_or_default();
+            format!("{percent},{signed},{missed},{jailed},{not_in_set},{unknown}")
         }
-        None => ",,,,".to_owned(),
+        None => ",,,,,".to_owned(),
     };
     format!("{section},{},{time},{numbers},{}\r\n", cell(key), cell(text))
 }

@@ -1,12 +1,17 @@
 //! A report in the words of a customer: without rules, log positions and signatures. Pure.
 
 use super::collect::{Collected, Place, Placed};
-use super::period::{DAY_MS, Period, rfc3339};
-use super::uptime::{Blocks, Gap, Uptime, percent};
+use super::outage::Outage;
+use super::period::{Period, rfc3339};
+use super::uptime::Uptime;
 use super::view::name_or_id;
+use interlock_core::events::DAY_MS;
+use interlock_health::uptime::Counts;
 
 /// A longer period shows only its last days one by one.
 const DAYS_MAX: u64 = 400;
+const BULK_MIN: usize = 10;
+const MINUTE: usize = "2026-12-31 18:00".len();
 
 pub(super) struct Document {
     pub(super) from: String,
@@ -38,31 +43,11 @@ pub(super) enum TargetResult {
     Unproven,
 }
 
-#[derive(Clone, Copy)]
-pub(super) struct Counts {
-    pub(super) percent: Option<f64>,
-    pub(super) signed: u64,
-    pub(super) missed: u64,
-    pub(super) not_in_set: u64,
-    pub(super) unknown: u64,
-}
-
+#[derive(Clone)]
 pub(super) struct Line {
     pub(super) time: String,
     pub(super) key: String,
     pub(super) text: String,
-}
-
-impl Counts {
-    fn of(blocks: &Blocks) -> Self {
-        Self {
-            percent: percent(blocks),
-            signed: blocks["signed"] + blocks["foreign"],
-            missed: blocks["missed"] + blocks["not_included"],
-            not_in_set: blocks["not_in_set"],
-            unknown: blocks["unknown"],
-        }
-    }
 }
 
 impl Document {
@@ -72,8 +57,8 @@ impl Document {
         let summary = |key: &Uptime| KeySummary {
             name: name_or_id(key.key_name.as_ref(), key.key_id.as_ref()),
             result: if warning.is_some() { TargetResult::Unproven } else { judge(key, target) },
-            total: Counts::of(&key.blocks),
-            days: days.clone().map(|day| (date(day), key.days.get(&day).map(Counts::of))).collect(),
+            total: key.total,
+            days: days.clone().map(|day| (date(day), key.days.get(&day).copied())).collect(),
         };
         let mut keys: Vec<_> = found.uptime.iter().map(summary).collect();
         keys.sort_by(|left, right| left.name.cmp(&right.name));
@@ -92,49 +77,65 @@ impl Document {
 
 fn judge(key: &Uptime, target: f64) -> TargetResult {
     let Some(least) = key.percent else { return TargetResult::Unproven };
-    let Counts { not_in_set, unknown, .. } = Counts::of(&key.blocks);
-    let mut at_best = key.blocks.clone();
-    at_best.extend([("signed", key.blocks["signed"] + unknown), ("unknown", 0)]);
-
     if key.gaps.iter().any(|gap| gap.heights.is_none()) {
         TargetResult::Unproven
-    } else if percent(&at_best).unwrap_or(least) < target {
+    } else if key.total.percent_at_most().unwrap_or(least) < target {
         TargetResult::Missed
-    } else if least >= target && not_in_set == 0 {
+    } else if least >= target && key.total.not_in_set == 0 {
         TargetResult::Met
     } else {
         TargetResult::Unproven
     }
 }
 
-/// Missed blocks in a row are one outage, whether or not their votes were signed.
-fn outages(key: &Uptime) -> Vec<Line> {
-    let what = |gap: &Gap| match gap.outcome {
-        "missed" | "not_included" => "missed",
-        "not_in_set" => "outside the validator set (jailed, or too little stake)",
-        "foreign" => "signed by another copy of the key",
-        _ => "not observed",
-    };
-    let continues = |before: &Gap, after: &Gap| match (before.heights, after.heights) {
-        (Some([_, last]), Some([first, _])) => last + 1 == first && what(before) == what(after),
-        _ => false,
+/// The outages, and the other times without a signature of this cluster.
+pub(super) fn outages(key: &Uptime) -> Vec<Line> {
+    let line = |heights: Option<[u64; 2]>, from: &str, text: String| {
+        let blocks = match heights {
+            Some([first, last]) if first == last => format!("Block {first}"),
+            Some([first, last]) => format!("{} blocks ({first} to {last})", last - first + 1),
+            None => "Blocks".to_owned(),
+        };
+        Line {
+            time: short_time(from),
+            key: name_or_id(key.key_name.as_ref(), key.key_id.as_ref()),
+            text: format!("{blocks} {text}"),
+        }
     };
 
     let mut lines = Vec::new();
-    for gaps in key.gaps.chunk_by(continues) {
-        let (first, last) = (&gaps[0], &gaps[gaps.len() - 1]);
-        let blocks = match first.heights.zip(last.heights) {
-            Some(([from, _], [_, to])) if from == to => format!("Block {from}"),
-            Some(([from, _], [_, to])) => format!("{} blocks ({from} to {to})", to - from + 1),
-            None => "Blocks".to_owned(),
-        };
-        lines.push(Line {
-            time: short_time(&first.from),
-            key: name_or_id(key.key_name.as_ref(), key.key_id.as_ref()),
-            text: format!("{blocks} {}, until {}", what(first), short_time(&last.to)),
-        });
+    for Outage { heights, from, to, jailed, cause } in &key.outages {
+        let mut text = "missed".to_owned();
+        text.extend((*jailed > 0).then(|| format!(", {jailed} of them in jail")));
+        text.extend((from != to).then(|| format!(", until {}", short_time(to))));
+        text += &format!(". Cause: {}", cause.as_deref().unwrap_or("none recorded"));
+        lines.push(line(Some(*heights), from, text));
     }
+    for gap in &key.gaps {
+        let what = match gap.outcome {
+            "not_in_set" => "outside the validator set",
+            "foreign" => "signed by another copy of the key",
+            "unknown" => "not observed",
+            _ => continue,
+        };
+        lines.push(line(gap.heights, &gap.from, format!("{what}, until {}", short_time(&gap.to))));
+    }
+    lines.sort_by(|one, other| one.time.cmp(&other.time));
     lines
+}
+
+/// A command for many keys is one line.
+fn join_bulk(lines: &[Line]) -> Vec<Line> {
+    let mut joined = Vec::new();
+    for same in lines.chunk_by(|one, next| {
+        one.text == next.text && one.key != next.key && one.time.get(..MINUTE) == next.time.get(..MINUTE)
+    }) {
+        match same.len() {
+            ..BULK_MIN => joined.extend_from_slice(same),
+            count => joined.push(Line { key: format!("{count} keys"), ..same[0].clone() }),
+        }
+    }
+    joined
 }
 
 fn moves(found: &Collected, wants_drills: bool) -> Vec<Line> {
@@ -148,14 +149,23 @@ fn moves(found: &Collected, wants_drills: bool) -> Vec<Line> {
         ),
         None => line(place, &format!("Signing began on {}", what.to), None, None),
     };
-    wanted.map(describe).collect()
+    let mut lines = join_bulk(&wanted.map(describe).collect::<Vec<_>>());
+    if found.unlisted_failovers > 0 && !wants_drills {
+        let text = format!("{} more automatic failovers", found.unlisted_failovers);
+        lines.push(Line { time: String::new(), key: String::new(), text });
+    }
+    lines
 }
 
 fn changes(found: &Collected) -> Vec<Line> {
     let mut lines = Vec::new();
     for Placed { place, what } in &found.changes {
         let text = match what.kind {
-            "share-reported" | "history-reported" | "history-checked" | "rules-raised" => continue,
+            "share-reported" | "history-reported" | "history-checked" | "rules-raised"
+            | "leader-transfer" | "backup-saved" | "exported" => continue,
+            "jailed" => "The chain jailed the validator".to_owned(),
+            "slashed" => "The chain slashed the validator for a double sign".to_owned(),
+            "members-change" => "Change of the guard nodes".to_owned(),
             "added" => "Key added".to_owned(),
             "frozen" => "Signing stopped".to_owned(),
             "unfrozen" => "Signing allowed again".to_owned(),
@@ -167,7 +177,8 @@ fn changes(found: &Collected) -> Vec<Line> {
         let reason = what.reason.as_deref().filter(|_| what.by.as_deref() != Some("witness"));
         lines.push(line(place, &text, what.by.as_deref(), reason));
     }
-    lines
+    lines.dedup_by(|one, next| (&one.time, &one.key, &one.text) == (&next.time, &next.key, &next.text));
+    join_bulk(&lines)
 }
 
 fn double_signs(found: &Collected) -> Vec<Line> {

@@ -18,7 +18,7 @@ fn month(name: &str, outcome: impl Fn(u64) -> Option<Outcome>) -> Document {
     };
     let blocks: Vec<Block> = (0..29 * PER_DAY).filter_map(block).collect();
     let mut uptimes = Uptimes::default();
-    blocks.chunks(7).rev().flat_map(Run::of).for_each(|run| uptimes.add_run(period, KEY, &run));
+    blocks.chunks(7).rev().flat_map(Run::of).for_each(|run| uptimes.add_runs(period, KEY, &[run]));
 
     let uptime = uptimes.finish(period, &[(KEY, name.to_owned())].into());
     Document::new(period, 99.98, &Collected { uptime, ..Collected::default() }, None)
@@ -29,14 +29,18 @@ fn an_outage_over_midnight_is_one_line_and_counts_on_both_days() {
     let document = month("val", |height| match height {
         1_437 => Some(Outcome::NotIncluded),
         1_438..1_447 => Some(Outcome::Missed),
+        1_447..1_450 => Some(Outcome::Jailed),
         _ => Some(Outcome::Signed),
     });
     let days: Vec<_> = document.keys[0].days.iter().map(|(_, counts)| counts.unwrap()).collect();
     assert_eq!((days.len(), days[0].missed, days[1].missed, days[2].missed), (28, 3, 7, 0));
-    assert!(days.iter().all(|day| day.signed + day.missed == PER_DAY));
+    assert!(days.iter().all(|day| day.signed + day.missed + day.jailed == PER_DAY));
 
     let [outage] = &document.lists[0].1[..] else { panic!("one outage") };
-    assert_eq!(outage.text, "10 blocks (1437 to 1446) missed, until 2027-02-02 00:07:00");
+    assert_eq!(
+        outage.text,
+        "13 blocks (1437 to 1449) missed, 3 of them in jail, until 2027-02-02 00:09:00. Cause: the votes were signed, but did not reach the blocks"
+    );
 }
 
 #[test]
@@ -46,6 +50,7 @@ fn the_target_is_met_only_if_the_blocks_prove_it() {
         (100..109, Some(Outcome::Missed), TargetResult::Missed),
         (100..108, None, TargetResult::Met),
         (100..109, None, TargetResult::Unproven),
+        (100..109, Some(Outcome::Jailed), TargetResult::Missed),
         (0..100, None, TargetResult::Unproven),
         (100..200, Some(Outcome::NotInSet), TargetResult::Unproven),
     ] {

@@ -1,8 +1,10 @@
 //! What a report says about one record: who changed what, which signer got a lease, and which double sign was refused.
 //! Pure.
 
-use interlock_core::witness::{REASON_PREFIX, Witnessed};
+use interlock_core::events::{Event, Fact};
+use interlock_core::witness::{REASON_PREFIX, Standing, Witnessed};
 use interlock_core::{Action, Command, Grounds, Position, Reason, Rule, SignerId, Verdict};
+use interlock_health::{Kind, Severity};
 use interlock_proto::{Identity, Role};
 use serde::Serialize;
 
@@ -20,6 +22,9 @@ pub(super) enum Entry {
         signer: SignerId,
     },
     Refusal(Rule),
+    Repeats(Rule, u64),
+    /// The start of a critical problem that can be why blocks were missed.
+    Alarm(String),
     /// Approvals, and commands that changed nothing.
     Routine,
 }
@@ -50,6 +55,33 @@ pub(super) struct Move {
 }
 
 impl Entry {
+    pub(super) fn of_event(event: &Event) -> Self {
+        let by = event.author.as_ref().map(ToString::to_string);
+        let (kind, detail) = match &event.fact {
+            Fact::Command(command, verdict) => {
+                return match Self::read(command, verdict) {
+                    Self::Change(change) => Self::Change(Change { by: by.or(change.by), ..change }),
+                    entry => entry,
+                };
+            }
+            Fact::Repeats { rule, count, .. } => return Self::Repeats(*rule, *count),
+            Fact::Alarm(alarm) => {
+                let is_effect = Kind::from_label(&alarm.id.1)
+                    .is_some_and(|kind| kind >= Kind::NotVoting || kind == Kind::Jailed);
+                let is_cause = alarm.is_open && alarm.severity == Severity::Critical.name() && !is_effect;
+                return if is_cause { Self::Alarm(alarm.text.clone()) } else { Self::Routine };
+            }
+            Fact::Blocks(_) => return Self::Routine,
+            Fact::Act(act, detail) => (act.label(), Some(detail)),
+            Fact::Restored { reason, .. } => ("restored", Some(reason)),
+            Fact::Standing(Standing::InSet) => ("entered-validator-set", None),
+            Fact::Standing(Standing::NotInSet) => ("outside-validator-set", None),
+            Fact::Standing(Standing::Jailed) => ("jailed", None),
+            Fact::Standing(Standing::Tombstoned) => ("slashed", None),
+        };
+        Self::Change(Change { kind, by, reason: None, detail: detail.map(ToString::to_string) })
+    }
+
     pub(super) fn read(command: &Command, verdict: &Verdict) -> Self {
         match (verdict, &command.action) {
             (Verdict::Denied(_), Action::Approve { holder, intent, .. })

@@ -1,6 +1,7 @@
 //! A report as one HTML file, which needs no network and no script.
 
-use super::document::{Counts, Document, KeySummary, Line, TargetResult};
+use super::document::{Document, KeySummary, Line, TargetResult};
+use interlock_health::uptime::Counts;
 
 pub(super) fn render(document: &Document) -> String {
     let Document { from, to, target, warning, keys, lists } = document;
@@ -39,7 +40,7 @@ fn summary(KeySummary { name, result, total, days }: &KeySummary, target: f64) -
     format!(
         "<section><h2>{} <span class={class}>{}: {result}</span></h2>\n<div class=days>{bars}</div>\n<p class=soft>{}</p></section>\n",
         escape(name),
-        percent_text(total.percent),
+        percent_text(total.percent()),
         counts_text(*total)
     )
 }
@@ -47,12 +48,12 @@ fn summary(KeySummary { name, result, total, days }: &KeySummary, target: f64) -
 /// The sign in a bar says the same as its color, for a print in black and white.
 fn bar(date: &str, counts: Option<Counts>, target: f64) -> String {
     let (class, sign) = match counts {
-        Some(Counts { percent: Some(percent), not_in_set: 0, .. }) if percent >= target => ("good", ""),
-        Some(counts) if counts.missed + counts.not_in_set > 0 => ("bad", "!"),
+        Some(counts) if counts.not_in_set == 0 && counts.percent_at_least() >= Some(target) => ("good", ""),
+        Some(counts) if counts.percent_at_most().is_some_and(|percent| percent < target) => ("bad", "!"),
         _ => ("none", "?"),
     };
     let title = match counts {
-        Some(counts) => format!("{}. {}", percent_text(counts.percent), counts_text(counts)),
+        Some(counts) => format!("{}. {}", percent_text(counts.percent()), counts_text(counts)),
         None => "not observed".to_owned(),
     };
     let day = date.rsplit('-').next().unwrap_or_default();
@@ -63,9 +64,9 @@ fn percent_text(percent: Option<f64>) -> String {
     percent.map_or_else(|| "no uptime".to_owned(), |percent| format!("{percent:.3} %"))
 }
 
-fn counts_text(Counts { signed, missed, not_in_set, unknown, .. }: Counts) -> String {
+fn counts_text(Counts { signed, missed, jailed, not_in_set, unknown }: Counts) -> String {
     format!(
-        "Blocks: {signed} signed, {missed} missed, {unknown} not observed, {not_in_set} outside the validator set."
+        "Blocks: {signed} signed, {missed} missed, {jailed} in jail, {unknown} not observed, {not_in_set} outside the validator set."
     )
 }
 

@@ -7,7 +7,9 @@ mod document;
 mod entry;
 mod html;
 mod other_nodes;
+mod outage;
 mod period;
+mod read;
 mod uptime;
 mod view;
 
@@ -17,15 +19,15 @@ use super::{broken, require_undamaged};
 use crate::error::{CliError, codes};
 use crate::operator::wrong_argument;
 use crate::output;
-use collect::{Collected, Collector, End};
+use collect::{Collected, Collector, KeyChoice};
 use document::Document;
 use interlock_client::OperatorClient;
 use interlock_core::KeyId;
-use interlock_proto::{millis, v1};
+use interlock_proto::v1;
 use other_nodes::Comparison;
 use period::Period;
+use read::Reading;
 use std::collections::BTreeMap;
-use std::time::{SystemTime, UNIX_EPOCH};
 use view::{ReportView, render};
 
 pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
@@ -35,33 +37,7 @@ pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
             Period::parse(args.from.as_deref().unwrap_or_default(), args.to.as_deref().unwrap_or_default())?
         }
     };
-    let mut source = Source::open(&args.source)?;
-    let mut collector = Collector::new(period).only(find_key(&source, args.key.as_deref()).await?);
-
-    let damage = source.read_all(|page| {
-        page.stored.into_iter().for_each(|stored| collector.add(stored));
-        Ok(())
-    });
-    let damage = damage.await?;
-    let now_ms = millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default());
-    let node_id = source.node_id();
-    let (found, comparison) = match &source {
-        Source::Directory(_) => (collector.finish(End { now_ms, is_current: false }), Comparison::default()),
-        Source::Node { client, .. } => {
-            let nodes = nodes(client).await;
-            let is_current = node_id
-                .and_then(|id| nodes.get(&id)?.as_ref())
-                .is_some_and(|it| it.leader_heard == Some(true));
-            let mut found = collector.finish(End { now_ms, is_current });
-            name_keys(client, &mut found).await;
-            let others = nodes.into_keys().filter(|id| Some(*id) != node_id);
-            let comparison = match found.newest {
-                Some(newest) => Comparison::ask(client, others, newest).await,
-                None => Comparison::default(),
-            };
-            (found, comparison)
-        }
-    };
+    let (Reading { found, comparison, damage }, node_id) = read(args, period).await?;
     let result =
         require_intact(&found, &comparison).and(require_undamaged(&damage)).and(require_complete(&found));
     let document =
@@ -74,16 +50,35 @@ pub(super) async fn run(args: &AuditReportArgs) -> Result<(), CliError> {
     result
 }
 
-async fn find_key(source: &Source, key: Option<&str>) -> Result<Option<KeyId>, CliError> {
-    match (source, key) {
-        (Source::Node { client, .. }, _) => super::find_key(client, key).await,
-        (Source::Directory(_), None) => Ok(None),
-        (Source::Directory(_), Some(text)) => match hex::FromHex::from_hex(text) {
-            Ok(id) => Ok(Some(KeyId(id))),
-            Err(_) => {
-                Err(wrong_argument("--key", text, "with --data-dir, give the ID that `key show` prints"))
+/// Also returns the node that was read.
+async fn read(args: &AuditReportArgs, period: Period) -> Result<(Reading, Option<u64>), CliError> {
+    let choose = |text: &str| {
+        hex::FromHex::from_hex(text)
+            .map_or_else(|_| KeyChoice::Name(text.to_owned()), |id| KeyChoice::Id(KeyId(id)))
+    };
+    let collector = Collector::new(period).only(args.key.as_deref().map(choose));
+    let reading = match &args.file {
+        Some(file) => read::of_file(file, collector, period)?,
+        None => {
+            let mut source = Source::open(&args.source)?;
+            if let Source::Node { client, .. } = &source {
+                let client = client.clone();
+                let key = super::find_key(&client, args.key.as_deref()).await?;
+                let mut reading =
+                    read::of_source(&mut source, collector.only(key.map(KeyChoice::Id)), period).await?;
+                name_keys(&client, &mut reading.found).await;
+                return Ok((reading, source.node_id()));
             }
-        },
+            read::of_source(&mut source, collector, period).await?
+        }
+    };
+    match &args.key {
+        Some(key) if !reading.found.has_key => Err(wrong_argument(
+            "--key",
+            key,
+            "these files have nothing about it: check the name, or give its ID",
+        )),
+        _ => Ok((reading, None)),
     }
 }
 

@@ -36,9 +36,13 @@ impl Comparison {
 
     fn add(&mut self, node: u64, at: LogPosition, digest: AuditChain, record: Option<&v1::AuditRecord>) {
         let record = record.filter(|record| (record.log_index, record.item) == (at.log_index, at.item));
-        let list = match record {
-            Some(record) if record.chain == digest.as_bytes() => &mut self.same_on,
-            Some(_) => &mut self.differs_on,
+        self.count(node, record.map(|record| record.chain == digest.as_bytes()));
+    }
+
+    pub(super) fn count(&mut self, node: u64, agrees: Option<bool>) {
+        let list = match agrees {
+            Some(true) => &mut self.same_on,
+            Some(false) => &mut self.differs_on,
             None => &mut self.unknown_on,
         };
         list.push(node);

@@ -3,10 +3,10 @@
 use crate::audit::time_of;
 use crate::error::CliError;
 use crate::operator::wrong_argument;
+use interlock_core::events::DAY_MS;
 use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 
-pub(super) const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// The form of a date without a time. `0` stands for any digit.
 const DATE_SHAPE: &str = "0000-00-00";
 
@@ -40,8 +40,12 @@ impl Period {
         Self::parse(&format!("{text}-01"), &format!("{text}-{last}")).map_err(|_| wrong())
     }
 
+    pub(super) fn range(&self) -> std::ops::Range<u64> {
+        self.from_ms..self.to_ms
+    }
+
     pub(super) fn contains(&self, ms: u64) -> bool {
-        (self.from_ms..self.to_ms).contains(&ms)
+        self.range().contains(&ms)
     }
 }
 

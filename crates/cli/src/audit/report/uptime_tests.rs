@@ -5,8 +5,14 @@ use interlock_core::witness::Block;
 use sha2::{Digest as _, Sha256};
 
 const KEY: KeyId = KeyId([1; 32]);
-const ALL: [Outcome; 5] =
-    [Outcome::NotInSet, Outcome::Missed, Outcome::NotIncluded, Outcome::Signed, Outcome::Foreign];
+const ALL: [Outcome; 6] = [
+    Outcome::NotInSet,
+    Outcome::Jailed,
+    Outcome::Missed,
+    Outcome::NotIncluded,
+    Outcome::Signed,
+    Outcome::Foreign,
+];
 
 /// A block every 10 s.
 fn ms(height: u64) -> u64 {
@@ -26,19 +32,19 @@ fn the_uptime_equals_a_count_of_single_blocks() {
         let period =
             Period { from_ms: ms(dice[0] % 40) + dice[1] % 2, to_ms: ms(60 + dice[2] % 80) + dice[3] % 2 };
         let mut uptimes = Uptimes::default();
-        uptimes.edges.entry(KEY).or_default();
+        uptimes.add_runs(period, KEY, &[]);
         let mut seen = BTreeMap::new();
         for step in 0..seed % 24 {
             let dice = Sha256::digest([seed, step]);
             let first = u64::from(dice[0] % 24) * 5;
             let heights = first..first + [1, 5, 10, u64::from(dice[1] % 30) + 1][usize::from(dice[2] % 4)];
-            let outcome = ALL[usize::from(dice[3] % 5)];
-            uptimes.add_run(period, KEY, &run(heights.clone(), outcome));
+            let outcome = ALL[usize::from(dice[3] % 6)];
+            uptimes.add_runs(period, KEY, &[run(heights.clone(), outcome)]);
             for height in heights.filter(|height| period.contains(ms(*height))) {
                 seen.insert(height, seen.get(&height).map_or(outcome, |known| outcome.max(*known)));
             }
         }
-        let found = uptimes.count(period, KEY, None);
+        let found = uptimes.finish(period, &BTreeMap::new()).remove(0);
         let ends = seen.keys().next().zip(seen.keys().next_back());
         let label = |height| (height, seen.get(&height).map_or("unknown", |outcome| outcome.label()));
         let blocks: Vec<_> = ends.into_iter().flat_map(|(first, last)| *first..=*last).map(label).collect();
@@ -61,13 +67,17 @@ fn the_uptime_equals_a_count_of_single_blocks() {
         assert_eq!(found.percent.map(|percent| format!("{percent:.3}")), expected, "seed {seed}");
         labels.extend(gaps.iter().map(|gap| gap.0));
     }
-    assert_eq!(labels.len(), 5, "{labels:?}");
+    assert_eq!(labels.len(), 6, "{labels:?}");
 }
 
 #[test]
-fn a_long_time_without_a_gap_needs_no_memory() {
-    let mut uptimes = Uptimes::default();
-    let period = Period { from_ms: 0, to_ms: u64::MAX };
-    (0..1000).for_each(|part| uptimes.add_run(period, KEY, &run(part * 3..part * 3 + 3, Outcome::Signed)));
-    assert_eq!(uptimes.edges[&KEY].len(), 2);
+fn blocks_that_were_rolled_back_do_not_count() {
+    let period = Period { from_ms: 0, to_ms: ms(1_000) };
+    let again = Run { first_height: 40, ..run(200..210, Outcome::Missed) };
+    for runs in [[run(0..50, Outcome::Signed), again], [again, run(0..50, Outcome::Signed)]] {
+        assert_eq!(
+            Counts::of(&stretches(runs.into(), &period.range())),
+            Counts { signed: 40, missed: 10, ..Counts::default() }
+        );
+    }
 }

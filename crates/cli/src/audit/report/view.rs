@@ -1,23 +1,35 @@
 //! The output of a report: one line of JSON, or tables.
 
 use super::collect::{Collected, DoubleSign, Place, Placed};
+use super::document::outages;
 use super::entry::{Change, Move};
 use super::other_nodes::Comparison;
 use super::period::{Period, rfc3339};
-use super::uptime::{Gap, OUTCOMES, Uptime};
+use super::uptime::{OUTCOMES, Uptime};
 use crate::audit::PlaceView;
 use crate::output::{cell, table};
 use serde::Serialize;
 
-/// What the audit trail never records, and where to find it. A report never shows these as "none".
-const NOT_RECORDED: [NotRecorded; 7] = [
-    NotRecorded {
-        what: "backups",
-        find: "`backup saved` in the logs of the guard nodes; `interlock backup verify FILE` shows who saved a file, and when",
-    },
+/// What no trail records, and where to find it. A report never shows these as "none".
+const NOT_RECORDED: [NotRecorded; 3] = [
     NotRecorded {
         what: "certificate changes",
         find: "`certificates reloaded` in the log of each process; `interlock pki show --dir PKI` lists the certificates",
+    },
+    NotRecorded {
+        what: "drills whose reason does not contain the word `drill`",
+        find: "the failovers above with cause `operator`",
+    },
+    NotRecorded {
+        what: "requests that a signer refused without asking the guard cluster",
+        find: "the metric `interlock_signer_refusals_total` with rule `S7`",
+    },
+];
+/// The same before rule version 8.
+const ONLY_IN_EVENTS: [NotRecorded; 4] = [
+    NotRecorded {
+        what: "backups",
+        find: "`backup saved` in the logs of the guard nodes; `interlock backup verify FILE` shows who saved a file, and when",
     },
     NotRecorded {
         what: "changes of guard nodes",
@@ -28,16 +40,8 @@ const NOT_RECORDED: [NotRecorded; 7] = [
         find: "your change requests; the audit trail has only the time",
     },
     NotRecorded {
-        what: "drills whose reason does not contain the word `drill`",
-        find: "the failovers above with cause `operator`",
-    },
-    NotRecorded {
         what: "restores of the cluster",
         find: "a restored cluster begins a new audit trail; `quarantine-lifted` above shows each key that came back",
-    },
-    NotRecorded {
-        what: "requests that a signer refused without asking the guard cluster",
-        find: "the metric `interlock_signer_refusals_total` with rule `S7`",
     },
 ];
 
@@ -59,7 +63,7 @@ pub(super) struct ReportView {
     found: Collected,
     /// Null: there is nothing to check.
     chain: Option<ChainView>,
-    not_recorded: [NotRecorded; 7],
+    not_recorded: Vec<NotRecorded>,
 }
 
 #[derive(Debug, Serialize)]
@@ -93,17 +97,20 @@ impl ReportView {
             to: rfc3339(period.to_ms),
             node_id,
             complete: found.missing.is_empty(),
+            not_recorded: ONLY_IN_EVENTS
+                .into_iter()
+                .filter(|_| !found.is_from_events)
+                .chain(NOT_RECORDED)
+                .collect(),
             found,
             chain,
-            not_recorded: NOT_RECORDED,
         }
     }
 }
 
 pub(super) fn render(view: &ReportView) -> String {
     let found = &view.found;
-    let from =
-        view.node_id.map_or_else(|| "files of one guard node".to_owned(), |id| format!("guard node {id}"));
+    let from = view.node_id.map_or_else(|| "files".to_owned(), |id| format!("guard node {id}"));
     let mut text = format!("Audit report from {} to {}\n", view.from, view.to);
     text += &format!("{} records of {from}\n", found.records);
     for missing in &found.missing {
@@ -113,6 +120,9 @@ pub(super) fn render(view: &ReportView) -> String {
     section(&mut text, "Gaps in the uptime", gaps(&found.uptime));
     section(&mut text, "Changes", changes(&found.changes));
     section(&mut text, "Failovers and drills", moves(&found.moves));
+    if found.unlisted_failovers > 0 {
+        text += &format!("and {} more automatic ones\n", found.unlisted_failovers);
+    }
     section(&mut text, "Refused double signs", double_signs(&found.double_signs));
     if found.unlisted > 0 {
         text += &format!("and {} requests at other positions\n", found.unlisted);
@@ -125,7 +135,7 @@ pub(super) fn render(view: &ReportView) -> String {
     text += "\nAudit chain\n";
     text += &view.chain.as_ref().map_or_else(|| "nothing to check\n".to_owned(), chain);
     text += "\nNot recorded here\n";
-    for NotRecorded { what, find } in view.not_recorded {
+    for NotRecorded { what, find } in &view.not_recorded {
         text += &format!("- {what}: {find}\n");
     }
     text
@@ -155,30 +165,21 @@ pub(super) fn name_or_id(name: Option<&String>, id: Option<&String>) -> String {
 fn uptime(keys: &[Uptime]) -> Option<String> {
     let line = |key: &Uptime| {
         let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
-        let percent = cell(key.percent.map(|percent| format!("{percent:.3} %")));
-        let [signed, missed, not_included, foreign, not_in_set, unknown] =
+        let percent = cell(key.percent_of_seen.map(|percent| format!("{percent:.3} %")));
+        let [signed, missed, not_included, jailed, foreign, not_in_set, unknown] =
             OUTCOMES.map(|it| key.blocks[it].to_string());
         // At an end of the period, even the number of blocks can be unknown.
         let more = if key.gaps.iter().any(|gap| gap.heights.is_none()) { ", and more" } else { "" };
-        [name, percent, signed, missed, not_included, foreign, not_in_set, unknown + more]
+        [name, percent, signed, missed, not_included, jailed, foreign, not_in_set, unknown + more]
     };
-    let head = ["KEY", "UPTIME", "SIGNED", "MISSED", "NOT INCLUDED", "FOREIGN", "NOT IN SET", "UNKNOWN"];
+    let head =
+        ["KEY", "UPTIME", "SIGNED", "MISSED", "NOT INCLUDED", "JAILED", "FOREIGN", "NOT IN SET", "UNKNOWN"];
     rows(head, keys.iter().map(line))
 }
 
-/// Each gap, with its records below it.
 fn gaps(keys: &[Uptime]) -> Option<String> {
-    let mut text = String::new();
-    for key in keys {
-        let name = name_or_id(key.key_name.as_ref(), key.key_id.as_ref());
-        for Gap { outcome, heights, from, to, recorded } in &key.gaps {
-            let heights =
-                heights.map_or_else(String::new, |[first, last]| format!(", heights {first} to {last}"));
-            text += &format!("{name}: {outcome}{heights}, from {from} to {to}\n");
-            text.extend(recorded.iter().map(|record| format!("  {record}\n")));
-        }
-    }
-    (!text.is_empty()).then_some(text)
+    let lines: Vec<_> = keys.iter().flat_map(outages).map(|line| [line.time, line.key, line.text]).collect();
+    rows(["TIME", "KEY", "GAP"], lines.into_iter())
 }
 
 fn changes(changes: &[Placed<Change>]) -> Option<String> {

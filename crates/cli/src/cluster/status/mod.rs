@@ -77,6 +77,9 @@ pub(crate) struct NodeView {
     applied_index: Option<u64>,
     pub(crate) version: Option<String>,
     pub(crate) rule_version: Option<u32>,
+    /// How far back its trails reach, in ms since 1970.
+    pub(crate) events_from_ms: Option<u64>,
+    pub(crate) approvals_from_ms: Option<u64>,
     /// Its region, if its configuration has one.
     region: Option<String>,
     /// The certificates of the node and of its CA.
@@ -336,6 +339,8 @@ fn read_node(report: &NodeReport, all: &[NodeReport]) -> NodeView {
         last_log_index: answer.map(|answer| answer.last_log_index),
         applied_index: answer.map(|answer| answer.applied_index),
         version: answer.and_then(|answer| answer.version.clone()),
+        events_from_ms: answer.and_then(|answer| answer.audit.as_ref()?.events_from_ms),
+        approvals_from_ms: answer.and_then(|answer| answer.audit.as_ref()?.first_at_ms),
         rule_version: answer.and_then(|answer| answer.rule_version),
         region: answer.and_then(|answer| non_empty(&answer.region)),
         certificates: answer.iter().flat_map(|answer| &answer.certificates).map(read_certificate).collect(),

@@ -28,12 +28,28 @@ pub(crate) struct Problem {
     severity: String,
     /// It has existed for at least this long. Null: unknown.
     lasted_ms: Option<u64>,
+    /// `kind` and `about` of the problem from which it follows.
+    cause_kind: Option<String>,
+    cause_about: Option<String>,
 }
 
 impl Problem {
     fn read(wire: v1::Problem) -> Self {
-        let v1::Problem { kind, severity, about, text, lasted_ms, page } = wire;
-        Self { about, problem: text, page: shown_by(&page), kind, severity, lasted_ms }
+        let v1::Problem { kind, severity, about, text, lasted_ms, page, cause_kind, cause_about } = wire;
+        Self {
+            about,
+            problem: text,
+            page: shown_by(&page),
+            kind,
+            severity,
+            lasted_ms,
+            cause_kind,
+            cause_about,
+        }
+    }
+
+    fn follows_from(&self, cause: &Self) -> bool {
+        self.cause_kind.as_ref() == Some(&cause.kind) && self.cause_about.as_ref() == Some(&cause.about)
     }
 }
 
@@ -91,8 +107,8 @@ fn troubles(KeyStatus { key, .. }: &KeyStatus) -> impl Iterator<Item = v1::Probl
         severity: trouble.severity.clone(),
         about: format!("key {}", key.name),
         text: trouble.text.clone(),
-        lasted_ms: None,
         page: Kind::from_label(&trouble.kind).unwrap_or(Kind::NoHolder).page().to_owned(),
+        ..v1::Problem::default()
     })
 }
 
@@ -117,7 +133,11 @@ fn facts(cluster: &ClusterView, local_signer: Option<&str>) -> AnswerFacts {
         has_unjudged_keys: keys().any(|key| key.troubles.is_none()),
         future_watermarks: future.collect(),
         disconnected: disconnected.into_iter().filter_map(|name| SignerId::parse(name).ok()).collect(),
-        signers: cluster.signers.iter().filter_map(process).collect(),
+        signers: cluster
+            .signers
+            .iter()
+            .filter_map(|signer| process(signer, health_of_leader(cluster).is_some()))
+            .collect(),
     }
 }
 
@@ -128,33 +148,60 @@ fn node_answer(node: &NodeView) -> NodeAnswer {
     });
     NodeAnswer {
         is_admitted: node.admitted != Some(false),
-        certificates: expiries.filter_map(|expiry| certificate_to_renew(&expiry)).collect(),
+        certificates: expiries
+            .filter(|_| node.health.is_none())
+            .filter_map(|expiry| certificate_to_renew(&expiry, None))
+            .collect(),
         certificate_error: node.certificate_problem.clone(),
         missing_serials: node.revocations.iter().flat_map(|it| it.missing_serials.iter().cloned()).collect(),
     }
 }
 
-fn process(signer: &SignerView) -> Option<ProcessFacts> {
+/// `is_judged`: the leader has judged its certificate, and knows for how long that was issued.
+fn process(signer: &SignerView, is_judged: bool) -> Option<ProcessFacts> {
     let expiry = signer.certificate_expires_at.map(|at| Expiry { of: Of::Own, at_unix_seconds: at });
     Some(ProcessFacts {
         signer: SignerId::parse(&signer.signer).ok()?,
         mistakes: signer.problems.clone(),
         load_error: None,
-        certificate: expiry.as_ref().and_then(certificate_to_renew),
+        certificate: expiry.filter(|_| !is_judged).and_then(|expiry| certificate_to_renew(&expiry, None)),
+        token_lifetime_seconds: None,
+        fork_seconds: None,
+        witness_error: None,
+        signs_any_exit: false,
         token_seconds: None,
         fork: ForkReport::default(),
     })
 }
 
-/// Each problem with its duration and its page.
+/// The problems that follow from no other one. Each stands at the place of its most serious effect.
+pub(crate) fn causes(problems: &[Problem]) -> Vec<&Problem> {
+    let mut causes: Vec<&Problem> = Vec::new();
+    for problem in problems {
+        let cause = problems.iter().find(|cause| problem.follows_from(cause)).unwrap_or(problem);
+        if !causes.contains(&cause) {
+            causes.push(cause);
+        }
+    }
+    causes
+}
+
+/// Each cause with its duration, its page, and one line for each kind of effect.
 pub(crate) fn render(problems: &[Problem]) -> String {
     let mut text = String::new();
-    for of_kind in problems.chunk_by(|one, other| one.kind == other.kind) {
-        for Problem { about, problem, page, lasted_ms, severity, .. } in of_kind.iter().take(PRINTED_OF_KIND)
+    for of_kind in causes(problems).chunk_by(|one, other| one.kind == other.kind) {
+        for cause @ Problem { about, problem, page, lasted_ms, severity, .. } in
+            of_kind.iter().take(PRINTED_OF_KIND)
         {
             let since = lasted_ms.filter(|ms| *ms >= 1_000).map(|ms| format!("for {}; ", age(ms)));
             let level = if severity == Severity::Advice.name() { "advice for " } else { "" };
             text += &format!("\n{level}{about}: {problem}\n    {}{page}\n", since.unwrap_or_default());
+            let effects: Vec<_> = problems.iter().filter(|effect| effect.follows_from(cause)).collect();
+            for same in effects.chunk_by(|one, other| one.kind == other.kind) {
+                let more = (same.len() > 1).then(|| format!(" (and {} more)", same.len() - 1));
+                text +=
+                    &format!("    so {}: {}{}\n", same[0].about, same[0].problem, more.unwrap_or_default());
+            }
         }
         if of_kind.len() > PRINTED_OF_KIND {
             text += "\nthere are more of this kind: use `--output json`\n";
@@ -165,10 +212,5 @@ pub(crate) fn render(problems: &[Problem]) -> String {
 
 /// A duration for people.
 pub(crate) fn age(ms: u64) -> String {
-    match ms / 1_000 {
-        seconds @ ..120 => format!("{seconds} s"),
-        seconds @ ..7_200 => format!("{} min", seconds / 60),
-        seconds @ ..172_800 => format!("{} h", seconds / 3_600),
-        seconds => format!("{} days", seconds / 86_400),
-    }
+    interlock_health::rough_time(ms / 1_000)
 }

@@ -28,7 +28,7 @@ pub(super) fn event(news: News) -> v1::Event {
     v1::Event {
         kind: kind.into(),
         key_id: news.key.0.to_vec(),
-        key_name: news.alarm.name.to_string(),
+        key_name: news.alarm.key_name().unwrap_or_default(),
         text: news.alarm.text,
         raised_at_ms: news.alarm.raised_at_ms,
         ended_at_ms: news.ended_at_ms,

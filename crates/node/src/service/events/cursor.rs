@@ -1,8 +1,9 @@
 //! Connects all events of a stream by their audit chain. This file is pure. If a command does not continue the chain of
 //! the one before, an event about the gap is added, whatever the reason is.
 
-use super::event::{event, gap};
+use super::event::{event, gap, of_trail};
 use crate::audit_wire::Item;
+use interlock_core::events::Fact;
 use interlock_core::{AuditChain, KeyId};
 use interlock_proto::v1;
 use interlock_store::{AppliedEntry, StoredRecord};
@@ -47,9 +48,13 @@ impl Cursor {
             let lost = "earlier events are missing: the reader was too slow, or they came in a snapshot";
             events.push(gap(log_index, lost.to_owned()));
         }
-        self.chain = entry.chain.last().copied().or(self.chain);
+        self.chain = entry.chain.last().copied().or(Some(entry.chain_before));
         self.up_to = log_index;
         events.extend(Item::of_entry(entry, applied_at_ms).filter_map(|item| self.item(&item, name)));
+        // A reader that follows gets each command, also those that the trail only counts.
+        let others =
+            entry.events.iter().filter(|it| !matches!(it.fact, Fact::Command(..) | Fact::Repeats { .. }));
+        events.extend(others.filter_map(|other| of_trail(other, self.key)));
         events
     }
 

@@ -18,6 +18,7 @@ fn entries(count: u64) -> Vec<AppliedEntry> {
         let chain_before = state.audit_chain();
         let verdict = state.apply(LogPosition { log_index: index, item: 0 }, &command);
         AppliedEntry {
+            events: Vec::new(),
             log_id: LogId::new(LeaderId { term: 1, node_id: 1 }, index),
             batch: Batch::new(vec![command]).unwrap(),
             verdicts: Verdicts(vec![verdict]),

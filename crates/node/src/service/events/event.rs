@@ -1,9 +1,12 @@
 //! Converts one applied command to an event. This file is pure. Approvals and reservations are not events, because they
 //! happen all the time.
 
-use crate::audit_wire::{Item, summary};
-use interlock_core::{Action, Command, Verdict};
+use crate::audit_wire::{Item, describe_event, summary};
+use crate::failover::{Alarm, News};
+use interlock_core::events::{Event, Fact};
+use interlock_core::{Action, Command, KeyId, Rule, Verdict};
 use interlock_proto::{holder_to_wire, v1};
+use std::time::Instant;
 
 pub(super) fn event(item: &Item<'_>, key_name: impl FnOnce() -> String) -> Option<v1::Event> {
     let Item { at, command, verdict, at_ms } = item;
@@ -32,6 +35,44 @@ pub(super) fn event(item: &Item<'_>, key_name: impl FnOnce() -> String) -> Optio
         holder: holder.map(holder_to_wire),
         previous: previous.map(holder_to_wire),
         epoch: epoch.map(|epoch| epoch.0),
+        ..v1::Event::default()
+    })
+}
+
+/// `None`: streams do not show this event, or it is not about `only`.
+pub(super) fn of_trail(recorded: &Event, only: Option<KeyId>) -> Option<v1::Event> {
+    if only.is_some() && recorded.key != only {
+        return None;
+    }
+    let key_name = || recorded.key_name.as_ref().map(ToString::to_string).unwrap_or_default();
+    let log_index = recorded.at.log_index;
+    let (kind, rule) = match &recorded.fact {
+        Fact::Blocks(_) => return None,
+        Fact::Command(..) => return event(&Item::of_event(recorded)?, key_name),
+        Fact::Alarm(record) => {
+            let ((key, kind), alarm) =
+                Alarm::from_record(record, Instant::now()).filter(|(id, _)| id.1.is_listed())?;
+            let over = !record.is_open;
+            let news = News { key, kind, alarm, over, ended_at_ms: over.then_some(recorded.unix_ms) };
+            return Some(v1::Event { log_index, ..super::alarms::event(news) });
+        }
+        Fact::Repeats {
+            rule: Rule::LeaseGranted | Rule::LeaseReleased | Rule::KeyChanged | Rule::Witnessed,
+            ..
+        } => (v1::EventKind::Gap, None),
+        Fact::Repeats { rule, .. } => (v1::EventKind::Refusal, Some(rule)),
+        Fact::Act(..) | Fact::Standing(_) | Fact::Restored { .. } => (v1::EventKind::Change, None),
+    };
+    Some(v1::Event {
+        kind: kind.into(),
+        log_index,
+        item: recorded.at.item,
+        key_id: recorded.key.map(|key| key.0.to_vec()).unwrap_or_default(),
+        key_name: key_name(),
+        rule: rule.map_or(0, |rule| rule.number()),
+        rule_name: rule.map(|rule| rule.name().to_owned()).unwrap_or_default(),
+        text: describe_event(recorded),
+        applied_at_ms: Some(recorded.unix_ms),
         ..v1::Event::default()
     })
 }

@@ -1,5 +1,5 @@
-//! A stream of events about keys and leases. It starts with the audit trail and continues with the entries that this
-//! node applies.
+//! A stream of events about keys and leases. It starts with the audit trail, as far as the event trail does not reach,
+//! and continues with the entries that this node applies.
 //!
 //! No buffer grows without a limit, and no reader delays the node. A slow reader loses events, and is told so.
 //! Invariant: the audit chain connects all events. If it does not continue, the stream contains an event about the gap.
@@ -7,14 +7,15 @@
 mod alarms;
 mod cursor;
 mod event;
+mod trail;
 
 use crate::failover::AlarmNews;
 use crate::service::outlet::{EventSender, Events, Gone};
 use crate::service::{Shared, audit};
 use crate::stopping::stopped;
-use crate::wall_clock::unix_ms;
 use cursor::Cursor;
-use event::gap;
+use event::{gap, of_trail};
+use interlock_core::events::{Event, Fact, Outline};
 use interlock_core::{AuditChain, KeyId, LogPosition};
 use interlock_proto::{key_id, v1};
 use interlock_store::{Applied as State, AuditPage, StoredRecord};
@@ -28,14 +29,14 @@ use tonic::Status;
 pub(super) const STREAMS_MAX: usize = 64;
 /// Events that may wait for a slow reader. In addition, the channel of the state holds some thousand entries.
 const WAITING_MAX: usize = 256;
-/// If the reader gives no start, this many records of the audit trail are searched.
+/// If the reader gives no start, it gets this many events, and those in so many records of the audit trail.
 const NEWEST_RECORDS: usize = 1000;
 const PAGE_RECORDS: usize = 500;
 /// The audit trail is written shortly after the state changes. This is the longest wait for that.
 const TRAIL_PATIENCE: Duration = Duration::from_secs(2);
 /// Pause between two checks of the audit trail.
 const TRAIL_PAUSE: Duration = Duration::from_millis(10);
-/// Pause between two checks of the alarms. Only the leader has alarms.
+/// Pause between two checks of the alarms.
 const ALARMS_EVERY: Duration = Duration::from_millis(500);
 
 pub(super) type EventStream = Events<v1::Event>;
@@ -94,6 +95,23 @@ impl StreamStart {
     }
 }
 
+/// The outline of the event trail, with the open counts and alarms.
+fn present(applied: &State) -> Option<(Outline, Vec<Event>)> {
+    let view = applied.state.trail_view()?;
+    let at = LogPosition { log_index: applied.last_applied?.index, item: 0 };
+    let open = applied.state.trail()?.alarms.values().filter(|alarm| alarm.is_open).map(|alarm| Event {
+        at,
+        unix_ms: view.outline.unix_ms,
+        fact: Fact::Alarm(Box::new(alarm.clone())),
+        key: Some(alarm.id.0),
+        key_name: None,
+        author: None,
+        newest_record: None,
+    });
+    let events = view.pending.into_iter().chain(open).collect();
+    Some((view.outline, events))
+}
+
 struct EventStreamer {
     shared: Arc<Shared>,
     events: EventSender<v1::Event>,
@@ -106,11 +124,26 @@ impl EventStreamer {
     async fn send_events(&mut self, since: Option<u64>, follow: bool) -> Result<(), Status> {
         // The order matters: entries that are applied after the state is read arrive through the channel.
         let mut applied = self.shared.state.subscribe();
-        let start = self.shared.state.read(StreamStart::of);
-        if !follow && since.unwrap_or(0) == 0 {
-            self.ended = alarms::ended(&self.shared.findings.alarms, self.cursor.key);
+        let (start, trail) = self.shared.state.read(|applied| (StreamStart::of(applied), present(applied)));
+        if let Some((outline, present)) = trail {
+            let first = outline.log_indexes.start;
+            if since.map_or(outline.has_earlier_keys, |since| since < first) && outline.inherited == 0 {
+                self.history(
+                    since,
+                    StreamStart { log_index: first.saturating_sub(1), commands_up_to: 0, ..start },
+                )
+                .await?;
+            }
+            self.send_trail(Arc::new(outline), since, follow).await?;
+            // An open count has no log position of its own, so it would hide the next event of a reader that follows.
+            let present = present.iter().filter(|it| !follow || matches!(it.fact, Fact::Alarm(_)));
+            self.send_all(present.filter_map(|it| of_trail(it, self.cursor.key)).collect()).await?;
+        } else {
+            if !follow && since.unwrap_or(0) == 0 {
+                self.ended = alarms::ended(&self.shared.findings.alarms, self.cursor.key);
+            }
+            self.history(since, start).await?;
         }
-        self.history(since, start).await?;
         (self.cursor.chain, self.cursor.up_to) = (Some(start.chain), start.log_index);
         let from = since.unwrap_or(0).max(start.log_index.saturating_add(1));
         let (mut alarms, mut warnings) = (AlarmNews::default(), Vec::new());
@@ -130,7 +163,7 @@ impl EventStreamer {
             match entry {
                 Ok(entry) if entry.log_id.index < from => self.cursor.pass_over(&entry),
                 Ok(entry) => {
-                    let events = self.cursor.entry(&entry, unix_ms(), &self.names());
+                    let events = self.cursor.entry(&entry, entry.unix_ms(), &self.names());
                     self.send_all(events).await?;
                 }
                 // The next entry will show the gap, because its chain does not continue the last event.
@@ -146,9 +179,10 @@ impl EventStreamer {
         alarms: &mut AlarmNews,
         warnings: &mut Vec<String>,
     ) -> Result<(), Status> {
-        let news = alarms.tick(&self.shared.findings.alarms, self.cursor.key);
-        let mut events: Vec<_> =
-            news.into_iter().filter(|news| !news.kind.is_warning()).map(alarms::event).collect();
+        let is_logged = self.shared.state.read(|applied| applied.state.trail().is_some());
+        let news =
+            if is_logged { Vec::new() } else { alarms.tick(&self.shared.findings.alarms, self.cursor.key) };
+        let mut events: Vec<_> = news.into_iter().map(alarms::event).collect();
         if self.cursor.key.is_none() {
             events.extend(alarms::certificate_news(warnings, self.shared.certificate_warnings()));
         }

@@ -129,6 +129,7 @@ fn parameter(answer: &str, name: &str) -> Option<Value> {
 
 fn title(message: &Message) -> String {
     let what = match message.kind {
+        "alarm" if message.repeat => "Alarm, still open",
         "alarm" => "Alarm",
         "alarm_over" => "Alarm over",
         "warning" => "Warning",
@@ -143,10 +144,12 @@ fn title(message: &Message) -> String {
         other => other,
     };
     match &message.key {
-        Some(key) => format!("{what}: {key}"),
-        None if matches!(message.kind, "test" | "warning" | "warning_over" | "advice" | "advice_over") => {
+        // The text of these begins with their subject.
+        _ if matches!(message.kind, "test" | "warning" | "warning_over" | "advice" | "advice_over") => {
             what.to_owned()
         }
+        None if message.alarm.is_some() => what.to_owned(),
+        Some(key) => format!("{what}: {key}"),
         None => format!("{what}: all keys"),
     }
 }

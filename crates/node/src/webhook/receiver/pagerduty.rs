@@ -23,7 +23,7 @@ pub(super) fn bodies(post: &Post, key: &Token) -> Vec<Value> {
     let mut events: Vec<Value> = Vec::new();
     for message in &post.messages {
         let (subject, (action, severity)) = (message.topic(), meaning(message));
-        let about = format!("{}/{subject}", message.key.as_deref().unwrap_or("all keys"));
+        let about = format!("{}/{subject}", message.subject().1.as_deref().unwrap_or("all keys"));
         let details = json!({ "text": printable(&message.text), "id": message.id, "node": post.node, "at_ms": message.at_ms });
         let payload = json!({
             "summary": one_line(&format!("{}: {}", title(message), message.text), SUMMARY_MAX),

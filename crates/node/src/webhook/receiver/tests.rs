@@ -8,7 +8,15 @@ const HOSTILE: &str = "<!channel> *now* & <b>http://evil</b>\nsecond\u{202e}line
 
 fn message(kind: &'static str, alarm: Option<&'static str>, text: &str) -> Message {
     let key = Some("val".to_owned());
-    Message { id: "2-ab-7".to_owned(), kind, alarm, key, text: text.to_owned(), at_ms: Some(5) }
+    Message {
+        id: "2-ab-7".to_owned(),
+        kind,
+        alarm,
+        key,
+        text: text.to_owned(),
+        at_ms: Some(5),
+        ..Message::default()
+    }
 }
 
 fn post(messages: Vec<Message>) -> Post {

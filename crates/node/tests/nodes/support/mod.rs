@@ -68,7 +68,7 @@ fn config(dir: &Path, authority: &Authority, member: &Member, founders: Vec<Memb
         leader_follows: LeaderFollows::default(),
         metrics: Metrics::default(),
         limits: Limits::default(),
-        webhook: None,
+        webhook: Vec::new(),
     }
 }
 

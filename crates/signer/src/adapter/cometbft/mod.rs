@@ -101,6 +101,9 @@ impl CometAdapter {
                 dialled = dial => dialled,
                 () = stopped(&mut self.stop) => return,
             };
+            if let Some(witness) = &self.witness {
+                witness.dialed(&self.node, dialled.as_ref().err().map(|error| error as _));
+            }
             match dialled {
                 Ok(connection) => {
                     has_warned = false;

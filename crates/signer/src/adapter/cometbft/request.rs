@@ -80,7 +80,7 @@ async fn sign(
     let asked = message.position();
     if let Some(witness) = witness {
         // The failure detector does not learn of these requests, because a standby would wait just as long.
-        match witness.start().await {
+        match witness.start(asked.height).await {
             Start::Now => {}
             Start::Undecided(text) if signer.undecided == Undecided::AskAgain => {
                 return Outcome { reply: Err(Refused::NoLease { text, may_change: true }), report: None };

@@ -2,21 +2,24 @@
 //!
 //! A request waits for the witness only while a key with `wait_blocks` is starting.
 
-use crate::config::{KeyConfig, OnForeign, WitnessConfig};
+use crate::config::{KeyConfig, LiveVotes, OnForeign, WitnessConfig};
 use crate::health::ChainHealth;
 use crate::sign::LeasedSigner;
 use interlock_client::GetKeyError;
+use interlock_core::NodeName;
 use interlock_core::cometbft::{Content, Timestamp};
 use interlock_messages::BftMessage;
 use interlock_proto::v1::{self, witness_request::Seen};
-use interlock_witness::{Notes, Start, Subject};
+use interlock_witness::{Node, Notes, Start, Subject};
+use std::error::Error;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 const REPORT_EVERY: Duration = Duration::from_secs(1);
-/// How often blocks go into the audit trail.
+/// How often blocks must be in the log.
 const RECORD_EVERY: Duration = Duration::from_secs(30);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_AFTER: Duration = Duration::from_millis(200);
@@ -45,28 +48,38 @@ pub(super) struct Witness {
 }
 
 impl Witness {
-    /// The witness, and its task. `None`: the key has no RPC address.
+    /// The witness, and its task. `None`: the key has no RPC address, and no setting that needs one.
     pub(super) fn new(
         key: &KeyConfig,
         signer: &Arc<LeasedSigner>,
         mut stop: watch::Receiver<bool>,
     ) -> Option<(Self, impl Future<Output = ()> + use<>)> {
-        let own =
-            key.nodes.iter().filter_map(|node| Some((node.name.to_string(), node.rpc_address.clone()?)));
-        let mut nodes: Vec<(String, String)> = own.collect();
+        let config = key.witness.clone().unwrap_or_default();
+        let node = |name, address: &String, only_commits| Node {
+            name,
+            address: address.clone(),
+            only_commits,
+            credentials_file: config.credentials_file.clone(),
+        };
+        let own = key.nodes.iter().filter_map(|own| {
+            Some(node(own.name.to_string(), own.rpc_address.as_ref()?, config.live_votes == LiveVotes::None))
+        });
+        let mut nodes: Vec<Node> = own.collect();
         let own_count = nodes.len();
-        let further = key.witness.iter().flat_map(|witness| &witness.rpc_addresses);
-        nodes
-            .extend((1..).zip(further).map(|(number, url)| (format!("rpc_addresses {number}"), url.clone())));
+        for (number, address) in (1..).zip(&config.rpc_addresses) {
+            nodes.push(node(format!("rpc_addresses {number}"), address, config.live_votes != LiveVotes::All));
+        }
+        let is_wanted =
+            !nodes.is_empty() || config.on_foreign == Some(OnForeign::Freeze) && !key.nodes.is_empty();
+
         let public = *signer.key.public_key();
         let subject = Subject {
             name: key.name.to_string(),
             chain_id: key.chain_id.clone(),
-            address: public.address().filter(|_| !nodes.is_empty())?,
+            address: public.address().filter(|_| is_wanted)?,
             verify: Box::new(move |bytes, signature| public.verify(bytes, signature)),
         };
-        let wait_blocks = key.witness.as_ref().map_or(0, |witness| witness.wait_blocks);
-        let notes = watch::Sender::new(Notes::new(nodes.len(), wait_blocks));
+        let notes = watch::Sender::new(Notes::new(nodes.len(), config.wait_blocks));
         let witness = Self { signer: Arc::clone(signer), config: key.witness.clone().map(Arc::new), notes };
         let running = witness.clone();
         let task = async move {
@@ -84,7 +97,8 @@ impl Witness {
     }
 
     /// Whether the key may sign. A stopped key passes, because the approval rules refuse it with the better reason.
-    pub(super) async fn start(&self) -> Start {
+    pub(super) async fn start(&self, height: u64) -> Start {
+        self.note_quietly(|notes| notes.asked_height = height);
         let is_stopped = self.signer.view.borrow().as_ref().is_some_and(|view| !view.active);
         if is_stopped || self.config.as_ref().is_none_or(|config| config.wait_blocks == 0) {
             return Start::Now;
@@ -97,6 +111,22 @@ impl Witness {
             self.notes.send_modify(Notes::begin);
         }
         start
+    }
+
+    /// A node with a remote signer listens for it all the time, also while it starts or has another one.
+    pub(super) fn dialed(&self, node: &NodeName, error: Option<&(dyn Error + 'static)>) {
+        let mut causes = std::iter::successors(error, |&error| error.source());
+        let kind = causes.find_map(|cause| Some(cause.downcast_ref::<io::Error>()?.kind()));
+        let is_closed = matches!(kind, Some(io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound));
+        self.note_quietly(|notes| notes.dialed(node.as_str(), is_closed, Instant::now()));
+    }
+
+    /// For what can wait until the next report. It wakes no task.
+    fn note_quietly(&self, change: impl FnOnce(&mut Notes)) {
+        self.notes.send_if_modified(|notes| {
+            change(notes);
+            false
+        });
     }
 
     /// Notes a signature that is about to leave this signer.
@@ -155,7 +185,7 @@ impl Witness {
         report.freeze = on_foreign == Some(OnForeign::Freeze);
         report.uses_default = on_foreign.is_none();
         // Earlier releases did not need the RPC of a node, so their keys miss it only with a configured witness.
-        if self.config.is_none() {
+        if self.config.is_none() || report.nodes.is_empty() {
             report.blind_by_default = report.blind.take();
         }
 

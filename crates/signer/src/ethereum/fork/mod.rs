@@ -71,7 +71,12 @@ async fn run(in_force: watch::Sender<Network>, nodes: Vec<Beacon>, mut sources: 
             in_force.send_replace(network);
         }
 
-        let fork = sources.report(present_epoch(&configured));
+        let mut fork = sources.report(present_epoch(&configured));
+        let slot = sources
+            .expected()
+            .filter(|_| fork.advice.is_some())
+            .and_then(|epoch| epoch.checked_mul(configured.slots_per_epoch()));
+        fork.at_unix_seconds = slot.and_then(|slot| configured.time_of(slot)?.try_into().ok());
         reporter.change(|report| std::mem::replace(&mut report.fork, fork.clone()) != fork);
         sleep(Duration::from_millis(configured.epoch_ms()).min(PAUSE_MAX)).await;
     }

@@ -53,7 +53,12 @@ impl Sources {
     /// `present` is the epoch of the clock, if the time of the network is known.
     pub(super) fn report(&self, present: Option<u64>) -> ForkReport {
         let conflict = self.conflict(present);
-        ForkReport { advice: self.advice().filter(|_| conflict.is_none()), conflict }
+        ForkReport { advice: self.advice().filter(|_| conflict.is_none()), conflict, at_unix_seconds: None }
+    }
+
+    /// The most likely epoch, also if it is not confirmed.
+    pub(super) fn expected(&self) -> Option<u64> {
+        self.epoch().or_else(|| self.named().next().map(|(_, epoch)| epoch)).or(self.announced)
     }
 
     fn conflict(&self, present: Option<u64>) -> Option<String> {
@@ -84,7 +89,7 @@ impl Sources {
             });
         }
 
-        let epoch = self.named().next().map(|(_, epoch)| epoch).or(self.announced)?;
+        let epoch = self.expected()?;
         Some(format!(
             "the epoch of the Gloas fork is not confirmed, so a client that misses the upgrade can block the others: if the \
              release notes of your client name epoch {epoch}, set `gloas_epoch = {epoch}` in [ethereum] of signer.toml"

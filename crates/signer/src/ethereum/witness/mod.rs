@@ -17,7 +17,7 @@ use interlock_core::{KeyId, Rule};
 use interlock_host::Mutex;
 use interlock_messages::ethereum::Network;
 use interlock_proto::{WITNESSED_MAX, v1};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, SystemTime};
@@ -32,6 +32,8 @@ const GENESIS_AGAIN: Duration = Duration::from_secs(5);
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// A validator client waits for this read, and gives up after 3 s.
 const READ_TIMEOUT: Duration = Duration::from_secs(2);
+
+const BLIND: &str = "its witness reads no beacon node, so it sees no copy and ends no wait: see its log";
 
 #[derive(Debug)]
 pub(super) struct Witness {
@@ -91,20 +93,51 @@ impl Witness {
     }
 
     async fn run(self: Arc<Self>, mut nodes: Vec<Beacon>) {
-        let network = with_time(self.keys.shared_signer.network.clone(), &nodes).await;
+        let network =
+            with_time(self.keys.shared_signer.network.clone(), &nodes, || self.set_error(Some(BLIND))).await;
         let mut checked = None;
         loop {
             let ended = ended_epoch(&network);
             if let Some(epoch) = ended.filter(|_| ended != checked) {
-                checked = ended;
+                let is_first = std::mem::replace(&mut checked, ended).is_none();
                 self.observe(&network, epoch, &mut nodes).await;
+                // Only epochs after an unfreeze count. A new process does not know when that was.
+                self.streaks.lock().forget_live(|key| is_first || !self.keys.standing.is_active(key));
                 if let Err(error) = self.report(&network, epoch.saturating_sub(1), &nodes).await {
                     tracing::warn!("witness: cannot compare epoch {epoch} with the approvals: {error}");
-                    self.streaks.lock().forget_live();
+                    // Our own signers may have signed aggregates, but no attestations.
+                    self.streaks.lock().forget_live(|_| true);
                 }
+                self.set_error(self.find_error(epoch.saturating_sub(1), &nodes).await);
             }
             sleep(TICK).await;
         }
+    }
+
+    /// Tries the request that a freeze needs, before it is needed.
+    async fn find_error(&self, epoch: u64, nodes: &[Beacon]) -> Option<&'static str> {
+        if self.answering() == 0 {
+            return Some(BLIND);
+        }
+        let key = *nodes
+            .iter()
+            .find_map(|node| node.indices.keys().next())
+            .filter(|_| self.config.on_foreign == OnForeign::Freeze)?;
+        let mut able = 0;
+        for node in nodes.iter().filter(|node| node.indices.contains_key(&key)) {
+            able += usize::from(node.attested(epoch, &[key]).await.is_ok());
+        }
+        (able < 2).then_some(
+            "its witness cannot freeze a key: fewer than two beacon nodes give attestation rewards",
+        )
+    }
+
+    fn set_error(&self, error: Option<&str>) {
+        let error = error.map(str::to_owned);
+        self.keys
+            .standing
+            .reporter
+            .change(|report| std::mem::replace(&mut report.witness_error, error) != report.witness_error);
     }
 
     async fn observe(&self, network: &Network, epoch: u64, nodes: &mut [Beacon]) {
@@ -145,7 +178,9 @@ impl Witness {
         );
         if self.config.on_foreign == OnForeign::Freeze {
             report.freeze = true;
-            self.send(&report, &attested_twice(nodes, epoch, &foreign).await).await?;
+            let frozen =
+                BTreeSet::from_iter(self.send(&report, &attested_twice(nodes, epoch, &foreign).await).await?);
+            self.streaks.lock().forget_live(|key| frozen.contains(&key));
         }
         Ok(())
     }
@@ -182,12 +217,13 @@ async fn attested_twice(nodes: &[Beacon], epoch: u64, keys: &[KeyId]) -> Vec<Key
 }
 
 /// The file of a custom network lacks the time of slot 0, so a beacon node must report it.
-async fn with_time(network: Network, nodes: &[Beacon]) -> Network {
+async fn with_time(network: Network, nodes: &[Beacon], failed: impl Fn()) -> Network {
     for node in nodes.iter().cycle().take_while(|_| network.time_of(0).is_none()) {
         match node.genesis_time(&network).await {
             Ok(time) => return network.clone().with_genesis_time(time),
             Err(error) => tracing::warn!("witness: no genesis time from {}: {error}", node.client),
         }
+        failed();
         sleep(GENESIS_AGAIN).await;
     }
     network

@@ -51,9 +51,9 @@ impl Streaks {
             .collect()
     }
 
-    /// The guard cluster did not answer. So our own signers may have signed aggregates, but no attestations.
-    pub(super) fn forget_live(&mut self) {
-        self.keys.retain(|_, streak| !streak.is_live);
+    /// The epochs up to now prove nothing about these keys.
+    pub(super) fn forget_live(&mut self, is_meant: impl Fn(KeyId) -> bool) {
+        self.keys.retain(|key, streak| !streak.is_live || !is_meant(*key));
     }
 }
 
@@ -99,7 +99,7 @@ mod tests {
                     *outcomes.entry((found.0.min(3), found.1)).or_insert(0) += 1;
                 }
                 if dice[31] <= 40 {
-                    streaks.forget_live();
+                    streaks.forget_live(|_| true);
                 }
             }
         }

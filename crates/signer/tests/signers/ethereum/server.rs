@@ -5,7 +5,7 @@ use super::*;
 use interlock_client::fake_guard::Pki;
 use interlock_messages::ethereum::REQUEST_MAX_BYTES;
 use interlock_proto::Identity;
-use interlock_signer::{HttpsConfig, check_start_ethereum};
+use interlock_signer::{HttpsConfig, VoluntaryExits, check_start_ethereum};
 use std::sync::Arc;
 use tokio::io::AsyncRead;
 use tokio_rustls::TlsConnector;
@@ -165,6 +165,18 @@ impl Client {
         pki: &Pki,
         version: &'static SupportedProtocolVersion,
     ) -> bool {
+        self.ask(address, pki, version, &request("GET /upcheck", "Host: localhost", ""))
+            .await
+            .starts_with("HTTP/1.1 200")
+    }
+
+    async fn ask(
+        &self,
+        address: SocketAddr,
+        pki: &Pki,
+        version: &'static SupportedProtocolVersion,
+        request: &str,
+    ) -> String {
         let mut roots = RootCertStore::empty();
         roots.add(der(&pki.ca_pem())).unwrap();
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
@@ -173,10 +185,12 @@ impl Client {
             TlsConnector::from(Arc::new(config.with_client_cert_resolver(Arc::new(self.clone()))));
         let name = ServerName::try_from(Identity::node(1).dns_name()).unwrap();
         let connect = connector.connect(name, TcpStream::connect(address).await.unwrap());
-        let Ok(mut stream) = timeout(PATIENCE, connect).await.expect("no handshake") else { return false };
+        let Ok(mut stream) = timeout(PATIENCE, connect).await.expect("no handshake") else {
+            return String::new();
+        };
         assert_eq!(stream.get_ref().1.peer_certificates().unwrap().len(), 2, "the whole chain");
-        let _rejected = stream.write_all(request("GET /upcheck", "Host: localhost", "").as_bytes()).await;
-        rest(&mut stream).await.starts_with("HTTP/1.1 200")
+        let _rejected = stream.write_all(request.as_bytes()).await;
+        rest(&mut stream).await
     }
 }
 
@@ -279,4 +293,32 @@ async fn a_signer_does_not_start_with_an_unusable_file_for_https() {
     config.tls = world.guard.tls("alpha", Role::Operator);
     let error = check_start_ethereum(&config).unwrap_err();
     assert!(matches!(error, EthereumError::Start(_)), "{error}");
+}
+
+#[tokio::test]
+async fn a_voluntary_exit_is_signed_only_for_the_clients_that_may_ask() {
+    let (world, pki) = (World::new().await, Pki::new());
+    let mut config = world.enrolled().await;
+    let clients = [2, 3].map(|id| pki.issue(&Identity::node(id)));
+    world.write("named", &format!("first {}\n", hex::encode(Sha256::digest(der(&clients[0].0)))));
+    world.write("ca.pem", &pki.ca_pem());
+    ethereum(&mut config).https =
+        Some(HttpsConfig { client_ca: Some(world.path("ca.pem")), any_client: false, ..https(&world, &pki) });
+    let what = format!("POST /api/v1/eth2/sign/{}", world.key(0));
+    let exit = request(&what, "Host: localhost", &super::stopped::exit_request(&world).to_string());
+
+    for (voluntary_exits, named, statuses) in [
+        (None, None, ["200", "200"]),
+        (Some(VoluntaryExits::Allow), None, ["200", "200"]),
+        (Some(VoluntaryExits::Refuse), None, ["403", "403"]),
+        (None, Some(world.path("named")), ["200", "403"]),
+    ] {
+        ethereum(&mut config).voluntary_exits = voluntary_exits;
+        ethereum(&mut config).exit_clients = named;
+        let signer = start(&config).await;
+        for ((certificate, key), status) in clients.iter().zip(statuses) {
+            let answer = Client::new(certificate, key).ask(signer.address(), &pki, &TLS13, &exit).await;
+            assert_eq!(answer.split(' ').nth(1), Some(status), "{voluntary_exits:?}: {answer}");
+        }
+    }
 }

@@ -9,10 +9,14 @@ use interlock_signer::NotGuarded;
 
 /// Asks for a voluntary exit, which needs no approval. Returns the status.
 async fn exit(world: &World, signer: &EthereumSigner, number: usize) -> u16 {
+    status_of(signer, number, exit_request(world)).await
+}
+
+pub(super) fn exit_request(world: &World) -> &Value {
     let is_exit = |vector: &&Value| {
         vector["request"]["type"] == "VOLUNTARY_EXIT" && vector["name"].as_str().unwrap().contains("mainnet")
     };
-    status_of(signer, number, &world.vectors.iter().find(is_exit).unwrap()["request"]).await
+    &world.vectors.iter().find(is_exit).unwrap()["request"]
 }
 
 async fn wait_for_exit(world: &World, signer: &EthereumSigner, number: usize, status: u16) {

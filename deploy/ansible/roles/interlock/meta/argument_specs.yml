@@ -11,7 +11,7 @@ argument_specs:
         description: The number of this guard node, as in C(interlock setup --guard ID=HOST).
         type: int
       interlock_operator:
-        description: The operator whose certificate a machine for backups gets.
+        description: The operator whose certificate a machine for backups gets. Default is the role that can only save backups.
         type: str
       interlock_cluster:
         description: The directory that C(interlock setup) made, on the machine that runs Ansible.

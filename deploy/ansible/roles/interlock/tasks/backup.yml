@@ -1,4 +1,4 @@
-# A machine that saves a backup of the guard cluster every day, as an operator.
+# A machine that saves a backup of the guard cluster every day.
 - name: Install the package, the certificates and the configuration
   ansible.builtin.import_tasks: files.yml
 

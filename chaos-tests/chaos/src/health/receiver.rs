@@ -1,0 +1,71 @@
+//! An operator's pager. It has a port on the loopback of each guard node, so no fault of the network delays a post.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use interlock_testkit::http_server::{Server, response};
+use serde_json::Value;
+
+use super::Shown;
+use super::messages::Message;
+use super::watch::no_leader;
+use crate::world::World;
+
+/// An outside service pages after this time without a sign of life.
+const SILENCE: Duration = Duration::from_secs(25);
+
+#[derive(Debug, Default)]
+pub(crate) struct Receiver {
+    posts: Arc<Mutex<Vec<(Instant, Value)>>>,
+}
+
+impl Receiver {
+    /// Listens in the network of the calling thread. Returns the sections for a guard node there.
+    pub(crate) fn listen(&self) -> String {
+        let posts = Arc::clone(&self.posts);
+        let server = Server::start(move |request| {
+            posts.lock().unwrap_or_else(PoisonError::into_inner).push((Instant::now(), request.json()));
+            response("204 No Content", "")
+        });
+        let section = format!("\n[[webhook]]\nurl = {:?}\n", server.url());
+        format!("{section}severity = \"warning\"\n{section}format = \"heartbeat\"\nevery_seconds = 2\n")
+    }
+
+    /// The starts and ends so far, without retries and reminders.
+    pub(super) fn messages(&self, world: &World) -> Vec<Message> {
+        let posts = self.posts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut messages = Vec::new();
+        let mut ids = BTreeSet::new();
+        let mut last_sign = world.began;
+
+        for (at, post) in posts.iter() {
+            let listed = post["messages"].as_array().map_or(&[][..], Vec::as_slice);
+            let new = listed.iter().filter(|it| ids.insert(it["id"].as_str()) && it["repeat"] != true);
+            messages.extend(new.filter_map(|message| read(message, world.ms_of(*at))));
+
+            if listed.is_empty() {
+                let due = std::mem::replace(&mut last_sign, *at) + SILENCE;
+                let silence = [(due, "alarm"), (*at, "alarm_over")].into_iter().filter(|_| *at > due);
+                messages.extend(silence.map(|(at, kind)| Message {
+                    at_ms: world.ms_of(at),
+                    kind: kind.to_owned(),
+                    problem: no_leader(),
+                }));
+            }
+        }
+        messages.sort_by_key(|message| message.at_ms);
+        messages
+    }
+}
+
+fn read(message: &Value, at_ms: u64) -> Option<Message> {
+    let text = |field: &str| message[field].as_str().map(str::to_owned);
+    let about = text("key").map(|key| format!("key {key}")).or_else(|| text("about"));
+    let about = about.unwrap_or_else(|| "guard cluster".to_owned());
+    Some(Message {
+        at_ms,
+        kind: text("kind")?,
+        problem: Shown { kind: text("alarm")?, about, text: text("text")? },
+    })
+}

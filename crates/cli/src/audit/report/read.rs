@@ -1,0 +1,139 @@
+//! Gives the collector what the trails have about a period, and finds what they lack.
+
+use super::collect::{Collected, Collector, End};
+use super::nodes;
+use super::other_nodes::Comparison;
+use super::period::{Period, rfc3339};
+use crate::audit::export_file::{self, Line};
+use crate::audit::now_ms;
+use crate::audit::source::{Page, Source};
+use crate::audit::trail::{Holes, PageError, Trail};
+use crate::error::CliError;
+use interlock_core::events::HOUR_MS;
+use std::path::Path;
+
+/// Blocks reach the trail up to this long after their time: at the end of the first hour without a newer one.
+const BLOCKS_LATE_MS: u64 = 2 * HOUR_MS;
+
+#[derive(Default)]
+pub(super) struct Reading {
+    pub(super) found: Collected,
+    pub(super) comparison: Comparison,
+    pub(super) damage: Vec<String>,
+}
+
+pub(super) async fn of_source(
+    source: &mut Source,
+    collector: Collector,
+    period: Period,
+) -> Result<Reading, CliError> {
+    match Trail::open(source).await? {
+        Some(trail) => of_events(source, &trail, collector, period).await,
+        None => of_records(source, collector).await,
+    }
+}
+
+fn add_page(collector: &mut Collector) -> impl FnMut(Page) -> Result<(), CliError> {
+    |page| {
+        page.stored.into_iter().for_each(|stored| collector.add(stored));
+        Ok(())
+    }
+}
+
+/// Before rule version 8, there is only the audit trail of each node.
+async fn of_records(source: &mut Source, mut collector: Collector) -> Result<Reading, CliError> {
+    let damage = source.read_all(add_page(&mut collector)).await?;
+    let now_ms = now_ms();
+    let Source::Node { client, id } = source else {
+        return Ok(Reading {
+            found: collector.finish(End { now_ms, is_current: false }),
+            damage,
+            ..Reading::default()
+        });
+    };
+
+    let mut nodes = nodes(client).await;
+    let is_current = id.and_then(|id| nodes.remove(&id)?).is_some_and(|it| it.leader_heard == Some(true));
+    let found = collector.finish(End { now_ms, is_current });
+    let comparison = match found.newest {
+        Some(newest) => Comparison::ask(client, nodes.into_keys(), newest).await,
+        None => Comparison::default(),
+    };
+    Ok(Reading { found, comparison, damage })
+}
+
+async fn of_events(
+    source: &mut Source,
+    trail: &Trail,
+    mut collector: Collector,
+    period: Period,
+) -> Result<Reading, CliError> {
+    let outline = &trail.view.outline;
+    let mut damage = Vec::new();
+    if let Some(began_ms) = outline.began_ms.filter(|ms| outline.has_earlier_keys && period.from_ms < *ms) {
+        if outline.inherited == 0 {
+            collector.records_end_at(outline.log_indexes.start);
+            damage = source.read(0..outline.log_indexes.start, add_page(&mut collector)).await?;
+        }
+        collector.events_begin_at(began_ms);
+    }
+
+    let mut holes = Holes::default();
+    for (index, _) in outline.labels().filter(|(_, label)| label.touches(&period.range())) {
+        match trail.page(index).await {
+            Ok(events) => events.iter().for_each(|(link, event)| collector.add_event(Some(*link), event)),
+            Err(error) => holes.add(outline, index, error),
+        }
+    }
+    trail.view.pending.iter().for_each(|event| collector.add_event(None, event));
+    holes.texts(PageError::Absent).into_iter().for_each(|text| collector.lacks(text));
+    damage.extend(holes.texts(PageError::Damaged));
+
+    let found = collector.finish_events(now_ms(), trail.until_ms);
+    let mut comparison = Comparison::default();
+    for id in trail.others.keys() {
+        comparison.count(*id, trail.agrees(*id, found.last_event.unwrap_or(outline.open.end)).await);
+    }
+    Ok(Reading { found, comparison, damage })
+}
+
+pub(super) fn of_file(path: &Path, mut collector: Collector, period: Period) -> Result<Reading, CliError> {
+    let (mut checkpoint, mut last_ms) = (None, None::<u64>);
+    export_file::read(path, |line, is_after_gap| {
+        let ms = match line {
+            Line::Record(stored) => return collector.add(*stored),
+            Line::Event { after, event, .. } => {
+                collector.add_event(Some(after), &event);
+                checkpoint = None;
+                event.unix_ms
+            }
+            Line::Checkpoint(last) => checkpoint.insert(last).until_ms,
+        };
+        let from_ms = last_ms.replace(ms).unwrap_or(0);
+        if is_after_gap && from_ms.saturating_sub(BLOCKS_LATE_MS) < period.to_ms && ms >= period.from_ms {
+            collector.lacks(format!(
+                "events from {} to {} are not in this file",
+                rfc3339(from_ms),
+                rfc3339(ms)
+            ));
+        }
+    })?;
+
+    let found = match (checkpoint, last_ms) {
+        (Some(checkpoint), _) => {
+            checkpoint
+                .from_ms
+                .into_iter()
+                .filter(|ms| period.from_ms < *ms)
+                .for_each(|ms| collector.events_begin_at(ms));
+            checkpoint.pending.iter().for_each(|event| collector.add_event(None, event));
+            collector.finish_events(now_ms(), checkpoint.until_ms)
+        }
+        (None, Some(last_ms)) => {
+            collector.lacks("the export was interrupted: continue it with --append".to_owned());
+            collector.finish_events(now_ms(), last_ms)
+        }
+        (None, None) => collector.finish(End { now_ms: now_ms(), is_current: false }),
+    };
+    Ok(Reading { found, ..Reading::default() })
+}
