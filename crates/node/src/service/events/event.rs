@@ -61,7 +61,9 @@ pub(super) fn of_trail(recorded: &Event, only: Option<KeyId>) -> Option<v1::Even
             ..
         } => (v1::EventKind::Gap, None),
         Fact::Repeats { rule, .. } => (v1::EventKind::Refusal, Some(rule)),
-        Fact::Act(..) | Fact::Standing(_) | Fact::Restored { .. } => (v1::EventKind::Change, None),
+        Fact::Act(..) | Fact::Standing(_) | Fact::Restored { .. } => {
+            (v1::EventKind::Change, Some(&Rule::KeyChanged))
+        }
     };
     Some(v1::Event {
         kind: kind.into(),

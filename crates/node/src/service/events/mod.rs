@@ -282,7 +282,11 @@ impl EventStreamer {
         Ok(())
     }
 
-    async fn send(&mut self, event: v1::Event) -> Result<(), Status> {
+    async fn send(&mut self, mut event: v1::Event) -> Result<(), Status> {
+        // Readers rely on a key ID in each change.
+        if event.kind() == v1::EventKind::Change && event.key_id.is_empty() {
+            event.key_id = KeyId::of_cluster(self.shared.local.cluster).0.to_vec();
+        }
         if event.applied_at_ms.is_some() {
             self.send_ended(event.applied_at_ms, event.log_index).await?;
         }
