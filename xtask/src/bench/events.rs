@@ -69,7 +69,7 @@ fn measure(programs: &Path, directory: &Path, days: u32, ethereum_keys: u32) -> 
         ("report_json", format!("{report} --output json")),
         ("events", "events".to_owned()),
         ("events_of_key", "events --key validator-7".to_owned()),
-        ("backup", format!("backup save {}", directory.join("backup").display())),
+        ("backup", format!("backup save --out {}", directory.join("backup").display())),
     ];
     if ethereum_keys > 0 {
         commands.insert(
