@@ -135,7 +135,9 @@ fn a_long_trail_is_read_to_its_end_and_early_damage_is_reported() {
             if lines(&report)[0]["records"] == before + 1_010 { Ok(()) } else { Err(report) }
         });
         assert_eq!(run("export").lines().count() as u64, before + 1_010, "{source}");
-        assert!(run(REPORT).contains(&format!("\n{} records of ", before + 1_010)), "{source}");
+        let report = &lines(&run(&format!("{REPORT} --output json")))[0];
+        let added = report["changes"].as_array().unwrap().iter().filter(|it| it["kind"] == "added");
+        assert_eq!(added.count(), 1_010, "{source}");
     }
 
     // The oldest segment is unreadable. Only the first of the two pages meets it.
@@ -144,7 +146,8 @@ fn a_long_trail_is_read_to_its_end_and_early_damage_is_reported() {
     let log_index: u64 = oldest.file_stem().unwrap().to_str().unwrap().parse().unwrap();
     std::fs::rename(&oldest, oldest.with_file_name(format!("{:020}.audit", log_index + 1))).unwrap();
     std::fs::write(&oldest, [7; 100]).unwrap();
-    for command in ["verify", "export", REPORT] {
+    // The report reads the event trail, which is whole.
+    for command in ["verify", "export"] {
         let ended = guard.scratch.run(&format!("audit {command} --data-dir data"));
         assert!(ended.code == 5 && ended.stderr.contains("do not read"), "{command}: {}", ended.stderr);
     }

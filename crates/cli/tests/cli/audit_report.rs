@@ -143,7 +143,7 @@ fn each_privileged_act_has_its_author_and_the_older_trail_stays_in_the_report() 
     guard.json(&format!(
         "key add --name two --chain-id chain-2 --public-key {PUBLIC_KEY} --signer alpha --at-height 7"
     ));
-    succeed(&guard, "backup save saved --config job.toml");
+    succeed(&guard, "backup save --out saved --config job.toml");
     for _ in 0..2 {
         succeed(&guard, "key export val --config viewer.toml");
     }
@@ -188,7 +188,9 @@ fn an_export_continues_after_any_interruption_and_no_change_of_it_passes() {
             guard.scratch.write(file, &text[..text.len() - lost_bytes]);
         }
         let period = format!("audit report --key val --from {from} --to {}", now());
-        guard.json(&format!("key freeze val --reason after-{file}"));
+        for verb in ["unfreeze", "freeze"] {
+            guard.json(&format!("key {verb} val --reason after-{file}"));
+        }
         guard.json("audit verify");
         succeed(&guard, &export);
 

@@ -96,7 +96,7 @@ fn a_format_answers_with_the_cluster_and_a_setup_with_every_share() {
     let setup = answer(&scratch, "setup --dir made --guard 1=127.0.0.1 --signer alpha");
     assert_eq!(names(&setup), ["authority", "cluster_id", "nodes", "shares"]);
     let shares = setup["shares"].as_array().unwrap();
-    assert_eq!(shares.len(), 3, "{setup}");
+    assert_eq!(shares.len(), 4, "{setup}");
     for share in shares {
         assert_eq!(names(share), ["configuration", "directory", "owner"]);
         let directory = scratch.path(share["directory"].as_str().unwrap());

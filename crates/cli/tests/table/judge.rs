@@ -127,8 +127,12 @@ impl World {
             let has_step = ["proposal", "prevote", "precommit"].iter().any(|step| signature.contains(step));
             assert!(!has_step || world.kind.protocol() == Protocol::Cometbft, "{signature}");
 
-            // A restored cluster has one node.
-            let is_expected = |kind| kind == "too_few_voters" && world.members.len() == 1;
+            // A restored cluster has one node. The watched node only passes on votes, and stays at block 1.
+            let watched = &status["keys"][0]["activity"]["chain"]["nodes"][0];
+            let is_stuck = watched["height"] == 1 && watched["live_votes"] == true;
+            let is_expected = |kind| {
+                kind == "witness_blind" && is_stuck || kind == "too_few_voters" && world.members.len() == 1
+            };
             let has_standbys = status["keys"][0]["standbys"].as_array()?.len() == world.machines.len() - 1;
             if has_signed && problems(status).all(is_expected) && (has_standbys || world.mode == Mode::Shared)
             {

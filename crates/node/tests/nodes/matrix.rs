@@ -14,15 +14,16 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 use tonic::{Code, Request, Status};
 
-/// Which roles may call each method: (n)ode, (s)igner, (o)perator, (v)iewer. This table is independent of the server's
-/// own one.
+/// Which roles may call each method: (n)ode, (s)igner, (o)perator, (v)iewer, (b)ackup. This table is independent of
+/// the server's own one.
 const MATRIX: &str = "
-    grpc.health.v1.Health/Check                                      nsov
-    grpc.health.v1.Health/Watch                                      nsov
-    grpc.reflection.v1.ServerReflection/ServerReflectionInfo         nsov
+    grpc.health.v1.Health/Check                                      nsovb
+    grpc.health.v1.Health/Watch                                      nsovb
+    grpc.reflection.v1.ServerReflection/ServerReflectionInfo         nsovb
     interlock.raft.v1.Raft/Append                                    n
     interlock.raft.v1.Raft/AppendStream                              n
     interlock.raft.v1.Raft/CompareChain                              n
+    interlock.raft.v1.Raft/EventPage                                 n
     interlock.raft.v1.Raft/InstallSnapshot                           n
     interlock.raft.v1.Raft/Introduce                                 n
     interlock.raft.v1.Raft/KnownRules                                n
@@ -47,12 +48,13 @@ const MATRIX: &str = "
     interlock.v1.Membership/ChangeMembers                            o
     interlock.v1.Membership/Members                                  nov
     interlock.v1.Membership/TransferLeader                           o
-    interlock.v1.Membership/WatchMembers                             sov
+    interlock.v1.Membership/WatchMembers                             sovb
     interlock.v1.Operator/AddKey                                     o
     interlock.v1.Operator/AddKeys                                    o
     interlock.v1.Operator/AuditPage                                  ov
     interlock.v1.Operator/AuditTail                                  ov
     interlock.v1.Operator/DiscardJumps                               o
+    interlock.v1.Operator/EventTrail                                 ov
     interlock.v1.Operator/Events                                     ov
     interlock.v1.Operator/ExplainKey                                 ov
     interlock.v1.Operator/Failover                                   o
@@ -64,12 +66,13 @@ const MATRIX: &str = "
     interlock.v1.Operator/LiftQuarantines                            o
     interlock.v1.Operator/ListKeys                                   ov
     interlock.v1.Operator/NodeStatus                                 ov
+    interlock.v1.Operator/NoteExport                                 ov
     interlock.v1.Operator/RaiseRules                                 o
     interlock.v1.Operator/RecordExports                              ov
     interlock.v1.Operator/RemoveKey                                  o
     interlock.v1.Operator/RemovedVersions                            ov
     interlock.v1.Operator/RetireKey                                  o
-    interlock.v1.Operator/SaveBackup                                 o
+    interlock.v1.Operator/SaveBackup                                 ob
     interlock.v1.Operator/SetAutomation                              o
     interlock.v1.Operator/SetPolicy                                  o
     interlock.v1.Operator/SetSigners                                 o
@@ -168,6 +171,7 @@ async fn each_role_may_call_what_it_may_and_nothing_else() {
         ('n', Identity::node(2)),
         ('s', Identity::new("alpha", Role::Signer).unwrap()),
         ('o', Identity::new("ops", Role::Operator).unwrap()),
+        ('b', Identity::new("daily", Role::Backup).unwrap()),
         ('v', Identity::new("eve", Role::Viewer).unwrap()),
     ];
     for (letter, caller) in callers {

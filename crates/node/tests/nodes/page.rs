@@ -85,7 +85,7 @@ async fn every_node_shows_keys_members_and_a_failover_and_says_what_it_does_not_
         assert_eq!(overview["node"]["id"], index as u64 + 1);
         assert_eq!(overview["cluster"]["leader"], leader as u64 + 1);
         assert_eq!(overview["refusals"][0]["name"], "NoConflict");
-        assert_eq!(overview["alarms"].is_null(), index != leader, "only the leader knows alarms");
+        assert!(!overview["alarms"].is_null(), "each node knows the alarms");
         let lag = &overview["members"][(index + 1) % 3]["behind_entries"];
         assert_eq!(
             lag.is_null(),

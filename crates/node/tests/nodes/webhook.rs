@@ -302,7 +302,8 @@ async fn each_receiver_gets_its_alarms_and_their_ends_across_a_restart_of_all_no
         cluster.start(index).await;
     }
     let key = add_key(&cluster).await;
-    raise_rules(&cluster).await;
+    // From rule version 8 on, the log has the alarms.
+    crate::witness::raise_rules(&cluster, 7).await;
     Actor::start(&cluster, "alpha", Script::new(&key, 1)).wait_for_lease().await;
     all.wait_for("alarm", "no standby is ready").await;
     let signs = outside.posts().len();
@@ -321,7 +322,11 @@ async fn each_receiver_gets_its_alarms_and_their_ends_across_a_restart_of_all_no
     let _beta = Actor::start(&cluster, "beta", Script::new(&key, 2));
     other_keys.wait_for("alarm_over", "guard node 3: it reaches no leader").await;
     let is_end = |message: &Value| message["kind"] == "alarm_over" && message["alarm"] == "no_candidate";
-    eventually("the end of the first alarm", async || all.messages().iter().any(is_end)).await;
+    eventually("the end of the first alarm", async || {
+        let messages = all.messages();
+        if messages.iter().any(is_end) { Ok(()) } else { Err(Value::from(messages).to_string()) }
+    })
+    .await;
     assert!(other_keys.messages().iter().all(|message| message["key"].is_null()));
     assert_eq!(outside.messages(), [] as [Value; 0]);
 }

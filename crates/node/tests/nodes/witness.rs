@@ -46,7 +46,7 @@ async fn show(cluster: &Cluster, key: &[u8]) -> (v1::Key, bool) {
     (key, has_alarm)
 }
 
-async fn raise_rules(cluster: &Cluster, count: usize) {
+pub(crate) async fn raise_rules(cluster: &Cluster, count: usize) {
     for _ in 0..count {
         committed(async || {
             cluster.operator(cluster.leader().await).raise_rules(v1::RaiseRulesRequest {}).await
@@ -70,7 +70,7 @@ async fn a_foreign_vote_raises_an_alarm_freezes_on_request_and_is_recorded_from_
         approved(alpha.approve(&cluster, epoch, &prevote(height, 1, LATER)).await);
         assert!(!is_foreign(&cluster, &key, seen(height, LATER), true).await, "ours");
     }
-    assert!(!is_foreign(&cluster, &key, seen(9, 1), true).await, "from before the key came here");
+    assert!(!is_foreign(&cluster, &key, seen(4, 1), true).await, "from before the key came here");
 
     let copy = request(
         &cluster,
