@@ -312,6 +312,7 @@ impl Session<'_> {
         let heartbeat = v1::Heartbeat {
             certificate_expires_at: self.shared.leader.channels().certificate_expires_at(),
             needs_no_ack: self.last_ack.is_some_and(|at| at.elapsed() < ack_every),
+            hears_leader: self.shared.open.leader_silent_for().is_some_and(|silent| silent < ack_every * 2),
             ..self.heartbeats.next()
         };
         slot.send(v1::SessionRequest { kind: Some(session_request::Kind::Heartbeat(heartbeat)) });

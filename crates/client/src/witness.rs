@@ -6,6 +6,12 @@ use interlock_proto::v1::{self, guard_client::GuardClient as Rpc};
 use tokio::time::Instant;
 
 impl GuardClient {
+    /// The guard node that gets the next report, if it is known.
+    #[doc(hidden)]
+    pub fn presumed_leader(&self) -> Option<u64> {
+        self.leader.leader()
+    }
+
     /// Sends a report to the pinned cluster. `None`: the guard cluster refuses it, or runs an older release.
     ///
     /// # Errors

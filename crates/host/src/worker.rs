@@ -21,8 +21,14 @@ impl Worker {
         thread.spawn(move || futures::executor::block_on(work)).map(Worker)
     }
 
+    /// Ends its present or next [`rest`].
+    pub fn wake(&self) {
+        self.0.thread().unpark();
+    }
+
     /// Waits until the work has ended.
     pub fn join(self) -> std::thread::Result<()> {
+        self.wake();
         self.0.join()
     }
 }
@@ -37,9 +43,9 @@ pub fn processors() -> usize {
 pub async fn disk_takes_time() {}
 
 /// Pauses a worker, so that the requests in the meantime wake it only once. Only for a [`Worker`], because it blocks
-/// the thread.
+/// the thread. It can end early.
 pub async fn rest(time: Duration) {
-    std::thread::sleep(time);
+    std::thread::park_timeout(time);
 }
 
 /// Gives the calling thread, and those that it starts, a low priority. This is for work that is not urgent. If the

@@ -155,6 +155,9 @@ pub struct AppendResponse {
     /// This follower and its leader are a majority, so it can use `synced`.
     #[prost(bool, tag = "7")]
     pub concludes: bool,
+    /// No signer waits for approvals at this follower. Their syncs and commits need no message of their own.
+    #[prost(bool, tag = "8")]
+    pub approvals_can_wait: bool,
     #[prost(oneof = "append_response::Outcome", tags = "1, 2, 3, 4")]
     pub outcome: ::core::option::Option<append_response::Outcome>,
 }

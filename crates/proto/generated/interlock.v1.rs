@@ -833,6 +833,10 @@ pub struct Heartbeat {
     /// The answers to trials, at most 1000.
     #[prost(message, repeated, tag = "8")]
     pub trials: ::prost::alloc::vec::Vec<TrialResult>,
+    /// This process gets the updates of a leader. With `approvals_can_wait`, a follower need not send approvals and
+    /// signatures until a heartbeat lacks this.
+    #[prost(bool, tag = "9")]
+    pub hears_leader: bool,
 }
 /// Why a signer does not sign. It is only shown to operators: no failover depends on it.
 #[derive(Clone, PartialEq, ::prost::Message)]

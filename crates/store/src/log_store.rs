@@ -82,6 +82,11 @@ impl LogStore {
         self.shared.view().purged
     }
 
+    /// The newest entry that is not within the last `bytes` on disk. `None`: the log is shorter.
+    pub fn index_before(&self, bytes: usize) -> Option<u64> {
+        self.shared.view().index_before(bytes)
+    }
+
     pub(crate) fn flushed(&self) -> Flushed {
         self.shared.flushed.clone()
     }

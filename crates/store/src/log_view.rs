@@ -255,6 +255,16 @@ impl LogView {
         Ok(found)
     }
 
+    /// The newest entry that is not within the last `bytes_max` of the log. `None`: the log is shorter.
+    pub(crate) fn index_before(&self, bytes_max: usize) -> Option<u64> {
+        let mut bytes = 0;
+        let beyond = self.entries.iter().rev().find(|stored| {
+            bytes += stored.location.map_or(0, |location| location.bytes());
+            bytes > bytes_max
+        });
+        beyond.map(|stored| stored.log_id.index())
+    }
+
     fn positions(&self, range: impl RangeBounds<u64>) -> (usize, usize) {
         let start = match range.start_bound() {
             Bound::Included(index) => *index,

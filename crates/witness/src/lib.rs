@@ -19,7 +19,7 @@ mod subscription;
 mod testing;
 mod wire;
 
-pub use notes::{Notes, Start};
+pub use notes::{Notes, Start, is_routine};
 
 use interlock_core::ChainId;
 use std::path::PathBuf;

@@ -266,6 +266,11 @@ impl Notes {
         }
     }
 
+    /// Whether the guard cluster has said that the key is past its start.
+    pub fn has_started(&self) -> bool {
+        self.is_starting == Some(false)
+    }
+
     pub(crate) fn is_looking(&self) -> bool {
         self.wait_blocks > 0 && self.is_starting != Some(false) && !self.has_begun
     }
@@ -307,6 +312,17 @@ impl Notes {
         let problems: Option<Vec<&str>> = self.nodes.iter().map(|node| node.present().err()).collect();
         Some(problems?.first().copied().unwrap_or("give its validator node an rpc_address").to_owned())
     }
+}
+
+/// Whether `report` differs from the `last` one only by higher heights, and by blocks with the key's vote.
+pub fn is_routine(report: &v1::ChainReport, last: &v1::ChainReport) -> bool {
+    let news = |report: &v1::ChainReport| {
+        let mut news = v1::ChainReport { height: 0, record: false, votes: Vec::new(), ..report.clone() };
+        news.blocks.retain(|block| block.outcome() != BlockOutcome::Signed);
+        news.nodes.iter_mut().for_each(|node| node.height = None);
+        news
+    };
+    !report.record && report.votes.is_empty() && news(report) == news(last)
 }
 
 impl NodeNotes {

@@ -182,3 +182,22 @@ fn a_node_has_the_key_file_if_it_names_the_key_while_its_port_stays_closed() {
         assert_eq!(notes.report(false).nodes[0].has_key_file, has_it);
     }
 }
+
+#[test]
+fn only_blocks_with_our_own_vote_are_routine() {
+    let after = |change: fn(&mut Notes), record| {
+        let mut notes = waiting();
+        let last = notes.report(false);
+        notes.add_own(vote(11).position, vote(11).content);
+        notes.add_commit(0, 11, commit(11, true), true, true);
+        change(&mut notes);
+        is_routine(&notes.report(record), &last)
+    };
+    assert!(after(|_| (), false));
+    assert!(!after(|_| (), true));
+    assert!(!after(|notes| notes.add_commit(0, 12, commit(12, false), true, true), false));
+    assert!(!after(|notes| notes.add_commit(0, 12, commit(12, true), true, true), false));
+    assert!(!after(|notes| notes.add_vote(vote(12)), false));
+    assert!(!after(|notes| notes.set_head(0, Err("gone".to_owned())), false));
+    assert!(!after(|notes| notes.nodes[0].standing = Ok(Standing::Jailed), false));
+}

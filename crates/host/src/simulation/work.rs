@@ -31,6 +31,11 @@ impl Worker {
         Ok(Worker(None))
     }
 
+    /// A task always rests for its whole time.
+    pub fn wake(&self) {
+        self.0.iter().for_each(worker::Worker::wake);
+    }
+
     pub fn join(self) -> std::thread::Result<()> {
         self.0.map_or(Ok(()), worker::Worker::join)
     }

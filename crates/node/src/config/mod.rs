@@ -23,6 +23,7 @@ use interlock_telemetry::http::is_here;
 use interlock_tls::host_and_port;
 use serde::Deserialize;
 use std::net::SocketAddr;
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 
 /// Room for two segments of the audit trail.
@@ -123,6 +124,7 @@ impl Default for Timing {
     }
 }
 
+const SNAPSHOT_EVERY_MIB: NonZeroU16 = NonZeroU16::new(32).expect("it is not zero");
 const EVENTS_DAYS_MIN: u64 = 35;
 
 /// How much of the log and the audit trail is kept.
@@ -130,6 +132,8 @@ const EVENTS_DAYS_MIN: u64 = 35;
 #[serde(deny_unknown_fields, default)]
 pub struct Storage {
     pub snapshot_every_entries: u64,
+    /// A snapshot is also taken after this many MiB of entries, because a start applies them again.
+    pub snapshot_every_mib: NonZeroU16,
     /// Log entries kept behind a snapshot. A follower that lacks fewer entries needs no snapshot.
     pub keep_entries: u64,
     /// The oldest parts of the audit trail are removed before the trail exceeds this many MiB.
@@ -144,6 +148,7 @@ impl Default for Storage {
     fn default() -> Self {
         Self {
             snapshot_every_entries: 20_000,
+            snapshot_every_mib: SNAPSHOT_EVERY_MIB,
             keep_entries: 5_000,
             audit_retain_mib: 1024,
             audit_retain_entries: None,

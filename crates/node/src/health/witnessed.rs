@@ -15,7 +15,7 @@ use tokio::sync::broadcast::error::RecvError;
 /// A witness reads fewer blocks again when it starts, so these are not recorded twice.
 const BLOCKS_KEPT: usize = 256;
 const BLOCKS_SHOWN: usize = 100;
-/// A witness reports every second. After this time, what it said about the present no longer counts.
+/// A witness reports at least every 3 s. After this time, what it said about the present no longer counts.
 const VIEW_LASTS: Duration = Duration::from_secs(10);
 /// How long a foreign signature is a problem, and a key without reports is remembered.
 const MEMORY_LASTS: Duration = Duration::from_secs(600);

@@ -61,7 +61,8 @@ pub(crate) fn serve(
             tokio::spawn(conclude::commit(raft.clone(), Arc::clone(&peers), syncs));
         }
         let answer = wire::append_response_to_wire(peers.presence(), &result);
-        Ok(proto::AppendResponse { concludes: conclude::can_conclude(&raft, owner), ..answer })
+        let concludes = conclude::can_conclude(&raft, owner);
+        Ok(proto::AppendResponse { concludes, approvals_can_wait: peers.approvals_can_wait(), ..answer })
     });
     // This is read after all answers were sent. By then the requests have ended.
     let last = stream::once(async move { failure.get().cloned().map(Err) });

@@ -179,8 +179,9 @@ where
     input.map_while(move |(request, synced)| {
         peers.admission.check().ok()?;
         outstanding.push(&request);
-        // Like heartbeats, requests without entries carry what this leader knows about the data of the other nodes.
+        // Heartbeats and notices of commits carry what this leader knows about the data of the other nodes.
         let (carries, marks) = match request.entries.is_empty() {
+            true if synced.is_some() => (&appends.without_entries, Vec::new()),
             true => (&appends.without_entries, peers.marks()),
             false => (&appends.with_entries, Vec::new()),
         };
@@ -233,7 +234,7 @@ impl Answers {
             self.peers.steady.record(self.target, presence.run);
         }
         let sent = self.outstanding.pop()?;
-        self.peers.sync_notices.record_answer(self.target, message.concludes, sent.at.elapsed());
+        self.peers.sync_notices.record_answer(self.target, &message, sent.at.elapsed());
         if sent.with_entries {
             self.appends.answered.observe(sent.at.elapsed());
         }

@@ -31,7 +31,7 @@ pub(crate) use network::PeerNetwork;
 pub(crate) use peers::Peers;
 pub(crate) use quorum_loss::watch_quorum;
 pub(crate) use syncs::SyncNotices;
-pub(crate) use tasks::{follow_members, join, save_marks};
+pub(crate) use tasks::{follow_members, join, limit_log, save_marks};
 
 use interlock_core::ClusterId;
 use std::time::Duration;

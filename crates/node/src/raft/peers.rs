@@ -16,11 +16,15 @@ use interlock_telemetry::metrics::Counter;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Response, Status};
 
 /// This header marks an answer that refuses the caller's data: this node remembers other data of it.
 const REFUSED_KEY: &str = "interlock-refused";
+
+/// A signer that has waited for an approval here is expected again for this long. That is several long blocks.
+const AWAITED_FOR: Duration = Duration::from_secs(60);
 
 /// Used for both received and sent requests.
 pub(crate) struct Peers {
@@ -34,6 +38,7 @@ pub(crate) struct Peers {
     pub(crate) concluded: Counter,
     /// Whether the newest entries came with the notice of a sync. The leader sends these only to distant followers.
     pub(crate) is_distant: AtomicBool,
+    awaited_at: Mutex<Option<Instant>>,
     pub(crate) flushed: Flushed,
     pub(crate) book: PeerBook,
     refusals: Mutex<BTreeMap<u64, proto::Refusal>>,
@@ -59,6 +64,7 @@ impl Peers {
             sync_notices: Arc::default(),
             concluded: Counter::default(),
             is_distant: AtomicBool::new(false),
+            awaited_at: Mutex::default(),
             flushed,
             book,
             refusals: Mutex::default(),
@@ -68,6 +74,15 @@ impl Peers {
 
     pub(crate) fn with_overrides(self, overrides: &[PeerOverride]) -> Self {
         Self { addresses: Addresses::new(overrides.to_vec()), ..self }
+    }
+
+    /// Notes that a signer needs approvals from this node as early as possible.
+    pub(crate) fn await_approvals(&self) {
+        *self.awaited_at.lock() = Some(Instant::now());
+    }
+
+    pub(super) fn approvals_can_wait(&self) -> bool {
+        self.awaited_at.lock().is_none_or(|at| at.elapsed() > AWAITED_FOR)
     }
 
     /// Describes the data of this process, and how far it is on disk.

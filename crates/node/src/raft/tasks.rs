@@ -1,8 +1,9 @@
-//! Background tasks of the connections between nodes: admission, addresses, and the marks of the peers.
+//! Background tasks of Raft: admission, addresses, the marks of the peers, and the size of the log.
 
+use crate::config::Storage;
 use crate::raft::admission::ask_peers;
 use crate::raft::{JOINED_LATER, PeerNetwork, Peers};
-use interlock_store::{Raft, StateHandle, StoredMembership};
+use interlock_store::{LogStore, Raft, StateHandle, StoredMembership};
 use openraft::async_runtime::WatchReceiver;
 use std::sync::Arc;
 use std::time::Duration;
@@ -69,6 +70,27 @@ pub(crate) async fn save_marks(peers: Arc<Peers>) -> String {
             }
             Ok(Err(error)) => return format!("cannot write the list of peers: {error}"),
             Err(error) => return format!("cannot write the list of peers: {error}"),
+        }
+    }
+}
+
+/// Takes snapshots and removes entries by their bytes. openraft only counts entries, and one can have thousands of
+/// approvals. An operator who has raised `keep_entries` gets them all.
+pub(crate) async fn limit_log(raft: Raft, log: LogStore, storage: Storage) -> String {
+    let bytes_max = usize::from(storage.snapshot_every_mib.get()).saturating_mul(1024 * 1024);
+    let may_purge = storage.keep_entries <= Storage::default().keep_entries;
+    loop {
+        tokio::time::sleep(LOOK_EVERY).await;
+        let Some(index) = log.index_before(bytes_max) else { continue };
+        let snapshot = raft.metrics().borrow_watched().snapshot;
+
+        // openraft removes no entry that its snapshot lacks.
+        let mut triggered = if may_purge { raft.trigger().purge_log(index).await } else { Ok(()) };
+        if snapshot.is_none_or(|last| last.index < index) {
+            triggered = raft.trigger().snapshot().await;
+        }
+        if let Err(error) = triggered {
+            return format!("consensus stopped: {error}");
         }
     }
 }

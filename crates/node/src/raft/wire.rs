@@ -115,7 +115,7 @@ pub(crate) fn append_response_to_wire(
         Err(AppendError::Conflict { .. }) => Outcome::Conflict(wire::Empty {}),
         Err(AppendError::HigherVote(vote)) => Outcome::HigherVote(vote_to_wire(vote)),
     };
-    wire::AppendResponse { outcome: Some(outcome), presence: Some(presence), concludes: false }
+    wire::AppendResponse { outcome: Some(outcome), presence: Some(presence), ..Default::default() }
 }
 
 /// The answer to a request with the entries after `previous`, up to `last`.

@@ -14,8 +14,8 @@ use crate::membership::{Steady, finish_changes};
 use crate::metrics::{self, Metrics};
 use crate::proposer::applied_log;
 use crate::raft::{
-    JOINED_LATER, Lanes, LocalNode, PeerNetwork, Peers, follow_members, founders_digest, join, save_marks,
-    watch_quorum,
+    JOINED_LATER, Lanes, LocalNode, PeerNetwork, Peers, follow_members, founders_digest, join, limit_log,
+    save_marks, watch_quorum,
 };
 use crate::revocations;
 use crate::run::RunningNode;
@@ -31,7 +31,8 @@ use futures::FutureExt as _;
 use interlock_disk::{Disk, RealDisk};
 use interlock_host::Listener;
 use interlock_store::{
-    Expected, FatalHook, GuardNode, Raft, Store, StoreOpenError, StoreOptions, Timing, TimingHook, identity,
+    Expected, FatalHook, GuardNode, LogStore, Raft, Store, StoreOpenError, StoreOptions, Timing, TimingHook,
+    identity,
 };
 use interlock_telemetry::http::{Token, TokenError};
 use interlock_tls::{LOOK_EVERY, TlsError, TlsMaterial};
@@ -130,7 +131,7 @@ pub async fn start_on(
     let founders = founding_members(&store);
     let local = local_node(&store, &founders)?;
     let Listeners { peers, clients, http, https } = listen_everywhere(&config.listen).await?;
-    let state = store.state.clone();
+    let (state, log) = (store.state.clone(), store.log.clone());
     let election_timeout = Duration::from_millis(config.timing.election_timeout_max_ms);
     let known_peers = Peers::new(local, store.flushed, store.peers, Steady::new(election_timeout));
     let known_peers = Arc::new(known_peers.with_overrides(&config.peer_override));
@@ -183,7 +184,7 @@ pub async fn start_on(
     let scraped = Scraped { metrics, shared: Arc::clone(&shared), admission_control, keys_max, started_at };
     serve_status(&mut tasks, scraped, token, http, https);
     found_cluster(&raft, founders).await?;
-    start_raft_tasks(&mut tasks, &shared, network.clone());
+    start_raft_tasks(&mut tasks, &shared, network.clone(), log, config.storage);
     info!(node_id = local.node_id, cluster = %local.cluster, peers = %at.0, clients = %at.1, "node started");
     let (findings, diverged, (peers, clients)) = (Arc::clone(&shared.findings), outlook.finding, at);
     Ok(RunningNode { findings, raft, network, tasks, stop, diverged, peers, clients })
@@ -326,7 +327,13 @@ fn local_node(store: &Store, founders: &BTreeMap<u64, GuardNode>) -> Result<Loca
 }
 
 /// Starts the tasks that Raft needs while the node runs, and the trials.
-fn start_raft_tasks(tasks: &mut JoinSet<String>, shared: &Shared, network: PeerNetwork) {
+fn start_raft_tasks(
+    tasks: &mut JoinSet<String>,
+    shared: &Shared,
+    network: PeerNetwork,
+    log: LogStore,
+    storage: Storage,
+) {
     let Shared { stopping, peers, .. } = shared;
     let raft = &shared.raft;
     tasks.spawn(until(stopping.clone(), watch_quorum(raft.clone(), Arc::clone(peers))));
@@ -335,6 +342,7 @@ fn start_raft_tasks(tasks: &mut JoinSet<String>, shared: &Shared, network: PeerN
         follow_members(Arc::clone(peers), raft.clone(), shared.state.clone()),
     ));
     tasks.spawn(until(stopping.clone(), save_marks(Arc::clone(peers))));
+    tasks.spawn(until(stopping.clone(), limit_log(raft.clone(), log, storage)));
     tasks.spawn(until(stopping.clone(), finish_changes(raft.clone())));
     let keys = KeyTrials {
         health: Arc::clone(&shared.health),
@@ -409,7 +417,7 @@ mod tests {
             keep_entries: 5,
             audit_retain_mib: 6,
             audit_retain_entries: Some(7),
-            events_retain_days: 400,
+            ..Storage::default()
         };
         let raft = raft_config(&config).unwrap();
         assert_eq!(

@@ -59,6 +59,7 @@ pub(super) async fn await_outcomes(
         return Ok(v1::ApproveBatchResponse::default());
     }
     let (commands, is_further) = parse(signer, request)?;
+    shared.peers.await_approvals();
     let mut applied = shared.state.subscribe();
     let mut stopping = shared.stopping.clone();
     let deadline = Instant::now() + AWAIT_MAX;

@@ -10,7 +10,7 @@ use crate::service::key_updates::KeyUpdates;
 use crate::service::outlet::{EventSender, Events, Gone};
 use crate::sessions::{KEYS_AT_ONCE, KeyReport, LATE_MAX};
 use crate::stopping::stopped;
-use interlock_core::{Action, Epoch, Holder, Incarnation, KeyId, KeyRecord, SignerId};
+use interlock_core::{Epoch, Holder, Incarnation, KeyId, KeyRecord, SignerId};
 use interlock_proto::{
     ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, millis, position_from_wire,
     signer_report_from_wire, v1,
@@ -77,6 +77,7 @@ pub(super) async fn serve(
         key_updates,
         backlog: BTreeSet::new(),
         approvals_can_wait: false,
+        hears_leader: false,
         approved: BTreeSet::new(),
         told_leader: None,
         unanswered: None,
@@ -126,7 +127,8 @@ struct Session {
     /// Keys whose update is still to be sent.
     backlog: BTreeSet<KeyId>,
     approvals_can_wait: bool,
-    /// Keys with an approval that waits for the next acknowledgement.
+    hears_leader: bool,
+    /// Keys with progress that waits for an acknowledgement.
     approved: BTreeSet<KeyId>,
     told_leader: Option<u64>,
     /// The number of the newest heartbeat, once the signer has sent one that needs no acknowledgement.
@@ -181,9 +183,9 @@ impl Session {
                     Err(status) => return Err(status.message().to_owned()),
                 },
                 event = applied.recv() => {
-                    let can_wait = self.approvals_can_wait && event.as_deref().is_ok_and(only_approves);
+                    let only_approves = event.as_deref().is_ok_and(|entry| entry.batch.only_approves());
                     let keys = self.key_updates.concerned(event).ok_or("the node stops")?;
-                    if can_wait {
+                    if only_approves && self.approvals_can_wait {
                         self.approved.extend(keys);
                     } else {
                         self.update(&keys).await?;
@@ -194,7 +196,11 @@ impl Session {
                     self.update(&keys).await?;
                 }
                 // If some were missed, standbys learn a little later that the holder has signed.
-                signed = signatures.recv() => self.update(signed.ok().as_slice()).await?,
+                signed = signatures.recv() => if self.leader_tells() {
+                    self.approved.extend(signed.ok());
+                } else {
+                    self.update(signed.ok().as_slice()).await?;
+                },
             }
         }
     }
@@ -271,8 +277,17 @@ impl Session {
             self.unanswered = Some(heartbeat.sequence);
         }
         self.approvals_can_wait = heartbeat.approvals_can_wait;
+        self.hears_leader = heartbeat.hears_leader;
+        if !self.approvals_can_wait {
+            self.shared.peers.await_approvals();
+        }
         let has_late_approvals = !self.approvals_can_wait && !self.approved.is_empty();
         self.acknowledge(heartbeat.sequence, !heartbeat.needs_no_ack || has_late_approvals).await
+    }
+
+    /// Whether another node sends the progress of the keys to this signer.
+    fn leader_tells(&self) -> bool {
+        self.hears_leader && self.approvals_can_wait && !self.shared.raft.is_leader()
     }
 
     /// Sends an acknowledgement if it is needed, or if the leader has changed. Waiting approvals travel with it.
@@ -281,8 +296,10 @@ impl Session {
         if !is_needed && leader == self.told_leader {
             return Ok(());
         }
-        let approved = Vec::from_iter(std::mem::take(&mut self.approved));
-        self.update(&approved).await?;
+        if !self.leader_tells() {
+            let approved = Vec::from_iter(std::mem::take(&mut self.approved));
+            self.update(&approved).await?;
+        }
         // A follower decides no failover. But it may become the leader, so no signer may seem unreachable to it.
         let follows = leader.is_some_and(|leader| leader != self.shared.local.node_id);
         let rest_ms =
@@ -323,10 +340,6 @@ impl Session {
         }
         Ok(())
     }
-}
-
-fn only_approves(entry: &AppliedEntry) -> bool {
-    entry.batch.commands().iter().all(|command| matches!(command.action, Action::Approve { .. }))
 }
 
 /// Parses the part of a heartbeat or a renewal that is about one key.

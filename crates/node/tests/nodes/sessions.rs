@@ -18,6 +18,7 @@ struct Session {
     events: Streaming<v1::SessionEvent>,
     sequence: u64,
     approvals_can_wait: bool,
+    hears_leader: bool,
     acks: Vec<v1::HeartbeatAck>,
     /// The heights of the approvals in updates.
     heights: Vec<u64>,
@@ -30,6 +31,7 @@ impl Session {
             events,
             sequence: 1,
             approvals_can_wait: true,
+            hears_leader: false,
             acks: Vec::new(),
             heights: Vec::new(),
         }
@@ -37,8 +39,9 @@ impl Session {
 
     async fn beat(&mut self, needs_no_ack: bool) {
         self.sequence += 1;
-        let Self { sequence, approvals_can_wait, .. } = *self;
-        let heartbeat = v1::Heartbeat { sequence, needs_no_ack, approvals_can_wait, ..Default::default() };
+        let Self { sequence, approvals_can_wait, hears_leader, .. } = *self;
+        let heartbeat =
+            v1::Heartbeat { sequence, needs_no_ack, approvals_can_wait, hears_leader, ..Default::default() };
         self.requests.send(v1::SessionRequest { kind: Some(Said::Heartbeat(heartbeat)) }).await.unwrap();
     }
 
@@ -111,4 +114,28 @@ async fn approvals_travel_with_the_next_answer_unless_the_signer_needs_them_imme
     for session in &mut sessions {
         session.read_until(|it| it.heights.last() == Some(&11)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_sends_progress_only_to_a_signer_that_lacks_the_leader() {
+    let cluster = failovers::patient().await;
+    let key = add_key(&cluster).await;
+    let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    let epoch = alpha.wait_for_lease(1).await;
+    let follower = (cluster.leader().await + 1) % 3;
+    let mut session = Session { hears_leader: true, ..Session::of(alpha.sessions.remove(follower)) };
+    for height in 1..=20 {
+        session.ask_for_ack().await;
+        approved(alpha.approve(&cluster, epoch, &prevote(height, 1, 0)).await);
+    }
+    // A busy machine may cause an election, and the update about the lease may come late.
+    let has_followed = session.acks.iter().all(|ack| ack.rest_ms > 0);
+    assert!(session.heights.len() <= 1 || !has_followed, "{:?}", session.heights);
+
+    session.hears_leader = false;
+    crate::support::eventually("the newest approval", async || {
+        session.ask_for_ack().await;
+        session.heights.last() == Some(&20)
+    })
+    .await;
 }

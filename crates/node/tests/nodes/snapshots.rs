@@ -58,6 +58,37 @@ async fn a_node_far_behind_catches_up_while_the_cluster_works() {
     assert!(!records.iter().any(|record| record.log_index == missed), "a snapshot brought what it missed");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn few_large_entries_cause_a_snapshot() {
+    let mut cluster = Cluster::formatted();
+    for index in 0..3 {
+        cluster.configs[index].storage.snapshot_every_mib = std::num::NonZeroU16::MIN;
+        cluster.configs[index].listen.http = Some(crate::support::free_address());
+        cluster.start(index).await;
+    }
+    let key = add_key(&cluster).await;
+    // A refused request takes as much room in the log.
+    let intent = Some(interlock_proto::intent_to_wire(&prevote(1, 1, 100)));
+    let item = v1::ApproveItem { key_id: key.clone(), epoch: 1, intent, further_key_ids: Vec::new() };
+    let request = v1::ApproveBatchRequest {
+        cluster_id: cluster.id.0.to_vec(),
+        incarnation: vec![1; 16],
+        items: vec![item; 1000],
+    };
+
+    for _ in 0..12 {
+        eventually("a large entry", async || {
+            cluster.signer(cluster.leader().await, "alpha").approve_batch(request.clone()).await.ok()
+        })
+        .await;
+    }
+    for index in 0..3 {
+        let page = async || crate::round_trips::page(&cluster, index).await;
+        eventually("a snapshot", async || page().await.get("interlock_log_snapshot_index") > Some(&0.0))
+            .await;
+    }
+}
+
 /// A connection to a follower, with the identity of another node.
 struct Wire {
     client: RaftClient<Channel>,

@@ -46,7 +46,7 @@ const QUEUE_ENTRIES_MAX: usize = QUEUE_KIB_MAX as usize;
 const QUEUE_KIB_MAX: u32 = 64 * 1024;
 /// The writer waits this long for more entries after it has written all. Waking a thread costs more than writing an
 /// entry.
-const GATHER: Duration = Duration::from_millis(5);
+const GATHER: Duration = Duration::from_millis(50);
 pub const SEGMENT_BYTES_DEFAULT: u64 = 16 * 1024 * 1024;
 pub const SEGMENT_BYTES_MIN: u64 = 4 * 1024;
 /// Default total size of all segments.
@@ -219,7 +219,12 @@ impl AuditTrail {
 
     async fn send(&self, job: Job) -> Result<(), FatalError> {
         let sender = self.sender.as_ref().ok_or_else(|| self.gone())?;
-        sender.send(job).await.map_err(|_| self.gone())
+        let can_wait = matches!(&job, Job::Append(entry, ..) if entry.batch.only_approves());
+        sender.send(job).await.map_err(|_| self.gone())?;
+        if !can_wait {
+            self.writer.iter().for_each(Worker::wake);
+        }
+        Ok(())
     }
 
     fn gone(&self) -> FatalError {

@@ -193,6 +193,12 @@ impl Batch {
         &self.content.commands
     }
 
+    /// Whether it has commands, and all of them ask for an approval.
+    pub fn only_approves(&self) -> bool {
+        let approves = |command: &Command| matches!(command.action, interlock_core::Action::Approve { .. });
+        !self.commands().is_empty() && self.commands().iter().all(approves)
+    }
+
     /// The encoding, for the log and for other nodes.
     pub fn encoded(&self) -> &[u8] {
         &self.content.encoded

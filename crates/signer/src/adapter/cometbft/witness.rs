@@ -10,7 +10,7 @@ use interlock_core::NodeName;
 use interlock_core::cometbft::{Content, Timestamp};
 use interlock_messages::BftMessage;
 use interlock_proto::v1::{self, witness_request::Seen};
-use interlock_witness::{Node, Notes, Start, Subject};
+use interlock_witness::{Node, Notes, Start, Subject, is_routine};
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
@@ -19,6 +19,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 const REPORT_EVERY: Duration = Duration::from_secs(1);
+/// So many reports in a row are left out if they have no news.
+const SKIPS_MAX: u32 = 2;
 /// How often blocks must be in the log.
 const RECORD_EVERY: Duration = Duration::from_secs(30);
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -36,6 +38,14 @@ const LOOK_TIMEOUT: Duration = Duration::from_millis(2_500);
 enum Delivery {
     Judged,
     Refused,
+}
+
+/// The last report that arrived.
+struct JudgedReport {
+    report: v1::ChainReport,
+    leader: Option<u64>,
+    /// Reports that were left out since.
+    skips: u32,
 }
 
 /// Cheap to clone.
@@ -89,7 +99,7 @@ impl Witness {
                 () = running.keep_reporting() => {}
                 () = super::stopped(&mut stop) => {}
             }
-            if let Err(error) = running.report(true, LAST_CALL_TIMEOUT).await {
+            if let Err(error) = running.send(&running.report(true), LAST_CALL_TIMEOUT).await {
                 tracing::info!(key = %running.signer.name, "last report of the witness failed: {error}");
             }
         };
@@ -154,9 +164,18 @@ impl Witness {
     async fn keep_reporting(&self) {
         let (mut notes, mut recorded_at) = (self.notes.subscribe(), Instant::now());
         let mut warn_at = Instant::now();
+        let mut last: Option<JudgedReport> = None;
         loop {
             let (began, record) = (Instant::now(), recorded_at.elapsed() >= RECORD_EVERY);
-            match self.report(record, CALL_TIMEOUT).await {
+            let (report, leader) = (self.report(record), self.signer.guard.presumed_leader());
+            if let Some(last) = last.as_mut().filter(|last| self.can_skip(&report, last)) {
+                last.skips += 1;
+                drop(timeout_at(began + REPORT_EVERY, notes.wait_for(Notes::is_urgent)).await);
+                continue;
+            }
+
+            last = None;
+            match self.send(&report, CALL_TIMEOUT).await {
                 Err(error) => {
                     if began >= warn_at {
                         warn_at = began + WARN_EVERY;
@@ -169,6 +188,7 @@ impl Witness {
                 }
                 Ok(Delivery::Refused) => sleep(REFUSED_PAUSE).await,
                 Ok(Delivery::Judged) => {
+                    last = Some(JudgedReport { report, leader, skips: 0 });
                     recorded_at = if record { began } else { recorded_at };
                     drop(timeout_at(began + REPORT_EVERY, notes.wait_for(Notes::is_urgent)).await);
                 }
@@ -176,10 +196,19 @@ impl Witness {
         }
     }
 
-    /// After an error, the next report has the same votes again.
-    async fn report(&self, record: bool, limit: Duration) -> Result<Delivery, GetKeyError> {
+    /// A new leader needs the report, and a key that is stopped or starting needs the answer.
+    fn can_skip(&self, report: &v1::ChainReport, last: &JudgedReport) -> bool {
+        let is_active = self.signer.view.borrow().as_ref().is_some_and(|view| view.active);
+        is_active
+            && self.notes.borrow().has_started()
+            && last.skips < SKIPS_MAX
+            && last.leader == self.signer.guard.presumed_leader()
+            && is_routine(report, &last.report)
+    }
+
+    fn report(&self, record: bool) -> v1::ChainReport {
         let mut report = v1::ChainReport::default();
-        self.notes.send_modify(|notes| report = notes.report(record));
+        self.note_quietly(|notes| report = notes.report(record));
         report.key_id = self.signer.key.id().0.to_vec();
         let on_foreign = self.config.as_ref().and_then(|config| config.on_foreign);
         report.freeze = on_foreign == Some(OnForeign::Freeze);
@@ -188,7 +217,11 @@ impl Witness {
         if self.config.is_none() || report.nodes.is_empty() {
             report.blind_by_default = report.blind.take();
         }
+        report
+    }
 
+    /// After an error, the next report has the same votes again.
+    async fn send(&self, report: &v1::ChainReport, limit: Duration) -> Result<Delivery, GetKeyError> {
         let request = v1::WitnessRequest { seen: Some(Seen::Chain(report.clone())), ..Default::default() };
         let (answer, delivery) = match self.signer.guard.witness(request, Instant::now() + limit).await {
             Ok(Some(answer)) => (Some(answer), Ok(Delivery::Judged)),
@@ -201,7 +234,7 @@ impl Witness {
             }
             Err(error) => (None, Err(error)),
         };
-        self.notes.send_modify(|notes| notes.answered(&report, answer.as_ref()));
+        self.notes.send_modify(|notes| notes.answered(report, answer.as_ref()));
         delivery
     }
 }
