@@ -54,6 +54,8 @@ struct Inner {
     heard: Vec<AlarmRecord>,
     /// What the receivers took for open when this node took over. `None`: it has not.
     delivered_before: Option<AlarmSet>,
+    /// Of these, the alarms whose end the previous leader may have sent.
+    maybe_ended: AlarmSet,
     /// What each receiver takes for open.
     delivered: Vec<BTreeSet<AlarmId>>,
 }
@@ -194,6 +196,7 @@ impl Alarms {
         let before = inner.heard(|record| record.is_delivered, now);
         inner.delivered.fill(before.keys().copied().collect());
         inner.delivered_before = Some(before);
+        inner.maybe_ended = inner.heard(|record| !record.is_open, now);
         inner.heard.clear();
     }
 
@@ -204,9 +207,12 @@ impl Alarms {
         inner.delivered.len() - 1
     }
 
-    /// `None`: this node has not taken over.
+    /// `None`: this node has not taken over. An alarm that has begun again is left out, so that it gets a new start.
     pub(crate) fn delivered_before(&self) -> Option<AlarmSet> {
-        self.inner.lock().delivered_before.clone()
+        let inner = self.inner.lock();
+        let mut before = inner.delivered_before.clone()?;
+        before.retain(|id, _| !(inner.maybe_ended.contains_key(id) && inner.alarms.contains_key(id)));
+        Some(before)
     }
 
     /// The receiver has got each message up to the time when these alarms were open.
@@ -390,5 +396,19 @@ mod tests {
         alarms.hear([kept, removed].map(|key| Alarm::of_older_leader((key, kind), None)).to_vec());
         alarms.inherit(|key| KeyName::parse("val").ok().filter(|_| key == kept), now);
         assert_eq!(alarms.list(), own);
+    }
+
+    #[test]
+    fn an_alarm_that_ended_under_the_previous_leader_and_began_again_is_not_delivered() {
+        let (before, next, now) = (Alarms::default(), Alarms::default(), Instant::now());
+        before.inherit(|_| None, now);
+        raise(&before, 1, "heartbeats missed");
+        let ended =
+            AlarmRecord { is_open: false, is_delivered: true, ..before.of_leader().unwrap().remove(0) };
+        next.inherit(|_| None, now);
+        next.take_over(Some(vec![ended]), now);
+        assert_eq!(next.delivered_before().unwrap().len(), 1, "its end must still be sent");
+        raise(&next, 1, "session closed");
+        assert!(next.delivered_before().unwrap().is_empty());
     }
 }

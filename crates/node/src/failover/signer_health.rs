@@ -225,7 +225,12 @@ impl SignerHealth {
         let judged = view.decide(key, record, &memory.known);
         let had_no_standby = std::mem::replace(&mut memory.no_standby, false);
         match judged.decision {
-            Decision::Keep => {}
+            // A silent signer that then disconnects gets a new grace time. That ends no outage.
+            Decision::Keep => {
+                let session = record.holder.as_ref().and_then(|holder| view.sessions.get(holder));
+                let is_absent = session.is_none_or(|session| !view.is_live(session));
+                memory.no_standby = had_no_standby && is_absent && judged.again_at.is_some();
+            }
             Decision::Wait { cause, until } => {
                 tracing::debug!(key = %record.name, %cause, wait = ?until - view.now, "failover waiting");
             }

@@ -420,3 +420,14 @@ fn the_alarms_of_a_key_end_when_it_is_retired_or_removed() {
         "nobody knows this key"
     );
 }
+
+#[test]
+fn an_alarm_does_not_end_when_a_silent_holder_disconnects() {
+    let (mut node, alpha, _) = signing();
+    assert_eq!(node.tick(10_000).stuck_keys.len(), 1);
+    node.world.sessions.closed(&alpha, 1, node.world.at(10_001));
+    assert_eq!(node.tick(10_002).ended_alarms, []);
+
+    node.hear(&holder("alpha", 2), 11_000, report(Some(9)));
+    assert_eq!(node.tick(11_000).ended_alarms, [(node.key, AlarmKind::NoCandidate)]);
+}

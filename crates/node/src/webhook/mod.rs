@@ -29,6 +29,7 @@ use interlock_store::{Applied, AppliedEntry};
 use interlock_telemetry::post::Poster;
 use message::{Message, Post};
 use news::Notifier;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::broadcast::error::RecvError;
@@ -79,6 +80,8 @@ struct AlarmPoster {
     /// For the leadership after this number of step-downs.
     notifier: Option<(u64, Notifier)>,
     leaderless: Notifier,
+    /// Looks in a row at which the log had other alarms than this leader.
+    unlogged_looks: u32,
     /// See [`Post::ticket`].
     ticket: Arc<()>,
     halts: Halts,
@@ -109,6 +112,7 @@ impl AlarmPoster {
             settings: settings.clone(),
             notifier: None,
             leaderless,
+            unlogged_looks: 0,
             ticket: Arc::default(),
             halts: Halts::default(),
             chain: None,
@@ -205,7 +209,25 @@ impl AlarmPoster {
         self.send(post);
     }
 
+    /// The next leader knows only the log. It could not end an alarm that the log lacks. But a leader that cannot
+    /// commit must still page, so the wait has a limit.
+    fn waits_for_log(&mut self) -> bool {
+        const LOOKS_MAX: u32 = 4;
+        let open = self.findings.alarms.known();
+        let is_logged = self.cluster.state.read(|applied| {
+            let Some(trail) = applied.state.trail() else { return true };
+            let logged = trail.alarms.values().filter(|record| record.is_open);
+            let logged: BTreeSet<_> = logged.map(|record| (record.id.0, record.id.1.as_str())).collect();
+            logged == open.keys().map(|(key, kind)| (*key, kind.label())).collect()
+        });
+        self.unlogged_looks = if is_logged { 0 } else { self.unlogged_looks.saturating_add(1) };
+        (1..=LOOKS_MAX).contains(&self.unlogged_looks)
+    }
+
     fn alarm_messages(&mut self, now: Instant) -> Vec<Message> {
+        if self.waits_for_log() {
+            return Vec::new();
+        }
         let alarms = &self.findings.alarms;
         let step_downs = alarms.step_downs();
         if self.notifier.as_ref().is_none_or(|(since, _)| *since != step_downs) {

@@ -4,8 +4,8 @@ use super::*;
 use crate::failover::AlarmKind;
 use crate::failover::testing::{CLUSTER, command, freeze, reason, set_paused};
 use crate::test_services::LoneNode;
+use interlock_core::events::Note;
 use interlock_core::{Action, Policy};
-use std::collections::BTreeSet;
 
 fn poster(node: &LoneNode) -> (AlarmPoster, mpsc::Receiver<Post>) {
     let (posts, waiting) = mpsc::channel(POSTS_MAX);
@@ -36,7 +36,13 @@ fn unfreeze(expected_version: u64) -> Action {
     Action::Unfreeze { expected_version, reason: reason("done") }
 }
 
-fn raise(node: &LoneNode, key: KeyId) {
+async fn raise(node: &LoneNode, key: KeyId) {
+    raise_unlogged(node, key);
+    let records = node.findings.alarms.unlogged(&[]).into_iter();
+    node.proposer.note(records.map(|record| Note::Alarm(Box::new(record))).collect()).await.unwrap();
+}
+
+fn raise_unlogged(node: &LoneNode, key: KeyId) {
     let name = node.record(key).name;
     node.findings.alarms.inherit(|_| None, Instant::now());
     node.findings.alarms.take_over(None, Instant::now());
@@ -85,7 +91,7 @@ async fn what_was_stopped_before_the_start_is_not_told_again_but_its_end_is() {
     let (node, all) = (LoneNode::leader().await, KeyId::of_cluster(CLUSTER));
     let keys = node.add_keys(2, Policy::default()).await;
     node.apply_all(vec![command(keys[0], freeze(1)), command(all, set_paused(0, true))]).await;
-    raise(&node, keys[1]);
+    raise(&node, keys[1]).await;
     let (poster, mut waiting) = poster(&node);
     let running = tokio::spawn(poster.run());
     let mut next = async || {
@@ -145,7 +151,7 @@ async fn an_alarm_that_began_again_is_told_by_a_node_that_leads_again() {
     let ((mut poster, mut waiting), follower) = (poster(&node), node.follower().await);
     for _ in 0..2 {
         poster.cluster = Arc::clone(&node.cluster);
-        raise(&node, key);
+        raise(&node, key).await;
         poster.look().await;
         assert_eq!(told(&mut waiting), ["alarm key-0"]);
         node.findings.alarms.clear_all();
@@ -171,12 +177,24 @@ async fn an_alarm_behind_a_slow_receiver_is_told_later_or_counted_as_lost() {
     for (later_changes, expected) in [(0, (true, 0)), (10_000, (false, 1))] {
         let (mut poster, mut waiting) = poster(&node);
         while poster.posts.try_send(Post::new(String::new(), 1)).is_ok() {}
-        raise(&node, key);
+        raise(&node, key).await;
         poster.look().await;
         poster.add_messages(vec![frozen.clone(); later_changes]);
         assert_eq!(told(&mut waiting), [""; 0]);
         poster.look().await;
         let is_told = told(&mut waiting).contains(&"alarm key-0".to_owned());
         assert_eq!((is_told, poster.metrics.alarms.read(Instant::now()).0), expected);
+    }
+}
+
+#[tokio::test]
+async fn an_alarm_waits_for_the_log_but_not_for_long() {
+    let node = LoneNode::leader().await;
+    let key = node.add_keys(1, Policy::default()).await[0];
+    let (mut poster, mut waiting) = poster(&node);
+    raise_unlogged(&node, key);
+    for expected in [0, 0, 0, 0, 1, 0] {
+        poster.look().await;
+        assert_eq!(told(&mut waiting).len(), expected);
     }
 }
