@@ -18,6 +18,7 @@ const STATUS_EVERY: Duration = Duration::from_secs(1);
 const LIMIT_LASTS: Duration = Duration::from_secs(600);
 const LIMITED_STATUS_EVERY: Duration = Duration::from_secs(5);
 const LIMITS_EVERY: Duration = Duration::from_secs(600);
+const LIMITS_AGAIN: Duration = Duration::from_secs(10);
 const COUNTER_EVERY: Duration = Duration::from_secs(30);
 const STANDING_EVERY: Duration = Duration::from_secs(5);
 const REDIAL_MAX: Duration = Duration::from_secs(30);
@@ -235,10 +236,14 @@ impl Follower {
     async fn read_downtime(&self, progress: &mut Progress) -> Result<(), String> {
         if is_due(&mut progress.limits_at, LIMITS_EVERY) {
             let limits = slashing::limits(&self.node).await;
-            progress.limits =
-                limits.inspect_err(|_| progress.limits_at = Some(Instant::now() + COUNTER_EVERY))?;
+            // An application that is starting answers like one that has no limits.
+            if !matches!(limits, Ok(Some(_))) {
+                progress.limits_at = Some(Instant::now() + LIMITS_AGAIN);
+            }
+            progress.limits = limits?;
         }
-        let is_wanted = is_due(&mut progress.counter_at, COUNTER_EVERY) || progress.has_missed;
+        let is_wanted = progress.limits.is_some() && is_due(&mut progress.counter_at, COUNTER_EVERY)
+            || progress.has_missed;
         let downtime = match progress.limits {
             Some(_) if !is_wanted => return Ok(()),
             Some(limits) => slashing::missed(&self.node, &self.subject.address)

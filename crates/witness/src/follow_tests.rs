@@ -175,3 +175,16 @@ fn a_false_height_does_no_lasting_harm() {
     let expected = [(100, Some(499)), (1_000, Some(u64::MAX - 1)), (0, None), (2, Some(502))];
     assert_eq!([500, u64::MAX, 501, 503].map(&mut open_at), expected);
 }
+
+#[tokio::test]
+async fn an_application_that_was_not_ready_is_soon_asked_again_for_its_limits() {
+    let is_ready = std::sync::atomic::AtomicBool::new(false);
+    let starting = node(move |path| {
+        match path.contains("Params") && !is_ready.swap(true, std::sync::atomic::Ordering::Relaxed) {
+            true => Some(json!({"response": {"code": 26, "value": null}})),
+            false => chain("c-1", path),
+        }
+    });
+    let report = report_when(vec![starting.await], |report| report.downtime.is_some()).await;
+    assert_eq!(report.downtime.unwrap().missed, 9);
+}
