@@ -122,3 +122,14 @@ fn after_all_guard_nodes_die_at_once_a_double_sign_is_still_refused() {
     world.cluster.start_signer(&old).unwrap();
     world.finish();
 }
+
+#[test]
+fn a_leader_that_is_stopped_passes_the_leadership_on() {
+    let mut world = World::running();
+    world.wait_until_whole();
+    let leader = world.leader();
+    world.cluster.end_node(leader).unwrap();
+    let log = std::fs::read_to_string(world.cluster.log(&format!("guard-{leader}"))).unwrap();
+    assert!(log.split_once("shutting down").unwrap().1.contains("moving the leadership"), "{log}");
+    world.sign_on(3);
+}

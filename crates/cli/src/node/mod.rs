@@ -145,6 +145,7 @@ async fn start(args: &NodeStartArgs) -> Result<(), CliError> {
     end_within(END_TIMEOUT, reason.as_ref().map_or_else(|error| error.exit() as i32, |_| 0));
     let reason = reason?;
     logging::note(args.log_format, &format!("shutting down after {reason}"));
+    node.pass_leadership_on().await;
     node.shutdown().await;
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use crate::divergence::Finding;
 use crate::failover::Findings;
+use crate::leadership::Leadership;
 use crate::raft::PeerNetwork;
 use interlock_store::Raft;
 use openraft::async_runtime::WatchReceiver;
@@ -15,6 +16,8 @@ use tracing::error;
 
 /// Longest wait for open requests when the node stops.
 const STOP_WAIT: Duration = Duration::from_secs(2);
+/// How long a leader that stops waits for its successor.
+const TRANSFER_WAIT: Duration = Duration::from_secs(1);
 /// After that, longest wait for the disk.
 const DISK_PATIENCE: Duration = Duration::from_secs(8);
 
@@ -104,6 +107,15 @@ impl RunningNode {
     /// Number of automatic failovers since this node started, by cause.
     pub fn failovers(&self) -> BTreeMap<String, u64> {
         self.findings.counts.all().into_iter().map(|(cause, count)| (cause.to_string(), count)).collect()
+    }
+
+    /// Call this before a planned stop, so that no vote waits for an election timeout.
+    pub async fn pass_leadership_on(&self) {
+        let leadership = Leadership::new(self.raft.clone());
+        if self.raft.is_leader() && !leadership.candidates().is_empty() {
+            // If this fails, the others elect a leader as after a crash.
+            drop(tokio::time::timeout(TRANSFER_WAIT, leadership.transfer(None)).await);
+        }
     }
 
     /// Stops sessions and requests first, then Raft, then the store. The data directory is unlocked when the last task
