@@ -128,7 +128,8 @@ impl Upgrade {
         self.world.cluster.upgrade_node(id, &old).unwrap();
         let (code, log) = self.world.cluster.wait_for_end(id).unwrap();
         assert!(code.is_some_and(|code| code != 0), "{code:?}: {log}");
-        assert!(log.contains("upgrade it"), "{log}");
+        // It meets either the rule version or a newer encoding first.
+        assert!(log.contains("upgrade it") || log.contains("upgrade this node"), "{log}");
         self.world.cluster.upgrade_node(id, self.new).unwrap();
         self.settle();
     }

@@ -18,7 +18,7 @@ mod unsent;
 use crate::audit_wire::summary;
 use crate::cluster::Cluster;
 use crate::config::{Receiver, Webhook};
-use crate::failover::Findings;
+use crate::failover::{AlarmSet, Findings};
 use crate::metrics::WebhookMetrics;
 use crate::sessions::KEYS_AT_ONCE;
 use crate::wall_clock::unix_ms;
@@ -29,7 +29,6 @@ use interlock_store::{Applied, AppliedEntry};
 use interlock_telemetry::post::Poster;
 use message::{Message, Post};
 use news::Notifier;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::broadcast::error::RecvError;
@@ -80,8 +79,8 @@ struct AlarmPoster {
     /// For the leadership after this number of step-downs.
     notifier: Option<(u64, Notifier)>,
     leaderless: Notifier,
-    /// Looks in a row at which the log had other alarms than this leader.
-    unlogged_looks: u32,
+    /// The alarms of the last look.
+    open: AlarmSet,
     /// See [`Post::ticket`].
     ticket: Arc<()>,
     halts: Halts,
@@ -112,7 +111,7 @@ impl AlarmPoster {
             settings: settings.clone(),
             notifier: None,
             leaderless,
-            unlogged_looks: 0,
+            open: AlarmSet::new(),
             ticket: Arc::default(),
             halts: Halts::default(),
             chain: None,
@@ -209,25 +208,7 @@ impl AlarmPoster {
         self.send(post);
     }
 
-    /// The next leader knows only the log. It could not end an alarm that the log lacks. But a leader that cannot
-    /// commit must still page, so the wait has a limit.
-    fn waits_for_log(&mut self) -> bool {
-        const LOOKS_MAX: u32 = 4;
-        let open = self.findings.alarms.known();
-        let is_logged = self.cluster.state.read(|applied| {
-            let Some(trail) = applied.state.trail() else { return true };
-            let logged = trail.alarms.values().filter(|record| record.is_open);
-            let logged: BTreeSet<_> = logged.map(|record| (record.id.0, record.id.1.as_str())).collect();
-            logged == open.keys().map(|(key, kind)| (*key, kind.label())).collect()
-        });
-        self.unlogged_looks = if is_logged { 0 } else { self.unlogged_looks.saturating_add(1) };
-        (1..=LOOKS_MAX).contains(&self.unlogged_looks)
-    }
-
     fn alarm_messages(&mut self, now: Instant) -> Vec<Message> {
-        if self.waits_for_log() {
-            return Vec::new();
-        }
         let alarms = &self.findings.alarms;
         let step_downs = alarms.step_downs();
         if self.notifier.as_ref().is_none_or(|(since, _)| *since != step_downs) {
@@ -237,10 +218,20 @@ impl AlarmPoster {
         }
         let Some((_, notifier)) = &mut self.notifier else { return Vec::new() };
 
-        let open = alarms.known();
-        let messages = notifier.tick(&open, now);
+        // Only the log starts and ends an alarm, because the next leader knows nothing else. A leader that is cut off
+        // finds all signers silent, and no one would end those alarms. It reports only that it has no majority.
+        let known = alarms.known();
+        self.cluster.state.read(|applied| {
+            let Some(trail) = applied.state.trail() else { return self.open = known };
+            self.open.extend(known);
+            self.open.retain(|(key, kind), _| {
+                trail.alarms.get(&(*key, kind.label().to_owned())).is_some_and(|record| record.is_open)
+            });
+        });
+
+        let messages = notifier.tick(&self.open, now);
         if messages.is_empty() && self.unsent.is_empty() && Arc::strong_count(&self.ticket) == 1 {
-            alarms.set_delivered(self.receiver, open.into_keys().collect());
+            alarms.set_delivered(self.receiver, self.open.keys().copied().collect());
         }
         messages
     }

@@ -6,6 +6,7 @@ use crate::failover::testing::{CLUSTER, command, freeze, reason, set_paused};
 use crate::test_services::LoneNode;
 use interlock_core::events::Note;
 use interlock_core::{Action, Policy};
+use std::collections::BTreeSet;
 
 fn poster(node: &LoneNode) -> (AlarmPoster, mpsc::Receiver<Post>) {
     let (posts, waiting) = mpsc::channel(POSTS_MAX);
@@ -188,13 +189,23 @@ async fn an_alarm_behind_a_slow_receiver_is_told_later_or_counted_as_lost() {
 }
 
 #[tokio::test]
-async fn an_alarm_waits_for_the_log_but_not_for_long() {
+async fn only_the_log_starts_and_ends_an_alarm() {
     let node = LoneNode::leader().await;
     let key = node.add_keys(1, Policy::default()).await[0];
     let (mut poster, mut waiting) = poster(&node);
     raise_unlogged(&node, key);
-    for expected in [0, 0, 0, 0, 1, 0] {
+    let mut look = async || {
         poster.look().await;
-        assert_eq!(told(&mut waiting).len(), expected);
-    }
+        told(&mut waiting)
+    };
+    assert_eq!(look().await, [""; 0]);
+    raise(&node, key).await;
+    assert_eq!(look().await, ["alarm key-0"]);
+
+    let alarms = &node.findings.alarms;
+    let logged = alarms.unlogged(&[]);
+    alarms.clear(key, AlarmKind::NoCandidate);
+    assert_eq!(look().await, [""; 0]);
+    node.proposer.note(vec![Note::Alarm(Box::new(alarms.unlogged(&logged).remove(0)))]).await.unwrap();
+    assert_eq!(look().await, ["alarm_over key-0"]);
 }
