@@ -428,11 +428,13 @@ impl GuardedKey {
             "[[key]]\nname = {name:?}\nchain_id = {CHAIN_ID:?}\npublic_key = {public_key:?}\nsigners = {SIGNERS:?}\n"
         );
         text.extend(self.testnet_run.map(|run| format!("testnet_run = {run}\n")));
+        // The keys of a rotation are new, so they have no old signer to wait for.
+        let wait = if ["val-2", "val-3"].contains(&name) { 0 } else { 3 };
         for (signer, node) in SIGNERS.iter().zip(&self.nodes) {
             text += &format!(
                 "[key.on.{signer}]\nkey_file = {file:?}\n\
                  node = [{{ name = '{name}-{signer}', address = '{}', rpc_address = 'http://{}' }}]\n\
-                 witness = {{ on_foreign = 'freeze', wait_blocks = 3, rpc_addresses = ['http://{}'] }}\n",
+                 witness = {{ on_foreign = 'freeze', wait_blocks = {wait}, rpc_addresses = ['http://{}'] }}\n",
                 node.signer_address,
                 node.rpc.address(),
                 relay.address()

@@ -145,7 +145,9 @@ pub(crate) fn assess_chain(
     was_losing: bool,
 ) -> Vec<Problem> {
     let Some(chain) = facts.chain else { return Vec::new() };
-    let waiting = chain.waiting.as_ref().filter(|_| facts.is_active() && facts.record.is_starting);
+    // Outside the validator set, the wait cannot end, and costs no block.
+    let must_sign = facts.is_active() && chain.standing.is_none_or(|it| it == Standing::InSet);
+    let waiting = chain.waiting.as_ref().filter(|_| must_sign && facts.record.is_starting);
     let of_standing = match chain.standing {
         Some(Standing::Tombstoned) => {
             Some(Problem::critical(Kind::Jailed, key, "slashed for a double sign, permanently"))
