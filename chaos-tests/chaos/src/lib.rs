@@ -34,7 +34,7 @@ pub use outcome::{
 };
 pub use scenario::{
     ClusterPlan, Direction, DiskTrouble, Fault, FixedFault, Floors, LinkTrouble, LoadPlan, OwnProgram,
-    PRESETS, Preset, RandomFaults, Scenario, ScenarioError, Shape, SlowLink, Target, preset,
+    PRESETS, Preset, RandomFaults, Scenario, ScenarioError, Shape, SlowLink, Target, Task, preset,
 };
 pub use schedule::{Line, Scheduled, schedule};
 pub use standing::{Entered, enter, missing};

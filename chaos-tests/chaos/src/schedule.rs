@@ -88,10 +88,11 @@ mod tests {
     fn a_seed_gives_one_schedule_and_another_seed_another() {
         for preset in PRESETS.iter().filter(|preset| preset.scenario().random.is_some()) {
             let scenario = preset.scenario();
-            let one = schedule(&scenario, 5, MINUTE);
+            let time = if scenario.load.fleet { MINUTE * 10 } else { MINUTE };
+            let one = schedule(&scenario, 5, time);
             assert!(one.len() >= 5, "{}: {}", preset.name, one.len());
-            assert_eq!(one, schedule(&scenario, 5, MINUTE), "{}", preset.name);
-            assert_ne!(one, schedule(&scenario, 6, MINUTE), "{}", preset.name);
+            assert_eq!(one, schedule(&scenario, 5, time), "{}", preset.name);
+            assert_ne!(one, schedule(&scenario, 6, time), "{}", preset.name);
         }
     }
 
@@ -121,6 +122,10 @@ mod tests {
             "slow-link",
             "slow-processor",
             "slow-validator",
+            "add-chain",
+            "maintenance",
+            "renew-certificates",
+            "backup",
         ];
         for kind in Fault::KINDS.into_iter().filter(|kind| !elsewhere.contains(kind)) {
             assert!(kinds(kind) > 0, "{kind}");

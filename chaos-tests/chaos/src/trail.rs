@@ -30,6 +30,7 @@ pub fn applied(
     verdict: &Verdict,
 ) -> Result<Applied, UnsupportedProtocol> {
     let about_all = matches!(command.action, Action::RaiseRules { .. } | Action::SetAutomation { .. })
+        || command.key == KeyId::of_cluster(command.cluster)
         || is_report_without_record(command, verdict);
     Ok(Applied {
         node,

@@ -37,7 +37,7 @@ fn what_is_wrong_with_a_file_is_said_with_its_place() {
         ("name = \"a/b\"\n[[fault]]\nat = \"1s\"\nkind = \"rolling-restart\"", "name is \"a/b\""),
         ("nam = \"a\"", "unknown field `nam`"),
         ("name = \"a\"\n[cluster]\nnodes = 4", "cluster.nodes is 4; allowed: 3 and 5"),
-        ("name = \"a\"\n[load]\nkeys = 5", "load.keys is 5; allowed: 1 to 4"),
+        ("name = \"a\"\n[load]\nkeys = 101", "load.keys is 101; allowed: 1 to 100"),
         ("name = \"a\"\n[load]\ndisagreement = 1.5", "load.disagreement is 1.5"),
         ("name = \"a\"\n[load]\nethereum_keys = 33", "load.ethereum_keys is 33; allowed: 0 to 32"),
         ("name = \"a\"\n[load]\nslot = \"50ms\"", "load.slot (in ms) is 50; allowed: 100 to 12000"),
@@ -81,6 +81,7 @@ fn what_is_wrong_with_a_file_is_said_with_its_place() {
         ("kind = \"slow-link\"\ntarget = \"node\"\nkbit_per_s = 0", "kbit_per_s is 0; allowed: 1 to"),
         ("kind = \"slow-link\"\ndirection = \"up\"", "expected one of `both`, `in`, `out`"),
         ("kind = \"halt\"\n[load]\nstep = \"400ms\"\n[budget]\nmissed_blocks = 5", "the third step"),
+        ("kind = \"add-chain\"", "with more keys than signers"),
         ("kind = \"members\"", "a change of members needs a spare node"),
         ("kind = \"lose-guard\"", "each loss needs as many spare nodes as the cluster has"),
     ];

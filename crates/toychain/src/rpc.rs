@@ -118,6 +118,13 @@ impl Rpc {
             .send_modify(|blocks| blocks.times.extend((blocks.latest() + 1..=height).map(|new| (new, now))));
     }
 
+    /// The committed heights without the vote of our validator, and the newest height that can no longer get one.
+    pub fn missed(&self) -> (Vec<i64>, i64) {
+        let blocks = self.blocks.borrow();
+        let missed = (1..blocks.latest()).filter(|height| !blocks.precommits.contains_key(height));
+        (missed.collect(), blocks.latest() - 1)
+    }
+
     /// Answers until this future is dropped. That also closes all connections.
     pub async fn serve(self: Arc<Self>, listener: TcpListener) {
         let mut connections = JoinSet::new();

@@ -50,9 +50,11 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
     outcome.health = health::judge(&facts, &mut violations);
     evidence(outcome, seen, &mut violations);
     if let Some(budget) = seen.scenario.missed_blocks_budget {
-        violations.extend(missed::judge(seen.world, budget, &mut outcome.faults));
+        violations.extend(missed::judge(seen, budget, &mut outcome.faults));
     }
     violations.extend(witness::judge(&seen.world.key_names(), &seen.observed.unseen_keys, seen.trails));
+    violations
+        .extend(seen.observed.of_fleet.iter().map(|text| violation(Promise::Liveness, None, text.clone())));
     outcome.verdict = Verdict::of(&violations);
     outcome.violations = violations;
 }

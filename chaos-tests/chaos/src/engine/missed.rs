@@ -2,47 +2,62 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use super::judge::Seen;
 use crate::outcome::{FaultRecord, Promise, Violation};
 use crate::world::World;
 
+/// A fleet runs for longer than this after its last fault.
+const AFTERWARDS_MS: u64 = 8_000;
+
 /// Returns the broken promises, and adds the counts to the remark of each fault.
-pub(super) fn judge(world: &World, budget: usize, faults: &mut [FaultRecord]) -> Vec<Violation> {
-    let answers = world.answers.all();
+pub(super) fn judge(seen: &Seen<'_>, budget: usize, faults: &mut [FaultRecord]) -> Vec<Violation> {
+    let (world, load) = (seen.world, &seen.scenario.load);
+    let signed = signed_in_time(world);
     let mut violations = Vec::new();
-    for key in &world.keys {
-        let chain = &world.chains[key.index];
-        let height_at = |at: Instant| chain.step(chain.at(at)).height;
-        let height_at_ms = |ms| height_at(world.began + Duration::from_millis(ms));
-        let signed: BTreeSet<i64> = (answers.iter())
-            .filter(|answer| {
-                answer.key == key.index && answer.is_signature() && answer.place.step == "precommit"
-            })
-            .filter(|answer| height_at(answer.heard_at) == answer.place.height)
-            .map(|answer| answer.place.height)
-            .collect();
+    for (fault, planned) in faults.iter_mut().zip(&seen.observed.planned) {
+        let Some((from_ms, to_ms)) = fault.from_ms.zip(fault.to_ms) else { continue };
+        // The end of a fault or a task can cost blocks too.
+        let to_ms = if load.fleet { to_ms + AFTERWARDS_MS } else { to_ms };
+        let mut most = 0;
 
-        for fault in &mut *faults {
-            let Some((from_ms, to_ms)) = fault.from_ms.zip(fault.to_ms) else { continue };
-            let heights = height_at_ms(from_ms)..height_at_ms(to_ms);
-            let missed = missed_blocks(heights.clone(), &signed);
-            let earlier = fault.remark.take().map(|remark| remark + "; ").unwrap_or_default();
-            fault.remark =
-                Some(format!("{earlier}{} missed {} of {} blocks", key.name, missed.len(), heights.count()));
+        for (key, signed) in world.keys.iter().zip(&signed) {
+            let height_at = |ms| world.height_at(key, world.began + Duration::from_millis(ms));
+            let first = signed.first().copied().filter(|_| key.is_late).unwrap_or_default();
+            let missed = missed_blocks(height_at(from_ms).max(first)..height_at(to_ms), signed);
+            most = most.max(missed.len());
 
-            if !is_within(&missed, budget) {
+            let budget = match load.fleet {
+                true if planned.fault.is_planned() => 0,
+                true if load.height_of(key.index) > load.height => budget.min(1),
+                _ => budget,
+            };
+            let is_allowed = if load.fleet { missed.len() <= budget } else { is_within(&missed, budget) };
+            if !is_allowed {
                 let text = format!(
-                    "fault {} ({}) cost its blocks {missed:?}; allowed: {budget} of the first {}",
-                    fault.number,
-                    fault.what,
-                    budget * 2
+                    "fault {} ({}) cost its blocks {missed:?}; its budget is {budget}",
+                    fault.number, fault.what
                 );
                 violations.push(Violation { promise: Promise::Liveness, key: Some(key.name.clone()), text });
             }
         }
+        let earlier = fault.remark.take().map(|remark| remark + "; ").unwrap_or_default();
+        fault.remark = Some(format!("{earlier}most missed blocks of a key: {most}"));
     }
     violations
+}
+
+/// For each key, the heights whose precommit came before the height ended.
+fn signed_in_time(world: &World) -> Vec<BTreeSet<i64>> {
+    let mut signed = vec![BTreeSet::new(); world.keys.len()];
+    for answer in world.answers.all() {
+        let is_vote = answer.is_signature() && answer.place.step == "precommit";
+        if is_vote && world.height_at(&world.keys[answer.key], answer.heard_at) == answer.place.height {
+            signed[answer.key].insert(answer.place.height);
+        }
+    }
+    signed
 }
 
 /// The blocks without our precommit in time. The first of `heights` has the number 1.

@@ -4,6 +4,7 @@
 
 mod duties;
 mod faults;
+mod fleet;
 mod history;
 mod judge;
 mod life;

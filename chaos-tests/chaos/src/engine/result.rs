@@ -114,9 +114,11 @@ fn with_lease(
     ended_ms: u64,
 ) -> KeyOutcome {
     let leases = leases(world, key, trails, ended_ms);
+    let load = &scenario.load;
+    let usual_max = if load.fleet { load.height_of(key.index) * 3 / 2 } else { load.step * GAP_STEPS };
     KeyOutcome {
         public_key: key.public_text(),
-        gaps: gaps(&signed.signatures, scenario.load.step * GAP_STEPS, ended_ms),
+        gaps: gaps(&signed.signatures, usual_max, ended_ms),
         failovers: (leases.len() as u64).saturating_sub(1),
         leases,
         ..signed

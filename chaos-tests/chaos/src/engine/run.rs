@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::faults::strike_all;
-use super::{history, judge, life, result, taps, trail, witness};
+use super::{fleet, history, judge, life, result, taps, trail, witness};
 use crate::error::ChaosError;
 use crate::fault::{copy, not_possible};
 use crate::health::{self, Look};
@@ -47,6 +47,8 @@ pub(super) struct Observed {
     pub(super) program: String,
     pub(super) supervisor: Supervisor,
     pub(super) unseen_keys: Vec<String>,
+    /// The broken promises that only a fleet has.
+    pub(super) of_fleet: Vec<String>,
 }
 
 /// Runs a scenario. `say` receives progress messages, one line at a time.
@@ -126,10 +128,14 @@ fn observe(
     let planned = schedule(scenario, options.seed, options.duration);
     let supervisor = Supervisor::default();
     let not_possible = not_possible(world, &planned);
+    let mut samples = Vec::new();
     let (faults, looks, healed, life, rtt) = std::thread::scope(|scope| {
         let stop = Stop(&supervisor);
         scope.spawn(|| supervisor.watch(world));
         scope.spawn(|| supervisor.follow_leader(world));
+        if scenario.load.fleet {
+            scope.spawn(|| samples = fleet::sample(world, &supervisor));
+        }
         let watching = scope.spawn(|| health::watch(world, &supervisor));
         let faults = strike_all(world, &planned, options.duration, say);
         let healed = Instant::now();
@@ -144,7 +150,12 @@ fn observe(
     });
     let messages = health::wait_for_ends(world, Instant::now() + health::promised(&scenario.load));
     let unseen_keys = witness::unseen_keys(world);
+    let mut of_fleet = Vec::new();
+    if scenario.load.fleet {
+        of_fleet = [fleet::wrong_reports(world), fleet::growth(&samples, options.duration, say)].concat();
+    }
     Observed {
+        of_fleet,
         planned,
         faults,
         looks,

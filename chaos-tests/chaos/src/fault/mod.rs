@@ -17,6 +17,7 @@ mod power;
 mod restart;
 mod slow;
 mod target;
+mod task;
 
 use std::path::Path;
 
@@ -81,6 +82,7 @@ impl InjectedFault {
 pub(crate) fn strike(world: &World, scheduled: &Scheduled) -> Result<InjectedFault, InjectError> {
     let draw = scheduled.draw;
     match &scheduled.fault {
+        Fault::Task(task) => task::strike(world, *task, draw),
         Fault::Kill(target) => kill::strike(world, *target, draw),
         Fault::Pause(target) => pause::strike(world, *target, draw),
         Fault::Partition(shape) => partition::strike(world, *shape, draw, scheduled.lasts),
@@ -91,7 +93,7 @@ pub(crate) fn strike(world: &World, scheduled: &Scheduled) -> Result<InjectedFau
         Fault::Disk(target, trouble) => disk::strike(world, *target, *trouble, draw),
         Fault::PowerCut(target) => power::strike(world, *target, draw),
         Fault::Clock(target) => clock::strike(world, *target, draw),
-        Fault::RollingRestart => restart::strike(world),
+        Fault::RollingRestart => restart::strike(world, scheduled.lasts / 10),
         Fault::Members => members::strike(world, draw),
         Fault::Failover { operators, force } => operator::failover(world, *operators, *force, draw),
         Fault::TransferLeader => operator::transfer(world, draw),

@@ -11,7 +11,8 @@ const END_GRACE: Duration = Duration::from_secs(10);
 /// How long to wait for the restarted node's answer before the next restart.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 
-pub(super) fn strike(world: &World) -> Result<InjectedFault, InjectError> {
+/// `pause` lets a restarted node join consensus before the next one ends.
+pub(super) fn strike(world: &World, pause: Duration) -> Result<InjectedFault, InjectError> {
     let (mut done, mut remark) = (Vec::new(), None);
     for role in nodes(world) {
         let Some(_claim) = world.claim(&[role]) else { continue };
@@ -24,6 +25,7 @@ pub(super) fn strike(world: &World) -> Result<InjectedFault, InjectError> {
         }
         station.start(&world.lab)?;
         await_answer(world, station.host());
+        world.rest(pause);
         done.push(station.name.clone());
     }
     if done.is_empty() {

@@ -9,6 +9,9 @@ use crate::outcome::{FaultRecord, HealthRecord, KeyOutcome, Promise, Violation};
 use crate::scenario::LoadPlan;
 use crate::schedule::Scheduled;
 
+/// The status page lists only the first problems of each kind. With more keys, only the webhook must name each.
+const KEYS_LISTED: usize = 40;
+
 pub(crate) struct Facts<'a> {
     pub(crate) looks: &'a [Look],
     /// `None`: the scenario has no webhook.
@@ -57,7 +60,10 @@ pub(crate) fn judge(facts: &Facts<'_>, violations: &mut Vec<Violation>) -> Vec<H
         add(None, format!("there was no fault at {} ms, but not all was well: {text}", look.at_ms));
     }
     let record = |(fault, from_ms, to_ms): (&FaultRecord, u64, u64)| {
-        let expected = facts.expected(fault);
+        let mut expected = facts.expected(fault);
+        if facts.judged_keys.len() > KEYS_LISTED {
+            expected.retain(|problem| !problem.about.starts_with("key "));
+        }
         let until_ms = to_ms.min(from_ms + promised_ms);
         let is_judged = facts.is_alone(from_ms, to_ms) && to_ms >= from_ms + promised_ms;
         let mut named = Vec::new();
@@ -95,6 +101,13 @@ impl Facts<'_> {
     pub(super) fn is_quiet(&self, at_ms: u64) -> bool {
         at_ms >= self.promised_ms
             && self.spans().all(|(_, from, to)| at_ms < from || at_ms >= to + self.promised_ms)
+    }
+
+    /// Whether all that happened shortly before was the planned work of an operator.
+    pub(super) fn follows_only_tasks(&self, at_ms: u64) -> bool {
+        let is_task = |number| self.planned.iter().any(|it| it.number == number && it.fault.is_planned());
+        let mut near = self.spans().filter(|(_, from, to)| (*from..to + self.promised_ms).contains(&at_ms));
+        at_ms >= self.promised_ms && near.all(|(fault, ..)| is_task(fault.number))
     }
 
     /// Another fault can hide this one. Without a leader, for example, nothing is known about signers.

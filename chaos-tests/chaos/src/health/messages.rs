@@ -39,6 +39,7 @@ pub(super) fn judge(messages: &[Message], facts: &Facts<'_>) -> Vec<String> {
         let mistake = match before.filter(|before| !before.is_end()) {
             None if message.is_end() => "an end without a start",
             None if facts.is_quiet(message.at_ms) => "a start without a fault",
+            None if facts.follows_only_tasks(message.at_ms) => "a start for planned work",
             Some(start) if start.kind == message.kind => "a second start",
             _ => continue,
         };

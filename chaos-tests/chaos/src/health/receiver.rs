@@ -1,6 +1,6 @@
 //! An operator's pager. It has a port on the loopback of each guard node, so no fault of the network delays a post.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,8 @@ use crate::world::World;
 
 /// An outside service pages after this time without a sign of life.
 const SILENCE: Duration = Duration::from_secs(25);
+/// A new leader sends the last messages of the previous one again, if the log does not show their delivery yet.
+const TAKE_OVER: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(crate) struct Receiver {
@@ -37,12 +39,21 @@ impl Receiver {
         let posts = self.posts.lock().unwrap_or_else(PoisonError::into_inner);
         let mut messages = Vec::new();
         let mut ids = BTreeSet::new();
+        let mut last_sent = BTreeMap::new();
         let mut last_sign = world.began;
 
         for (at, post) in posts.iter() {
             let listed = post["messages"].as_array().map_or(&[][..], Vec::as_slice);
             let new = listed.iter().filter(|it| ids.insert(it["id"].as_str()) && it["repeat"] != true);
-            messages.extend(new.filter_map(|message| read(message, world.ms_of(*at))));
+            for message in new.filter_map(|message| read(message, world.ms_of(*at))) {
+                let sent = (message.kind.clone(), &post["node"], *at);
+                let before =
+                    last_sent.insert((message.problem.kind.clone(), message.problem.about.clone()), sent);
+                let is_retry = before.is_some_and(|(kind, node, then)| {
+                    kind == message.kind && *node != post["node"] && *at < then + TAKE_OVER
+                });
+                messages.extend((!is_retry).then_some(message));
+            }
 
             if listed.is_empty() {
                 let due = std::mem::replace(&mut last_sign, *at) + SILENCE;

@@ -20,6 +20,8 @@ use crate::random::mix;
 
 /// Our index among the validators. It is not signed.
 const VALIDATOR_INDEX: i32 = 3;
+/// Of a public chain. Each of them proposes in turn.
+const VALIDATORS: u8 = 150;
 /// Steps of a round: proposal, prevote, precommit.
 const STEPS_PER_ROUND: u64 = 3;
 /// Separates the blocks of a chain from those after its clock was set back.
@@ -32,6 +34,8 @@ pub(crate) struct ChainPlan {
     /// The share of heights at which validators request different blocks, and the probability for each validator.
     pub(crate) disagreement: f64,
     pub(crate) seed: u64,
+    /// Like a public chain: one round for each height, many validators, and a rhythm of its own.
+    pub(crate) is_public: bool,
 }
 
 /// The clock of the chain, and its validator.
@@ -41,7 +45,7 @@ pub(crate) struct Chain {
     plan: ChainPlan,
     pub(crate) chain_id: String,
     validator_address: Vec<u8>,
-    pub(super) rpc: Arc<Rpc>,
+    pub(crate) rpc: Arc<Rpc>,
 }
 
 /// Number of a step since the chain began.
@@ -112,8 +116,12 @@ impl Payload {
 impl Chain {
     pub(crate) fn begin(chain_id: &str, validator: &VerifyingKey, plan: ChainPlan) -> Self {
         let validator_address = PeerId::of(validator).as_bytes().to_vec();
-        let rpc = Rpc::new(chain_id, validator, 4);
-        Self { clock: ChainClock::begin(), plan, chain_id: chain_id.to_owned(), validator_address, rpc }
+        let rpc = Rpc::new(chain_id, validator, if plan.is_public { VALIDATORS } else { 4 });
+        let mut clock = ChainClock::begin();
+        if plan.is_public {
+            clock.began -= plan.height * (mix(plan.seed) % 1_000) as u32 / 1_000;
+        }
+        Self { clock, plan, chain_id: chain_id.to_owned(), validator_address, rpc }
     }
 
     /// Where the chain is.
@@ -122,16 +130,30 @@ impl Chain {
     }
 
     pub(crate) fn at(&self, at: Instant) -> Number {
-        Number(count(self.clock.age(at), self.plan.step))
+        let number = count(self.clock.age(at), self.plan.step);
+        let waited = (number % self.steps_per_height()).saturating_sub(STEPS_PER_ROUND - 1);
+        Number(if self.plan.is_public { number - waited } else { number })
+    }
+
+    fn steps_per_height(&self) -> u64 {
+        count(self.plan.height, self.plan.step).max(1)
+    }
+
+    /// Whether our validator signs in this step.
+    pub(super) fn is_ours(&self, step: Step) -> bool {
+        !self.plan.is_public || step.part != Part::Proposal || step.height % i64::from(VALIDATORS) == 0
     }
 
     /// When the next step starts.
     pub(crate) fn end_of(&self, number: Number) -> Instant {
-        self.clock.when(self.plan.step * u32::try_from(number.0 + 1).unwrap_or(u32::MAX))
+        let is_last = self.plan.is_public && self.step(number).part == Part::Precommit;
+        let next =
+            if is_last { (number.0 + 1).next_multiple_of(self.steps_per_height()) } else { number.0 + 1 };
+        self.clock.when(self.plan.step * u32::try_from(next).unwrap_or(u32::MAX))
     }
 
     pub(crate) fn step(&self, Number(number): Number) -> Step {
-        let per_height = count(self.plan.height, self.plan.step).max(1);
+        let per_height = self.steps_per_height();
         let within = number % per_height;
         let part = match within % STEPS_PER_ROUND {
             0 => Part::Proposal,
@@ -220,7 +242,7 @@ mod tests {
     fn chain(disagreement: f64) -> Chain {
         let key = SigningKey::from_bytes(&[1; 32]).verifying_key();
         let (height, step) = (Duration::from_millis(800), Duration::from_millis(80));
-        Chain::begin("c", &key, ChainPlan { height, step, disagreement, seed: 4 })
+        Chain::begin("c", &key, ChainPlan { height, step, disagreement, seed: 4, is_public: false })
     }
 
     #[test]

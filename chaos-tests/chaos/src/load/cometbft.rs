@@ -86,6 +86,7 @@ impl CometbftNode {
             asked = Some(number);
             let mut step = self.chain.step(number);
             match self.chain.clock.requests() {
+                Requests::Usual if !self.chain.is_ours(step) => continue,
                 Requests::Usual => {}
                 Requests::Old => step.height = step.height % OLD_HEIGHTS + 1,
                 // An idle CometBFT node sends pings.

@@ -12,7 +12,7 @@ use super::cometbft::CometbftNode;
 use super::validator::Life;
 
 /// The node of the first key has this port, on the loopback interface of its host. The others use the next ports.
-const RPC_PORT: usize = 26_757;
+const RPC_PORT: usize = 26_857;
 /// Pause before it tries a port again that is still in use.
 const LISTEN_PAUSE: Duration = Duration::from_millis(5);
 

@@ -89,8 +89,19 @@ pub struct SlowLink {
     pub is_site: bool,
 }
 
+/// Planned work of an operator, by the manual.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Task {
+    AddChain,
+    /// A signer gives up its leases, and restarts.
+    Maintenance,
+    RenewCertificates,
+    Backup,
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub enum Fault {
+    Task(Task),
     /// SIGKILL. The process restarts at the end of the fault.
     Kill(Target),
     /// SIGSTOP. The process continues at the end of the fault.
@@ -194,7 +205,7 @@ impl Shape {
 }
 
 impl Fault {
-    pub(crate) const KINDS: [&'static str; 21] = [
+    pub(crate) const KINDS: [&'static str; 25] = [
         "kill",
         "pause",
         "partition",
@@ -216,12 +227,32 @@ impl Fault {
         "lose-guard",
         "halt",
         "old-requests",
+        "add-chain",
+        "maintenance",
+        "renew-certificates",
+        "backup",
     ];
+
+    /// Whether an operator has planned it, so that it must cost nothing.
+    pub(crate) fn is_planned(&self) -> bool {
+        matches!(
+            self,
+            Self::Task(_)
+                | Self::RollingRestart
+                | Self::Members
+                | Self::TransferLeader
+                | Self::Failover { force: false, .. }
+        )
+    }
 
     /// Its kind, with the name from scenario files.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
+            Self::Task(Task::AddChain) => "add-chain",
+            Self::Task(Task::Maintenance) => "maintenance",
+            Self::Task(Task::RenewCertificates) => "renew-certificates",
+            Self::Task(Task::Backup) => "backup",
             Self::Kill(_) => "kill",
             Self::Pause(_) => "pause",
             Self::Partition(_) => "partition",

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use super::fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Target};
+use super::fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Target, Task};
 use super::span::Span;
 use super::{ClusterPlan, FixedFault, Floors, LoadPlan, RandomFaults, Scenario, ScenarioError};
 
@@ -51,6 +51,7 @@ struct Load {
     ethereum_keys: usize,
     slot: Span,
     every_kind: bool,
+    fleet: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -129,6 +130,7 @@ impl Default for Load {
             ethereum_keys: 0,
             slot: ms(1_000),
             every_kind: false,
+            fleet: false,
         }
     }
 }
@@ -160,6 +162,7 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
     if faults.contains(&&Fault::LoseGuard) {
         check_loss(&cluster, &faults, random.as_ref())?;
     }
+    check_added_chain(&load, &fixed, &faults)?;
     if load.every_kind {
         check_every_kind(&cluster, &faults)?;
     }
@@ -193,6 +196,21 @@ fn missed_blocks(blocks: usize, load: &LoadPlan) -> Result<usize, ScenarioError>
         return Err(ScenarioError::Together { one, other, why: "the precommit is the third step" });
     }
     within("budget.missed_blocks", blocks, 0..=1_000)
+}
+
+/// The judges expect each key to sign from the first fault on. And a signer does not start without a key.
+fn check_added_chain(load: &LoadPlan, fixed: &[FixedFault], faults: &[&Fault]) -> Result<(), ScenarioError> {
+    let adds = |fault: &Fault| *fault == Fault::Task(Task::AddChain);
+    let is_early =
+        fixed.first().is_some_and(|first| adds(&first.fault) && first.at <= Duration::from_secs(10));
+    let allowed = usize::from(is_early && load.keys > load.signers && !faults.contains(&&Fault::LoseGuard));
+    if faults.iter().filter(|fault| adds(fault)).count() <= allowed {
+        return Ok(());
+    }
+    let (one, other) = ("a fault of kind add-chain".to_owned(), "this scenario".to_owned());
+    let why =
+        "use it once, as the first [[fault]] within 10 s, with more keys than signers and no lose-guard";
+    Err(ScenarioError::Together { one, other, why })
 }
 
 fn check_every_kind(cluster: &ClusterPlan, faults: &[&Fault]) -> Result<(), ScenarioError> {
@@ -268,7 +286,7 @@ fn load(file: &Load) -> Result<LoadPlan, ScenarioError> {
         return Err(ScenarioError::Together { one, other, why: "a height has at least two steps" });
     }
     Ok(LoadPlan {
-        keys: within("load.keys", file.keys, 1..=4)?,
+        keys: within("load.keys", file.keys, 1..=100)?,
         signers: within("load.signers", file.signers, if file.every_kind { 3 } else { 2 }..=4)?,
         height,
         step,
@@ -278,6 +296,7 @@ fn load(file: &Load) -> Result<LoadPlan, ScenarioError> {
         // Like mainnet. With longer slots, a healthy cluster would exceed the usual liveness budget.
         slot: time("load.slot", file.slot, 100..=12_000)?,
         every_kind: file.every_kind,
+        fleet: file.fleet,
     })
 }
 
@@ -326,7 +345,7 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
         "link" => &["delay", "jitter", "loss", "duplicate", "reorder", "everywhere"],
         "failover" => &["operators", "force"],
         "clone" => &["with_state"],
-        "rolling-restart" | "members" | "transfer-leader" | "lose-guard" | "halt" | "old-requests" => &[],
+        _ if Fault::KINDS.contains(&kind) => &[],
         _ => return Err(unknown(place, "kind of fault", kind, &Fault::KINDS)),
     };
     let given = [
@@ -369,6 +388,10 @@ fn fault(place: &str, file: &FaultOfFile) -> Result<Fault, ScenarioError> {
         },
         "transfer-leader" => Fault::TransferLeader,
         "lose-guard" => Fault::LoseGuard,
+        "add-chain" => Fault::Task(Task::AddChain),
+        "maintenance" => Fault::Task(Task::Maintenance),
+        "renew-certificates" => Fault::Task(Task::RenewCertificates),
+        "backup" => Fault::Task(Task::Backup),
         "halt" => Fault::Halt,
         "old-requests" => Fault::OldRequests,
         _ => Fault::Clone { with_state: file.with_state.unwrap_or(false) },

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::Duration;
 
 pub use error::ScenarioError;
-pub use fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Target};
+pub use fault::{Direction, DiskTrouble, Fault, LinkTrouble, Shape, SlowLink, Target, Task};
 pub use presets::{PRESETS, Preset, preset};
 pub use program::OwnProgram;
 
@@ -57,7 +57,7 @@ pub struct ClusterPlan {
 /// What the validators ask.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct LoadPlan {
-    /// One to four.
+    /// One to a hundred.
     pub keys: usize,
     /// Two to four. Each key belongs to two of them.
     pub signers: usize,
@@ -75,6 +75,8 @@ pub struct LoadPlan {
     pub slot: Duration,
     /// The first key is split, 2 of 3. There is also a Tezos key, and a key with an identity lease.
     pub every_kind: bool,
+    /// The chains behave like public ones, and the run is judged as an operator would: see `engine/fleet.rs`.
+    pub fleet: bool,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -127,6 +129,11 @@ impl Scenario {
         Self::parse(&text.map_err(|source| ScenarioError::Read { path: path.to_owned(), source })?)
     }
 
+    /// Whether an operator adds the last CometBFT key during the run.
+    pub(crate) fn adds_chain(&self) -> bool {
+        self.fixed.iter().any(|fixed| fixed.fault == Fault::Task(Task::AddChain))
+    }
+
     /// Whether the key with this index among `count` of its kind is added after the backup from which operators
     /// restore.
     pub(crate) fn is_late(&self, index: usize, count: usize) -> bool {
@@ -134,6 +141,13 @@ impl Scenario {
         let is_possible = count > 1 && self.load.signers == 2;
         let is_restored = self.fixed.iter().any(|fixed| fixed.fault == Fault::LoseGuard);
         is_possible && is_restored && index + 1 == count
+    }
+}
+
+impl LoadPlan {
+    /// How long a height of the chain with this index lasts.
+    pub(crate) fn height_of(&self, index: usize) -> Duration {
+        if self.fleet && index % 2 == 1 { self.height * 6 } else { self.height }
     }
 }
 

@@ -33,6 +33,7 @@ pub const PRESETS: &[Preset] = presets![
     "ethereum",
     "restore",
     "health",
+    "fleet",
     "own-signer",
     "everything",
 ];

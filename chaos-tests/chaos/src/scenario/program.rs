@@ -35,6 +35,14 @@ impl Scenario {
                         why: "a run restores only CometBFT and Ethereum keys",
                     });
                 }
+                Fault::Task(_) => {
+                    let (one, other) = ("--program".to_owned(), format!("a fault of kind {}", fault.kind()));
+                    return Err(ScenarioError::Together {
+                        one,
+                        other,
+                        why: "tasks are for Interlock's own signers",
+                    });
+                }
                 // The program and the signer are one process.
                 Fault::Kill(target) | Fault::Pause(target)
                     if program.is_library && *target == Target::Validator =>
@@ -50,7 +58,8 @@ impl Scenario {
         self.floors.duties = 0;
         self.missed_blocks_budget = None;
         self.cluster.window_heights = 0;
-        self.load = LoadPlan { keys: 1, signers: 2, ethereum_keys: 0, every_kind: false, ..self.load };
+        self.load =
+            LoadPlan { keys: 1, signers: 2, ethereum_keys: 0, every_kind: false, fleet: false, ..self.load };
         self.program = Some(program);
         Ok(self)
     }

@@ -24,6 +24,12 @@ const PATIENT_TIMING: (u64, u64, u64) = (400, 2_000, 3_000);
 const PATIENT_FAILOVER: &str =
     "\n[failover]\nheartbeat_timeout_ms = 4000\nstalled_ms = 4000\nbackoff_max_ms = 10000\n";
 
+/// The election timing that the manual gives for a round trip.
+fn timing_of_setup(rtt: Duration) -> (u64, u64, u64) {
+    let heartbeat = (u64::from(rtt.subsec_millis()) * 3 / 2).max(50);
+    (heartbeat, heartbeat * 3, heartbeat * 4)
+}
+
 /// Where a signer serves a user's program, on the loopback of its host.
 pub(super) const LOCAL_API: &str = "127.0.0.1:7406";
 
@@ -41,6 +47,7 @@ pub(crate) struct Files {
     cluster: ClusterFiles,
     members: Vec<Member>,
     founders: usize,
+    adds_chain: bool,
     /// The sections `[failover]` and `[timing]` of the guard nodes.
     settings: String,
     /// Their sections `[[webhook]]`, by node ID.
@@ -67,6 +74,7 @@ impl Files {
         let cluster = ClusterFiles::create(program, home)?;
         cluster.write_operator("chaos", &members)?;
         let (failover, (heartbeat, least, most)) = match scenario.load.every_kind {
+            _ if scenario.load.fleet => ("", timing_of_setup(scenario.cluster.rtt)),
             true => (PATIENT_FAILOVER, PATIENT_TIMING),
             false if scenario.cluster.rtt > NEAR_UP_TO => (FAILOVER, FAR_TIMING),
             false => (FAILOVER, NEAR_TIMING),
@@ -76,7 +84,14 @@ impl Files {
              election_timeout_max_ms = {most}\n"
         );
         let settings = if scenario.cluster.default_settings { String::new() } else { settings };
-        Ok(Self { cluster, members, founders, settings, webhooks: BTreeMap::new() })
+        Ok(Self {
+            cluster,
+            members,
+            founders,
+            adds_chain: scenario.adds_chain(),
+            settings,
+            webhooks: BTreeMap::new(),
+        })
     }
 
     pub(crate) fn members(&self) -> &[Member] {
@@ -125,7 +140,12 @@ impl Files {
         keys: &[&GuardedKey],
         more: &str,
     ) -> Result<PathBuf, FilesError> {
-        let mut sections = String::new();
+        // A reload adds only keys of this directory.
+        let chain_dir = self.home.join(process).join("chains");
+        let (mut sections, mut late) = (String::new(), String::new());
+        if self.adds_chain {
+            sections += &format!("chain_dir = {chain_dir:?}\n");
+        }
         for key in keys {
             if key.is_generic {
                 sections += &generic_sections(key);
@@ -139,9 +159,11 @@ impl Files {
             };
             let node = format!("validator-{process}-{}", key.index + 1);
             let address = format!("tcp://127.0.0.1:{}", key.port());
-            sections += &key_sections((&key.name, &key.chain_id), &store, (&node, &address));
-            sections += &witness_section(key.index);
+            let file = if key.is_late && self.adds_chain { &mut late } else { &mut sections };
+            *file += &key_sections((&key.name, &key.chain_id), &store, (&node, &address));
+            *file += &witness_section(key.index);
         }
+        self.write(chain_dir.join(if late.is_empty() { "none" } else { "late.toml" }), &late)?;
         self.write_signer((name, process), state, &self.members, &(sections + more))
     }
 

@@ -52,7 +52,8 @@ impl GuardedKey {
             chain_id,
             key,
             signers: [index % signers, (index + 1) % signers],
-            is_late: scenario.is_late(index, scenario.load.keys),
+            is_late: scenario.is_late(index, scenario.load.keys)
+                || scenario.adds_chain() && index + 1 == scenario.load.keys,
             is_split: scenario.load.every_kind && index == 0,
             is_generic,
         }

@@ -58,7 +58,7 @@ pub(crate) struct World {
     pub(crate) unchecked_keys: Vec<String>,
     pub(crate) answers: Arc<Answers>,
     pub(crate) files: files::Files,
-    /// Only with every kind of key.
+    /// Only in a fleet, or with every kind of key.
     pub(crate) receiver: Option<Receiver>,
     pub(crate) net: net::Net,
     pub(crate) founders: usize,

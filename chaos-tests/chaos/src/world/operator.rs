@@ -9,7 +9,7 @@ use interlock_testkit::wait::{Seen, wait_until};
 use serde_json::Value;
 
 use super::plan::{OPERATOR, SIGNER_NAMES};
-use super::start::START_TIMEOUT;
+use super::start::{START_TIMEOUT, await_signatures};
 use super::{GuardedKey, World};
 use crate::error::ChaosError;
 
@@ -51,7 +51,7 @@ impl World {
         Ok(ran?)
     }
 
-    pub(super) fn operate_json(&self, arguments: &[&str]) -> Result<Value, ChaosError> {
+    pub(crate) fn operate_json(&self, arguments: &[&str]) -> Result<Value, ChaosError> {
         let printed = self.operate(&[arguments, &["--output", "json"]].concat())?;
         read_json(arguments, &printed)
     }
@@ -95,6 +95,16 @@ impl World {
         arguments.extend(claim);
         arguments.extend(key.signer_names().into_iter().flat_map(|signer| ["--signer", signer]));
         self.insist("a leader who takes keys", &arguments).map(drop)
+    }
+
+    /// Adds the late key to running signers, and waits until it signs.
+    pub(crate) fn add_chain(&self) -> Result<(), ChaosError> {
+        self.register_late_keys()?;
+        for (index, signer) in self.signers.iter().enumerate() {
+            self.signer_config(index, &signer.disk_root.join("state"), |_| true)?;
+            signer.reload()?;
+        }
+        await_signatures(self, true)
     }
 
     pub(crate) fn members(&self) -> Result<Vec<MemberSeen>, ChaosError> {

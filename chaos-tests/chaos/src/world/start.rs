@@ -41,7 +41,7 @@ pub(super) fn start(
     let founders = scenario.cluster.nodes;
     let members = members(&lab, founders + scenario.cluster.spares)?;
     let mut files = Files::create(program, home, members, founders, scenario)?;
-    let receiver = scenario.load.every_kind.then(Receiver::default);
+    let receiver = (scenario.load.every_kind || scenario.load.fleet).then(Receiver::default);
     if let Some(receiver) = &receiver {
         for (id, index) in (1..).zip(0..files.members().len()) {
             files.webhooks.insert(id, lab.host(&node_host(index))?.within(|| receiver.listen())?);
@@ -176,7 +176,7 @@ pub(crate) fn signer_spec(files: &Files, name: &str, config: &Path) -> ProcessSp
 
 /// Raises the rule version: a new cluster has the oldest rules, without windows and shared keys.
 fn raise_rules(world: &World, scenario: &Scenario) -> Result<(), ChaosError> {
-    if scenario.load.ethereum_keys > 0 || scenario.load.every_kind {
+    if scenario.load.ethereum_keys > 0 || scenario.load.every_kind || scenario.load.fleet {
         world.insist("newer rules", &["cluster", "raise-rules", "--newest"])?;
     } else if scenario.cluster.window_heights > 0 {
         world.insist("newer rules", &["cluster", "raise-rules"])?;
@@ -187,7 +187,8 @@ fn raise_rules(world: &World, scenario: &Scenario) -> Result<(), ChaosError> {
 fn start_validators(world: &mut World, scenario: &Scenario, seed: u64) -> Result<(), ChaosError> {
     let chain = |key: &GuardedKey| {
         let plan = ChainPlan {
-            height: scenario.load.height,
+            height: scenario.load.height_of(key.index),
+            is_public: scenario.load.fleet,
             step: scenario.load.step,
             disagreement: scenario.load.disagreement,
             seed: seed ^ key.index as u64,

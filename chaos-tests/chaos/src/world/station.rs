@@ -141,6 +141,11 @@ impl Station {
         self.running(|process| Ok(process.pause()?))
     }
 
+    /// SIGHUP.
+    pub(crate) fn reload(&self) -> Result<(), ChaosError> {
+        self.running(|process| Ok(process.hang_up()?))
+    }
+
     /// SIGCONT.
     pub(crate) fn resume(&self) -> Result<(), ChaosError> {
         self.running(|process| Ok(process.resume()?))
