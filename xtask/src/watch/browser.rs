@@ -94,10 +94,10 @@ fn missing(page: &str, leads: bool) -> Option<String> {
         ("regions", "us-east"),
         ("that it is fresh", ">live<"),
     ];
-    wanted.push(if leads {
-        ("its own lead", ", leader;")
-    } else {
-        ("what it does not know", "open the status page of node")
-    });
+    if leads {
+        wanted.push(("its own lead", ", leader;"));
+    } else if page.contains("open the status page of node") {
+        return Some("a follower does not know the alarms".to_owned());
+    }
     wanted.into_iter().find(|(_, text)| !page.contains(text)).map(|(what, _)| format!("{what} is missing"))
 }
