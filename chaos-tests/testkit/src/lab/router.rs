@@ -137,7 +137,10 @@ impl Carrier {
             let sent = self.devices[parcel.to].send(&parcel.packet);
             let counts = &mut self.table().counts;
             match sent {
-                Ok(_) => counts.delivered += 1,
+                Ok(_) => {
+                    counts.delivered += 1;
+                    counts.bytes += parcel.packet.len() as u64;
+                }
                 Err(_) => counts.overflow += 1,
             }
         }

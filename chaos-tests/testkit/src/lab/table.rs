@@ -9,6 +9,8 @@ use crate::lab::line::{Fate, Line, LineSettings};
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     pub delivered: u64,
+    /// Of the delivered packets, with their IP headers.
+    pub bytes: u64,
     /// Lost by chance.
     pub lost: u64,
     /// Lost because the link was cut, before or after they entered it.

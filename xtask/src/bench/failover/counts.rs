@@ -1,4 +1,4 @@
-//! Counts of whole votes for `cargo xtask bench gate`, on three sites: one-way trips, fsyncs and messages.
+//! Counts of whole votes for `cargo xtask bench gate`, on three sites: one-way trips, fsyncs, messages and bytes.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -45,6 +45,8 @@ fn count(sites: &mut Sites, leader: usize, name: &str, counts: &mut BTreeMap<Str
     let per_vote = |grown: f64, idle: f64| (grown - idle * votes.within.as_secs_f64()) / votes.count as f64;
     counts.insert(format!("syncs_per_{name}"), per_vote(after.syncs - before.syncs, idle.syncs));
     counts.insert(format!("messages_per_{name}"), per_vote(after.messages - before.messages, idle.messages));
+    // With the idle share, which is larger for each vote on a busy machine.
+    counts.insert(format!("bytes_per_{name}"), votes.bytes as f64 / votes.count as f64);
     // With an extension, so that it costs no further trip.
     let trips = votes.precommits.at(0).div_duration_f64(Duration::from_millis(RTT_MS / 2));
     counts.insert(format!("one_way_trips_per_{name}"), trips.floor());

@@ -51,6 +51,7 @@ struct Column {
     other_site_vote_ms: Option<f64>,
     many_chains_vote_ms: Option<f64>,
     many_chains_vote_p99_ms: Option<f64>,
+    many_chains_vote_kb: Option<f64>,
     many_chains_refused_percent: Option<f64>,
     /// With what the processes use between the votes.
     vote_processor_ms: Option<f64>,
@@ -122,6 +123,7 @@ fn measure(product: &Product, remark: &str, options: &Options) -> Column {
             let votes = sites.votes_and_refusals(time)?;
             column.many_chains_refused_percent =
                 Some(100.0 * votes.refusals.len() as f64 / votes.count as f64);
+            column.many_chains_vote_kb = Some(votes.bytes as f64 / 1e3 / votes.count as f64);
             let times = times(votes);
             column.many_chains_vote_ms = Some(millis(times.at(50)));
             column.many_chains_vote_p99_ms = Some(millis(times.at(99)));
@@ -192,6 +194,7 @@ fn table(columns: &[Column]) -> String {
         row(&format!("  {MANY_CHAINS} chains on all three sites"), "ms", |column| column.many_chains_vote_ms),
         row("  the same, p99", "ms", |column| column.many_chains_vote_p99_ms),
         row("  the same, refused votes", "%", |column| column.many_chains_refused_percent),
+        row("  the same, traffic for one vote", "kB", |column| column.many_chains_vote_kb),
         row("processor time for one vote", "ms", |column| column.vote_processor_ms),
         row("  without the idle share", "ms", |column| column.vote_processor_without_idle_ms),
         row("no signature after kill -9", "ms", |column| column.silence_after_kill_ms),

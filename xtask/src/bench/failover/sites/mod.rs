@@ -58,6 +58,8 @@ pub(super) struct Votes {
     pub(super) refusals: Vec<String>,
     /// Processor time of all processes.
     pub(super) processor: Duration,
+    /// Traffic between the sites.
+    pub(super) bytes: u64,
     pub(super) within: Duration,
 }
 
@@ -153,11 +155,13 @@ impl Sites {
     /// The times are those of the signed votes.
     pub(super) fn votes_and_refusals(&mut self, time: Duration) -> Outcome<Votes> {
         let (since, counters) = (Instant::now(), self.counters()?);
+        let bytes_before = self.lab.counts().bytes;
         sleep(time);
+        let bytes = self.lab.counts().bytes - bytes_before;
         let processor = counters.iter().map(|(_, counters)| counters.since().processor).sum();
         let answers = self.answers.since(since);
         let mut votes =
-            Votes { count: answers.len(), processor, within: since.elapsed(), ..Votes::default() };
+            Votes { count: answers.len(), processor, bytes, within: since.elapsed(), ..Votes::default() };
         for Answer { position, asked_at, heard_at, refusal, .. } in &answers {
             if let Some(refusal) = refusal {
                 votes.refusals.push(refusal.clone());
