@@ -79,8 +79,8 @@ impl TrailHead {
         newest_record: Option<(LogPosition, AuditChain)>,
     ) -> Recorded {
         let unix_ms = stamp.map_or(self.outline.unix_ms, |stamp| stamp.unix_ms);
+        let mut events = Vec::from_iter(self.take_restore(book, log_index, unix_ms));
         let mut drafts = self.advance(book, log_index, unix_ms);
-        let mut events = Vec::new();
         let mut items = 0_u32..;
 
         for ((command, verdict), item) in commands.iter().zip(verdicts).zip(&mut items) {
@@ -106,6 +106,13 @@ impl TrailHead {
         Recorded { events, full_pages }
     }
 
+    /// A restore came before the first entry of its cluster, also if that entry has commands.
+    fn take_restore(&mut self, book: &Book, log_index: u64, unix_ms: u64) -> Option<Event> {
+        let fact = Fact::Restored { since_ms: self.outline.unix_ms, reason: take(&mut self.restore)? };
+        let before = LogPosition { log_index: log_index.saturating_sub(1), item: 0 };
+        Some(event(book, before, (None, unix_ms, fact)))
+    }
+
     /// Moves on to the next entry. Returns the events that are due without a command or a note.
     fn advance(&mut self, book: &Book, log_index: u64, unix_ms: u64) -> Vec<Draft> {
         let since_ms = self.outline.unix_ms;
@@ -121,9 +128,6 @@ impl TrailHead {
             );
             self.chains.retain(|key, chain| !chain.recent.is_empty() || book.key(*key).is_some());
         }
-        drafts.extend(
-            take(&mut self.restore).map(|reason| (None, unix_ms, Fact::Restored { since_ms, reason })),
-        );
 
         let outline = &mut self.outline;
         if outline.log_indexes.is_empty() {

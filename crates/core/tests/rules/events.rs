@@ -1,5 +1,6 @@
 //! The event trail loses nothing, stays small in a flood, and takes any numbers.
 
+use interlock_core::book::Findings;
 use interlock_core::events::{Act, Event, Fact, HOUR_MS, Note, Page, Stamp};
 use interlock_core::witness::{Block, Outcome};
 use interlock_core::{Action, ClusterId, Command, KeyId, Reason, State};
@@ -55,6 +56,19 @@ fn a_flood_of_refusals_is_counted_exactly_and_pushes_out_no_act() {
     let (outline, mut page) = (&node.state.trail().unwrap().outline, node.pages[0].clone());
     page.bytes[20] ^= 1;
     assert_eq!(outline.read(&page), None);
+}
+
+#[test]
+fn a_restore_stands_before_all_that_the_new_cluster_did() {
+    let (cluster, reason) = (ClusterId([2; 16]), Reason::lossy("flood"));
+    let state = State::genesis(CLUSTER).restored_with(cluster, &reason, Findings::default());
+    let mut node = Node { state, ..Node::new() };
+    let command = Command { cluster, key: KeyId([1; 32]), action: Action::CheckHistory };
+    node.apply(HOUR_MS, vec![Note::Act(Act::Backup, reason)], &[command]);
+
+    let events = node.events();
+    assert!(matches!(events[0].fact, Fact::Restored { since_ms: 0, .. }), "{events:?}");
+    assert!(events.len() == 3 && events.is_sorted_by(|one, next| one.at < next.at), "{events:?}");
 }
 
 proptest! {
