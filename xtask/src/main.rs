@@ -11,6 +11,7 @@ mod book;
 mod chain_life;
 mod deny;
 mod ethereum;
+mod fleet;
 mod fuzz;
 mod go;
 mod guard;
@@ -86,6 +87,8 @@ enum Task {
     Witness(witness::Options),
     /// An upgrade, rollbacks, a new consensus key and the way back to a key file, on a Cosmos SDK chain
     ChainLife(chain_life::Options),
+    /// 80 chains with faults and tasks of operators, after a rolling upgrade; one is a Cosmos SDK chain
+    Fleet(fleet::Options),
     /// Real Ethereum validator clients sign with Interlock while parts of it are killed, and two clients use the same
     /// keys; one line for each run
     Ethereum(ethereum::Options),
@@ -153,6 +156,7 @@ fn main() -> ExitCode {
         Task::RealChain(options) => real_chain::run(&options),
         Task::Witness(options) => witness::run(&options),
         Task::ChainLife(options) => chain_life::run(&options),
+        Task::Fleet(options) => fleet::run(&options),
         Task::Ethereum(options) => ethereum::run(&options),
         Task::Solana(options) => solana::run(&options).and_then(whole),
         Task::Soak(options) => soak::run(&options),

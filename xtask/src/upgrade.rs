@@ -6,6 +6,7 @@
 
 use crate::mutation::{any_passed, borrow_dependencies};
 use crate::{Outcome, cargo, workspace_root};
+use interlock_testkit::program::Profile;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -33,7 +34,7 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
 }
 
 fn upgrade_from(commit: &str) -> Outcome<()> {
-    let older = older(commit)?;
+    let older = older(commit, Profile::Dev)?;
     let mut command = cargo();
     command.args(["test", "--workspace", "--test", "processes", "--test", "table"]);
     command.args(["--", "upgrade::", "--nocapture", "--test-threads", "6"]);
@@ -53,7 +54,7 @@ fn upgrade_from(commit: &str) -> Outcome<()> {
 }
 
 /// The program of this commit. It is built once.
-pub(crate) fn older(from: &str) -> Outcome<PathBuf> {
+pub(crate) fn older(from: &str, profile: Profile) -> Outcome<PathBuf> {
     let root = workspace_root();
     let commit = format!("{from}^{{commit}}");
     let output = Command::new("git").args(["rev-parse", "--verify", &commit]).current_dir(&root).output()?;
@@ -61,7 +62,7 @@ pub(crate) fn older(from: &str) -> Outcome<PathBuf> {
         return Err(format!("this checkout has no commit {from}; fetch its whole history").into());
     }
     let base = root.join("target/upgrade");
-    let program = base.join(String::from_utf8(output.stdout)?.trim());
+    let program = base.join(String::from_utf8(output.stdout)?.trim()).with_extension(profile.directory());
     if !program.exists() {
         std::fs::create_dir_all(&base)?;
         let sources = base.join("sources");
@@ -75,7 +76,7 @@ pub(crate) fn older(from: &str) -> Outcome<PathBuf> {
             run_in(&root, &mut place(&["remove", "--force"]))?;
         }
         run_in(&root, place(&["add", "--force", "--detach"]).arg(from))?;
-        let built = build(&root, &sources, &base.join("build"));
+        let built = build(&root, &sources, &base.join("build"), profile);
         run_in(&root, &mut place(&["remove", "--force"]))?;
         // Later runs assume that a program with this name is complete.
         let copy = base.join("copy");
@@ -85,12 +86,14 @@ pub(crate) fn older(from: &str) -> Outcome<PathBuf> {
     Ok(program)
 }
 
-fn build(root: &Path, sources: &Path, target: &Path) -> Outcome<PathBuf> {
-    borrow_dependencies(&root.join("target/debug"), &target.join("debug"))?;
+fn build(root: &Path, sources: &Path, target: &Path, profile: Profile) -> Outcome<PathBuf> {
+    let built = target.join(profile.directory());
+    borrow_dependencies(&root.join("target").join(profile.directory()), &built)?;
     let mut command = cargo();
     command.args(["build", "--workspace", "--bin", "interlock", "--target-dir"]).arg(target);
+    command.args((profile == Profile::Release).then_some("--release"));
     run_in(sources, &mut command)?;
-    Ok(target.join("debug/interlock"))
+    Ok(built.join("interlock"))
 }
 
 fn run_in(directory: &Path, command: &mut Command) -> Outcome<()> {

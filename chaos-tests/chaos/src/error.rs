@@ -8,6 +8,7 @@ use interlock_testkit::history::HistoryError;
 use interlock_testkit::json::JsonError;
 use interlock_testkit::lab::LabError;
 use interlock_testkit::process::{ProcessError, RunError};
+use interlock_testkit::stakechain::StakeChainError;
 use interlock_testkit::wait::WaitError;
 
 use crate::scenario::ScenarioError;
@@ -44,6 +45,8 @@ pub enum ChaosError {
     /// A condition was not fulfilled in time.
     #[error(transparent)]
     Wait(#[from] WaitError),
+    #[error("the SDK chain: {0}")]
+    SdkChain(#[from] StakeChainError),
     /// A tap cannot be read.
     #[error(transparent)]
     Tap(#[from] HistoryError),

@@ -8,7 +8,10 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::random::Random;
-use crate::scenario::{Fault, Scenario};
+use crate::scenario::{Fault, Scenario, Task};
+
+/// An upgrade comes first, and delays all other faults by this time.
+const UPGRADE_TIME: Duration = Duration::from_secs(90);
 
 /// A fault with its time.
 #[derive(Debug, Clone, PartialEq)]
@@ -57,6 +60,11 @@ pub fn schedule(scenario: &Scenario, seed: u64, duration: Duration) -> Vec<Sched
         }
     }
     planned.sort_by_key(|(at, _, _)| *at);
+    if scenario.upgrade_from.is_some() {
+        planned.iter_mut().for_each(|(at, ..)| *at += UPGRADE_TIME);
+        planned.retain(|(at, ..)| *at < duration);
+        planned.insert(0, (Duration::ZERO, Duration::ZERO, Fault::Task(Task::Upgrade)));
+    }
     let numbered = (1..).zip(planned);
     numbered
         .map(|(number, (at, lasts, fault))| Scheduled { number, at, lasts, fault, draw: random.next() })
@@ -139,5 +147,13 @@ mod tests {
         assert_eq!(all.len(), scenario.fixed.len());
         assert!(all.windows(2).all(|pair| pair[0].at <= pair[1].at));
         assert_eq!(schedule(&scenario, 1, Duration::from_secs(10)).len(), 2);
+    }
+
+    #[test]
+    fn an_upgrade_comes_first_and_alone() {
+        let fleet = crate::scenario::preset("fleet").unwrap().scenario();
+        let all = schedule(&Scenario { upgrade_from: Some("old".into()), ..fleet }, 1, MINUTE * 3);
+        let starts: Vec<_> = all.iter().map(|it| (it.at.as_secs(), it.fault.kind())).collect();
+        assert_eq!(starts, [(0, "upgrade"), (95, "add-chain")]);
     }
 }

@@ -21,7 +21,8 @@ pub enum Profile {
 }
 
 impl Profile {
-    fn directory(self) -> &'static str {
+    #[must_use]
+    pub fn directory(self) -> &'static str {
         match self {
             Self::Dev => "debug",
             Self::Release => "release",

@@ -3,7 +3,7 @@
 //! The first validators are relays: they sign with their key files, and every other node connects only to them. The
 //! caller starts the nodes of the other validators. It can start several nodes with one key.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -122,11 +122,23 @@ pub struct StakeChain {
     genesis: String,
     config: String,
     peers: Vec<String>,
+    /// Where the next node listens for peers.
+    p2p_host: Ipv4Addr,
 }
 
 impl StakeChain {
     /// Starts the relays. The first block comes when more than two thirds of the validators run.
     pub fn start(genesis: &Genesis, directory: &Path, settings: Settings) -> Result<Self, StakeChainError> {
+        Self::start_on(Ipv4Addr::LOCALHOST, genesis, directory, settings)
+    }
+
+    /// The same in a host of a [`crate::lab::Lab`], so that the other nodes can run on other hosts.
+    pub fn start_on(
+        host: Ipv4Addr,
+        genesis: &Genesis,
+        directory: &Path,
+        settings: Settings,
+    ) -> Result<Self, StakeChainError> {
         let mut document: Value = serde_json::from_str(&genesis.read("genesis.json")?)?;
         document["app_state"]["slashing"]["params"]["signed_blocks_window"] =
             settings.signed_blocks_window.to_string().into();
@@ -139,6 +151,7 @@ impl StakeChain {
             genesis: document.to_string(),
             config: set_value(&genesis.read("config.toml")?, "consensus", "timeout_commit", &timeout)?,
             peers: Vec::new(),
+            p2p_host: host,
         };
         for (index, key) in genesis.keys.iter().take(RELAYS).enumerate() {
             let mut relay = chain.node(&format!("relay-{index}"), Signing::KeyFile(key))?;
@@ -148,14 +161,14 @@ impl StakeChain {
             chain.peers.push(format!("{}@{}", node_id(key), relay.p2p));
             chain.relays.push(relay);
         }
-        Ok(chain)
+        Ok(Self { p2p_host: Ipv4Addr::LOCALHOST, ..chain })
     }
 
     /// Writes the home of a node without blocks. It does not run yet.
     pub fn node(&self, name: &str, signing: Signing<'_>) -> Result<Node, StakeChainError> {
         let home = self.directory.join(name);
         let address = || free_port().map(|port| SocketAddr::from(([127, 0, 0, 1], port)));
-        let p2p = address()?;
+        let p2p = SocketAddr::from((self.p2p_host, free_port()?));
         let rpc = address()?;
         let signer_address = format!("tcp://{}", address()?);
         let listen_for_signer = match signing {

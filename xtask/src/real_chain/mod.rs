@@ -104,7 +104,8 @@ fn story(
     progress.say("three guard nodes and their signers, four validators on five nodes");
     // 0.40 and later 0.4x versions.
     let noise = progress.version.starts_with("v0.4");
-    let older = options.upgrade_from.as_deref().map(upgrade::older).transpose()?;
+    let older =
+        options.upgrade_from.as_deref().map(|commit| upgrade::older(commit, Profile::Dev)).transpose()?;
     let mut world = World::start(older.as_deref().unwrap_or(interlock), node, directory, noise, options)?;
     let mut recoveries = Vec::new();
     let mut struck_faults = 0;

@@ -62,7 +62,15 @@ pub(super) fn record(
 /// All keys in the checker's types, by index.
 pub(super) fn keys(world: &World, scenario: &Scenario) -> Vec<Key> {
     let ethereum = world.ethereum.keys.iter().map(|key| ethereum_key(key, scenario));
-    world.keys.iter().map(|guarded| key(guarded, scenario)).chain(ethereum).collect()
+    let sdk = world.fleet.sdk.iter().map(|sdk| Key {
+        key: sdk.key_id.clone(),
+        public_key: Bytes(sdk.key.verifying_key().as_bytes().to_vec()),
+        scheme: Scheme::CometbftEd25519,
+        chain: interlock_testkit::stakechain::CHAIN_ID.to_owned(),
+        windows: false,
+        within_ns: None,
+    });
+    world.keys.iter().map(|guarded| key(guarded, scenario)).chain(ethereum).chain(sdk).collect()
 }
 
 fn ethereum_key(key: &EthereumKey, scenario: &Scenario) -> Key {

@@ -53,8 +53,7 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
         violations.extend(missed::judge(seen, budget, &mut outcome.faults));
     }
     violations.extend(witness::judge(&seen.world.key_names(), &seen.observed.unseen_keys, seen.trails));
-    violations
-        .extend(seen.observed.of_fleet.iter().map(|text| violation(Promise::Liveness, None, text.clone())));
+    violations.extend(seen.observed.of_fleet.iter().cloned());
     outcome.verdict = Verdict::of(&violations);
     outcome.violations = violations;
 }

@@ -2,19 +2,30 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::time::Duration;
+use std::sync::PoisonError;
 
 use super::judge::Seen;
+use super::sdk;
 use crate::outcome::{FaultRecord, Promise, Violation};
 use crate::world::World;
+use crate::world::fleet::{GENERIC_KEY, SDK_KEY};
 
 /// A fleet runs for longer than this after its last fault.
 const AFTERWARDS_MS: u64 = 8_000;
 
+/// The blocks that one key signed in time.
+struct Votes<'a> {
+    name: &'a str,
+    signed: BTreeSet<i64>,
+    /// The height of its chain at a time of the run.
+    height_at: Box<dyn Fn(u64) -> i64 + 'a>,
+    has_long_blocks: bool,
+}
+
 /// Returns the broken promises, and adds the counts to the remark of each fault.
 pub(super) fn judge(seen: &Seen<'_>, budget: usize, faults: &mut [FaultRecord]) -> Vec<Violation> {
-    let (world, load) = (seen.world, &seen.scenario.load);
-    let signed = signed_in_time(world);
+    let load = &seen.scenario.load;
+    let keys = votes(seen);
     let mut violations = Vec::new();
     for (fault, planned) in faults.iter_mut().zip(&seen.observed.planned) {
         let Some((from_ms, to_ms)) = fault.from_ms.zip(fault.to_ms) else { continue };
@@ -22,15 +33,13 @@ pub(super) fn judge(seen: &Seen<'_>, budget: usize, faults: &mut [FaultRecord]) 
         let to_ms = if load.fleet { to_ms + AFTERWARDS_MS } else { to_ms };
         let mut most = 0;
 
-        for (key, signed) in world.keys.iter().zip(&signed) {
-            let height_at = |ms| world.height_at(key, world.began + Duration::from_millis(ms));
-            let first = signed.first().copied().filter(|_| key.is_late).unwrap_or_default();
-            let missed = missed_blocks(height_at(from_ms).max(first)..height_at(to_ms), signed);
+        for key in &keys {
+            let missed = missed_blocks((key.height_at)(from_ms)..(key.height_at)(to_ms), &key.signed);
             most = most.max(missed.len());
 
             let budget = match load.fleet {
                 true if planned.fault.is_planned() => 0,
-                true if load.height_of(key.index) > load.height => budget.min(1),
+                true if key.has_long_blocks => budget.min(1),
                 _ => budget,
             };
             let is_allowed = if load.fleet { missed.len() <= budget } else { is_within(&missed, budget) };
@@ -39,13 +48,40 @@ pub(super) fn judge(seen: &Seen<'_>, budget: usize, faults: &mut [FaultRecord]) 
                     "fault {} ({}) cost its blocks {missed:?}; its budget is {budget}",
                     fault.number, fault.what
                 );
-                violations.push(Violation { promise: Promise::Liveness, key: Some(key.name.clone()), text });
+                violations.push(Violation {
+                    promise: Promise::Liveness,
+                    key: Some(key.name.to_owned()),
+                    text,
+                });
             }
         }
         let earlier = fault.remark.take().map(|remark| remark + "; ").unwrap_or_default();
         fault.remark = Some(format!("{earlier}most missed blocks of a key: {most}"));
     }
     violations
+}
+
+fn votes<'a>(seen: &Seen<'a>) -> Vec<Votes<'a>> {
+    let (world, load) = (seen.world, &seen.scenario.load);
+    let mut all = Vec::new();
+    for (key, signed) in world.keys.iter().zip(signed_in_time(world)) {
+        let first = signed.first().copied().filter(|_| key.is_late).unwrap_or_default();
+        let height_at = Box::new(move |ms| world.height_at_ms(key, ms).max(first));
+        let has_long_blocks = load.height_of(key.index) > load.height;
+        all.push(Votes { name: &key.name, signed, height_at, has_long_blocks });
+    }
+    if load.fleet {
+        let signed =
+            world.fleet.permits.lock().unwrap_or_else(PoisonError::into_inner).iter().copied().collect();
+        let height_at = Box::new(|ms| world.height_at_ms(&world.keys[0], ms));
+        all.push(Votes { name: GENERIC_KEY, signed, height_at, has_long_blocks: false });
+
+        let blocks = &seen.observed.sdk_blocks;
+        let signed = blocks.iter().filter(|block| block.has_our_vote).map(|block| block.height).collect();
+        let height_at = Box::new(|ms| sdk::height_at(blocks, ms));
+        all.push(Votes { name: SDK_KEY, signed, height_at, has_long_blocks: false });
+    }
+    all
 }
 
 /// For each key, the heights whose precommit came before the height ended.

@@ -5,12 +5,14 @@
 mod duties;
 mod faults;
 mod fleet;
+mod growth;
 mod history;
 mod judge;
 mod life;
 mod missed;
 mod result;
 mod run;
+mod sdk;
 mod taps;
 mod trail;
 mod witness;

@@ -116,9 +116,12 @@ fn with_lease(
     let leases = leases(world, key, trails, ended_ms);
     let load = &scenario.load;
     let usual_max = if load.fleet { load.height_of(key.index) * 3 / 2 } else { load.step * GAP_STEPS };
+    let mut gaps = gaps(&signed.signatures, usual_max, ended_ms);
+    // The time before a key is added is no outage.
+    gaps.retain(|gap| gap.from_ms > 0 || !key.is_late);
     KeyOutcome {
         public_key: key.public_text(),
-        gaps: gaps(&signed.signatures, usual_max, ended_ms),
+        gaps,
         failovers: (leases.len() as u64).saturating_sub(1),
         leases,
         ..signed

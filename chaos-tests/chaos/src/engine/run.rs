@@ -5,11 +5,11 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::faults::strike_all;
-use super::{fleet, history, judge, life, result, taps, trail, witness};
+use super::{fleet, growth, history, judge, life, result, sdk, taps, trail, witness};
 use crate::error::ChaosError;
 use crate::fault::{copy, not_possible};
 use crate::health::{self, Look};
-use crate::outcome::{FaultRecord, NotPossible, Outcome, Verdict};
+use crate::outcome::{FaultRecord, NotPossible, Outcome, Promise, Verdict, Violation};
 use crate::scenario::Scenario;
 use crate::schedule::{Scheduled, schedule};
 use crate::world::{Station, Supervisor, World};
@@ -48,7 +48,8 @@ pub(super) struct Observed {
     pub(super) supervisor: Supervisor,
     pub(super) unseen_keys: Vec<String>,
     /// The broken promises that only a fleet has.
-    pub(super) of_fleet: Vec<String>,
+    pub(super) of_fleet: Vec<Violation>,
+    pub(super) sdk_blocks: Vec<sdk::Block>,
 }
 
 /// Runs a scenario. `say` receives progress messages, one line at a time.
@@ -76,7 +77,7 @@ pub fn run(
     let mut world = World::start(&options.program, &home, scenario, options.seed)?;
     world.begin();
     say("every key signs; injecting faults");
-    let observed = observe(&world, scenario, options, program, say);
+    let observed = observe(&world, scenario, options, program, say)?;
     say("repeating all requests; reading signatures and audit trails");
     world.stop_asking();
     end_processes(&world)?;
@@ -124,17 +125,21 @@ fn observe(
     options: &RunOptions,
     program: String,
     say: &(dyn Fn(&str) + Sync),
-) -> Observed {
+) -> Result<Observed, ChaosError> {
     let planned = schedule(scenario, options.seed, options.duration);
     let supervisor = Supervisor::default();
     let not_possible = not_possible(world, &planned);
     let mut samples = Vec::new();
+    let mut sdk_blocks = Ok(Vec::new());
     let (faults, looks, healed, life, rtt) = std::thread::scope(|scope| {
         let stop = Stop(&supervisor);
         scope.spawn(|| supervisor.watch(world));
         scope.spawn(|| supervisor.follow_leader(world));
         if scenario.load.fleet {
-            scope.spawn(|| samples = fleet::sample(world, &supervisor));
+            scope.spawn(|| samples = growth::sample(world, &supervisor));
+        }
+        if let Some(chain) = &world.fleet.sdk {
+            scope.spawn(|| sdk_blocks = sdk::watch(world, chain, &supervisor));
         }
         let watching = scope.spawn(|| health::watch(world, &supervisor));
         let faults = strike_all(world, &planned, options.duration, say);
@@ -150,12 +155,23 @@ fn observe(
     });
     let messages = health::wait_for_ends(world, Instant::now() + health::promised(&scenario.load));
     let unseen_keys = witness::unseen_keys(world);
+    let sdk_blocks = sdk_blocks?;
     let mut of_fleet = Vec::new();
     if scenario.load.fleet {
-        of_fleet = [fleet::wrong_reports(world), fleet::growth(&samples, options.duration, say)].concat();
+        // The event trail begins at the end of an upgrade.
+        let since_ms = scenario.upgrade_from.as_ref().and_then(|_| faults.first()?.to_ms).unwrap_or_default();
+        let mut broken = fleet::wrong_reports(world, &sdk_blocks, since_ms);
+        broken.extend(growth::growth(&samples, options.duration, say));
+        of_fleet = fleet::judge_keys(world, &sdk_blocks, world.ms_of(healed));
+        of_fleet.extend(broken.into_iter().map(|text| Violation {
+            promise: Promise::Liveness,
+            key: None,
+            text,
+        }));
     }
-    Observed {
+    Ok(Observed {
         of_fleet,
+        sdk_blocks,
         planned,
         faults,
         looks,
@@ -167,7 +183,7 @@ fn observe(
         program,
         supervisor,
         unseen_keys,
-    }
+    })
 }
 
 /// Stops the supervisor at the end of its scope, which waits for it. This also works if code in the scope panics.

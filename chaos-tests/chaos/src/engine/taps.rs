@@ -9,6 +9,7 @@ use serde::Deserialize;
 use super::history::unix_ns;
 use crate::error::ChaosError;
 use crate::load::{Answer, Reply};
+use crate::world::fleet::GENERIC_CHAIN;
 use crate::world::{SIGNER_NAMES, World};
 
 /// One signature that left.
@@ -70,8 +71,8 @@ pub(super) fn read_all(world: &World) -> Result<Vec<Tapped>, ChaosError> {
             all.extend(read(signer, path)?);
         }
     }
-    // The checker cannot read Tezos messages.
-    all.retain(|tapped| tapped.key != tezos::CHAIN.0);
+    // The checker cannot read Tezos messages and permits.
+    all.retain(|tapped| ![tezos::CHAIN.0, GENERIC_CHAIN].contains(&&*tapped.key));
     all.sort_by_key(|tapped| tapped.time_unix_ns);
     Ok(all)
 }

@@ -1,23 +1,29 @@
 //! Planned work of an operator, with the commands of the manual.
 
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use interlock_testkit::process::run_to_end;
 
 use super::{InjectError, InjectedFault, find};
 use crate::error::ChaosError;
+use crate::health;
 use crate::scenario::{Target, Task};
-use crate::world::{Role, World};
+use crate::world::{Role, Station, World};
 
 /// How long a signer may take to end normally.
 const END_GRACE: Duration = Duration::from_secs(10);
+/// How long an operator waits after a restart for a status without problems.
+const WELL_TIMEOUT: Duration = Duration::from_secs(20);
+/// The guard cluster needs this time to notice a restart.
+const NOTICED_AFTER: Duration = Duration::from_secs(2);
 
 pub(super) fn strike(world: &World, task: Task, draw: u64) -> Result<InjectedFault, InjectError> {
     let what = match task {
         Task::AddChain => world.add_chain().map(|()| "a chain is added")?,
         Task::Maintenance => return maintain(world, draw),
         Task::RenewCertificates => renew(world).map(|()| "all certificates are renewed")?,
+        Task::Upgrade => upgrade(world).map(|()| "rolling upgrade")?,
         Task::Backup => {
             let file = world.files.home.join(format!("backup-{}", world.now_ms()));
             world.operate(&["backup", "save", "--out", &file.to_string_lossy()])?;
@@ -32,15 +38,52 @@ fn maintain(world: &World, draw: u64) -> Result<InjectedFault, InjectError> {
     let signer = struck.claim.roles.iter().find(|role| matches!(role, Role::Signer(_)));
     let signer =
         signer.and_then(|role| world.station(*role)).ok_or_else(|| InjectError::busy("no holder"))?;
+    restart_without_leases(world, signer)?;
+    Ok(InjectedFault::act(format!("maintenance: {}", signer.name), None))
+}
 
+fn upgrade(world: &World) -> Result<(), ChaosError> {
+    world.install_newest()?;
+    let mut nodes: Vec<usize> = (0..world.founders).collect();
+    let leader = world.leader()?;
+    nodes.sort_by_key(|node| Some(*node) == leader);
+    for node in nodes {
+        if world.leader()? == Some(node) {
+            world.insist("another leader", &["cluster", "transfer-leader"])?;
+        }
+        restart(world, &world.nodes[node])?;
+        await_health(world);
+    }
+
+    for signer in world.signers.iter().chain(&world.agents) {
+        restart_without_leases(world, signer)?;
+        await_health(world);
+    }
+    for signer in &world.ethereum.signers {
+        restart(world, signer)?;
+        await_health(world);
+    }
+    world.insist("newer rules", &["cluster", "raise-rules", "--newest"]).map(drop)
+}
+
+fn restart_without_leases(world: &World, signer: &Station) -> Result<(), ChaosError> {
     let moved = world.operate(&["failover", "--all-from", &signer.name, "--reason", "chaos"]);
     if moved.is_ok() {
-        signer.end(END_GRACE)?;
-        signer.start(&world.lab)?;
+        restart(world, signer)?;
     }
     world.insist("the end of maintenance", &["failover", "--allow", &signer.name, "--reason", "chaos"])?;
-    moved?;
-    Ok(InjectedFault::act(format!("maintenance: {}", signer.name), None))
+    moved.map(drop)
+}
+
+fn restart(world: &World, station: &Station) -> Result<(), ChaosError> {
+    station.end(END_GRACE)?;
+    station.start(&world.lab)
+}
+
+/// A problem that stays is named by the judge of health.
+fn await_health(world: &World) {
+    std::thread::sleep(NOTICED_AFTER);
+    health::wait_until_well(world, Instant::now() + WELL_TIMEOUT);
 }
 
 /// The processes read the files of the CA, and notice new ones automatically.

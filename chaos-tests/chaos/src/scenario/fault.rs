@@ -97,6 +97,8 @@ pub enum Task {
     Maintenance,
     RenewCertificates,
     Backup,
+    /// Only as the start of a run with `upgrade_from`.
+    Upgrade,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -252,6 +254,7 @@ impl Fault {
             Self::Task(Task::AddChain) => "add-chain",
             Self::Task(Task::Maintenance) => "maintenance",
             Self::Task(Task::RenewCertificates) => "renew-certificates",
+            Self::Task(Task::Upgrade) => "upgrade",
             Self::Task(Task::Backup) => "backup",
             Self::Kill(_) => "kill",
             Self::Pause(_) => "pause",

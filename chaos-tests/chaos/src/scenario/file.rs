@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::ops::RangeInclusive;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use serde::Deserialize;
@@ -16,6 +17,8 @@ struct File {
     name: String,
     #[serde(default)]
     about: String,
+    upgrade_from: Option<PathBuf>,
+    sdk_chain: Option<PathBuf>,
     #[serde(default)]
     cluster: Cluster,
     #[serde(default)]
@@ -171,6 +174,10 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
         let (one, other) = ("floors.duties".to_owned(), "load.ethereum_keys = 0".to_owned());
         return Err(ScenarioError::Together { one, other, why: "only Ethereum keys have duties" });
     }
+    if !load.fleet && (file.upgrade_from.is_some() || file.sdk_chain.is_some()) {
+        let (one, other) = ("upgrade_from or sdk_chain".to_owned(), "load.fleet = false".to_owned());
+        return Err(ScenarioError::Together { one, other, why: "only a fleet has their checks" });
+    }
     Ok(Scenario {
         name,
         about: file.about,
@@ -186,6 +193,8 @@ pub(super) fn read(text: &str) -> Result<Scenario, ScenarioError> {
             .transpose()?,
         floors: Floors { signatures, failovers, refusals, faults, duties },
         program: None,
+        upgrade_from: file.upgrade_from,
+        sdk_chain: file.sdk_chain,
     })
 }
 

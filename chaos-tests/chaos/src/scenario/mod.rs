@@ -9,7 +9,7 @@ mod presets;
 mod program;
 mod span;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 pub use error::ScenarioError;
@@ -37,6 +37,10 @@ pub struct Scenario {
     pub floors: Floors,
     /// See [`Scenario::with_program`].
     pub program: Option<OwnProgram>,
+    /// The program with which all processes start. The first task upgrades them.
+    pub upgrade_from: Option<PathBuf>,
+    /// A build of `xtask/stakechain`. One more key signs on that chain.
+    pub sdk_chain: Option<PathBuf>,
 }
 
 /// The guard nodes and the links between their regions.

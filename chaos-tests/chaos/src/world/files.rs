@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use interlock_testkit::files::{ClusterFiles, FilesError, Member, key_sections};
 
 use super::keys::GuardedKey;
+use crate::error::ChaosError;
 use crate::load::witness::witness_section;
 use crate::scenario::Scenario;
 
@@ -33,12 +35,19 @@ fn timing_of_setup(rtt: Duration) -> (u64, u64, u64) {
 /// Where a signer serves a user's program, on the loopback of its host.
 pub(super) const LOCAL_API: &str = "127.0.0.1:7406";
 
-fn generic_sections(key: &GuardedKey) -> String {
-    let GuardedKey { name, chain_id, .. } = key;
+pub(super) fn generic_sections(name: &str, chain_id: &str, public_key: &str) -> String {
     format!(
-        "\n[generic]\nlisten = {LOCAL_API:?}\n\n[[key]]\nname = {name:?}\nprotocol = \"generic\"\nchain_id = {chain_id:?}\npublic_key = {:?}\n",
-        key.public_text()
+        "\n[generic]\nlisten = {LOCAL_API:?}\n\n[[key]]\nname = {name:?}\nprotocol = \"generic\"\nchain_id = {chain_id:?}\npublic_key = {public_key:?}\n"
     )
+}
+
+/// Replaces the link to the program in one step, as a package does. Returns the link.
+fn install(program: &Path, home: &Path) -> Result<PathBuf, ChaosError> {
+    let program = program.canonicalize().map_err(ChaosError::file(program))?;
+    let (draft, link) = (home.join("interlock.new"), home.join("interlock"));
+    std::os::unix::fs::symlink(program, &draft).map_err(ChaosError::file(&draft))?;
+    std::fs::rename(draft, &link).map_err(ChaosError::file(&link))?;
+    Ok(link)
 }
 
 /// The directory of one world.
@@ -52,6 +61,9 @@ pub(crate) struct Files {
     settings: String,
     /// Their sections `[[webhook]]`, by node ID.
     pub(super) webhooks: BTreeMap<u64, String>,
+    /// The program under test. Before an upgrade, `program` is a link to another one.
+    newest: PathBuf,
+    is_older: AtomicBool,
 }
 
 impl Deref for Files {
@@ -70,8 +82,11 @@ impl Files {
         members: Vec<Member>,
         founders: usize,
         scenario: &Scenario,
-    ) -> Result<Self, FilesError> {
-        let cluster = ClusterFiles::create(program, home)?;
+    ) -> Result<Self, ChaosError> {
+        let cluster = match &scenario.upgrade_from {
+            Some(older) => ClusterFiles::create(&install(older, home)?, home)?,
+            None => ClusterFiles::create(program, home)?,
+        };
         cluster.write_operator("chaos", &members)?;
         let (failover, (heartbeat, least, most)) = match scenario.load.every_kind {
             _ if scenario.load.fleet => ("", timing_of_setup(scenario.cluster.rtt)),
@@ -91,7 +106,15 @@ impl Files {
             adds_chain: scenario.adds_chain(),
             settings,
             webhooks: BTreeMap::new(),
+            newest: program.to_owned(),
+            is_older: scenario.upgrade_from.is_some().into(),
         })
+    }
+
+    /// From now on, commands and new processes use the program under test.
+    pub(super) fn install_newest(&self) -> Result<(), ChaosError> {
+        self.is_older.store(false, Ordering::Release);
+        install(&self.newest, &self.home).map(drop)
     }
 
     pub(crate) fn members(&self) -> &[Member] {
@@ -126,7 +149,9 @@ impl Files {
         data: &Path,
         founders: &[Member],
     ) -> Result<PathBuf, FilesError> {
-        let webhooks = self.webhooks.get(&member.id).map_or("", String::as_str);
+        // An older release refuses these sections.
+        let webhooks = self.webhooks.get(&member.id).filter(|_| !self.is_older.load(Ordering::Acquire));
+        let webhooks = webhooks.map_or("", String::as_str);
         self.write_node(&member, data, founders, &format!("{}{webhooks}", self.settings))
     }
 
@@ -148,7 +173,7 @@ impl Files {
         }
         for key in keys {
             if key.is_generic {
-                sections += &generic_sections(key);
+                sections += &generic_sections(&key.name, &key.chain_id, &key.public_text());
                 continue;
             }
             let store = if key.is_split {

@@ -7,6 +7,7 @@ mod claims;
 mod clones;
 mod ethereum;
 mod files;
+pub(crate) mod fleet;
 mod keys;
 mod more_kinds;
 mod net;
@@ -54,6 +55,7 @@ pub(crate) struct World {
     /// By the index of the signer on the same host.
     pub(crate) agents: Vec<Station>,
     pub(crate) programs: programs::Programs,
+    pub(crate) fleet: fleet::Fleet,
     /// The IDs of the keys whose messages the checker cannot read.
     pub(crate) unchecked_keys: Vec<String>,
     pub(crate) answers: Arc<Answers>,
@@ -218,6 +220,10 @@ impl World {
         chain.step(chain.at(at)).height
     }
 
+    pub(crate) fn height_at_ms(&self, key: &GuardedKey, ms: u64) -> i64 {
+        self.height_at(key, self.began + Duration::from_millis(ms))
+    }
+
     /// The normal settings of the link between two hosts.
     pub(crate) fn usual_line(&self, from: &str, to: &str) -> LineSettings {
         let is_far = self.net.region(from) != self.net.region(to);
@@ -264,7 +270,7 @@ impl World {
     }
 
     pub(crate) fn stations(&self) -> impl Iterator<Item = &Station> {
-        self.nodes.iter().chain(self.all_signers())
+        self.nodes.iter().chain(self.all_signers()).chain(&self.fleet.sdk_nodes)
     }
 }
 

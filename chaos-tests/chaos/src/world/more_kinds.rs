@@ -36,9 +36,11 @@ pub(super) fn start(world: &mut World) -> Result<(), ChaosError> {
     run_to_end(split.args(SIGNER_NAMES[..SHARES].iter().flat_map(|name| ["--signer", name])))?;
     let [_, _, public_key, _] = TZ1;
     let tezos = ["--protocol", "tezos", "--chain-id", CHAIN.0, "--public-key", public_key];
-    add_key(world, TEZOS_KEY, &SIGNER_NAMES[..AGENTS.len()], &tezos)?;
+    let tezos = add_key(world, TEZOS_KEY, &SIGNER_NAMES[..AGENTS.len()], &tezos)?;
     let generic = ["--protocol", "generic", "--chain-id", "chaos", "--public-key", "0303"];
-    add_key(world, IDENTITY_KEY, &AGENTS, &[&generic[..], &["--lease-ttl", LEASE_TTL_MS]].concat())?;
+    let identity =
+        add_key(world, IDENTITY_KEY, &AGENTS, &[&generic[..], &["--lease-ttl", LEASE_TTL_MS]].concat())?;
+    world.unchecked_keys.extend([tezos, identity]);
     for (signer, name) in AGENTS.into_iter().enumerate() {
         let host = world.lab.host(SIGNER_NAMES[signer])?;
         let alive_file = world.files.home.join(format!("{name}-validator-runs"));
@@ -52,13 +54,18 @@ pub(super) fn start(world: &mut World) -> Result<(), ChaosError> {
     Ok(())
 }
 
-fn add_key(world: &mut World, name: &str, signers: &[&str], options: &[&str]) -> Result<(), ChaosError> {
+/// Returns the key ID.
+pub(super) fn add_key(
+    world: &World,
+    name: &str,
+    signers: &[&str],
+    options: &[&str],
+) -> Result<String, ChaosError> {
     let mut arguments = [&["key", "add", "--yes", "--never-signed", "--name", name], options].concat();
     arguments.extend(signers.iter().flat_map(|signer| ["--signer", signer]));
     world.insist("a leader that takes keys", &arguments)?;
     let shown = world.operate_json(&["key", "show", name])?;
-    world.unchecked_keys.push(json::text(&shown, "/key_id")?.to_owned());
-    Ok(())
+    Ok(json::text(&shown, "/key_id")?.to_owned())
 }
 
 /// An agent that is not started yet. Its `check` hook fails while the validators of its host are killed.
@@ -82,9 +89,9 @@ fn agent(world: &mut World, index: usize, alive_file: &std::path::Path) -> Resul
 }
 
 impl World {
-    /// What these keys add to the configuration of a signer.
+    /// What these keys and those of a fleet add to the configuration of a signer.
     pub(super) fn more_sections(&self, signer: usize) -> Result<String, ChaosError> {
-        let mut text = String::new();
+        let mut text = self.fleet.sections.get(signer).cloned().unwrap_or_default();
         if !self.keys[0].is_split || signer >= SHARES {
             return Ok(text);
         }

@@ -107,6 +107,17 @@ impl World {
         await_signatures(self, true)
     }
 
+    /// Installs the program under test and its configuration. Each process gets them at its next start.
+    pub(crate) fn install_newest(&self) -> Result<(), ChaosError> {
+        self.files.install_newest()?;
+        let members = self.files.members();
+        for (index, node) in self.nodes.iter().enumerate() {
+            let founders = if index < self.founders { &members[..self.founders] } else { &[] };
+            self.files.node_config(members[index], &node.disk_root.join("data"), founders)?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn members(&self) -> Result<Vec<MemberSeen>, ChaosError> {
         let view = self.operate_json(&["cluster", "members"])?;
         let members = json::array(&view, "/members")?.iter();

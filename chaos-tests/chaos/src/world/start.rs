@@ -15,7 +15,9 @@ use super::keys::GuardedKey;
 use super::net::Net;
 use super::plan::{SIGNER_NAMES, hosts, node_host, region_pairs};
 use super::station::Station;
-use super::{Ethereum, PlacedValidator, World, WorldPlan, claims, ethereum, more_kinds, programs, unix_ms};
+use super::{
+    Ethereum, PlacedValidator, World, WorldPlan, claims, ethereum, fleet, more_kinds, programs, unix_ms,
+};
 use crate::disk::Disk;
 use crate::error::ChaosError;
 use crate::health::Receiver;
@@ -55,6 +57,7 @@ pub(super) fn start(
         ethereum: Ethereum::new(scenario, seed),
         agents: Vec::new(),
         programs: programs::Programs::new(scenario),
+        fleet: fleet::Fleet::default(),
         unchecked_keys: Vec::new(),
         answers: Arc::new(Answers::default()),
         files,
@@ -94,6 +97,9 @@ fn start_signers(world: &mut World, scenario: &Scenario) -> Result<(), ChaosErro
     if scenario.load.every_kind {
         more_kinds::start(world)?;
     }
+    if scenario.load.fleet {
+        fleet::add_keys(world, scenario.sdk_chain.as_deref())?;
+    }
     for index in 0..scenario.load.signers {
         let mut signer = signer(world, index)?;
         if let Some(own) = &scenario.program {
@@ -103,6 +109,7 @@ fn start_signers(world: &mut World, scenario: &Scenario) -> Result<(), ChaosErro
         world.signers.push(signer);
     }
     ethereum::start(world, scenario)?;
+    fleet::start_sdk_nodes(world)?;
     match scenario.program {
         Some(_) => programs::await_signature(world, scenario),
         None => await_signatures(world, false),
