@@ -1,4 +1,4 @@
-//! `cargo xtask fleet`: the preset `fleet` of `interlock chaos`, with an upgrade from the newest release and a real chain.
+//! `cargo xtask fleet`: the chaos preset `fleet`, with an upgrade from the newest release and a real chain.
 
 use std::process::Command;
 
@@ -26,6 +26,8 @@ pub(crate) fn run(options: &Options) -> Outcome<()> {
     let directory = workspace_root().join(format!("target/fleet/{}", std::process::id()));
     let scenario = directory.join("fleet.toml");
     let preset = std::fs::read_to_string(workspace_root().join("chaos-tests/chaos/presets/fleet.toml"))?;
+    // With the name of the preset, the report would give a wrong command to repeat the run.
+    let preset = preset.replace("name = \"fleet\"", "name = \"real-fleet\"");
     std::fs::create_dir_all(&directory)?;
     std::fs::write(&scenario, format!("upgrade_from = {older:?}\nsdk_chain = {chain:?}\n{preset}"))?;
 

@@ -31,6 +31,7 @@ impl Life for PermitAsker {
 
     async fn live(&self) {
         let call = format!("POST /v1/keys/{}/permit", self.key);
+        let host = format!("Host: {}\r\n", self.api);
         let mut last = self.chain.step(self.chain.now()).height;
         loop {
             tokio::time::sleep_until(self.chain.end_of(self.chain.now()).into()).await;
@@ -43,7 +44,7 @@ impl Life for PermitAsker {
             let body = json!({"program": self.name, "position": [height], "bytes": hex::encode(self.name)})
                 .to_string();
             let answer =
-                tokio::time::timeout(ANSWER_TIMEOUT, http::try_send(self.api, &call, "", &body)).await;
+                tokio::time::timeout(ANSWER_TIMEOUT, http::try_send(self.api, &call, &host, &body)).await;
             if matches!(answer, Ok(Ok(page)) if page.is_ok()) {
                 self.permits.lock().unwrap_or_else(PoisonError::into_inner).push(height);
             }

@@ -37,7 +37,8 @@ pub(super) const LOCAL_API: &str = "127.0.0.1:7406";
 
 pub(super) fn generic_sections(name: &str, chain_id: &str, public_key: &str) -> String {
     format!(
-        "\n[generic]\nlisten = {LOCAL_API:?}\n\n[[key]]\nname = {name:?}\nprotocol = \"generic\"\nchain_id = {chain_id:?}\npublic_key = {public_key:?}\n"
+        "\n[generic]\nlisten = {LOCAL_API:?}\n\n[[key]]\nname = {name:?}\nprotocol = \"generic\"\n\
+         chain_id = {chain_id:?}\npublic_key = {public_key:?}\n"
     )
 }
 

@@ -1,4 +1,4 @@
-//! The keys that only a fleet has: a generic key, and a key on a real Cosmos SDK chain. The first two signers have both.
+//! The keys that only a fleet has: a generic key, and one on a real Cosmos SDK chain. The first two signers have both.
 
 use std::path::Path;
 use std::time::Duration;
