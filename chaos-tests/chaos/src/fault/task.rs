@@ -55,11 +55,12 @@ fn upgrade(world: &World) -> Result<(), ChaosError> {
         await_health(world);
     }
 
-    for signer in world.signers.iter().chain(&world.agents) {
+    for signer in &world.signers {
         restart_without_leases(world, signer)?;
         await_health(world);
     }
-    for signer in &world.ethereum.signers {
+    // An agent returns its lease when it stops, and Ethereum keys have none.
+    for signer in world.agents.iter().chain(&world.ethereum.signers) {
         restart(world, signer)?;
         await_health(world);
     }
