@@ -220,7 +220,7 @@ impl KeyHistory {
             self.installation = Some(Box::new(Installation::new(now)));
         }
         if let Some(installation) = &mut self.installation {
-            installation.explain(facts.record, problems.iter_mut().chain(&mut of_signers), now);
+            installation.explain(facts, problems.iter_mut().chain(&mut of_signers), now);
         }
         KeyHealth { problems, advice, of_signers, activity }
     }

@@ -1,5 +1,6 @@
 //! While an operator installs a new key, its signers and nodes are missing. That is shown, but it pages no one.
 
+use crate::key::KeyFacts;
 use crate::problem::{Kind, Problem, Subject};
 use interlock_core::{KeyRecord, Protocol};
 use std::time::{Duration, Instant};
@@ -18,17 +19,19 @@ pub(crate) struct Installation {
     began: Instant,
     /// What has been missing since before the first signature.
     missing: Vec<(Kind, Subject)>,
+    /// The height of the key when its first signature was noticed.
+    first_height: Option<u64>,
 }
 
 impl Installation {
     pub(crate) fn new(began: Instant) -> Self {
-        Self { began, missing: Vec::new() }
+        Self { began, missing: Vec::new(), first_height: None }
     }
 
     /// Marks the problems that the installation explains. It explains no part that worked and then failed.
     pub(crate) fn explain<'a>(
         &mut self,
-        record: &KeyRecord,
+        facts: &KeyFacts<'_>,
         problems: impl Iterator<Item = &'a mut Problem>,
         now: Instant,
     ) {
@@ -37,9 +40,19 @@ impl Installation {
             return;
         }
 
+        let is_new = is_new_key(facts.record);
+        if !is_new {
+            self.first_height.get_or_insert(facts.record.reach_height());
+        }
+        // The witness is some blocks behind the signer.
+        let newest_block = facts.chain.and_then(|chain| chain.blocks.last());
+        let has_only_earlier_blocks =
+            newest_block.is_some_and(|block| Some(block.height) <= self.first_height);
+
         for problem in problems.filter(|problem| is_missing_part(problem.kind)) {
             let id = (problem.kind, problem.subject.clone());
-            if is_new_key(record) || before.contains(&id) {
+            let is_from_earlier = problem.kind == Kind::MissingBlocks && has_only_earlier_blocks;
+            if is_new || is_from_earlier || before.contains(&id) {
                 problem.is_expected = true;
                 self.missing.push(id);
             }

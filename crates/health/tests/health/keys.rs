@@ -345,3 +345,27 @@ fn an_installation_explains_only_what_was_missing_before_the_first_signature() {
     world.now += interlock_health::INSTALLATION_TIME / 2;
     assert!(world.look().problems[0].is_due());
 }
+
+/// The witness is some blocks behind the signer, so its first report can come after the first signature.
+#[test]
+fn blocks_from_before_the_first_signature_page_no_one() {
+    use interlock_core::witness::{Block, Outcome, Standing};
+    for (newest, is_expected) in [(99, true), (100, true), (101, false)] {
+        let mut world = World::new(KeyType::Cometbft);
+        world.record.unused = Some(interlock_core::key::Unused::Yes);
+        world.look();
+        world.record.unused = None;
+        world.record.watermark = Watermark::Cometbft(interlock_core::cometbft::CometbftRecord::new(100));
+        world.look();
+
+        let blocks =
+            (90..=newest).map(|height| Block { height, unix_seconds: 0, outcome: Outcome::Missed }).collect();
+        world.chain = Some(interlock_health::ChainFacts {
+            blocks,
+            standing: Some(Standing::InSet),
+            ..Default::default()
+        });
+        let problem = &world.look().problems[0];
+        assert_eq!((problem.kind, problem.is_expected), (Kind::MissingBlocks, is_expected), "{newest}");
+    }
+}
