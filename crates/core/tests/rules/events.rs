@@ -61,7 +61,8 @@ fn a_flood_of_refusals_is_counted_exactly_and_pushes_out_no_act() {
 #[test]
 fn a_restore_stands_before_all_that_the_new_cluster_did() {
     let (cluster, reason) = (ClusterId([2; 16]), Reason::lossy("flood"));
-    let state = State::genesis(CLUSTER).restored_with(cluster, &reason, Findings::default());
+    let state =
+        State::genesis(CLUSTER).restored_with(cluster, &reason, Findings { rules: 8, ..Findings::default() });
     let mut node = Node { state, ..Node::new() };
     let command = Command { cluster, key: KeyId([1; 32]), action: Action::CheckHistory };
     node.apply(HOUR_MS, vec![Note::Act(Act::Backup, reason)], &[command]);
