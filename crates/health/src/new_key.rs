@@ -51,10 +51,12 @@ impl Installation {
 
         for problem in problems.filter(|problem| is_missing_part(problem.kind)) {
             let id = (problem.kind, problem.subject.clone());
-            let is_from_earlier = problem.kind == Kind::MissingBlocks && has_only_earlier_blocks;
-            if is_new || is_from_earlier || before.contains(&id) {
+            if is_new || before.contains(&id) {
                 problem.is_expected = true;
                 self.missing.push(id);
+            } else if problem.kind == Kind::MissingBlocks && has_only_earlier_blocks {
+                // Not remembered: if a later block lacks the vote too, that is news.
+                problem.is_expected = true;
             }
         }
     }

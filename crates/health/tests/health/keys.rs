@@ -350,14 +350,14 @@ fn an_installation_explains_only_what_was_missing_before_the_first_signature() {
 #[test]
 fn blocks_from_before_the_first_signature_page_no_one() {
     use interlock_core::witness::{Block, Outcome, Standing};
-    for (newest, is_expected) in [(99, true), (100, true), (101, false)] {
-        let mut world = World::new(KeyType::Cometbft);
-        world.record.unused = Some(interlock_core::key::Unused::Yes);
-        world.look();
-        world.record.unused = None;
-        world.record.watermark = Watermark::Cometbft(interlock_core::cometbft::CometbftRecord::new(100));
-        world.look();
+    let mut world = World::new(KeyType::Cometbft);
+    world.record.unused = Some(interlock_core::key::Unused::Yes);
+    world.look();
+    world.record.unused = None;
+    world.record.watermark = Watermark::Cometbft(interlock_core::cometbft::CometbftRecord::new(100));
+    world.look();
 
+    for (newest, is_expected) in [(99, true), (100, true), (101, false)] {
         let blocks =
             (90..=newest).map(|height| Block { height, unix_seconds: 0, outcome: Outcome::Missed }).collect();
         world.chain = Some(interlock_health::ChainFacts {
