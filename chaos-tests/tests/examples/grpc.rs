@@ -15,6 +15,7 @@ use crate::workspace;
 struct World {
     cluster: Cluster,
     python: PathBuf,
+    program: PathBuf,
     directory: tempfile::TempDir,
 }
 
@@ -27,13 +28,14 @@ impl World {
     fn start() -> Option<Self> {
         let python = crate::python(&["grpc/requirements.txt"])?;
         let directory = tempfile::tempdir().unwrap();
-        Some(Self { cluster: Cluster::start(directory.path(), "example", "01"), python, directory })
+        let program = workspace().join("examples/grpc/signer.py");
+        Some(Self { cluster: Cluster::start(directory.path(), "example", "01"), python, program, directory })
     }
 
     fn command(&self, name: &str) -> Command {
         self.cluster.files.certificate("signer", name).unwrap();
         let mut command = Command::new(&self.python);
-        command.arg(workspace().join("examples/grpc/signer.py")).current_dir(self.directory.path());
+        command.arg(&self.program).current_dir(self.directory.path());
         for member in &self.cluster.members {
             command.arg("--guard").arg(format!("{}={}", member.id, member.clients));
         }
@@ -86,6 +88,12 @@ impl Example {
     fn must_sign(&mut self, position: u64) -> String {
         until("a signature", || self.sign(position))
     }
+
+    fn end(mut self) {
+        drop(self.process.stdin.take());
+        assert_eq!(self.line(), "released");
+        assert!(self.process.wait().unwrap().success());
+    }
 }
 
 impl Drop for Example {
@@ -110,9 +118,34 @@ fn it_signs_what_is_approved_and_nothing_else() {
     alpha.must_sign(2);
     let refused = alpha.ask(1, "a message");
     assert!(refused.starts_with("refused 1 R10 NoRegression"), "{refused}");
-    drop(alpha.process.stdin.take());
-    assert_eq!(alpha.line(), "released");
-    assert!(alpha.process.wait().unwrap().success());
+    alpha.end();
+    assert_eq!(world.cluster.holder(), None);
+}
+
+#[test]
+#[ignore = "installs Python packages"]
+fn it_does_not_get_its_lease_back_while_its_sessions_end() {
+    let Some(mut world) = World::start() else { return };
+    let slow = format!(
+        r#"
+import runpy, time
+example = runpy.run_path({:?})
+heartbeats = example["Signer"].heartbeats
+def slow_end(self):
+    yield from heartbeats(self)
+    time.sleep(0.5)
+example["Signer"].heartbeats = slow_end
+example["main"]()
+time.sleep(0.5)
+"#,
+        world.program
+    );
+    world.program = world.directory.path().join("slow.py");
+    std::fs::write(&world.program, slow).unwrap();
+
+    let mut alpha = world.enrolled("alpha");
+    alpha.must_sign(1);
+    alpha.end();
     assert_eq!(world.cluster.holder(), None);
 }
 
