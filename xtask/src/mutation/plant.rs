@@ -15,8 +15,8 @@
 //!
 //! With `neutral:` instead of `bug:`, no test may fail. `file:` and a replacement may occur several times, and can only
 //! change bodies of functions. `test:` has the arguments of `cargo test`: a package, `--lib` or `--test NAME`, and a
-//! part of the test names. `seconds:` is the time limit. Bugs in `core` have neither, because all tests of the approval
-//! rules are tried for them.
+//! part of the test names. `seconds:` is the time limit. Bugs in `core` need neither: then all tests of the approval
+//! rules are tried, which is slow if no scenario notices the bug.
 
 use crate::Outcome;
 use std::path::Path;
