@@ -5,6 +5,7 @@
 
 mod arrows;
 mod comments;
+mod figures;
 mod folders;
 mod functions;
 mod gate;
@@ -82,6 +83,7 @@ fn problems(root: &Path) -> Outcome<Vec<Problem>> {
     }
     problems.extend(arrows::check_core_is_no_std(&files));
     problems.extend(gate::check(&files));
+    problems.extend(figures::check(&files));
     problems.extend(folders::check(&files));
     problems.extend(rules::check(&files));
     problems.extend(logs::check(&files));
