@@ -231,6 +231,14 @@ async fn a_node_that_does_not_lead_reads_and_changes_no_key() {
     }
 }
 
+/// With the event trail, the event of a backup needs the leadership too, and would hide a missing check.
+#[tokio::test]
+async fn a_follower_saves_no_backup_under_a_rule_version_without_events() {
+    let follower = LoneNode::with_rules(7).await.follower().await;
+    let refusal = operator(&follower).save_backup(ops(v1::SaveBackupRequest {})).await.err();
+    assert!(refusal.as_ref().and_then(not_committed_of).is_some(), "{refusal:?}");
+}
+
 /// Admission control rejects a viewer first. So a call from outside cannot test the check in the handlers.
 #[tokio::test]
 async fn the_handlers_for_many_keys_refuse_a_viewer() {

@@ -133,6 +133,8 @@ async fn a_leader_without_a_quorum_lets_a_connected_majority_elect() {
         redirect(&mut cluster, from, to, link.address());
         link
     });
+    // Otherwise it would find itself slow, and pass the leadership on.
+    cluster.configs[0].failover.slow = false;
     // The fifth node never runs.
     for index in 0..4 {
         cluster.start(index).await;
