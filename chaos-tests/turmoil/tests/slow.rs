@@ -31,6 +31,12 @@ fn a_slow_site_loses_the_leadership_and_its_leases() {
     );
 }
 
+/// No standby sees the requests of a generic key, and the holder's own report waits in a full link.
+#[test]
+fn a_congested_holder_loses_its_generic_key_in_time() {
+    passed("bandwidth holder 5000 creeping");
+}
+
 #[test]
 fn without_a_better_place_slow_approvals_still_count() {
     let outcome = passed("disk last-follower 450 sudden");

@@ -68,6 +68,8 @@ pub(crate) struct Session {
     /// By how much the last renewal has moved that time. The token lasts at least this long.
     pub(crate) token_lifetime_seconds: Option<i64>,
     pub(crate) report: Arc<SignerReport>,
+    /// It has answered no trial in time since one of a late key. So its reports may be stuck on their way too.
+    pub(crate) is_congested: bool,
     pub(crate) keys: HashMap<KeyId, KeyHealth>,
     /// Whether it was unreachable at the last look.
     silent: bool,
@@ -253,6 +255,7 @@ impl Sessions {
             token_expires_at: None,
             token_lifetime_seconds: None,
             report: Arc::default(),
+            is_congested: false,
             keys: HashMap::new(),
             silent: false,
             streams: Vec::new(),
@@ -317,6 +320,13 @@ impl Sessions {
             let is_news = |key: &KeyId| !before.keys.get(key).is_some_and(|it| it.is_late);
             session.late_keys().filter(is_news).for_each(|key| self.trials.suspect(key));
         }
+    }
+
+    /// Returns whether this is a change.
+    pub(crate) fn set_congested(&self, holder: &Holder, is_congested: bool) -> bool {
+        let mut inner = self.inner();
+        let Some(session) = inner.table.get_mut(holder) else { return false };
+        std::mem::replace(&mut session.is_congested, is_congested) != is_congested
     }
 
     /// Returns the signers whose certificates expire first, with the earliest time of all their connected processes.

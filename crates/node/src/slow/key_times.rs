@@ -13,15 +13,19 @@ pub(super) struct SignerTime {
     /// From the leader. Without an answer, this is the whole wait, and `measured` is empty.
     pub(super) round_trip: Duration,
     pub(super) measured: TrialResult,
-    /// What its last report says.
-    pub(super) reports_late: bool,
+    /// Its last report says so, or it is too congested to send one.
+    pub(super) seems_late: bool,
     pub(super) is_ready: bool,
     pub(super) node: NodeLead,
 }
 
 impl SignerTime {
-    fn is_late(&self) -> bool {
-        self.measured.late_wait_ms.is_some() || (self.reports_late && self.round_trip >= ANSWER_MAX)
+    pub(super) fn has_answered(&self) -> bool {
+        self.round_trip < ANSWER_MAX
+    }
+
+    pub(super) fn is_late(&self) -> bool {
+        self.measured.late_wait_ms.is_some() || (self.seems_late && !self.has_answered())
     }
 }
 
@@ -44,7 +48,7 @@ pub(super) struct KeyTimes {
 }
 
 impl KeyTimes {
-    fn all(&self) -> impl Iterator<Item = &SignerTime> {
+    pub(super) fn all(&self) -> impl Iterator<Item = &SignerTime> {
         [&self.holder].into_iter().chain(&self.others)
     }
 

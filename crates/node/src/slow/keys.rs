@@ -15,6 +15,7 @@ use crate::proposer::Proposer;
 use crate::sessions::{KEYS_AT_ONCE, KeyHealth, Session};
 use futures::future::join_all;
 use interlock_core::{Action, Command, Grounds, Holder, KeyId, KeyRecord, KeyState, Reason, Verdict};
+use interlock_health::REPORT_KEYS_MAX;
 use interlock_proto::v1::{DrainOutcome, TrialResult};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -131,6 +132,9 @@ impl KeyTrials {
             findings.cluster_may_be_slow.notify_one();
         }
         let times = self.measure(key, record).await;
+        if let Some(times) = &times {
+            self.record_congestion(times);
+        }
 
         let not_included = |from_height| memory.witnesses.lock().get(&key)?.not_included(from_height);
         let slow_parts = times.as_ref().map(KeyTimes::slow_parts).unwrap_or_default();
@@ -139,6 +143,30 @@ impl KeyTrials {
             moves.choose(&times, times.holder.measured.on_time_since.and_then(not_included), Instant::now())
         });
         Tried { chosen, is_troubled: has_late_reports() || not_included(0).is_some(), has_finding }
+    }
+
+    /// Starts trials for all leases of a process that has become congested. Only the holder of a generic key knows that
+    /// it is late, and its report would take the slow way.
+    fn record_congestion(&self, times: &KeyTimes) {
+        let sessions = &self.health.sessions;
+        let is_late = times.all().any(SignerTime::is_late);
+        for signer in times.all() {
+            if signer.has_answered() {
+                sessions.set_congested(&signer.process, false);
+            } else if is_late && sessions.set_congested(&signer.process, true) {
+                self.leases_of(&signer.process).into_iter().for_each(|key| sessions.trials.suspect(key));
+            }
+        }
+    }
+
+    /// Reads at most as many keys as a process takes trials at once.
+    fn leases_of(&self, process: &Holder) -> Vec<KeyId> {
+        let mut keys: Vec<KeyId> = self.health.sessions.read(|table| {
+            let keys = table.get(process).into_iter().flat_map(|session| session.keys.keys());
+            keys.take(REPORT_KEYS_MAX).copied().collect()
+        });
+        keys.retain(|key| self.leased(*key).is_some_and(|record| record.holder.as_ref() == Some(process)));
+        keys
     }
 
     /// `None`: the holder cannot take a trial. If it is dead or not healthy, the failure detector replaces it.
@@ -251,7 +279,7 @@ fn signers_of(view: &View<'_>, key: KeyId, record: &KeyRecord, holder: &Holder) 
         process: process.clone(),
         round_trip: ANSWER_MAX,
         measured: TrialResult::default(),
-        reports_late: reports_late(session, key),
+        seems_late: reports_late(session, key) || session.is_congested,
         is_ready: view
             .ready_process(key, record, &process.signer, None)
             .is_some_and(|(ready, _)| ready == process),

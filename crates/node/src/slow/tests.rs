@@ -26,7 +26,7 @@ fn signer(name: &str, sync_ms: u32) -> SignerTime {
             longest_wait_ms: wait_ms,
             ..TrialResult::default()
         },
-        reports_late: late_wait_ms.is_some(),
+        seems_late: late_wait_ms.is_some(),
         is_ready: true,
         node: NodeLead::Ahead(Duration::ZERO),
     }
