@@ -26,4 +26,6 @@ impl Authority {
 /// A simulation begins in 1970.
 fn valid_from_the_beginning(params: &mut CertificateParams) {
     params.not_before = rcgen::date_time_ymd(1970, 1, 1);
+    // By default it is a hash of the key, whose encoding is sometimes one byte shorter.
+    params.serial_number = Some(1.into());
 }
