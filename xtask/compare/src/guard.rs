@@ -35,7 +35,7 @@ pub(crate) fn certificate(files: &ClusterFiles, role: &str, name: &str) -> Outco
 }
 
 impl Guard {
-    /// Formats and starts a node at each place, and waits until they have a leader.
+    /// Formats and starts a node at each place, and waits until they have a leader and the newest rules.
     pub(crate) async fn start(site: &Site, program: &Path, directory: &Path, syncs: Syncs) -> Outcome<Self> {
         let files = ClusterFiles::create(program, directory)?;
         let mut members = Vec::new();
@@ -62,19 +62,19 @@ impl Guard {
         };
         let bench = BenchCluster { operator, endpoints, signer, sessions };
         let mut guard = Self { servers, bench, files, members, http };
-        guard.wait_for_leader().await?;
+        guard.raise_rules().await?;
         Ok(guard)
     }
 
-    async fn wait_for_leader(&mut self) -> Outcome<()> {
+    async fn raise_rules(&mut self) -> Outcome<()> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         while Instant::now() < deadline {
-            if self.bench.operator.list_keys().await.is_ok() {
+            if self.bench.operator.raise_rules().await.is_ok_and(|rules| rules.already) {
                 return Ok(());
             }
             self.servers.iter_mut().try_for_each(Server::must_run)?;
         }
-        Err("the guard found no leader".into())
+        Err("the guard found no leader that raises the rule version".into())
     }
 
     /// Keys for as many callers.

@@ -74,6 +74,8 @@ pub(crate) enum Bench {
     /// Votes, failovers and idle processes beside other signers for CometBFT. Needs root or user namespaces, and
     /// /dev/net/tun
     Rivals(failover::rivals::Options),
+    /// Traffic, processor time, disk writes and memory for a number of chains. Needs the same as `rivals`
+    Cost(failover::cost::Options),
     /// Time from a vote request to its signature, compared with CometBFT's own priv_val_server. Needs Go
     Sign {
         #[arg(long, value_name = "N", default_value_t = failover::sign::TURNS)]
@@ -94,6 +96,7 @@ pub(crate) fn run(what: &Bench) -> Outcome<()> {
             .unwrap_or_else(|| votes_of.as_deref().map_or_else(|| gate::run(*write), gate::print_votes)),
         Bench::Keys(options) => failover::key_stores::run(options),
         Bench::Permit { options } => single::run("permit", &as_str(options)),
+        Bench::Cost(options) => failover::cost::run(options),
         Bench::Rivals(options) => failover::rivals::run(options),
         Bench::Sign { turns } => failover::sign::run(*turns),
     }

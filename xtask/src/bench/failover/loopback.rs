@@ -14,7 +14,7 @@ use interlock_testkit::wait::{Seen, wait_until};
 use interlock_toychain::SigningKey;
 
 use super::chain::{CHAIN_ID, Chain, Step};
-use super::files::Files;
+use super::files::{Files, RAISE_RULES};
 use crate::Outcome;
 
 const NODES: u64 = 3;
@@ -46,7 +46,9 @@ pub(super) fn start_nodes(program: &Path, files: &Files) -> Outcome<Vec<Process>
         let spec = ProcessSpec::new(name.clone(), program, files.log(&name));
         Ok(spec.argument("node").argument("start").argument("--config").argument(config).start()?)
     };
-    configs.into_iter().enumerate().map(start).collect()
+    let nodes = configs.into_iter().enumerate().map(start).collect::<Outcome<_>>()?;
+    run_to_end(Command::new(program).args(RAISE_RULES).arg("--config").arg(files.operator_config()))?;
+    Ok(nodes)
 }
 
 /// Adds a key that this signer may use.

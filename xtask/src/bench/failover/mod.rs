@@ -10,6 +10,7 @@
 mod asker;
 mod budget;
 mod chain;
+pub(super) mod cost;
 pub(super) mod counts;
 mod fault;
 mod files;

@@ -138,15 +138,15 @@ fn measure(product: &Product, remark: &str, options: &Options) -> Column {
 fn measure_near(sites: &mut Sites, options: &Options, column: &mut Column) -> Outcome<()> {
     let time = Duration::from_secs(options.seconds);
     let votes = sites.votes_led_from(0, time)?;
-    let of_process = |(process, Usage { processor, wake_ups, within })| Idle {
+    let of_process = |(process, Usage { processor, wake_ups, within, .. })| Idle {
         process,
         percent_of_core: 100.0 * processor.div_duration_f64(within),
         wake_ups_per_s: wake_ups as f64 / within.as_secs_f64(),
     };
     column.idle = sites.idle(time)?.into_iter().map(of_process).collect();
     let idle_ms = column.idle_percent().unwrap_or_default() / 100.0 * millis(votes.within);
-    column.vote_processor_ms = Some(millis(votes.processor) / votes.count as f64);
-    column.vote_processor_without_idle_ms = Some((millis(votes.processor) - idle_ms) / votes.count as f64);
+    column.vote_processor_ms = Some(millis(votes.processor()) / votes.count as f64);
+    column.vote_processor_without_idle_ms = Some((millis(votes.processor()) - idle_ms) / votes.count as f64);
     column.vote_ms = Some(millis(times(votes).at(50)));
     let mut silence = |signal| -> Outcome<Option<f64>> {
         let mut times = Times::default();

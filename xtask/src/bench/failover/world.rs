@@ -19,7 +19,7 @@ use interlock_toychain::SigningKey;
 
 use super::asker::{Asker, Work};
 use super::chain::{Chain, Position};
-use super::files::{Files, KEY_NAME, VALIDATOR_PORT};
+use super::files::{Files, KEY_NAME, RAISE_RULES, VALIDATOR_PORT};
 use super::signatures::Answers;
 use super::status;
 use crate::Outcome;
@@ -152,6 +152,7 @@ impl World {
             mended_at: Instant::now(),
             lab,
         };
+        world.operate(&RAISE_RULES)?;
         world.add_key(&key)?;
         if window_heights > 0 {
             world.allow_windows(window_heights)?;
@@ -176,11 +177,6 @@ impl World {
     }
 
     fn allow_windows(&self, heights: u64) -> Outcome<()> {
-        // Every guard node must answer, but one may still be starting.
-        wait_until("newer rules", STEADY_TIMEOUT, || match self.operate(&["cluster", "raise-rules"]) {
-            Ok(_) => Seen::Done(()),
-            Err(error) => Seen::Pending(error.to_string()),
-        })?;
         let heights = heights.to_string();
         let policy = ["key", "policy", KEY_NAME, "--window-heights", &heights, "--reason", "benchmark"];
         self.operate(&policy).map(drop)

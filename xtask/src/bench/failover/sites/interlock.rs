@@ -7,7 +7,7 @@ use interlock_testkit::files::{Member, key_sections, public_key_text};
 use interlock_testkit::lab::Lab;
 use interlock_testkit::process::{ProcessSpec, run_to_end};
 
-use super::super::files::Files;
+use super::super::files::{Files, RAISE_RULES};
 use super::plan::{Plan, Validator};
 use super::product::{Installed, Product, peers};
 use super::{SITES, trace};
@@ -40,6 +40,7 @@ impl Installed {
             }
             self.start(lab, site, spec(&format!("guard-{}", site + 1), "node", config))?;
         }
+        self.manage_until_done(lab, &RAISE_RULES)?;
         let mut keys: [String; 3] = Default::default();
         for validator in validators {
             for (site, section) in self.add_key(lab, &files, validator)? {

@@ -28,7 +28,7 @@ use product::Installed;
 pub(super) use product::Product;
 use trace::Calls;
 use usage::Counters;
-pub(super) use usage::Usage;
+pub(super) use usage::{Usage, written_kib};
 
 const SITES: [&str; 3] = ["site-1", "site-2", "site-3"];
 /// Longest wait until a product signs, at the start or after a fault.
@@ -56,11 +56,18 @@ pub(super) struct Votes {
     /// With the refused ones.
     pub(super) count: usize,
     pub(super) refusals: Vec<String>,
-    /// Processor time of all processes.
-    pub(super) processor: Duration,
+    /// For each process. Guard nodes come before signers.
+    pub(super) used: Vec<Usage>,
     /// Traffic between the sites.
     pub(super) bytes: u64,
     pub(super) within: Duration,
+}
+
+impl Votes {
+    /// Processor time of all processes.
+    pub(super) fn processor(&self) -> Duration {
+        self.used.iter().map(|usage| usage.processor).sum()
+    }
 }
 
 /// Dropping it ends the validators, the processes and the network, in this order.
@@ -92,7 +99,7 @@ pub(super) fn with_sites<T>(
 }
 
 impl Sites {
-    /// Only the first validator node of each chain asks. The leader of the product is on the first site.
+    /// Of a single chain, only the first validator node asks. The leader of the product is on the first site.
     fn start(product: &Product, home: &Path, plan: Plan) -> Outcome<Self> {
         let lab = Lab::start(&SITES.map(|site| HostPlan::new(site, site)), 1)?;
         for (one, other) in [(0, 1), (0, 2), (1, 2)] {
@@ -114,8 +121,12 @@ impl Sites {
         let installed = product.install(&lab, home, plan, &validators)?;
         let mut sites = Self { askers, installed, answers, is_idle, lab };
         wait_until("a signature for each chain", PATIENCE, || {
-            match (0..validators.len()).find(|asker| sites.answers.signed_by(*asker).is_empty()) {
-                Some(asker) => Seen::Pending(format!("{} has none", validators[asker].name)),
+            let nodes = validators[0].nodes.len();
+            let has_none = |chain: &usize| {
+                (0..nodes).all(|node| sites.answers.signed_by(chain * nodes + node).is_empty())
+            };
+            match (0..validators.len()).find(has_none) {
+                Some(chain) => Seen::Pending(format!("{} has none", validators[chain].name)),
                 None => Seen::Done(()),
             }
         })?;
@@ -130,6 +141,14 @@ impl Sites {
         let is_any_elsewhere = site > 0 || self.askers.len() > 2;
         sleep(if is_any_elsewhere { SETTLE_BESIDE_FOLLOWER } else { SETTLE });
         Ok(())
+    }
+
+    /// Moves all leases of Interlock to the first site.
+    pub(super) fn hold_on_first_site(&self) -> Outcome<()> {
+        ["--all-from", "--allow"].into_iter().try_for_each(|option| {
+            let words = ["failover", option, interlock::SIGNERS[1], "--reason", "bench"];
+            self.installed.manage_until_done(&self.lab, &words)
+        })
     }
 
     /// Like [`Self::votes`]. It is an error if the leader has left this site afterwards.
@@ -158,10 +177,10 @@ impl Sites {
         let bytes_before = self.lab.counts().bytes;
         sleep(time);
         let bytes = self.lab.counts().bytes - bytes_before;
-        let processor = counters.iter().map(|(_, counters)| counters.since().processor).sum();
+        let used = counters.iter().map(|(_, counters)| counters.since()).collect();
         let answers = self.answers.since(since);
         let mut votes =
-            Votes { count: answers.len(), processor, bytes, within: since.elapsed(), ..Votes::default() };
+            Votes { count: answers.len(), used, bytes, within: since.elapsed(), ..Votes::default() };
         for Answer { position, asked_at, heard_at, refusal, .. } in &answers {
             if let Some(refusal) = refusal {
                 votes.refusals.push(refusal.clone());

@@ -20,6 +20,8 @@ pub(in crate::bench::failover) struct Plan {
     /// So many chains, each with one validator node, spread over all sites. `None`: one fast chain, with a validator
     /// node on each of the first two sites.
     pub(in crate::bench::failover) many_chains: Option<u8>,
+    /// Each of the many chains has two validator nodes instead, on the first two sites.
+    pub(in crate::bench::failover) has_standbys: bool,
     /// The leadership of Interlock does not follow the leases.
     pub(in crate::bench::failover) is_leader_fixed: bool,
     /// The processes of Interlock run under `strace`.
@@ -60,7 +62,11 @@ impl Plan {
             // Chains do not wait for each other, so their steps begin at different times.
             let ahead = MANY_STEP * u32::from(number) / u32::from(count);
             let chain = Chain::begin(&key.verifying_key()).other(format!("many-{number}"), MANY_STEP, ahead);
-            let nodes = vec![node(usize::from(number) % SITES.len(), number)?];
+            let nodes = if self.has_standbys {
+                vec![node(0, number)?, node(1, number)?]
+            } else {
+                vec![node(usize::from(number) % SITES.len(), number)?]
+            };
             Ok(Validator { name: format!("{KEY_NAME}-{number}"), key, chain, nodes })
         };
         (0..count).map(validator).collect()

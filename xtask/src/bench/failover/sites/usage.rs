@@ -1,4 +1,4 @@
-//! What a process uses, as the scheduler of Linux counts it.
+//! What a process uses, as Linux counts it.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -11,6 +11,8 @@ pub(in crate::bench::failover) struct Usage {
     pub(in crate::bench::failover) processor: Duration,
     /// How often one of its threads got a processor.
     pub(in crate::bench::failover) wake_ups: u64,
+    /// `None`: the process has ended.
+    pub(in crate::bench::failover) peak_memory_kib: Option<u64>,
     pub(in crate::bench::failover) within: Duration,
 }
 
@@ -33,7 +35,9 @@ impl Counters {
 
     /// A thread that has ended meanwhile is not counted.
     pub(super) fn since(&self) -> Usage {
-        let mut usage = Usage { processor: Duration::ZERO, wake_ups: 0, within: self.at.elapsed() };
+        let peak_memory_kib = number_in(&format!("/proc/{}/status", self.process), "VmHWM:");
+        let mut usage =
+            Usage { processor: Duration::ZERO, wake_ups: 0, peak_memory_kib, within: self.at.elapsed() };
         for (thread, (nanos, wake_ups)) in read(self.process) {
             let before = self.threads.get(&thread).copied().unwrap_or_default();
             usage.processor += Duration::from_nanos(nanos.saturating_sub(before.0));
@@ -41,6 +45,17 @@ impl Counters {
         }
         usage
     }
+}
+
+/// What the whole machine has sent to its disks. The counter of a process is of no use: it lacks the journal of the
+/// file system, and counts a large folio in full for each small write.
+pub(in crate::bench::failover) fn written_kib() -> Outcome<u64> {
+    Ok(number_in("/proc/vmstat", "pgpgout").ok_or("/proc/vmstat has no pgpgout")?)
+}
+
+fn number_in(file: &str, label: &str) -> Option<u64> {
+    let text = std::fs::read_to_string(file).ok()?;
+    text.lines().find_map(|line| line.strip_prefix(label))?.split_whitespace().next()?.parse().ok()
 }
 
 fn read(process: u32) -> BTreeMap<OsString, (u64, u64)> {
