@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// More would give too many placements to calculate, and no cluster needs more.
 const SITES_MAX: usize = 12;
 const NODES_MAX: usize = 7;
+/// The estimate of the cost says little about so many.
+const CHAINS_MAX: u32 = 10_000;
 /// One hour. A larger value is probably in another unit.
 const TIME_MAX_MS: f64 = 3_600_000.0;
 
@@ -22,6 +24,8 @@ pub(super) struct PlanFile {
     /// How many guard nodes to try.
     #[serde(default = "three_and_five")]
     pub(super) nodes: Vec<usize>,
+    /// How many chains have this block time.
+    pub(super) chains: Option<u32>,
     /// Round trips, each as `"one two" = ms`.
     rtt_ms: BTreeMap<String, f64>,
 }
@@ -37,6 +41,9 @@ impl PlanFile {
         check_time("fsync_ms", self.fsync_ms, 0.0)?;
         if let Some(count) = self.nodes.iter().find(|count| **count % 2 == 0 || **count > NODES_MAX) {
             return Err(format!("nodes: {count} guard nodes: use odd numbers up to {NODES_MAX}"));
+        }
+        if let Some(chains) = self.chains.filter(|chains| !(1..=CHAINS_MAX).contains(chains)) {
+            return Err(format!("chains is {chains}: use 1 to {CHAINS_MAX}"));
         }
         let pairs = self.rtt_ms.iter().map(|(names, ms)| pair(names, *ms)).collect::<Result<Vec<_>, _>>()?;
         let names: BTreeSet<&str> = pairs.iter().flat_map(|(one, other, _)| [*one, *other]).collect();
@@ -123,6 +130,8 @@ mod tests {
             ("\"fra ams\"", "\"fra ams par\"", "does not name two sites"),
             ("\"fra ams\" = 8\n", "", "the round trip \"ams fra\" is missing"),
             ("block_time_ms = 1000", "block_time_ms = 0", "block_time_ms is 0"),
+            ("fsync_ms = 2", "fsync_ms = 2\nchains = 0", "chains is 0"),
+            ("fsync_ms = 2", "fsync_ms = 2\nchains = 10001", "chains is 10001"),
             ("fsync_ms", "fsync", "fsync"),
         ] {
             let problem = read(&GOOD.replacen(from, to, 1)).unwrap_err();

@@ -1,14 +1,16 @@
 //! `interlock plan`: recommends a location for each guard node from round-trip times and block time, before servers are
 //! rented.
 //!
-//! The calculation is in `model`.
+//! The calculation is in `model`. `cost` estimates traffic, disk writes and memory.
 
+mod cost;
 mod file;
 mod model;
 
 use crate::error::CliError;
 use crate::output::{self, OutputFormat};
 use clap::Args;
+use cost::Cost;
 use file::PlanFile;
 use interlock_command::config::ConfigFile;
 use model::{Placement, Topology};
@@ -23,6 +25,9 @@ struct PlanView {
     block_time_ms: f64,
     fsync_ms: f64,
     placements: Vec<PlacementView>,
+    /// Only if the file has a number of chains.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cost: Option<Cost>,
 }
 
 #[derive(Serialize)]
@@ -56,14 +61,15 @@ pub(crate) struct PlanArgs {
 
 pub(crate) fn run(args: &PlanArgs) -> Result<(), CliError> {
     let (file, plan) = ConfigFile::read::<PlanFile>(&args.config)?;
-    let counts = plan.nodes.clone();
+    let (counts, chains) = (plan.nodes.clone(), plan.chains);
     let topology = plan.into_topology().map_err(|problem| file.wrong(problem))?;
     let mut placements = Vec::new();
     for count in counts {
         let best = topology.placements(count).into_iter().take(SHOWN);
         placements.extend(best.map(|placement| view(&topology, &placement)));
     }
-    let view = PlanView { block_time_ms: topology.block_ms, fsync_ms: topology.fsync_ms, placements };
+    let cost = chains.map(|chains| Cost::estimate(chains, topology.block_ms));
+    let view = PlanView { block_time_ms: topology.block_ms, fsync_ms: topology.fsync_ms, placements, cost };
     output::show(args.output, &view, table)
 }
 
@@ -107,5 +113,6 @@ fn table(view: &PlanView) -> String {
             See docs/operating/sizing.md\n",
         view.fsync_ms, view.block_time_ms
     );
-    output::table(head, rows) + &legend
+    let cost = view.cost.as_ref().map(|cost| format!("\n{}", cost.table()));
+    output::table(head, rows) + &legend + &cost.unwrap_or_default()
 }

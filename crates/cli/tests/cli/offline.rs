@@ -117,12 +117,15 @@ fn a_plan_says_where_the_nodes_should_stand() {
     let scratch = Scratch::new();
     scratch.write("plan.toml", PLAN);
     scratch.write("fast.toml", &PLAN.replace("1000", "100"));
+    scratch.write("many.toml", &format!("chains = 80\nnodes = [3]\n{}", PLAN.replace("1000", "2000")));
     scratch.write("incomplete.toml", &PLAN.replace("\"par nyc\" = 85\n", ""));
     let lines = [
         "plan --config plan.toml",
         "plan --config fast.toml",
         "plan --config plan.toml --output json",
         "plan --config incomplete.toml",
+        "plan --config many.toml",
+        "plan --config many.toml --output json",
     ];
     golden("plan.txt", &scratch.transcript(&lines));
 }
