@@ -4,7 +4,7 @@
 //! fewer heartbeats, and most heartbeats ask for no answer.
 
 use crate::key_health::{KeyHealth, first_token_end};
-use interlock_health::SignerReport;
+use interlock_health::{REPORT_KEYS_MAX, SignerReport};
 use interlock_proto::v1;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -18,6 +18,10 @@ const MENTION_ALL_EVERY: Duration = Duration::from_secs(10);
 const REPORT_SPACING: Duration = Duration::from_millis(500);
 /// Longest rest that is obeyed. So a wrong value cannot make this process unreachable.
 const REST_MAX: Duration = Duration::from_millis(500);
+/// Shortest time between two looks at the health. Urgent changes are sent immediately, within this limit.
+const SPACING: Duration = Duration::from_millis(10);
+/// The same while several keys change at once, so that they share a message.
+const BUSY_SPACING: Duration = Duration::from_millis(30);
 
 /// What one session has sent, and what it has still to send.
 pub(crate) struct Heartbeats {
@@ -31,6 +35,9 @@ pub(crate) struct Heartbeats {
     sent_at: Instant,
     /// The longest pause that the node allows. Zero: it needs all changes immediately.
     rest: Duration,
+    needs_signatures: bool,
+    /// The last heartbeat had several keys.
+    is_busy: bool,
     /// The health values that this node already has. Empty: none in this session.
     reported: Vec<KeyHealth>,
     all_reported_at: Instant,
@@ -54,6 +61,8 @@ impl Heartbeats {
             sequence: 0,
             sent_at: now,
             rest: Duration::ZERO,
+            needs_signatures: true,
+            is_busy: false,
             reported: Vec::new(),
             all_reported_at: now,
             token_expires_at: None,
@@ -61,16 +70,26 @@ impl Heartbeats {
         }
     }
 
-    pub(crate) fn set_rest(&mut self, rest_ms: u64) {
-        if rest_ms == 0 && !self.rest.is_zero() {
+    pub(crate) fn record_ack(&mut self, ack: &v1::HeartbeatAck) {
+        if ack.rest_ms == 0 && self.is_resting() {
             self.changes.mark_changed();
         }
-        self.rest = Duration::from_millis(rest_ms).min(REST_MAX);
+        self.rest = Duration::from_millis(ack.rest_ms).min(REST_MAX);
+        self.needs_signatures = !ack.needs_no_signatures;
+    }
+
+    /// A resting node decides no failover, so no change wakes its session.
+    pub(crate) fn is_resting(&self) -> bool {
+        !self.rest.is_zero()
+    }
+
+    pub(crate) fn spacing(&self) -> Duration {
+        if self.is_busy { BUSY_SPACING } else { SPACING }
     }
 
     /// Whether the next heartbeat can wait for this long.
     pub(crate) fn can_wait(&self, time: Duration) -> bool {
-        self.sent_at.elapsed() + time < self.rest
+        self.sent_at.elapsed() + time < self.rest && !self.has_urgent_news()
     }
 
     /// Whether the node needs a change before the next regular heartbeat.
@@ -84,15 +103,24 @@ impl Heartbeats {
     pub(crate) fn next(&mut self) -> v1::Heartbeat {
         self.sequence += 1;
         self.sent_at = Instant::now();
-        let keys = self.new_keys(self.sent_at);
+        let mut keys = self.new_keys(self.sent_at);
+        self.is_busy = keys.len() > 1;
+        if !self.needs_signatures {
+            keys.iter_mut().for_each(|key| key.signatures.clear());
+        }
+
+        let report = self.new_report(self.sent_at);
         // A cosigner gives its share only after it has learned of the approval.
-        let approvals_can_wait = self.report.borrow().keys.values().all(|key| key.shares.is_none());
+        let newest = self.report.borrow();
+        let approvals_can_wait = newest.keys.values().all(|key| key.shares.is_none());
+        let node_knows_split_keys = !newest.has_changed() && newest.keys.len() < REPORT_KEYS_MAX;
         v1::Heartbeat {
             sequence: self.sequence,
             keys,
             key_store_token_expires_at: self.token_expires_at,
-            report: self.new_report(self.sent_at),
+            report,
             approvals_can_wait,
+            whole_keys_can_wait: node_knows_split_keys,
             trials: std::mem::take(&mut self.trials),
             ..Default::default()
         }
@@ -133,7 +161,7 @@ mod tests {
     const AT: Option<Position> = Some(Position { height: 5, round: 0, step: Step::Prevote });
 
     #[test]
-    fn a_resting_node_gets_progress_with_the_next_heartbeat_and_a_new_condition_immediately() {
+    fn a_resting_node_gets_progress_with_the_next_heartbeat_and_a_new_condition_ends_the_pause() {
         let fresh = || KeyHealth::fresh(KEY);
         for (changed, is_condition) in [
             (KeyHealth { fit: false, ..fresh() }, true),
@@ -148,8 +176,9 @@ mod tests {
             assert!(!heartbeats.has_urgent_news());
             health.send_replace(vec![changed.clone()]);
             for (rest_ms, expected) in [(250, is_condition), (0, true)] {
-                heartbeats.set_rest(rest_ms);
+                heartbeats.record_ack(&v1::HeartbeatAck { rest_ms, ..Default::default() });
                 assert_eq!(heartbeats.has_urgent_news(), expected, "{rest_ms} ms, {changed:?}");
+                assert!(!expected || !heartbeats.can_wait(Duration::ZERO));
             }
             assert_eq!(heartbeats.next().keys, [changed.to_wire(None)]);
             assert!(!heartbeats.has_urgent_news());
@@ -162,7 +191,7 @@ mod tests {
         let mut heartbeats = Heartbeats::new(receiver, watch::Sender::default().subscribe());
         let interval = Duration::from_millis(100);
         for (rest_ms, expected) in [(0, 60), (75, 60), (199, 60), (250, 30), (u64::MAX, 15)] {
-            heartbeats.set_rest(rest_ms);
+            heartbeats.record_ack(&v1::HeartbeatAck { rest_ms, ..Default::default() });
             let first = heartbeats.next().sequence;
             for _ in 0..60 {
                 tokio::time::advance(interval).await;
@@ -175,12 +204,28 @@ mod tests {
     }
 
     #[test]
-    fn approvals_cannot_wait_for_a_signer_with_a_share() {
+    fn changes_wait_for_each_other_only_while_several_keys_change() {
+        let (health, receiver) = watch::channel([KEY, KeyId([2; 32])].map(KeyHealth::fresh).to_vec());
+        let mut heartbeats = Heartbeats::new(receiver, watch::Sender::default().subscribe());
+        for (count, expected) in [(2, BUSY_SPACING), (1, SPACING), (2, BUSY_SPACING), (0, SPACING)] {
+            health.send_modify(|keys| keys[..count].iter_mut().for_each(|key| key.fit = !key.fit));
+            heartbeats.next();
+            assert_eq!(heartbeats.spacing(), expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn approvals_cannot_wait_for_a_signer_with_a_share() {
         let (report, receiver) = watch::channel(SignerReport::default());
         let mut heartbeats = Heartbeats::new(watch::Sender::default().subscribe(), receiver);
         assert!(heartbeats.next().approvals_can_wait);
         let shares = interlock_health::Shares { threshold: 2, cosigners: Default::default() };
         report.send_if_modified(|report| report.change(KEY, |key| key.shares = Some(shares)));
-        assert!(!heartbeats.next().approvals_can_wait);
+        for is_reported in [false, true] {
+            let heartbeat = heartbeats.next();
+            assert!(!heartbeat.approvals_can_wait);
+            assert_eq!([heartbeat.report.is_some(), heartbeat.whole_keys_can_wait], [is_reported; 2]);
+            tokio::time::advance(REPORT_SPACING).await;
+        }
     }
 }

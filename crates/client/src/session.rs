@@ -33,8 +33,6 @@ const REDIAL_MAX: Duration = Duration::from_millis(1_000);
 const OUTBOX_MESSAGES: usize = 16;
 /// A heartbeat asks for an acknowledgement if the last one is this old, or a quarter of the stall timeout.
 const ACK_EVERY: Duration = Duration::from_millis(500);
-/// Shortest time between two looks at the health. Urgent changes are sent immediately, within this limit.
-const SEND_SPACING: Duration = Duration::from_millis(10);
 /// Longest time that an order to drain is obeyed. So a wrong value cannot stop a signer.
 const DRAIN_MAX: Duration = Duration::from_secs(30);
 
@@ -350,6 +348,7 @@ impl Session<'_> {
         let mut earliest = began;
         let mut must_look = false;
         loop {
+            let is_watching = !must_look && !self.heartbeats.is_resting();
             let is_due = tokio::select! {
                 event = next(events) => {
                     event.and_then(|event| self.receive(event))?;
@@ -361,14 +360,14 @@ impl Session<'_> {
                     true
                 }
                 _ = ticks.tick() => !self.heartbeats.can_wait(heartbeat_interval),
-                changed = self.heartbeats.changes.changed(), if !must_look => {
+                changed = self.heartbeats.changes.changed(), if is_watching => {
                     changed.map_err(|_| SessionEnd::ShuttingDown)?;
                     must_look = true;
                     false
                 }
                 () = tokio::time::sleep_until(earliest), if must_look => {
                     must_look = false;
-                    earliest = Instant::now() + SEND_SPACING;
+                    earliest = Instant::now() + self.heartbeats.spacing();
                     self.heartbeats.has_urgent_news()
                 }
             };
@@ -386,7 +385,7 @@ impl Session<'_> {
         match event {
             Some(session_event::Kind::HeartbeatAck(ack)) => {
                 self.last_ack = Some(Instant::now());
-                self.heartbeats.set_rest(ack.rest_ms);
+                self.heartbeats.record_ack(&ack);
                 // Only the leader's own message counts, because followers may repeat an old state.
                 if self.shared.open.record_claim(self.node_id, ack.leader == Some(self.node_id)) {
                     self.shared.leader.remember(self.node_id);

@@ -146,6 +146,9 @@ pub struct AppendRequest {
     /// at the leader wait for this entry.
     #[prost(message, optional, tag = "7")]
     pub synced: ::core::option::Option<LogId>,
+    /// Instead of `sender`: it is that of the previous request of this stream, with this as `presence.flushed`.
+    #[prost(message, optional, tag = "8")]
+    pub sender_flushed: ::core::option::Option<Mark>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendResponse {
@@ -158,6 +161,9 @@ pub struct AppendResponse {
     /// No signer waits for approvals at this follower. Their syncs and commits need no message of their own.
     #[prost(bool, tag = "8")]
     pub approvals_can_wait: bool,
+    /// The requests of this stream may use `sender_flushed`.
+    #[prost(bool, tag = "9")]
+    pub remembers_sender: bool,
     #[prost(oneof = "append_response::Outcome", tags = "1, 2, 3, 4")]
     pub outcome: ::core::option::Option<append_response::Outcome>,
 }

@@ -837,6 +837,9 @@ pub struct Heartbeat {
     /// signatures until a heartbeat lacks this.
     #[prost(bool, tag = "9")]
     pub hears_leader: bool,
+    /// Like `approvals_can_wait`, but not for the keys with shares in the last report of this session.
+    #[prost(bool, tag = "10")]
+    pub whole_keys_can_wait: bool,
 }
 /// Why a signer does not sign. It is only shown to operators: no failover depends on it.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1044,6 +1047,9 @@ pub struct HeartbeatAck {
     /// may wait for the next one. Zero: this node may have to decide a failover, so it needs all changes immediately.
     #[prost(uint64, tag = "3")]
     pub rest_ms: u64,
+    /// Until the next HeartbeatAck, heartbeats may leave out `signatures`. All signers of this node get them from a leader.
+    #[prost(bool, tag = "4")]
+    pub needs_no_signatures: bool,
 }
 /// The lease and progress of one key, as applied by this node.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -59,7 +59,7 @@ pub async fn run_session(
                     shared.changed.send_modify(|count| *count += 1);
                 }
                 if !silent {
-                    let ack = v1::HeartbeatAck { sequence: heartbeat.sequence, leader, rest_ms: 0 };
+                    let ack = v1::HeartbeatAck { sequence: heartbeat.sequence, leader, ..Default::default() };
                     send.push(session_event::Kind::HeartbeatAck(ack));
                 }
             }

@@ -253,7 +253,7 @@ async fn only_the_leader_itself_says_who_leads() {
     let mut world = World::new(RARELY).await;
     let session = world.welcomed().await;
     for (sequence, named, expected) in [(1, None, None), (2, Some(2), None), (3, Some(1), Some(1))] {
-        session.send(Kind::HeartbeatAck(v1::HeartbeatAck { sequence, leader: named, rest_ms: 0 }));
+        session.send(Kind::HeartbeatAck(v1::HeartbeatAck { sequence, leader: named, ..Default::default() }));
         world.update(&session, KEYS[0], free(sequence)).await;
         assert_eq!(world.leader.leader(), expected);
     }
@@ -336,8 +336,14 @@ async fn a_resting_node_gets_no_heartbeat_for_a_signature_until_its_rest_ends() 
     let mut world = World::new(RARELY).await;
     let mut session = world.welcomed().await;
     assert!(!session.heartbeat(|_| true).await.needs_no_ack, "the first answer names the leader");
-    let ack =
-        |leader, rest_ms| Kind::HeartbeatAck(v1::HeartbeatAck { sequence: 1, leader: Some(leader), rest_ms });
+    let ack = |leader, rest_ms| {
+        Kind::HeartbeatAck(v1::HeartbeatAck {
+            sequence: 1,
+            leader: Some(leader),
+            rest_ms,
+            ..Default::default()
+        })
+    };
     session.send(ack(2, 250));
     for height in 1..=3 {
         world.update(&session, KEYS[0], free(height)).await;
@@ -353,7 +359,25 @@ async fn a_resting_node_gets_no_heartbeat_for_a_signature_until_its_rest_ends() 
 async fn heartbeats_ask_for_an_answer_only_from_time_to_time() {
     let mut world = World::new(Duration::from_millis(10)).await;
     let mut session = world.welcomed().await;
-    session.send(Kind::HeartbeatAck(v1::HeartbeatAck { sequence: 1, leader: Some(1), rest_ms: 0 }));
+    session.send(Kind::HeartbeatAck(v1::HeartbeatAck { sequence: 1, leader: Some(1), ..Default::default() }));
     session.heartbeat(|heartbeat| heartbeat.needs_no_ack).await;
     session.heartbeat(|heartbeat| !heartbeat.needs_no_ack).await;
+}
+
+#[tokio::test]
+async fn a_node_gets_each_signed_position_and_only_the_signatures_that_it_needs() {
+    let mut world = World::new(Duration::from_millis(10)).await;
+    let mut session = world.welcomed().await;
+    for (height, needs_no_signatures) in [(1, false), (2, true), (3, false)] {
+        session.send(Kind::HeartbeatAck(v1::HeartbeatAck { needs_no_signatures, ..Default::default() }));
+        world.update(&session, KEYS[0], free(height)).await;
+        world.health.send_modify(|keys| {
+            keys[0].signed = Some(signature(height).position);
+            keys[0].signatures.add(signature(height));
+        });
+
+        let has_position = |key: &v1::KeyHealth| key.signed.is_some_and(|at| at.height == height);
+        let heartbeat = session.heartbeat(|it| it.keys.iter().any(has_position)).await;
+        assert_eq!(heartbeat.keys[0].signatures.len(), usize::from(!needs_no_signatures));
+    }
 }

@@ -6,6 +6,7 @@
 
 use crate::raft::append_out::STALL;
 use crate::raft::conclude::{self, Syncs};
+use crate::raft::last_sender::LastSender;
 use crate::raft::peers::Peers;
 use crate::raft::wire;
 use futures::{Stream, StreamExt as _, stream};
@@ -29,6 +30,7 @@ struct Requests {
     stopping: watch::Receiver<bool>,
     owner: u64,
     messages: Streaming<proto::AppendRequest>,
+    last_sender: LastSender,
     failure: Failure,
     /// The sync that the newest request has announced, and when it arrived.
     announced: watch::Sender<Option<(LogId, Instant)>>,
@@ -44,7 +46,15 @@ pub(crate) fn serve(
 ) -> Answers {
     let failure = Failure::default();
     let (announced, notices) = watch::channel(None);
-    let requests = Requests { peers: Arc::clone(&peers), stopping, owner, messages, failure, announced };
+    let requests = Requests {
+        peers: Arc::clone(&peers),
+        stopping,
+        owner,
+        messages,
+        last_sender: LastSender::default(),
+        failure,
+        announced,
+    };
     let failure = Arc::clone(&requests.failure);
     let requests = stream::unfold(requests, |mut requests| async {
         let request = requests.next().await?;
@@ -62,7 +72,12 @@ pub(crate) fn serve(
         }
         let answer = wire::append_response_to_wire(peers.presence(), &result);
         let concludes = conclude::can_conclude(&raft, owner);
-        Ok(proto::AppendResponse { concludes, approvals_can_wait: peers.approvals_can_wait(), ..answer })
+        Ok(proto::AppendResponse {
+            concludes,
+            approvals_can_wait: peers.approvals_can_wait(),
+            remembers_sender: true,
+            ..answer
+        })
     });
     // This is read after all answers were sent. By then the requests have ended.
     let last = stream::once(async move { failure.get().cloned().map(Err) });
@@ -95,7 +110,11 @@ impl Requests {
         })
     }
 
-    fn accept(&self, message: proto::AppendRequest) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
+    fn accept(
+        &mut self,
+        mut message: proto::AppendRequest,
+    ) -> Result<AppendEntriesRequest<TypeConfig>, Status> {
+        self.last_sender.restore(&mut message);
         let synced = message.synced.map(wire::log_id_from_wire);
         let request = accept(&self.peers, self.owner, message)?;
         self.announced.send_replace(synced.map(|synced| (synced, Instant::now())));

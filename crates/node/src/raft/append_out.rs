@@ -7,6 +7,7 @@
 
 use crate::metrics::Appends;
 use crate::raft::lanes::Lane;
+use crate::raft::last_sender::LastSender;
 use crate::raft::network::{Peer, unreachable};
 use crate::raft::peers::Peers;
 use crate::raft::syncs::{self, Announced};
@@ -21,6 +22,7 @@ use openraft::raft::{AppendEntriesRequest, AppendResult};
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -57,6 +59,8 @@ impl SentRequest {
 #[derive(Clone, Default)]
 struct Outstanding {
     queue: Arc<Mutex<VecDeque<SentRequest>>>,
+    /// From the answers of this stream. An older release needs the sender in each request.
+    remembers_sender: Arc<AtomicBool>,
 }
 
 impl Outstanding {
@@ -176,6 +180,7 @@ fn requests<S>(
 where
     S: Stream<Item = Announced> + Send + Unpin + 'static,
 {
+    let mut last_sender = LastSender::default();
     input.map_while(move |(request, synced)| {
         peers.admission.check().ok()?;
         outstanding.push(&request);
@@ -187,7 +192,12 @@ where
         };
         carries.add_one();
         let synced = synced.as_ref().map(wire::log_id_to_wire);
-        Some(proto::AppendRequest { synced, ..wire::append_to_wire(peers.sender(target), &request, marks) })
+        let mut message =
+            proto::AppendRequest { synced, ..wire::append_to_wire(peers.sender(target), &request, marks) };
+        if outstanding.remembers_sender.load(Ordering::Relaxed) {
+            last_sender.shorten(&mut message);
+        }
+        Some(message)
     })
 }
 
@@ -234,6 +244,7 @@ impl Answers {
             self.peers.steady.record(self.target, presence.run);
         }
         let sent = self.outstanding.pop()?;
+        self.outstanding.remembers_sender.store(message.remembers_sender, Ordering::Relaxed);
         self.peers.sync_notices.record_answer(self.target, &message, sent.at.elapsed());
         if sent.with_entries {
             self.appends.answered.observe(sent.at.elapsed());

@@ -12,6 +12,7 @@ mod conclude;
 mod conclude_tests;
 mod door;
 mod lanes;
+mod last_sender;
 mod network;
 mod peers;
 #[cfg(test)]

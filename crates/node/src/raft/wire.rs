@@ -82,6 +82,7 @@ pub(super) fn append_to_wire(
         leader_commit: request.leader_commit.as_ref().map(log_id_to_wire),
         peers,
         synced: None,
+        sender_flushed: None,
     }
 }
 

@@ -77,6 +77,7 @@ pub(super) async fn serve(
         key_updates,
         backlog: BTreeSet::new(),
         approvals_can_wait: false,
+        split_keys: BTreeSet::new(),
         hears_leader: false,
         approved: BTreeSet::new(),
         told_leader: None,
@@ -127,6 +128,8 @@ struct Session {
     /// Keys whose update is still to be sent.
     backlog: BTreeSet<KeyId>,
     approvals_can_wait: bool,
+    /// Their approvals never wait, because the signer gives its share only after them.
+    split_keys: BTreeSet<KeyId>,
     hears_leader: bool,
     /// Keys with progress that waits for an acknowledgement.
     approved: BTreeSet<KeyId>,
@@ -185,11 +188,10 @@ impl Session {
                 event = applied.recv() => {
                     let only_approves = event.as_deref().is_ok_and(|entry| entry.batch.only_approves());
                     let keys = self.key_updates.concerned(event).ok_or("the node stops")?;
-                    if only_approves && self.approvals_can_wait {
-                        self.approved.extend(keys);
-                    } else {
-                        self.update(&keys).await?;
-                    }
+                    let (later, urgent): (Vec<_>, Vec<_>) =
+                        keys.into_iter().partition(|key| only_approves && self.can_wait(*key));
+                    self.approved.extend(later);
+                    self.update(&urgent).await?;
                 }
                 () = tokio::task::yield_now(), if !self.backlog.is_empty() => {
                     let keys: Vec<_> = std::iter::from_fn(|| self.backlog.pop_first()).take(UPDATES_AT_ONCE).collect();
@@ -259,6 +261,9 @@ impl Session {
         // Before the keys: a process with keys and without a report counts as an old release.
         if let Some(report) = &heartbeat.report {
             let report = signer_report_from_wire(report).map_err(|error| error.to_string())?;
+            let with_shares = report.keys.iter().filter(|(_, it)| it.shares.is_some());
+            self.split_keys = with_shares.map(|(key, _)| *key).collect();
+            self.backlog.extend(self.split_keys.intersection(&self.approved));
             self.shared.sessions.report(&self.holder, report);
         }
         let mut parts = heartbeat.keys.chunks(KEYS_AT_ONCE);
@@ -276,13 +281,18 @@ impl Session {
         if heartbeat.needs_no_ack || self.unanswered.is_some() {
             self.unanswered = Some(heartbeat.sequence);
         }
-        self.approvals_can_wait = heartbeat.approvals_can_wait;
+        self.approvals_can_wait = heartbeat.approvals_can_wait || heartbeat.whole_keys_can_wait;
         self.hears_leader = heartbeat.hears_leader;
-        if !self.approvals_can_wait {
+        self.shared.sessions.set_needs_progress(&self.holder, !self.leader_tells());
+        if !heartbeat.approvals_can_wait {
             self.shared.peers.await_approvals();
         }
         let has_late_approvals = !self.approvals_can_wait && !self.approved.is_empty();
         self.acknowledge(heartbeat.sequence, !heartbeat.needs_no_ack || has_late_approvals).await
+    }
+
+    fn can_wait(&self, key: KeyId) -> bool {
+        self.approvals_can_wait && !self.split_keys.contains(&key)
     }
 
     /// Whether another node sends the progress of the keys to this signer.
@@ -304,8 +314,10 @@ impl Session {
         let follows = leader.is_some_and(|leader| leader != self.shared.local.node_id);
         let rest_ms =
             if follows { REST_MAX_MS.min(self.shared.settings.heartbeat_timeout_ms / 2) } else { 0 };
+        let needs_no_signatures = follows && !self.shared.sessions.any_needs_progress();
         self.told_leader = leader;
-        self.send(v1::session_event::Kind::HeartbeatAck(v1::HeartbeatAck { sequence, leader, rest_ms })).await
+        let ack = v1::HeartbeatAck { sequence, leader, rest_ms, needs_no_signatures };
+        self.send(v1::session_event::Kind::HeartbeatAck(ack)).await
     }
 
     /// Ends this stream if another one of the same process stays in use. If the signer gave this stream up and it
@@ -333,6 +345,9 @@ impl Session {
 
     /// Sends the lease and the progress of each key, if they have changed since the last update.
     async fn update(&mut self, keys: &[KeyId]) -> Result<(), String> {
+        if keys.is_empty() {
+            return Ok(());
+        }
         let (first, rest) = keys.split_at(keys.len().min(UPDATES_AT_ONCE));
         self.backlog.extend(rest);
         for update in self.key_updates.news(first) {

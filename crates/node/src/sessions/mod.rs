@@ -71,6 +71,8 @@ pub(crate) struct Session {
     /// It has answered no trial in time since one of a late key. So its reports may be stuck on their way too.
     pub(crate) is_congested: bool,
     pub(crate) keys: HashMap<KeyId, KeyHealth>,
+    /// No other node sends it the approvals and signatures of its keys.
+    needs_progress: bool,
     /// Whether it was unreachable at the last look.
     silent: bool,
     /// Its open streams, each with the time of its last message. Empty if the process has no stream and calls from time
@@ -257,6 +259,7 @@ impl Sessions {
             report: Arc::default(),
             is_congested: false,
             keys: HashMap::new(),
+            needs_progress: true,
             silent: false,
             streams: Vec::new(),
         });
@@ -320,6 +323,16 @@ impl Sessions {
             let is_news = |key: &KeyId| !before.keys.get(key).is_some_and(|it| it.is_late);
             session.late_keys().filter(is_news).for_each(|key| self.trials.suspect(key));
         }
+    }
+
+    pub(crate) fn set_needs_progress(&self, holder: &Holder, needs_progress: bool) {
+        if let Some(session) = self.inner().table.get_mut(holder) {
+            session.needs_progress = needs_progress;
+        }
+    }
+
+    pub(crate) fn any_needs_progress(&self) -> bool {
+        self.read(|table| table.values().any(|session| session.needs_progress && !session.streams.is_empty()))
     }
 
     /// Returns whether this is a change.

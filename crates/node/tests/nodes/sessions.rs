@@ -3,6 +3,7 @@
 use crate::leader_follows::transfer;
 use crate::support::failovers;
 use crate::support::signer::{Signer, add_key, approved, prevote};
+use interlock_health::{Shares, SignerReport};
 use interlock_proto::v1::{session_event::Kind as Told, session_request::Kind as Said};
 use interlock_proto::{Role, v1};
 use std::time::Duration;
@@ -18,7 +19,9 @@ struct Session {
     events: Streaming<v1::SessionEvent>,
     sequence: u64,
     approvals_can_wait: bool,
+    whole_keys_can_wait: bool,
     hears_leader: bool,
+    report: Option<v1::SignerReport>,
     acks: Vec<v1::HeartbeatAck>,
     /// The heights of the approvals in updates.
     heights: Vec<u64>,
@@ -31,7 +34,9 @@ impl Session {
             events,
             sequence: 1,
             approvals_can_wait: true,
+            whole_keys_can_wait: false,
             hears_leader: false,
+            report: None,
             acks: Vec::new(),
             heights: Vec::new(),
         }
@@ -39,9 +44,17 @@ impl Session {
 
     async fn beat(&mut self, needs_no_ack: bool) {
         self.sequence += 1;
-        let Self { sequence, approvals_can_wait, hears_leader, .. } = *self;
-        let heartbeat =
-            v1::Heartbeat { sequence, needs_no_ack, approvals_can_wait, hears_leader, ..Default::default() };
+        let Self { sequence, approvals_can_wait, whole_keys_can_wait, hears_leader, .. } = *self;
+        let report = self.report.take();
+        let heartbeat = v1::Heartbeat {
+            sequence,
+            needs_no_ack,
+            approvals_can_wait,
+            whole_keys_can_wait,
+            hears_leader,
+            report,
+            ..Default::default()
+        };
         self.requests.send(v1::SessionRequest { kind: Some(Said::Heartbeat(heartbeat)) }).await.unwrap();
     }
 
@@ -138,4 +151,53 @@ async fn a_follower_sends_progress_only_to_a_signer_that_lacks_the_leader() {
         session.heights.last() == Some(&20)
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_the_approvals_of_a_split_key_are_urgent_for_its_signer() {
+    let cluster = failovers::patient().await;
+    let key = add_key(&cluster).await;
+    let mut alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    let epoch = alpha.wait_for_lease(1).await;
+    let mut session = Session::of(alpha.sessions.remove((cluster.leader().await + 1) % 3));
+    session.approvals_can_wait = false;
+    session.whole_keys_can_wait = true;
+    session.hears_leader = true;
+    session.ask_for_ack().await;
+    for height in 1..=20 {
+        approved(alpha.approve(&cluster, epoch, &prevote(height, 1, 0)).await);
+    }
+
+    let mut report = SignerReport::default();
+    let shares = Shares { threshold: 2, cosigners: Default::default() };
+    report.change(interlock_proto::key_id(&key).unwrap(), |it| it.shares = Some(shares));
+    session.report = Some(interlock_proto::signer_report_to_wire(&report));
+    session.beat(true).await;
+    session.read_until(|it| it.heights.last() == Some(&20)).await;
+    // A follower may still have been applying the last ones.
+    assert!(session.heights.len() < 20, "{:?}", session.heights);
+
+    approved(alpha.approve(&cluster, epoch, &prevote(21, 1, 0)).await);
+    session.read_until(|it| it.heights.last() == Some(&21)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_needs_signatures_while_any_of_its_signers_lacks_the_leader() {
+    let cluster = failovers::patient().await;
+    let key = add_key(&cluster).await;
+    let alpha = Signer::connect(&cluster, "alpha", 1, &key).await;
+    let beta = Signer::connect(&cluster, "beta", 2, &key).await;
+    for (node_id, (alpha, beta)) in (1..).zip(alpha.sessions.into_iter().zip(beta.sessions)) {
+        let mut alpha = Session { hears_leader: true, ..Session::of(alpha) };
+        let mut beta = Session::of(beta);
+        for hears_leader in [false, true, false] {
+            beta.hears_leader = hears_leader;
+            crate::support::eventually("the right answer", async || {
+                beta.ask_for_ack().await;
+                let ack = alpha.ask_for_ack().await;
+                ack.leader.is_some_and(|id| ack.needs_no_signatures == (hears_leader && id != node_id))
+            })
+            .await;
+        }
+    }
 }
