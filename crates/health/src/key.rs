@@ -121,7 +121,7 @@ pub struct KeyHistory {
     /// At the last look, this node saw the present approvals.
     was_watching: bool,
     first_seen: FirstSeen<Kind>,
-    /// `None`: the key had signed before the first look.
+    /// `None`: this node has not seen the key while it was new.
     installation: Option<Box<Installation>>,
 }
 
@@ -136,6 +136,11 @@ impl KeyFacts<'_> {
 }
 
 impl KeyHistory {
+    /// For a key that was added since the last look. It may have signed already.
+    pub fn of_added_key(now: Instant) -> Self {
+        Self { installation: Some(Box::new(Installation::new(now))), ..Self::default() }
+    }
+
     /// Records the newest signature. Returns whether it has a new height: then earlier refusals no longer count. Call
     /// this before [`Self::assess`].
     pub fn observe(&mut self, facts: &KeyFacts<'_>, now: Instant) -> bool {

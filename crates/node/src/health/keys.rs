@@ -6,8 +6,10 @@ use super::witnessed::chain_facts;
 use crate::failover::AlarmKind;
 use crate::failover::detector::View;
 use crate::sessions::{Session, of_signer};
-use interlock_core::{Holder, KeyId, KeyRecord, Position, SignerId};
-use interlock_health::{KeyFacts, KeyHealth, Link, Problem, Signature, SignerFacts, Subject, Viewpoint};
+use interlock_core::{Holder, KeyId, KeyRecord, Position, Protocol, SignerId};
+use interlock_health::{
+    KeyFacts, KeyHealth, KeyHistory, Link, Problem, Signature, SignerFacts, Subject, Viewpoint,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -51,6 +53,14 @@ impl<'a> KeyLook<'a> {
         mut each: impl FnMut(&KeyFacts<'_>, KeyHealth),
     ) {
         let Monitor { sessions, settings, cluster, findings, .. } = self.monitor;
+        // A follower also gets old keys, while it catches up.
+        let knew_all_keys = self
+            .monitor
+            .memory
+            .last
+            .borrow()
+            .as_ref()
+            .is_some_and(|(last, _)| last.viewpoint == Viewpoint::Leader);
         sessions.read(|sessions| {
             cluster.state.read(|applied| {
                 let in_maintenance = applied.state.book().settings().in_maintenance().to_vec();
@@ -69,7 +79,10 @@ impl<'a> KeyLook<'a> {
                     );
                     let facts =
                         KeyFacts { is_all_paused, others: &others, ..self.facts(&view, key, record, rules) };
-                    let history = histories.entry(key).or_default();
+                    let history = histories.entry(key).or_insert_with(|| {
+                        let is_added = knew_all_keys && record.chain.protocol() == Protocol::Cometbft;
+                        if is_added { KeyHistory::of_added_key(now) } else { KeyHistory::default() }
+                    });
                     if history.observe(&facts, now) {
                         denials.remove(&key);
                     }

@@ -1,7 +1,7 @@
 //! The facts that a real node gathers, and the alarms that it makes of problems.
 
 use super::*;
-use crate::failover::testing::{acquire, holder, position, report};
+use crate::failover::testing::{acquire, holder, intent, position, report};
 use crate::sessions::KeyReport;
 use crate::test_services::LoneNode;
 use interlock_core::command::AddKey;
@@ -157,4 +157,43 @@ async fn a_second_protocol_is_a_problem_but_a_program_without_requests_is_none()
     }
     let kinds: Vec<Kind> = problems_at(&node, key, now).iter().map(|problem| problem.kind).collect();
     assert_eq!(kinds, [Kind::TwoProtocols]);
+}
+
+/// A script can add a key, and get its first signature, between two looks.
+#[tokio::test]
+async fn blocks_from_before_a_key_was_added_page_no_one() {
+    use interlock_core::witness::{Block, Outcome, Standing};
+    for is_new in [true, false] {
+        let (node, alpha) = (LoneNode::leader().await, holder("alpha", 1));
+        if is_new {
+            node.health.look().await;
+        }
+        let key = node.add_keys(1, Policy::default()).await[0];
+        node.apply(key, acquire(&alpha)).await;
+        let approve =
+            Action::Approve { holder: alpha.clone(), epoch: Epoch(1), intent: intent(position(20)) };
+        node.apply(key, approve).await;
+        node.connect(&alpha, &[key], report(Some(20)));
+
+        let view = witnessed::ChainView {
+            at: Instant::now(),
+            height: 19,
+            standing: Some(Standing::InSet),
+            waiting: None,
+            blind: None,
+            response: None,
+            is_unwatched: false,
+            downtime: None,
+            nodes: Vec::new(),
+        };
+        let missed = (9..20).map(|height| Block { height, unix_seconds: 0, outcome: Outcome::Missed });
+        let mut witnessed = witnessed::WitnessedKey::default();
+        witnessed.views.insert(alpha.signer, view);
+        witnessed.add_blocks(&missed.collect::<Vec<_>>());
+        node.health.memory.witnesses.lock().insert(key, witnessed);
+
+        let problems = problems_at(&node, key, Instant::now());
+        let missing = problems.iter().find(|problem| problem.kind == Kind::MissingBlocks);
+        assert_eq!(missing.map(|problem| problem.is_expected), Some(is_new), "{problems:?}");
+    }
 }
