@@ -23,6 +23,11 @@ fn a_holder_with_a_slow_disk_loses_its_leases_and_is_named() {
 }
 
 #[test]
+fn a_slow_disk_is_also_named_while_it_exceeds_its_timeout() {
+    passed("disk holder 1250 sudden");
+}
+
+#[test]
 fn a_slow_site_loses_the_leadership_and_its_leases() {
     let outcome = passed("link leader-and-holder 290 sudden");
     assert!(

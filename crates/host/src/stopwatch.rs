@@ -27,7 +27,7 @@ impl Stopwatch {
         self.wanted.notified().await;
     }
 
-    /// Call this after each probe that succeeded.
+    /// A probe that is not recorded counts as one that has not ended.
     pub fn record(&self, took: Duration) {
         self.took.send_replace(took);
     }

@@ -56,6 +56,12 @@ impl SlowOutcome {
         if must_be_named && !self.problems.iter().any(|problem| problem.contains("signer alpha")) {
             self.violations.push("health does not name the slow signer".to_owned());
         }
+
+        // The problem is the same below and above each timeout. So it lasts, also if the delay changes.
+        let has_slow_disk = case.part == Part::Disk && case.strikes(1).1 && moves > 0;
+        if has_slow_disk && !self.problems.iter().any(|problem| problem.contains("a sync on alpha")) {
+            self.violations.push("health does not name the slow disk".to_owned());
+        }
     }
 
     fn judge_key(&mut self, case: Case, struck_ms: u64, KeyVotes { name, block_ms, votes }: &KeyVotes) {

@@ -82,9 +82,8 @@ impl Probe {
         let began = Instant::now();
         match timeout(self.patience, &mut writing).await {
             Ok(written) => {
-                if written.is_ok() {
-                    self.stopwatch.record(began.elapsed());
-                }
+                // Also after an error, so that no trial calls a failed disk slow.
+                self.stopwatch.record(began.elapsed());
                 self.report_result(written);
             }
             Err(_) => {

@@ -16,6 +16,7 @@ use crate::leadership::hears_majority;
 use crate::proposer::{Proposer, not_proposed};
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{Command, Grounds, Verdict};
+use interlock_health::REPORT_KEYS_MAX;
 use interlock_store::AppliedEntry;
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
@@ -257,6 +258,11 @@ impl Running {
                     if granted && lease_move.cause != Cause::NoHolder {
                         let took = now.saturating_duration_since(lease_move.since);
                         self.driver.findings.counts.moved(lease_move.cause, took);
+                    }
+                    // A trial names the part that was too slow.
+                    let may_be_slow = matches!(lease_move.cause, Cause::Unfit | Cause::Stalled);
+                    if granted && may_be_slow && number < REPORT_KEYS_MAX {
+                        self.driver.sessions.trials.suspect(lease_move.key);
                     }
                     // A failover that is not committed, or has an unknown outcome, is decided again. The pause prevents
                     // more attempts than the log can take.

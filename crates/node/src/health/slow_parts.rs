@@ -2,7 +2,7 @@
 //! as data.
 
 use interlock_core::KeyId;
-use interlock_health::{Problem, SlowPart, Subject};
+use interlock_health::{Problem, SlowPart, Subject, allowed_wait};
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -27,6 +27,13 @@ impl Finding {
     }
 }
 
+/// A finding belongs to the key that the part harms most. For that key, it ends last.
+fn harm(part: &SlowPart) -> (bool, bool) {
+    // Not the shortest block time: that is often one of a validator node that catches up.
+    let has_short_blocks = allowed_wait(part.block_time) < allowed_wait(None);
+    (part.loses_blocks, has_short_blocks)
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct SlowParts(BTreeMap<Subject, Finding>);
 
@@ -42,9 +49,10 @@ impl SlowParts {
         for part in found {
             let new = Finding { part: part.clone(), key, since: now, confirmed_at: now };
             let finding = self.0.entry(part.subject.clone()).or_insert(new);
-            if finding.key == key || (part.loses_blocks && !finding.part.loses_blocks) {
+            let takes_over = finding.key != key && harm(&part) > harm(&finding.part);
+            if finding.key == key || takes_over {
                 (finding.key, finding.confirmed_at) = (key, now);
-                if !finding.part.is_like(&part) {
+                if takes_over || !finding.part.is_like(&part) {
                     finding.part = part;
                 }
             }

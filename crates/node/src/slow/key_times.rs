@@ -143,8 +143,9 @@ impl KeyTimes {
 
     fn slowest_part(&self, signer: &SignerTime) -> SlowPart {
         let (sync, signature) = (ms(signer.measured.sync_ms), ms(signer.measured.signature_ms));
-        // The signature of a split key includes a round trip, so it is blamed last.
-        let (part, takes) = if signature > sync.max(signer.round_trip) * 2 {
+        // The signature of a split key includes a round trip and can wait for syncs, so it is blamed last.
+        let waits_for_disk = self.is_split && sync * 4 > self.allowed();
+        let (part, takes) = if signature > sync.max(signer.round_trip) * 2 && !waits_for_disk {
             (Part::KeyStore, signature)
         } else if sync > signer.round_trip {
             (Part::Disk, sync)

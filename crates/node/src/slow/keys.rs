@@ -15,7 +15,7 @@ use crate::proposer::Proposer;
 use crate::sessions::{KEYS_AT_ONCE, KeyHealth, Session};
 use futures::future::join_all;
 use interlock_core::{Action, Command, Grounds, Holder, KeyId, KeyRecord, KeyState, Reason, Verdict};
-use interlock_health::REPORT_KEYS_MAX;
+use interlock_health::{Fault, REPORT_KEYS_MAX};
 use interlock_proto::v1::{DrainOutcome, TrialResult};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -264,16 +264,31 @@ fn reports_late(session: &Session, key: KeyId) -> bool {
     session.report.keys.get(&key).is_some_and(|report| report.is_late)
 }
 
-/// The healthy processes of a key that take trials, in the order in which they get a lease. Each has the times of one
-/// that does not answer. `None`: the holder is not among them.
+/// Whether a slow disk can be the reason why a key is not healthy. Such a disk exceeds its timeout only now and then.
+/// It must be measured all the time, or no problem lasts long enough for the webhook.
+fn may_be_its_disk(session: &Session, key: KeyId) -> bool {
+    let Some(report) = session.report.keys.get(&key) else { return true };
+    match report.fault {
+        None => true,
+        // A share waits for the sync of its watermark.
+        Some(Fault::KeyStore) => report.shares.is_some(),
+        Some(Fault::Watermark | Fault::NoPrivateKey) => false,
+    }
+}
+
+/// The processes of a key that take trials, in the order in which they get a lease. Each has the times of one that does
+/// not answer. `None`: the holder is not among them, or not healthy.
 fn signers_of(view: &View<'_>, key: KeyId, record: &KeyRecord, holder: &Holder) -> Option<Vec<SignerTime>> {
     let mut processes: Vec<(&Holder, &Session, &KeyHealth)> = (record.signers.iter())
         .flat_map(|signer| view.processes(signer))
         .filter_map(|(process, session)| Some((process, session, session.keys.get(&key)?)))
-        .filter(|(_, session, health)| session.report.takes_trials && health.fit)
+        .filter(|(_, session, health)| {
+            session.report.takes_trials && (health.fit || may_be_its_disk(session, key))
+        })
         .collect();
     processes.sort_by_key(|(_, session, _)| view.region_rank(session));
-    let (_, _, of_holder) = *processes.iter().find(|(process, ..)| *process == holder)?;
+    let (_, _, of_holder) =
+        *processes.iter().find(|(process, _, health)| *process == holder && health.fit)?;
 
     let unanswered = |(process, session, health): (&Holder, &Session, &KeyHealth)| SignerTime {
         process: process.clone(),

@@ -150,3 +150,32 @@ fn health_names_a_part_once_it_has_lasted_and_keeps_its_text_until_its_own_key_i
     assert!(after(KeyId([1; 32]), 2, 3).is_some());
     assert_eq!(after(KEY, 2, 3), None);
 }
+
+#[test]
+fn a_finding_stays_while_the_part_is_too_slow_for_short_blocks() {
+    let found = |sync_ms, block_ms| {
+        let mut times = trial(signer("alpha", 2), signer("beta", sync_ms));
+        times.holder.measured.block_ms = Some(block_ms);
+        times.others[0].measured.block_ms = None;
+        times.slow_parts()
+    };
+    let (fast, slow) = ((Some(KEY), 1_000), (Some(KeyId([8; 32])), 6_000));
+    for keys in [[fast, slow], [slow, fast]] {
+        let (mut parts, now) = (SlowParts::default(), Instant::now());
+        for (sync_ms, at) in [(1_000, now), (400, now + MEASURE_AGAIN)] {
+            for (key, block_ms) in keys {
+                parts.record(key, found(sync_ms, block_ms), at);
+            }
+        }
+        assert_eq!(parts.problems(now + MEASURE_AGAIN).len(), 1, "{keys:?}");
+    }
+}
+
+#[test]
+fn the_cosigners_are_not_blamed_for_a_slow_disk() {
+    for (sync_ms, text) in [(400, "a sync on beta"), (2, "a signature on beta")] {
+        let mut times = KeyTimes { is_split: true, ..trial(signer("alpha", 2), signer("beta", sync_ms)) };
+        times.others[0].measured.signature_ms = 1_000;
+        assert!(times.slow_parts()[0].to_string().starts_with(text), "{times:?}");
+    }
+}
