@@ -45,6 +45,7 @@ pub(super) fn judge(outcome: &mut Outcome, seen: &Seen<'_>, report: &Report) {
         faults: &outcome.faults,
         keys: &outcome.keys,
         judged_keys: &seen.world.judged_keys(),
+        is_fleet: seen.scenario.load.fleet,
         promised_ms: u64::try_from(health::promised(&seen.scenario.load).as_millis()).unwrap_or(u64::MAX),
     };
     outcome.health = health::judge(&facts, &mut violations);

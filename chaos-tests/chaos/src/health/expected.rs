@@ -1,13 +1,16 @@
 //! What the product must say about a fault: its machine, and its effect on each key. It is pure.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use super::Shown;
 use crate::outcome::FaultRecord;
-use crate::scenario::{DiskTrouble, Fault, Shape, Target};
+use crate::scenario::{Direction, DiskTrouble, Fault, Shape, Target};
 
 /// A disk hangs if each sync takes this long.
 const HANGS_AFTER: Duration = Duration::from_secs(30);
+/// In a fleet, such a sync or round trip loses blocks. A slower part may count as dead.
+const TOO_SLOW: Range<Duration> = Duration::from_millis(400)..Duration::from_millis(500);
 const DISCONNECTED: &[&str] = &["signer_disconnected"];
 /// A process stops if a write that it needs fails.
 const BAD_DISK: &[&str] = &["signer_unfit", "signer_disconnected"];
@@ -119,6 +122,29 @@ pub(super) fn expected(fault: &Fault, what: &str, keys: &[JudgedKey]) -> Vec<Exp
     all.sort();
     all.dedup();
     all
+}
+
+/// The slow parts that a fleet must name. In other scenarios, this depends on their timeouts and block times.
+pub(super) fn slow_in_fleet(fault: &Fault, what: &str, keys: &[JudgedKey]) -> Vec<Expected> {
+    let text = match fault {
+        Fault::Disk(Target::Leader | Target::Holder, DiskTrouble::Slow(sync)) if TOO_SLOW.contains(sync) => {
+            "a sync on"
+        }
+        Fault::SlowLink(Target::Leader, link)
+            if link.direction == Direction::Both && TOO_SLOW.contains(&(link.delay * 2)) && !link.is_site =>
+        {
+            "a round trip from"
+        }
+        _ => return Vec::new(),
+    };
+
+    let signers = || keys.iter().filter(|key| key.kind == KeyKind::Whole).flat_map(|key| &key.signers);
+    let about = |name: &str| match name.strip_prefix("guard-") {
+        Some(id) => Some(format!("guard node {id}")),
+        None => signers().find(|it| it.process == name).map(|it| format!("signer {}", it.name)),
+    };
+    let machines = what.split([' ', ',', ':']).filter_map(about);
+    machines.map(|about| Expected { about, kinds: &["too_slow"], text }).collect()
 }
 
 /// The problems of a key whose signers fail. `cause` has the kinds that name such a signer.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::expected::{Expected, JudgedKey, expected};
+use super::expected::{Expected, JudgedKey, expected, slow_in_fleet};
 use super::messages::{self, Message};
 use super::{Look, PLACES, Shown};
 use crate::outcome::{FaultRecord, HealthRecord, KeyOutcome, Promise, Violation};
@@ -21,6 +21,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) keys: &'a [KeyOutcome],
     pub(crate) judged_keys: &'a [JudgedKey],
     pub(crate) promised_ms: u64,
+    pub(crate) is_fleet: bool,
 }
 
 /// The time until a fault is reported, and until all is well again: 30 s, or ten usual intervals.
@@ -117,7 +118,12 @@ impl Facts<'_> {
 
     pub(super) fn expected(&self, fault: &FaultRecord) -> Vec<Expected> {
         let planned = self.planned.iter().find(|planned| planned.number == fault.number);
-        planned.map_or_else(Vec::new, |planned| expected(&planned.fault, &fault.what, self.judged_keys))
+        let Some(planned) = planned else { return Vec::new() };
+        let mut all = expected(&planned.fault, &fault.what, self.judged_keys);
+        if self.is_fleet {
+            all.extend(slow_in_fleet(&planned.fault, &fault.what, self.judged_keys));
+        }
+        all
     }
 
     /// A place whose last answer until this time lacks the problem. A problem that appears only briefly pages no one.

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use super::expected::expected;
+use super::expected::{expected, slow_in_fleet};
 use super::{Facts, JudgedKey, KeyKind, KeySigner, Look, Message, Shown, judge};
 use crate::outcome::{FaultRecord, Gap, HealthRecord, KeyOutcome};
 use crate::scenario::{Fault, Target};
@@ -43,6 +43,7 @@ fn run(
         keys: &[KeyOutcome { gaps, ..KeyOutcome::default() }],
         judged_keys: &[],
         promised_ms: 30_000,
+        is_fleet: false,
     };
     let mut violations = Vec::new();
     let records = judge(&facts, &mut violations);
@@ -118,5 +119,17 @@ fn the_webhook_must_send_one_start_in_time_and_one_end() {
         let (_, violations) = run("guard node 2", &(45..92), 3, Vec::new(), Some(&messages));
         assert_eq!(violations.len(), expected.iter().len(), "{sent:?}: {violations:?}");
         assert!(expected.is_none_or(|text| violations[0].contains(text)), "{sent:?}: {violations:?}");
+    }
+}
+
+#[test]
+fn each_slow_part_of_the_fleet_must_be_named() {
+    let alpha = KeySigner { name: "alpha".into(), process: "alpha".into(), host: "alpha".into() };
+    let keys = [JudgedKey { name: "whole".into(), kind: KeyKind::Whole, signers: vec![alpha] }];
+    let faults = crate::scenario::preset("fleet").unwrap().scenario().random.unwrap().weighted;
+    for (_, fault) in faults {
+        let found = slow_in_fleet(&fault, "alpha, alpha-agent, guard-2: slow", &keys);
+        let abouts: Vec<_> = found.iter().map(|it| it.about.as_str()).collect();
+        assert_eq!(abouts == ["signer alpha", "guard node 2"], fault.kind().starts_with("slow"), "{fault:?}");
     }
 }
