@@ -4,11 +4,16 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use interlock_testkit::process::Process;
+
+use crate::world::fleet::{SDK_NODE, SdkChain};
 use crate::world::{Supervisor, World};
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(5);
 /// Caches and the log need a third of this to reach their limits.
 const LEVEL_AFTER: Duration = Duration::from_mins(30);
+/// Each node of the SDK chain grows with its blocks. This one shows how much without Interlock.
+const CONTROL: &str = "an SDK node without Interlock";
 const RESOURCES: [&str; 3] = ["KiB of memory", "descriptors", "KiB on disk"];
 
 /// What one process uses, in the order of [`RESOURCES`].
@@ -23,14 +28,16 @@ pub(super) struct Sample {
 pub(super) fn sample(world: &World, supervisor: &Supervisor) -> Vec<Sample> {
     let mut samples = Vec::new();
     while !supervisor.is_over() {
+        let mut add = |process: &str, id: Option<u32>, disk: &Path| {
+            let (at, process) = (world.began.elapsed(), process.to_owned());
+            samples.extend(id.and_then(|id| usage(id, disk)).map(|used| Sample { at, process, used }));
+        };
         for station in world.stations() {
             let process = if station.name.starts_with("guard-") { "guard nodes" } else { &station.name };
-            let used = station.process_id().and_then(|id| usage(id, &station.disk_root));
-            samples.extend(used.map(|used| Sample {
-                at: world.began.elapsed(),
-                process: process.to_owned(),
-                used,
-            }));
+            add(process, station.process_id(), &station.disk_root);
+        }
+        if let Some(node) = world.fleet.sdk.as_ref().map(SdkChain::unguarded_node) {
+            add(CONTROL, node.process.as_ref().map(Process::id), &node.home.join("config"));
         }
         std::thread::sleep(SAMPLE_EVERY);
     }
@@ -40,7 +47,8 @@ pub(super) fn sample(world: &World, supervisor: &Supervisor) -> Vec<Sample> {
 /// `None`: the process has just ended.
 fn usage(id: u32, disk: &Path) -> Option<[u64; 3]> {
     let status = std::fs::read_to_string(format!("/proc/{id}/status")).ok()?;
-    let memory = status.split_once("VmRSS:")?.1.split_whitespace().next()?.parse().ok()?;
+    // Without the pages of files: the kernel takes them back, which can hide a leak.
+    let memory = status.split_once("RssAnon:")?.1.split_whitespace().next()?.parse().ok()?;
     let descriptors = std::fs::read_dir(format!("/proc/{id}/fd")).ok()?.count() as u64;
     Some([memory, descriptors, bytes_below(disk) / 1024])
 }
@@ -57,21 +65,26 @@ fn bytes_below(directory: &Path) -> u64 {
 }
 
 /// Names each resource whose peak in the last third of the run is more than a quarter above its earlier peak.
+/// A node of the SDK chain is compared with [`CONTROL`] instead.
 pub(super) fn growth(samples: &[Sample], duration: Duration, say: &dyn Fn(&str)) -> Vec<String> {
     let mut peaks: BTreeMap<_, [u64; 2]> = BTreeMap::new();
     for sample in samples {
         for (resource, used) in RESOURCES.into_iter().zip(sample.used) {
-            let [early, late] = peaks.entry((&sample.process, resource)).or_default();
+            let [early, late] = peaks.entry((sample.process.as_str(), resource)).or_default();
             let peak = if sample.at > duration * 2 / 3 { late } else { early };
             *peak = used.max(*peak);
         }
     }
 
     let mut growing = Vec::new();
-    for ((process, resource), [early, late]) in peaks {
+    for (&(process, resource), &[early, late]) in &peaks {
         let text = format!("{process}: {early} {resource}, and {late} in the last third of the run");
         say(&text);
-        if late > early + early / 4 {
+        let usual = match peaks.get(&(CONTROL, resource)) {
+            Some(&[_, of_control]) if process == CONTROL || process.ends_with(SDK_NODE) => of_control,
+            _ => early,
+        };
+        if late > usual + usual / 4 {
             growing.push(text);
         }
     }
@@ -96,5 +109,19 @@ mod tests {
         let samples: Vec<Sample> = (0..=90).map(at).collect();
         let found = growth(&samples, Duration::from_mins(90), &|_| ());
         assert_eq!(found, ["alpha: 70 descriptors, and 100 in the last third of the run"]);
+    }
+
+    #[test]
+    fn a_chain_node_may_grow_only_like_one_without_interlock() {
+        let mut samples = Vec::new();
+        for (process, each_minute) in [(CONTROL, 2), ("alpha-sdk-node", 2), ("beta-sdk-node", 3)] {
+            samples.extend((0..=90).map(|minute| Sample {
+                at: Duration::from_mins(minute),
+                process: process.to_owned(),
+                used: [70 + each_minute * minute, 40, 7],
+            }));
+        }
+        let found = growth(&samples, Duration::from_mins(90), &|_| ());
+        assert_eq!(found, ["beta-sdk-node: 250 KiB of memory, and 340 in the last third of the run"]);
     }
 }

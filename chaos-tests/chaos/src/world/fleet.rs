@@ -20,6 +20,8 @@ use crate::load::{PermitAsker, Permits, Validator};
 pub(crate) const GENERIC_KEY: &str = "generic";
 pub(crate) const GENERIC_CHAIN: &str = "chaos-generic";
 pub(crate) const SDK_KEY: &str = "sdk";
+/// The end of the name of each node of the SDK chain.
+pub(crate) const SDK_NODE: &str = "sdk-node";
 const GENERIC_PUBLIC_KEY: &str = "0404";
 const SIGNERS: usize = 2;
 /// The fewest with which the chain continues without our votes.
@@ -42,10 +44,15 @@ pub(crate) struct SdkChain {
     pub(crate) key: SigningKey,
     pub(crate) key_id: String,
     chain: StakeChain,
-    _third: Node,
+    third: Node,
 }
 
 impl SdkChain {
+    /// A node like ours, but with a key file and without a witness.
+    pub(crate) fn unguarded_node(&self) -> &Node {
+        &self.third
+    }
+
     /// Asks the node of another validator.
     pub(crate) fn ask<T: Send>(
         &self,
@@ -104,7 +111,7 @@ fn add_sdk_key(world: &mut World, program: &Path) -> Result<(), ChaosError> {
     let file = world.files.write_private("sdk/key.json", &validator_key_file(&key))?;
 
     for (host, sections) in SIGNER_NAMES.into_iter().zip(&mut world.fleet.sections) {
-        let name = format!("{host}-sdk-node");
+        let name = format!("{host}-{SDK_NODE}");
         let node = world.lab.host(host)?.within(|| chain.node(&name, Signing::Remote))??;
         *sections += &key_sections(
             (SDK_KEY, CHAIN_ID),
@@ -118,7 +125,7 @@ fn add_sdk_key(world: &mut World, program: &Path) -> Result<(), ChaosError> {
         // The blocks of a chain always grow, so they do not count as its disk.
         world.fleet.sdk_nodes.push(Station::new(host, node.spec, node.home.join("config"), None));
     }
-    world.fleet.sdk = Some(SdkChain { key, key_id, chain, _third: third });
+    world.fleet.sdk = Some(SdkChain { key, key_id, chain, third });
     Ok(())
 }
 
