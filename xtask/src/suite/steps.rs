@@ -89,7 +89,8 @@ fn full() -> Vec<Step> {
             .needing(GO)
             .within_minutes(120),
         step("chain-life", Work::Alone("chain-life".to_owned())).needing(GO),
-        step("fleet", Work::Alone("fleet --minutes 11".to_owned())).needing(GO).within_minutes(90),
+        // This seed begins with two slow disks, a killed leader and maintenance.
+        step("fleet", Work::Alone("fleet --minutes 11 --seed 3".to_owned())).needing(GO).within_minutes(90),
         step("ethereum", task("ethereum")).needing(GO),
         cuts("power-cuts", "--layers simulated,kills"),
         cuts("power-cuts-ext4", "--layers ext4 --file-system-cuts 40"),

@@ -14,6 +14,8 @@ const SAMPLE_EVERY: Duration = Duration::from_secs(5);
 const LEVEL_AFTER: Duration = Duration::from_mins(30);
 /// Each node of the SDK chain grows with its blocks. This one shows how much without Interlock.
 const CONTROL: &str = "an SDK node without Interlock";
+/// A watermark journal is compacted at 64 MiB, and has some room ahead.
+const JOURNAL_BYTES_MAX: u64 = 70 * 1024 * 1024;
 const RESOURCES: [&str; 3] = ["KiB of memory", "descriptors", "KiB on disk"];
 
 /// What one process uses, in the order of [`RESOURCES`].
@@ -53,13 +55,15 @@ fn usage(id: u32, disk: &Path) -> Option<[u64; 3]> {
     Some([memory, descriptors, bytes_below(disk) / 1024])
 }
 
-/// Without the audit trail, which needs hours to reach its own limit.
+/// The audit trail and a journal need hours to reach their own limits. Only what a journal has beyond its limit counts.
 fn bytes_below(directory: &Path) -> u64 {
     let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
     let counted = entries.filter(|entry| !entry.file_name().to_string_lossy().starts_with("audit"));
     let bytes = counted.filter_map(|entry| {
         let file = entry.metadata().ok()?;
-        Some(if file.is_dir() { bytes_below(&entry.path()) } else { file.len() })
+        let path = entry.path();
+        let allowed = if path.extension().is_some_and(|it| it == "journal") { JOURNAL_BYTES_MAX } else { 0 };
+        Some(if file.is_dir() { bytes_below(&path) } else { file.len().saturating_sub(allowed) })
     });
     bytes.sum()
 }

@@ -31,7 +31,7 @@ pub(super) fn outcome(
     taps: &[Tapped],
     trails: &[NodeTrail],
 ) -> Outcome {
-    let ended_ms = world.now_ms();
+    let ended_ms = observed.ended_ms;
     let makers = Makers::of(taps);
     let answers: Vec<Answer> =
         world.answers.all().into_iter().filter(|answer| !makers.is_passed_on(answer)).collect();
@@ -183,7 +183,7 @@ fn leases(world: &World, key: &GuardedKey, trails: &[NodeTrail], ended_ms: u64) 
             holder: holder.clone(),
             number,
             from_ms: *from_ms,
-            to_ms,
+            to_ms: to_ms.max(*from_ms),
         })
         .collect()
 }

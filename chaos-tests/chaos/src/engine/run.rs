@@ -41,6 +41,8 @@ pub(super) struct Observed {
     pub(super) looks: Vec<Look>,
     pub(super) messages: Option<Vec<health::Message>>,
     pub(super) healed: Instant,
+    /// When the validators stopped asking. Checking the history of a long run takes minutes more.
+    pub(super) ended_ms: u64,
     pub(super) life: life::Life,
     pub(super) rtt: Option<Duration>,
     pub(super) not_possible: Vec<NotPossible>,
@@ -177,6 +179,7 @@ fn observe(
         looks,
         messages,
         healed,
+        ended_ms: world.now_ms(),
         life,
         rtt,
         not_possible,

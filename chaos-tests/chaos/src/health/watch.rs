@@ -72,10 +72,11 @@ fn look(world: &World) -> Look {
         page.is_ok().then_some(page.body)
     };
     let page = get("/page/overview").and_then(|body| serde_json::from_str::<Value>(&body).ok());
-    // The operator's configuration also lists the spares.
+    // The operator's configuration also lists the spares. A killed node does not run either, but only a member is down.
     let is_spare = |problem: &Shown| {
         let mut nodes = (1..).zip(&world.nodes);
-        nodes.any(|(id, node)| !node.is_wanted() && problem.about == format!("guard node {id}"))
+        problem.kind != "node_down"
+            && nodes.any(|(id, node)| !node.is_wanted() && problem.about == format!("guard node {id}"))
     };
     let of_status = listed(&status["problems"], "problem");
     let shown = [
