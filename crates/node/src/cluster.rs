@@ -2,7 +2,7 @@
 
 use crate::leadership::{Leadership, hears_majority, present_leader};
 use crate::membership::listed;
-use crate::raft::{LocalNode, SyncNotices};
+use crate::raft::{LocalNode, Roles, SyncNotices, watch_roles};
 use crate::sessions::KEYS_AT_ONCE;
 use interlock_core::{KeyId, KeyRecord};
 use interlock_proto::{NotCommitted, automation_to_wire, not_committed, v1};
@@ -21,6 +21,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Cluster {
     pub(crate) local: LocalNode,
     pub(crate) raft: Raft,
+    pub(crate) roles: Roles,
     pub(crate) state: StateHandle,
     pub(crate) leadership: Leadership,
     pub(crate) sync_notices: Arc<SyncNotices>,
@@ -29,6 +30,18 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
+    pub(crate) fn new(
+        local: LocalNode,
+        raft: Raft,
+        state: StateHandle,
+        sync_notices: Arc<SyncNotices>,
+        leader_patience: Duration,
+    ) -> Self {
+        let roles = watch_roles(&raft);
+        let leadership = Leadership::new(raft.clone());
+        Self { local, raft, roles, state, leadership, sync_notices, leader_patience }
+    }
+
     /// The leader as this node knows it. `None` while this node transfers its own leadership.
     pub(crate) fn leader(&self) -> Option<u64> {
         let leader = self.raft.metrics().borrow_watched().current_leader;

@@ -6,7 +6,6 @@ use crate::cluster::Cluster;
 use crate::config::Failover;
 use crate::failover::testing::{CLUSTER, add_key, command, raise_rules, reason};
 use crate::health::{DiskProbe, Memory, Monitor};
-use crate::leadership::Leadership;
 use crate::membership::Steady;
 use crate::raft::{Lanes, LocalNode, PeerNetwork, Peers};
 use crate::service::Shared;
@@ -83,9 +82,9 @@ impl LoneNode {
         };
         let config = Arc::new(openraft::Config::default().validate().unwrap());
         let raft = openraft::Raft::new(1, config, network, store.log, store.machine).await.unwrap();
-        let (leadership, (stop, stopping)) = (Leadership::new(raft.clone()), watch::channel(false));
+        let (stop, stopping) = watch::channel(false);
         let sync_notices = Arc::clone(&peers.sync_notices);
-        let cluster = Cluster { local, raft, state, leadership, sync_notices, leader_patience: patience };
+        let cluster = Cluster::new(local, raft, state, sync_notices, patience);
         let health = Monitor {
             cluster: Arc::new(cluster),
             sessions: Arc::default(),

@@ -56,7 +56,7 @@ pub(crate) async fn run(driver: Driver, settings: Failover) -> String {
         failed_moves,
         commit_wait: CommitWait::default(),
     };
-    let mut consensus = running.driver.cluster.raft.server_metrics();
+    let mut consensus = running.driver.cluster.roles.clone();
     loop {
         let last_tick = Instant::now();
         let next_tick = running.detector.next_tick(&running.driver.sessions, last_tick);

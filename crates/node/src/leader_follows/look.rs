@@ -8,7 +8,6 @@ use crate::leader_follows::decide::{Memory, View};
 use crate::sessions::Session;
 use interlock_core::{Holder, KeyRecord, KeyState};
 use openraft::ServerState;
-use openraft::async_runtime::WatchReceiver;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,10 +37,10 @@ pub(crate) async fn run(follower: Follower) -> String {
     let mut memory = Memory::new(follower.settings);
     let mut regions = BTreeMap::new();
     let mut leading: Option<(u64, Instant)> = None;
-    let mut consensus = follower.seeker.cluster.raft.server_metrics();
+    let mut consensus = follower.seeker.cluster.roles.clone();
     loop {
         let (state, term) = {
-            let seen = consensus.borrow_watched();
+            let seen = consensus.borrow();
             (seen.state, seen.vote.leader_id.term)
         };
         if state != ServerState::Leader {

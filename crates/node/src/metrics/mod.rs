@@ -11,12 +11,13 @@ pub(crate) use proposals::{Ending, ProposalMetrics};
 pub(crate) use undelivered::UndeliveredAlarms;
 
 use interlock_host::Mutex;
-use interlock_store::{Raft, Timing};
+use interlock_store::{Timing, TypeConfig};
 use interlock_telemetry::metrics::{Counter, Histogram};
-use openraft::async_runtime::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::watch;
 
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
@@ -87,11 +88,13 @@ impl Timing for Metrics {
 }
 
 /// Counts changes of the leader while Raft runs.
-pub(crate) async fn follow_leader(metrics: Arc<Metrics>, raft: Raft) -> String {
-    let mut consensus = raft.server_metrics();
+pub(crate) async fn follow_leader(
+    metrics: Arc<Metrics>,
+    mut consensus: watch::Receiver<RaftServerMetrics<TypeConfig>>,
+) -> String {
     let mut last = None;
     loop {
-        let leader = consensus.borrow_watched().current_leader;
+        let leader = consensus.borrow().current_leader;
         if leader.is_some() && leader != last {
             metrics.leader_changes.add_one();
             last = leader;

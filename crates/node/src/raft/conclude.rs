@@ -36,7 +36,7 @@ fn are_majority(leader: u64, follower: u64, members: &Membership) -> bool {
 
 /// Whether the syncs of this leader are of use here. This is only a hint for the leader, so it may be outdated.
 pub(super) fn can_conclude(raft: &Raft, leader: u64) -> bool {
-    let metrics = raft.server_metrics();
+    let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     metrics.membership_config.log_id() == metrics.committed_membership_config.log_id()
         && are_majority(leader, metrics.id, metrics.membership_config.membership())

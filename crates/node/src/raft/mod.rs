@@ -19,6 +19,7 @@ mod peers;
 mod peers_tests;
 mod probe;
 mod quorum_loss;
+mod roles;
 pub(crate) mod snapshot_in;
 mod snapshot_out;
 mod syncs;
@@ -31,6 +32,7 @@ pub(crate) use lanes::{Lane, Lanes};
 pub(crate) use network::PeerNetwork;
 pub(crate) use peers::Peers;
 pub(crate) use quorum_loss::watch_quorum;
+pub(crate) use roles::{Roles, watch_roles};
 pub(crate) use syncs::SyncNotices;
 pub(crate) use tasks::{follow_members, join, limit_log, save_marks};
 

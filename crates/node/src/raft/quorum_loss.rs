@@ -5,7 +5,7 @@
 //! would cost an election.
 
 use crate::membership::silence;
-use crate::raft::Peers;
+use crate::raft::{Peers, Roles};
 use interlock_store::{Membership, Raft, TypeConfig};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Instant as _, RaftMetrics, ServerState};
@@ -53,14 +53,13 @@ impl QuorumLoss {
 }
 
 /// Begins and ends the pauses, until openraft has stopped. It sleeps while no pause can be necessary.
-pub(crate) async fn watch_quorum(raft: Raft, peers: Arc<Peers>) -> String {
+pub(crate) async fn watch_quorum(raft: Raft, mut consensus: Roles, peers: Arc<Peers>) -> String {
     let heartbeat = Duration::from_millis(raft.config().heartbeat_interval);
     let lease = Duration::from_millis(raft.config().election_timeout_max);
-    let mut consensus = raft.server_metrics();
     let mut without_quorum = Duration::ZERO;
     loop {
         let is_at_risk = {
-            let seen = consensus.borrow_watched();
+            let seen = consensus.borrow();
             seen.state == ServerState::Leader
                 && !needs_only_one_follower(seen.id, seen.membership_config.membership())
         };

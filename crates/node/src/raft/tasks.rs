@@ -2,7 +2,7 @@
 
 use crate::config::Storage;
 use crate::raft::admission::ask_peers;
-use crate::raft::{JOINED_LATER, PeerNetwork, Peers};
+use crate::raft::{JOINED_LATER, PeerNetwork, Peers, Roles};
 use interlock_store::{LogStore, Raft, StateHandle, StoredMembership};
 use openraft::async_runtime::WatchReceiver;
 use std::sync::Arc;
@@ -41,17 +41,16 @@ pub(crate) async fn join(network: PeerNetwork, raft: Raft) -> String {
 }
 
 /// Keeps the addresses of the peers up to date, and the list of committed members. Removed nodes are refused.
-pub(crate) async fn follow_members(peers: Arc<Peers>, raft: Raft, state: StateHandle) -> String {
-    let mut metrics = raft.server_metrics();
+pub(crate) async fn follow_members(peers: Arc<Peers>, mut roles: Roles, state: StateHandle) -> String {
     loop {
-        let members = metrics.borrow_watched().membership_config.membership().clone();
+        let members = roles.borrow().membership_config.membership().clone();
         let addresses = members.nodes().map(|(id, node)| (*id, node.peer_address.clone())).collect();
         peers.addresses.set(addresses);
         // A removed leader still transfers its leadership. Until then it must stay accepted.
-        let leader = metrics.borrow_watched().current_leader;
+        let leader = roles.borrow().current_leader;
         peers.set_members(state.read(|applied| applied.membership.clone()).membership(), leader);
-        // The commit of a membership does not change the metrics, so look again after a while.
-        if let Ok(Err(_)) = tokio::time::timeout(LOOK_EVERY, metrics.changed()).await {
+        // The roles do not change when a membership is applied, so look again after a while.
+        if let Ok(Err(_)) = tokio::time::timeout(LOOK_EVERY, roles.changed()).await {
             return "consensus stopped".to_owned();
         }
     }

@@ -3,7 +3,7 @@
 use crate::divergence::Finding;
 use crate::failover::Findings;
 use crate::leadership::Leadership;
-use crate::raft::PeerNetwork;
+use crate::raft::{PeerNetwork, Roles};
 use interlock_store::Raft;
 use openraft::async_runtime::WatchReceiver;
 use std::collections::BTreeMap;
@@ -40,6 +40,7 @@ pub enum StopError {
 pub struct RunningNode {
     pub(crate) findings: Arc<Findings>,
     pub(crate) raft: Raft,
+    pub(crate) roles: Roles,
     pub(crate) network: PeerNetwork,
     pub(crate) tasks: JoinSet<String>,
     pub(crate) stop: watch::Sender<bool>,
@@ -56,9 +57,7 @@ impl RunningNode {
     /// # Errors
     /// Always: the reason for the stop.
     pub async fn stopped(&mut self) -> Result<std::convert::Infallible, StopError> {
-        // These metrics change only with the leader and the members, and close when Raft ends. The full metrics change
-        // several times with each approval, and would wake this thread each time.
-        let mut consensus = self.raft.server_metrics();
+        let mut consensus = self.roles.clone();
         let peers = Arc::clone(&self.network.peers);
         loop {
             if let Some(finding) = self.diverged.get().map(str::to_owned) {

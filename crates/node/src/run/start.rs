@@ -9,7 +9,6 @@ use crate::failover::{self, Driver, Findings};
 use crate::health::{DiskProbe, Memory, Monitor};
 use crate::http::{self, Site};
 use crate::leader_follows::{self, Follower};
-use crate::leadership::Leadership;
 use crate::membership::{Steady, finish_changes};
 use crate::metrics::{self, Metrics};
 use crate::proposer::applied_log;
@@ -143,14 +142,10 @@ pub async fn start_on(
     let raft = Raft::new(config.node_id, raft_config(&config)?, network.clone(), store.log, store.machine);
     let raft = raft.await.map_err(consensus_error)?;
     let (stop, stopping) = watch::channel(false);
-    let cluster = Arc::new(Cluster {
-        local,
-        raft: raft.clone(),
-        state,
-        leadership: Leadership::new(raft.clone()),
-        sync_notices: Arc::clone(&known_peers.sync_notices),
-        leader_patience: election_timeout * LEADER_TIMEOUTS,
-    });
+    let sync_notices = Arc::clone(&known_peers.sync_notices);
+    let patience = election_timeout * LEADER_TIMEOUTS;
+    let cluster = Arc::new(Cluster::new(local, raft.clone(), state, sync_notices, patience));
+    let roles = cluster.roles.clone();
     let health = Monitor {
         cluster,
         sessions: Arc::default(),
@@ -187,7 +182,7 @@ pub async fn start_on(
     start_raft_tasks(&mut tasks, &shared, network.clone(), log, config.storage);
     info!(node_id = local.node_id, cluster = %local.cluster, peers = %at.0, clients = %at.1, "node started");
     let (findings, diverged, (peers, clients)) = (Arc::clone(&shared.findings), outlook.finding, at);
-    Ok(RunningNode { findings, raft, network, tasks, stop, diverged, peers, clients })
+    Ok(RunningNode { findings, raft, roles, network, tasks, stop, diverged, peers, clients })
 }
 
 /// Starts the tasks that observe this node: certificates, leader, comparison of states, failure detector, health,
@@ -205,7 +200,7 @@ fn start_observers(
     tasks.spawn(until(stopping.clone(), reloading.map(|()| "certificate reload stopped".to_owned())));
     let recording = revocations::keep_recorded(Arc::clone(&shared.revocations), shared.tls.clone());
     tasks.spawn(until(stopping.clone(), recording));
-    let counting = metrics::follow_leader(Arc::clone(&health.metrics), shared.raft.clone());
+    let counting = metrics::follow_leader(Arc::clone(&health.metrics), shared.roles.clone());
     tasks.spawn(until(stopping.clone(), counting));
     tasks.spawn(until(stopping.clone(), divergence::run(comparison)));
     let driver = Driver {
@@ -335,11 +330,11 @@ fn start_raft_tasks(
     storage: Storage,
 ) {
     let Shared { stopping, peers, .. } = shared;
-    let raft = &shared.raft;
-    tasks.spawn(until(stopping.clone(), watch_quorum(raft.clone(), Arc::clone(peers))));
+    let Cluster { raft, roles, .. } = &*shared.cluster;
+    tasks.spawn(until(stopping.clone(), watch_quorum(raft.clone(), roles.clone(), Arc::clone(peers))));
     tasks.spawn(until(
         stopping.clone(),
-        follow_members(Arc::clone(peers), raft.clone(), shared.state.clone()),
+        follow_members(Arc::clone(peers), roles.clone(), shared.state.clone()),
     ));
     tasks.spawn(until(stopping.clone(), save_marks(Arc::clone(peers))));
     tasks.spawn(until(stopping.clone(), limit_log(raft.clone(), log, storage)));

@@ -60,10 +60,10 @@ impl MembershipService {
 
 /// Sends the members now, and after each change. They are committed, so no later leader can take them back.
 async fn send_members(cluster: Arc<Cluster>, mut events: EventSender<v1::MemberList>) -> Option<Infallible> {
-    let mut metrics = cluster.raft.server_metrics();
+    let mut roles = cluster.roles.clone();
     let mut sent = None;
     loop {
-        let committed = Arc::clone(&metrics.borrow_watched().committed_membership_config);
+        let committed = Arc::clone(&roles.borrow().committed_membership_config);
         let version = committed.log_id().as_ref().map_or(0, |id| id.index + 1);
         if sent.replace(version) != Some(version) {
             let members = committed.membership();
@@ -79,7 +79,7 @@ async fn send_members(cluster: Arc<Cluster>, mut events: EventSender<v1::MemberL
             };
             events.send(list).await.ok()?;
         }
-        metrics.changed().await.ok()?;
+        roles.changed().await.ok()?;
     }
 }
 

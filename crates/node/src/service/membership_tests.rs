@@ -66,7 +66,7 @@ async fn a_node_learns_from_the_log_which_ids_belong_to_no_member() {
         node.state.read(|applied| applied.membership.get_node(&3).map(drop))
     })
     .await;
-    let following = follow_members(Arc::clone(&node.peers), node.raft.clone(), node.state.clone());
+    let following = follow_members(Arc::clone(&node.peers), node.roles.clone(), node.state.clone());
     assert_eq!(following.now_or_never(), None);
     assert_eq!([1, 2, 3].map(|id| node.peers.is_removed(id)), [false, true, false]);
 }

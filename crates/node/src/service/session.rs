@@ -16,7 +16,6 @@ use interlock_proto::{
     signer_report_from_wire, v1,
 };
 use interlock_store::AppliedEntry;
-use openraft::async_runtime::WatchReceiver as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -165,7 +164,7 @@ impl Session {
         let mut stopped = std::pin::pin!(stopped(self.shared.stopping.clone()));
         let mut signatures = self.shared.sessions.signatures();
         let mut trials = self.shared.sessions.trials.subscribe();
-        let mut consensus = self.shared.raft.server_metrics();
+        let mut consensus = self.shared.roles.clone();
         loop {
             tokio::select! {
                 Ok(()) = consensus.changed() => if let Some(sequence) = self.unanswered {

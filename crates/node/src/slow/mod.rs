@@ -23,7 +23,6 @@ pub(crate) use nodes::NodeTrials;
 
 use crate::health::slow_parts::SlowParts;
 use openraft::ServerState;
-use openraft::async_runtime::WatchReceiver as _;
 use std::time::Duration;
 
 /// Without a sign of delay, the guard nodes and one key get a trial this often. So a slow standby is found too.
@@ -37,9 +36,9 @@ fn ms(ms: u32) -> Duration {
 
 /// Runs trials whenever this node is the leader, until openraft has stopped.
 pub(crate) async fn run(nodes: NodeTrials, keys: KeyTrials) -> String {
-    let mut consensus = nodes.health.cluster.raft.server_metrics();
+    let mut consensus = nodes.health.cluster.roles.clone();
     loop {
-        let is_leader = consensus.borrow_watched().state == ServerState::Leader;
+        let is_leader = consensus.borrow().state == ServerState::Leader;
         tokio::select! {
             never = nodes.watch(), if is_leader => match never {},
             never = keys.watch(), if is_leader => match never {},
