@@ -2,13 +2,14 @@
 //!
 //! `interlock plan` estimates from these figures. Nothing else on the machine may write to a disk meanwhile.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use interlock_testkit::program::{self, Profile};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 
-use super::sites::{Plan, Product, Sites, Usage, with_sites, written_kib};
+use super::sites::{Plan, Product, Sites, Usage, Votes, with_sites, written_kib};
 use crate::Outcome;
 use crate::guard::require;
 
@@ -31,6 +32,19 @@ pub(crate) struct Options {
     seconds: u64,
 }
 
+/// What all processes used.
+#[derive(Debug, Serialize)]
+pub(super) struct Cost {
+    traffic_kb_per_s: f64,
+    pub(super) bytes_per_vote: f64,
+    percent_of_core: f64,
+    /// The guard nodes in the order of their sites, then the holder and the standby.
+    percent_by_process: Vec<f64>,
+    written_kb_per_s: f64,
+    guard_node_mb: Option<f64>,
+    signer_mb: Option<f64>,
+}
+
 /// Prints one line of JSON for each number of chains and each program.
 pub(in crate::bench) fn run(options: &Options) -> Outcome<()> {
     let found = |path: &PathBuf| path.canonicalize().map_err(|error| format!("{}: {error}", path.display()));
@@ -44,44 +58,61 @@ pub(in crate::bench) fn run(options: &Options) -> Outcome<()> {
 
     let time = Duration::from_secs(options.seconds);
     for &chains in &options.chains {
-        let plan =
-            Plan { many_chains: Some(chains), has_standbys: true, is_leader_fixed: true, ..Plan::at(RTT_MS) };
         for program in &programs {
-            let line = with_sites(&Product::Interlock(program.clone()), plan, |sites| {
-                sites.hold_on_first_site()?;
-                Ok(json!({
-                    "program": program,
-                    "chains": chains,
-                    "beside_leader": measure(sites, 0, chains, time)?,
-                    "beside_follower": measure(sites, 1, chains, time)?,
-                }))
-            })?;
+            let [beside_leader, beside_follower] = measure(program, chains, time)?;
+            let line = json!({
+                "program": program,
+                "chains": chains,
+                "beside_leader": beside_leader,
+                "beside_follower": beside_follower,
+            });
             println!("{line}");
         }
     }
     Ok(())
 }
 
-fn measure(sites: &mut Sites, leader: usize, chains: u8, time: Duration) -> Outcome<Value> {
+/// The cost with the holders beside the leader, and with the holders beside a follower.
+pub(super) fn measure(program: &Path, chains: u8, time: Duration) -> Outcome<[Cost; 2]> {
+    let plan =
+        Plan { many_chains: Some(chains), has_standbys: true, is_leader_fixed: true, ..Plan::at(RTT_MS) };
+    with_sites(&Product::Interlock(program.to_owned()), plan, |sites| {
+        sites.hold_on_first_site()?;
+        Ok([measure_led_from(sites, 0, chains, time)?, measure_led_from(sites, 1, chains, time)?])
+    })
+}
+
+fn measure_led_from(sites: &mut Sites, leader: usize, chains: u8, time: Duration) -> Outcome<Cost> {
     sites.lead_from(leader)?;
     let written_before = written_kib()?;
     let votes = sites.votes_and_refusals(time)?;
     let written = written_kib()? - written_before;
     sites.check_leader(leader)?;
+    Cost::of(&votes, chains, written)
+}
 
-    let seconds = votes.within.as_secs_f64();
-    let signed = (votes.count - votes.refusals.len()) as f64;
-    let asked = 2.0 * f64::from(chains) * seconds;
-    require(signed >= SIGNED_SHARE_MIN * asked, format!("only {signed} of {asked:.0} votes were signed"))?;
+impl Cost {
+    fn of(votes: &Votes, chains: u8, written_kib: u64) -> Outcome<Self> {
+        let seconds = votes.within.as_secs_f64();
+        let signed = votes.signatures as f64;
+        let asked = 2.0 * f64::from(chains) * seconds;
+        require(
+            signed >= SIGNED_SHARE_MIN * asked,
+            format!("only {signed} of {asked:.0} votes were signed"),
+        )?;
 
-    let (guard_nodes, signers) = votes.used.split_at(GUARD_NODES);
-    Ok(json!({
-        "traffic_kb_per_s": rounded(votes.bytes as f64 / 1e3 / seconds),
-        "percent_of_core": rounded(100.0 * votes.processor().as_secs_f64() / seconds),
-        "written_kb_per_s": rounded(written as f64 * 1.024 / seconds),
-        "guard_node_mb": peak_mb(guard_nodes),
-        "signer_mb": peak_mb(signers),
-    }))
+        let percent = |processor: Duration| rounded(100.0 * processor.as_secs_f64() / seconds);
+        let (guard_nodes, signers) = votes.used.split_at(GUARD_NODES);
+        Ok(Self {
+            traffic_kb_per_s: rounded(votes.bytes as f64 / 1e3 / seconds),
+            bytes_per_vote: (votes.bytes as f64 / signed).round(),
+            percent_of_core: percent(votes.processor()),
+            percent_by_process: votes.used.iter().map(|usage| percent(usage.processor)).collect(),
+            written_kb_per_s: rounded(written_kib as f64 * 1.024 / seconds),
+            guard_node_mb: peak_mb(guard_nodes),
+            signer_mb: peak_mb(signers),
+        })
+    }
 }
 
 fn peak_mb(used: &[Usage]) -> Option<f64> {
@@ -91,4 +122,26 @@ fn peak_mb(used: &[Usage]) -> Option<f64> {
 
 fn rounded(figure: f64) -> f64 {
     (figure * 10.0).round() / 10.0
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_vote_counts_once_although_two_validator_nodes_get_it() {
+        let within = Duration::from_secs(10);
+        let usage = Usage { processor: within / 10, wake_ups: 0, peak_memory_kib: None, within };
+        let votes = |signatures| Votes {
+            count: 2 * signatures,
+            signatures,
+            used: vec![usage; 5],
+            bytes: 40_000,
+            within,
+            ..Votes::default()
+        };
+
+        assert_eq!(Cost::of(&votes(20), 1, 0).unwrap().bytes_per_vote, 2_000.0);
+        assert_eq!(Cost::of(&votes(10), 1, 0).unwrap_err().to_string(), "only 10 of 20 votes were signed");
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use super::cost;
 use super::sites::{Plan, Product, Sites, with_sites};
 use crate::Outcome;
 
@@ -12,6 +13,8 @@ const RTT_MS: u64 = 80;
 const TIME: Duration = Duration::from_secs(6);
 /// On a busy machine, a vote can time out, and the leader can change.
 const ATTEMPTS: usize = 4;
+/// Enough that keys share their heartbeats, and few enough for a program that is not optimized.
+const CHAINS: u8 = 20;
 
 /// Each count by its name.
 pub(in crate::bench) fn of_votes(program: &Path) -> Outcome<BTreeMap<String, f64>> {
@@ -27,6 +30,10 @@ pub(in crate::bench) fn of_votes(program: &Path) -> Outcome<BTreeMap<String, f64
         count(sites, 0, "split_vote", &mut counts)?;
         count(sites, 1, "split_vote_beside_follower", &mut counts)
     })?;
+
+    let [beside_leader, beside_follower] = cost::measure(program, CHAINS, TIME)?;
+    counts.insert(format!("bytes_per_vote_{CHAINS}_chains"), beside_leader.bytes_per_vote);
+    counts.insert(format!("bytes_per_vote_{CHAINS}_chains_beside_follower"), beside_follower.bytes_per_vote);
     Ok(counts)
 }
 

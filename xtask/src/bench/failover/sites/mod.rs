@@ -56,6 +56,8 @@ pub(super) struct Votes {
     /// With the refused ones.
     pub(super) count: usize,
     pub(super) refusals: Vec<String>,
+    /// Without the answers of standbys, which repeat them.
+    pub(super) signatures: usize,
     /// For each process. Guard nodes come before signers.
     pub(super) used: Vec<Usage>,
     /// Traffic between the sites.
@@ -179,8 +181,9 @@ impl Sites {
         let bytes = self.lab.counts().bytes - bytes_before;
         let used = counters.iter().map(|(_, counters)| counters.since()).collect();
         let answers = self.answers.since(since);
-        let mut votes =
-            Votes { count: answers.len(), used, bytes, within: since.elapsed(), ..Votes::default() };
+        let signatures = answers.iter().filter(|answer| answer.is_signature()).count();
+        let within = since.elapsed();
+        let mut votes = Votes { count: answers.len(), signatures, used, bytes, within, ..Votes::default() };
         for Answer { position, asked_at, heard_at, refusal, .. } in &answers {
             if let Some(refusal) = refusal {
                 votes.refusals.push(refusal.clone());
