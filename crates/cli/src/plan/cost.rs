@@ -8,10 +8,10 @@ const GB_PER_MONTH_AT_ONE_KB_PER_S: f64 = 30.0 * GB_PER_DAY_AT_ONE_KB_PER_S;
 
 /// `cargo xtask bench cost` measures these numbers of chains, each with one block a second.
 const CHAINS: [f64; 3] = [1.0, 20.0, 80.0];
-const TRAFFIC_KB_PER_S: [f64; 3] = [31.0, 141.0, 475.0];
-const WRITTEN_KB_PER_S: [f64; 3] = [127.0, 1545.0, 6052.0];
-const GUARD_NODE_MB: [f64; 3] = [34.0, 38.0, 51.0];
-const SIGNER_MB: [f64; 3] = [25.0, 28.0, 36.0];
+const TRAFFIC_KB_PER_S: [f64; 3] = [29.0, 128.0, 400.0];
+const WRITTEN_KB_PER_S: [f64; 3] = [130.0, 1541.0, 5822.0];
+const GUARD_NODE_MB: [f64; 3] = [34.0, 38.0, 55.0];
+const SIGNER_MB: [f64; 3] = [26.0, 28.0, 40.0];
 
 /// From `cargo xtask witness cost`, with 150 validators.
 const WITNESS_KB_PER_BLOCK: f64 = 223.0;
