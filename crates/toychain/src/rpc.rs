@@ -37,6 +37,7 @@ pub struct Rpc {
 
 #[derive(Debug, Default)]
 struct Blocks {
+    /// Blocks that were committed together have one entry, at the highest of them.
     times: BTreeMap<i64, Timestamp>,
     precommits: BTreeMap<i64, Vote>,
 }
@@ -44,6 +45,14 @@ struct Blocks {
 impl Blocks {
     fn latest(&self) -> i64 {
         self.times.keys().next_back().copied().unwrap_or_default()
+    }
+
+    /// `None`: there is no such block.
+    fn time_of(&self, height: i64) -> Option<&Timestamp> {
+        if height < 1 {
+            return None;
+        }
+        self.times.range(height..).next().map(|(_, time)| time)
     }
 }
 
@@ -114,8 +123,11 @@ impl Rpc {
     /// Commits all blocks up to this height.
     pub fn commit(&self, height: i64) {
         let now = crate::block::clock_of(0);
-        self.blocks
-            .send_modify(|blocks| blocks.times.extend((blocks.latest() + 1..=height).map(|new| (new, now))));
+        self.blocks.send_modify(|blocks| {
+            if height > blocks.latest() {
+                blocks.times.insert(height, now);
+            }
+        });
     }
 
     /// The committed heights without the vote of our validator, and the newest height that can no longer get one.
@@ -188,7 +200,7 @@ impl Rpc {
                 let blocks = self.blocks.borrow();
                 let sync_info = json!({
                     "latest_block_height": blocks.latest().to_string(),
-                    "latest_block_time": time_text(blocks.times.get(&blocks.latest())),
+                    "latest_block_time": time_text(blocks.time_of(blocks.latest())),
                     "catching_up": false,
                 });
                 Some(json!({"node_info": {"network": self.chain_id}, "sync_info": sync_info}).to_string())
@@ -216,7 +228,7 @@ impl Rpc {
         let header = json!({
             "chain_id": self.chain_id,
             "height": height.to_string(),
-            "time": time_text(Some(blocks.times.get(&height)?)),
+            "time": time_text(Some(blocks.time_of(height)?)),
             "validators_hash": hex::encode_upper([1; 32]),
         });
         let ours = blocks.precommits.get(&height);
@@ -297,4 +309,20 @@ fn time_text(time: Option<&Timestamp>) -> Option<String> {
     let Timestamp { seconds, nanos } = *time.unwrap_or(&Timestamp::GO_ZERO);
     let time = OffsetDateTime::from_unix_timestamp(seconds).ok()? + time::Duration::nanoseconds(nanos.into());
     time.format(&Rfc3339).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_old_chain_has_all_its_blocks_without_storing_each() {
+        let rpc = Rpc::new("c-1", &crate::SigningKey::from_bytes(&[1; 32]).verifying_key(), 4);
+        rpc.commit(1_000);
+        rpc.commit(999);
+
+        assert_eq!(rpc.blocks.borrow().times.len(), 1);
+        let exists = [0, 1, 1_000, 1_001].map(|height| rpc.commit_of(height).is_some());
+        assert_eq!(exists, [false, true, true, false]);
+    }
 }
