@@ -68,27 +68,35 @@ fn bytes_below(directory: &Path) -> u64 {
     bytes.sum()
 }
 
-/// Names each resource whose peak in the last third of the run is more than a quarter above its earlier peak.
+/// Names each resource whose median in the last third of the run is more than a quarter above that of the second third.
 /// A node of the SDK chain is compared with [`CONTROL`] instead.
+///
+/// Peaks are only reported. They depend on which faults a period has, and on when the log adds a file.
 pub(super) fn growth(samples: &[Sample], duration: Duration, say: &dyn Fn(&str)) -> Vec<String> {
-    let mut peaks: BTreeMap<_, [u64; 2]> = BTreeMap::new();
-    for sample in samples {
+    let mut thirds: BTreeMap<_, [Vec<u64>; 2]> = BTreeMap::new();
+    for sample in samples.iter().filter(|sample| sample.at > duration / 3) {
         for (resource, used) in RESOURCES.into_iter().zip(sample.used) {
-            let [early, late] = peaks.entry((sample.process.as_str(), resource)).or_default();
-            let peak = if sample.at > duration * 2 / 3 { late } else { early };
-            *peak = used.max(*peak);
+            let [second, last] = thirds.entry((sample.process.as_str(), resource)).or_default();
+            let third = if sample.at > duration * 2 / 3 { last } else { second };
+            third.push(used);
         }
     }
 
     let mut growing = Vec::new();
-    for (&(process, resource), &[early, late]) in &peaks {
-        let text = format!("{process}: {early} {resource}, and {late} in the last third of the run");
-        say(&text);
-        let usual = match peaks.get(&(CONTROL, resource)) {
-            Some(&[_, of_control]) if process == CONTROL || process.ends_with(SDK_NODE) => of_control,
-            _ => early,
+    for (&(process, resource), [second, last]) in &thirds {
+        let (Some(early), Some(late)) = (median(second), median(last)) else {
+            growing.push(format!("{process}: its {resource} are not known for both thirds of the run"));
+            continue;
         };
-        if late > usual + usual / 4 {
+        let text = format!("{process}: {early} {resource}, and {late} in the last third of the run");
+        let peak = second.iter().chain(last).fold(0, |peak, used| peak.max(*used));
+        say(&format!("{text}; at most {peak}"));
+
+        let usual = match thirds.get(&(CONTROL, resource)) {
+            Some([_, of_control]) if process == CONTROL || process.ends_with(SDK_NODE) => median(of_control),
+            _ => Some(early),
+        };
+        if usual.is_none_or(|usual| late > usual + usual / 4) {
             growing.push(text);
         }
     }
@@ -97,6 +105,12 @@ pub(super) fn growth(samples: &[Sample], duration: Duration, say: &dyn Fn(&str))
         return Vec::new();
     }
     growing
+}
+
+fn median(values: &[u64]) -> Option<u64> {
+    let mut sorted = values.to_vec();
+    sorted.sort_unstable();
+    sorted.get(sorted.len() / 2).copied()
 }
 
 #[cfg(test)]
@@ -112,7 +126,24 @@ mod tests {
         };
         let samples: Vec<Sample> = (0..=90).map(at).collect();
         let found = growth(&samples, Duration::from_mins(90), &|_| ());
-        assert_eq!(found, ["alpha: 70 descriptors, and 100 in the last third of the run"]);
+        assert_eq!(found, ["alpha: 56 descriptors, and 86 in the last third of the run"]);
+    }
+
+    /// A guard node can have a third file of its log for a moment, and needs more memory after a power cut.
+    #[test]
+    fn a_burst_at_any_time_is_no_leak_and_hides_none() {
+        for start in 0..=90 {
+            for (each_minute, leaks) in [(0, 0), (1, 1), (10, 1)] {
+                let at = |minute: u64| {
+                    let burst = if (start..start + 3).contains(&minute) { 1_000 } else { 0 };
+                    let used = [50 + each_minute * minute + burst, 40, 7];
+                    Sample { at: Duration::from_mins(minute), process: "guard nodes".to_owned(), used }
+                };
+                let samples: Vec<Sample> = (0..=90).map(at).collect();
+                let found = growth(&samples, Duration::from_mins(90), &|_| ());
+                assert_eq!(found.len(), leaks, "burst at {start}, {each_minute} more each minute: {found:?}");
+            }
+        }
     }
 
     #[test]
@@ -126,6 +157,6 @@ mod tests {
             }));
         }
         let found = growth(&samples, Duration::from_mins(90), &|_| ());
-        assert_eq!(found, ["beta-sdk-node: 250 KiB of memory, and 340 in the last third of the run"]);
+        assert_eq!(found, ["beta-sdk-node: 208 KiB of memory, and 298 in the last third of the run"]);
     }
 }
