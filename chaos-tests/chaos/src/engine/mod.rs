@@ -10,6 +10,7 @@ mod history;
 mod judge;
 mod life;
 mod missed;
+mod overload;
 mod result;
 mod run;
 mod sdk;

@@ -5,7 +5,7 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use super::faults::strike_all;
-use super::{fleet, growth, history, judge, life, result, sdk, taps, trail, witness};
+use super::{fleet, growth, history, judge, life, overload, result, sdk, taps, trail, witness};
 use crate::error::ChaosError;
 use crate::fault::{copy, not_possible};
 use crate::health::{self, Look};
@@ -139,6 +139,7 @@ fn observe(
         scope.spawn(|| supervisor.follow_leader(world));
         if scenario.load.fleet {
             scope.spawn(|| samples = growth::sample(world, &supervisor));
+            scope.spawn(|| overload::watch(world, &supervisor, say));
         }
         if let Some(chain) = &world.fleet.sdk {
             scope.spawn(|| sdk_blocks = sdk::watch(world, chain, &supervisor));

@@ -22,6 +22,9 @@ use crate::random::mix;
 const VALIDATOR_INDEX: i32 = 3;
 /// Of a public chain. Each of them proposes in turn.
 const VALIDATORS: u8 = 150;
+/// The commits of a public chain have only this many. A signer that starts reads 100 commits of each key. With all
+/// validators, that takes the processors from the other hosts of the run.
+const VALIDATORS_IN_COMMITS: u8 = 20;
 /// Steps of a round: proposal, prevote, precommit.
 const STEPS_PER_ROUND: u64 = 3;
 /// Separates the blocks of a chain from those after its clock was set back.
@@ -116,7 +119,7 @@ impl Payload {
 impl Chain {
     pub(crate) fn begin(chain_id: &str, validator: &VerifyingKey, plan: ChainPlan) -> Self {
         let validator_address = PeerId::of(validator).as_bytes().to_vec();
-        let rpc = Rpc::new(chain_id, validator, if plan.is_public { VALIDATORS } else { 4 });
+        let rpc = Rpc::new(chain_id, validator, if plan.is_public { VALIDATORS_IN_COMMITS } else { 4 });
         let mut clock = ChainClock::begin();
         if plan.is_public {
             clock.began -= plan.height * (mix(plan.seed) % 1_000) as u32 / 1_000;
