@@ -1,4 +1,5 @@
 //! The budget of missed blocks: a fault may cost each CometBFT key a few blocks at its start, and then none.
+//! In a fleet, no block may be missed between two faults.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -57,6 +58,32 @@ pub(super) fn judge(seen: &Seen<'_>, budget: usize, faults: &mut [FaultRecord]) 
         }
         let earlier = fault.remark.take().map(|remark| remark + "; ").unwrap_or_default();
         fault.remark = Some(format!("{earlier}most missed blocks of a key: {most}"));
+    }
+
+    if load.fleet {
+        let spans: Vec<_> = faults.iter().filter_map(|fault| Some(fault.from_ms?..fault.to_ms?)).collect();
+        violations.extend(without_fault(&keys, &spans, seen.world.ms_of(seen.observed.healed)));
+    }
+    violations
+}
+
+/// One violation for each pause after a fault in which a key missed a block. `spans` has the times of the faults.
+fn without_fault(keys: &[Votes<'_>], spans: &[Range<u64>], end_ms: u64) -> Vec<Violation> {
+    let mut violations = Vec::new();
+    let mut from_ms: u64 = 0;
+    for (index, span) in spans.iter().enumerate() {
+        from_ms = from_ms.max(span.end + AFTERWARDS_MS);
+        let to_ms = spans.get(index + 1).map_or(end_ms, |next| next.start);
+
+        let count = |key: &Votes<'_>| {
+            missed_blocks((key.height_at)(from_ms)..(key.height_at)(to_ms), &key.signed).len()
+        };
+        let missed: usize = keys.iter().map(count).sum();
+        if missed > 0 {
+            let text =
+                format!("there was no fault from {from_ms} to {to_ms} ms, but keys missed {missed} blocks");
+            violations.push(Violation { promise: Promise::Liveness, key: None, text });
+        }
     }
     violations
 }
@@ -122,5 +149,20 @@ mod tests {
         assert!(!passes(&[111]));
         assert!(!passes(&[120]));
         assert!(!is_within(&missed_blocks(101..121, &BTreeSet::new()), 5));
+    }
+
+    #[test]
+    fn each_block_after_the_first_fault_counts_for_a_fault_or_for_a_pause() {
+        let spans = [10_000..40_000, 15_000..20_000, 60_000..61_000];
+        for lost in 0..100 {
+            let key = Votes {
+                name: "val",
+                signed: (0..100).filter(|height| *height != lost).collect(),
+                height_at: Box::new(|ms| (ms / 1_000).cast_signed()),
+                has_long_blocks: false,
+            };
+            let is_in_pause = (48..60).contains(&lost) || (69..90).contains(&lost);
+            assert_eq!(without_fault(&[key], &spans, 90_000).len(), usize::from(is_in_pause), "{lost}");
+        }
     }
 }
