@@ -45,6 +45,16 @@ pub(super) async fn step(
         }
     }
 
+    // Signers leave a node as soon as it is removed. If it still led then, they would have no leader for a while.
+    // If no other voter can lead now, this node does the step itself.
+    let is_leaving = matches!(goal, Goal::Voters { leave: Some(id), .. } if *id == own);
+    if is_leaving
+        && stage == Stage::Joint
+        && let Ok(leader) = cluster.leadership.transfer(None).await
+    {
+        return Err(retry(leader, "this node leaves, so it has passed the leadership on"));
+    }
+
     // The event comes first, because a leader that has removed itself can write none.
     proposer.note_act(who, Act::MembersChange, &describe(goal, stage)).await.map_err(no_verdict)?;
     tracing::info!(?step, "membership change started");

@@ -131,6 +131,16 @@ async fn the_leader_itself_can_be_replaced() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_passes_the_leadership_on_before_it_leaves() {
+    let world = World::new().await;
+    let leaving = world.cluster.leader().await;
+    let goal = Goal::Remove(leaving as u64 + 1);
+
+    assert_eq!(until_stage(&world.cluster, &goal, &[Joint]).await.unwrap(), Joint);
+    assert_ne!(world.cluster.leader().await, leaving);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_cannot_be_is_refused_by_name_and_changes_nothing() {
     let mut world = World::new().await;
     let refused = async |world: &World, goal: Goal| {
