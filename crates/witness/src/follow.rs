@@ -4,13 +4,13 @@ use crate::notes::{NodeHead, Notes};
 use crate::rpc::{CometNode, check_block_age, height_at, status_of};
 use crate::stream::{connect, read_socket};
 use crate::wire::{CommitAnswer, JsonVote};
-use crate::{Node, Subject, credentials, slashing};
+use crate::{CatchUpTurns, Node, Subject, credentials, slashing};
 use interlock_proto::WITNESSED_MAX;
 use interlock_proto::v1::{Downtime, Standing};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 const STATUS_EVERY: Duration = Duration::from_secs(1);
@@ -47,6 +47,8 @@ struct Progress {
     next: Option<u64>,
     /// The heights to read, each with its number of errors.
     open: BTreeMap<u64, u8>,
+    /// It lasts until the next status, so the number of turns limits the commits in a second.
+    turn: Option<OwnedSemaphorePermit>,
     /// The hash of a validator set, and whether the key is in it.
     membership: Option<(String, bool)>,
     limits: Option<Downtime>,
@@ -59,7 +61,13 @@ struct Progress {
     outside_at: Option<Instant>,
 }
 
-pub(crate) async fn run(subject: Arc<Subject>, notes: watch::Sender<Notes>, index: usize, settings: Node) {
+pub(crate) async fn run(
+    subject: Arc<Subject>,
+    notes: watch::Sender<Notes>,
+    index: usize,
+    settings: Node,
+    turns: CatchUpTurns,
+) {
     let node = match CometNode::at(&settings.address) {
         Ok(node) => node,
         Err(problem) => {
@@ -70,7 +78,7 @@ pub(crate) async fn run(subject: Arc<Subject>, notes: watch::Sender<Notes>, inde
     let (follower, heads) = (Follower { subject, notes, index, settings, node }, watch::Sender::new(None));
     tokio::join!(
         follower.follow_status(&heads),
-        follower.follow_commits(heads.subscribe()),
+        follower.follow_commits(heads.subscribe(), &turns),
         follower.follow_votes(heads.subscribe())
     );
 }
@@ -163,18 +171,19 @@ impl Follower {
         }
     }
 
-    async fn follow_commits(&self, mut heads: watch::Receiver<Option<NodeHead>>) {
+    async fn follow_commits(&self, mut heads: watch::Receiver<Option<NodeHead>>, turns: &CatchUpTurns) {
         let mut progress = Progress::default();
         while heads.changed().await.is_ok() {
-            let Some(head) = *heads.borrow_and_update() else { continue };
+            let head = *heads.borrow_and_update();
+            let due = progress.begin_round(head, turns);
+            let Some(head) = head else { continue };
             if self.notes.borrow().is_looking() {
                 let power = self.node.voting_power(None, self.subject.address).await.ok();
                 let is_essential = power.map(|(own, all)| own > 0 && own.saturating_mul(3) >= all);
                 self.notes.send_modify(|notes| notes.nodes[self.index].is_essential = is_essential);
             }
-            progress.extend(head);
             let most = if self.node.was_limited(LIMIT_LASTS) { 5 * COMMITS_AT_ONCE } else { COMMITS_AT_ONCE };
-            for _ in 0..most {
+            for _ in 0..due.min(most) {
                 let Some((height, errors)) = progress.open.pop_last() else { break };
                 let read = self.read_commit(height, height + 1 == head.height, &mut progress).await;
                 if read.is_err() {
@@ -267,6 +276,21 @@ fn is_due(at: &mut Option<Instant>, every: Duration) -> bool {
 }
 
 impl Progress {
+    /// Returns how many commits to read after this status. Without a turn, these are the new ones and one more.
+    /// So no follower waits for another, and each catches up in the end.
+    fn begin_round(&mut self, head: Option<NodeHead>, turns: &CatchUpTurns) -> usize {
+        self.turn = None;
+        let Some(head) = head else { return 0 };
+        let new = self.next.map_or(0, |next| head.height.saturating_sub(next));
+        let without_turn = usize::try_from(new).unwrap_or(usize::MAX).saturating_add(1);
+        self.extend(head);
+
+        if self.open.len() > without_turn {
+            self.turn = turns.try_take();
+        }
+        if self.turn.is_some() { self.open.len() } else { without_turn }
+    }
+
     /// The commit of the newest height is not final yet. Heights far from the head are given up, so a false height in
     /// one status does no lasting harm.
     fn extend(&mut self, head: NodeHead) {

@@ -6,6 +6,7 @@ use crate::testing::{ADDRESS, commit_json, subject, vote_json};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use interlock_proto::v1::{BlockOutcome, ChainReport};
+use proptest::prelude::*;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
@@ -66,8 +67,10 @@ fn chain(network: &str, path: &str) -> Option<Value> {
 
 async fn report_when(nodes: Vec<Node>, is_done: impl Fn(&ChainReport) -> bool) -> ChainReport {
     let notes = watch::Sender::new(Notes::new(nodes.len(), 0));
-    let (_followers, deadline) =
-        (crate::watch(subject(), nodes, &notes), Instant::now() + Duration::from_secs(90));
+    let (_followers, deadline) = (
+        crate::watch(subject(), nodes, &notes, &CatchUpTurns::default()),
+        Instant::now() + Duration::from_secs(90),
+    );
     loop {
         let mut report = ChainReport::default();
         notes.send_modify(|notes| {
@@ -156,18 +159,59 @@ async fn a_node_with_all_bad_habits_loses_no_block_and_each_habit_shows() {
     assert_eq!((report.height, &report.blind, &report.nodes[1].votes_error), (60, &None, &None));
 }
 
+fn head_at(height: u64) -> NodeHead {
+    NodeHead {
+        height,
+        earliest: 1,
+        catching_up: false,
+        stands_still: false,
+        names_key: false,
+        asked_at: Instant::now(),
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    /// Each chain has its blocks in a second, and the seconds in which its node does not answer.
+    #[test]
+    fn many_keys_read_new_commits_at_once_and_old_ones_at_a_limited_rate(
+        chains in prop::collection::vec((0..4_u64, 0..40_u64, 0..40_u64), 1..100),
+    ) {
+        let turns = CatchUpTurns::default();
+        let mut followers: Vec<_> = chains.iter().map(|_| Progress::default()).collect();
+
+        for second in 0..300 {
+            let mut old = 0;
+            for (progress, (speed, down_at, down_for)) in followers.iter_mut().zip(&chains) {
+                let is_down = (*down_at..down_at + down_for).contains(&second);
+                let head = (!is_down).then(|| head_at(500 + speed * second));
+                let known = progress.next;
+                let due = progress.begin_round(head, &turns).min(COMMITS_AT_ONCE);
+                let read: Vec<u64> = (0..due).filter_map(|_| Some(progress.open.pop_last()?.0)).collect();
+
+                let new = known.zip(head).map_or(0..0, |(known, head)| known..head.height);
+                prop_assert!(new.clone().rev().take(COMMITS_AT_ONCE).all(|height| read.contains(&height)));
+                prop_assert!(!is_down || progress.turn.is_none());
+                old += read.iter().filter(|height| !new.contains(height)).count();
+            }
+            prop_assert!(old <= chains.len() + 4 * COMMITS_AT_ONCE, "{old} in second {second}");
+        }
+        prop_assert!(followers.iter().all(|progress| progress.open.is_empty() && progress.turn.is_none()));
+    }
+}
+
+#[test]
+fn a_signer_with_one_key_catches_up_at_full_speed() {
+    let due = Progress::default().begin_round(Some(head_at(500)), &CatchUpTurns::default());
+    assert_eq!(due as u64, LOOK_BACK);
+}
+
 #[test]
 fn a_false_height_does_no_lasting_harm() {
     let mut progress = Progress::default();
     let mut open_at = |height| {
-        progress.extend(NodeHead {
-            height,
-            earliest: 1,
-            catching_up: false,
-            stands_still: false,
-            names_key: false,
-            asked_at: Instant::now(),
-        });
+        progress.extend(head_at(height));
         let open = (progress.open.len(), progress.open.last_key_value().map(|(height, _)| *height));
         progress.open.retain(|height, _| *height > 1_000);
         open

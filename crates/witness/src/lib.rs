@@ -23,8 +23,12 @@ pub use notes::{Notes, Start, is_routine};
 
 use interlock_core::ChainId;
 use std::path::PathBuf;
-use tokio::sync::watch;
+use std::sync::Arc;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::task::JoinSet;
+
+/// Most nodes whose old commits one signer reads at full speed.
+const CATCH_UP_TURNS: usize = 4;
 
 /// Whether the second argument is the key's signature of the first.
 pub type Verify = Box<dyn Fn(&[u8], &[u8]) -> bool + Send + Sync>;
@@ -50,12 +54,35 @@ pub struct Node {
     pub credentials_file: Option<PathBuf>,
 }
 
+/// Lets only a few nodes at a time be read at full speed. All keys of a signer share clones of it.
+///
+/// Otherwise a signer that starts with 80 keys would read 1,280 commits a second, just when it takes its leases.
+#[derive(Debug, Clone)]
+pub struct CatchUpTurns(Arc<Semaphore>);
+
+impl Default for CatchUpTurns {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(CATCH_UP_TURNS)))
+    }
+}
+
+impl CatchUpTurns {
+    fn try_take(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.0).try_acquire_owned().ok()
+    }
+}
+
 /// Reads the nodes until the result is dropped. They are in the order of `notes`.
-pub fn watch(subject: Subject, nodes: Vec<Node>, notes: &watch::Sender<Notes>) -> JoinSet<()> {
-    let subject = std::sync::Arc::new(subject);
+pub fn watch(
+    subject: Subject,
+    nodes: Vec<Node>,
+    notes: &watch::Sender<Notes>,
+    turns: &CatchUpTurns,
+) -> JoinSet<()> {
+    let subject = Arc::new(subject);
     notes.send_modify(|notes| {
         notes.nodes.iter_mut().zip(&nodes).for_each(|(known, node)| known.name.clone_from(&node.name))
     });
-    let follower = |(index, node)| follow::run(subject.clone(), notes.clone(), index, node);
+    let follower = |(index, node)| follow::run(subject.clone(), notes.clone(), index, node, turns.clone());
     nodes.into_iter().enumerate().map(follower).collect()
 }

@@ -22,8 +22,7 @@ use crate::random::mix;
 const VALIDATOR_INDEX: i32 = 3;
 /// Of a public chain. Each of them proposes in turn.
 const VALIDATORS: u8 = 150;
-/// The commits of a public chain have only this many. A signer that starts reads 100 commits of each key. With all
-/// validators, that takes the processors from the other hosts of the run.
+/// The commits of a public chain have only this many, because all hosts of a run share the processors of one machine.
 const VALIDATORS_IN_COMMITS: u8 = 20;
 /// Steps of a round: proposal, prevote, precommit.
 const STEPS_PER_ROUND: u64 = 3;

@@ -70,6 +70,7 @@ fn report_after(time: Duration, wait_blocks: usize, answers: Answers) -> ChainRe
             subject,
             vec![interlock_witness::Node { address: url, ..Default::default() }],
             &notes,
+            &interlock_witness::CatchUpTurns::default(),
         );
         tokio::time::sleep(time).await;
         notes.send_replace(Notes::new(1, 0)).report(true)

@@ -10,6 +10,7 @@ use crate::open::{StartError, noise_key};
 use crate::sign::LeasedSigner;
 use ed25519_dalek::SigningKey;
 use interlock_disk::Disk;
+use interlock_witness::CatchUpTurns;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ pub(super) type Serving = Pin<Box<dyn Future<Output = ()> + Send>>;
 pub(super) struct Ports {
     pub(super) bakers: Option<(Arc<BakerApi>, SocketAddr)>,
     programs: Option<Arc<LocalApi>>,
+    turns: CatchUpTurns,
     /// They wait for their keys, so that no early request is told that its key is unknown.
     waiting: interlock_host::Mutex<Vec<Serving>>,
     /// Each ends with its last answer.
@@ -30,7 +32,7 @@ pub(super) struct Ports {
 
 /// What the adapters of one key need.
 pub(super) enum Port {
-    Nodes { connection_key: Arc<SigningKey> },
+    Nodes { connection_key: Arc<SigningKey>, turns: CatchUpTurns },
     Bakers(Arc<BakerApi>),
     Programs(Arc<LocalApi>),
 }
@@ -55,6 +57,7 @@ impl Ports {
         let port = match (key.protocol, &self.bakers, &self.programs) {
             (KeyProtocol::Cometbft, ..) => Port::Nodes {
                 connection_key: Arc::new(noise_key::open(disk, config, std::slice::from_ref(key))?),
+                turns: self.turns.clone(),
             },
             (KeyProtocol::Tezos, Some((api, _)), _) => Port::Bakers(Arc::clone(api)),
             (KeyProtocol::Tezos, None, _) => {
@@ -82,8 +85,8 @@ impl Port {
         let (stop, stopped) = watch::channel(false);
         let mut tasks = JoinSet::new();
         match self {
-            Self::Nodes { connection_key } => {
-                cometbft::start(section, signer, &connection_key, &stopped, &mut tasks)
+            Self::Nodes { connection_key, turns } => {
+                cometbft::start(section, signer, &connection_key, turns, &stopped, &mut tasks)
             }
             Self::Bakers(api) => api.add(signer, stopped, &mut tasks),
             Self::Programs(api) => api.add(signer, stopped, &mut tasks),

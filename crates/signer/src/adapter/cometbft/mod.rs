@@ -15,6 +15,7 @@ use crate::sign::{LeasedSigner, Refused};
 use ed25519_dalek::SigningKey;
 use interlock_core::NodeName;
 use interlock_privval::{Address, Connection, DialError, Message, NoiseId, RecvError, SendError};
+use interlock_witness::CatchUpTurns;
 use request::{Outcome, answer};
 use std::io::ErrorKind;
 use std::sync::Arc;
@@ -39,10 +40,11 @@ pub(crate) fn start(
     key: &KeyConfig,
     signer: &Arc<LeasedSigner>,
     connection_key: &Arc<SigningKey>,
+    turns: CatchUpTurns,
     stop: &watch::Receiver<bool>,
     tasks: &mut JoinSet<()>,
 ) {
-    let (witness, watching) = Witness::new(key, signer, stop.clone()).unzip();
+    let (witness, watching) = Witness::new(key, signer, turns, stop.clone()).unzip();
     let adapter = |node: &NodeConfig| CometAdapter {
         signer: Arc::clone(signer),
         witness: witness.clone(),

@@ -10,7 +10,7 @@ use interlock_core::NodeName;
 use interlock_core::cometbft::{Content, Timestamp};
 use interlock_messages::BftMessage;
 use interlock_proto::v1::{self, witness_request::Seen};
-use interlock_witness::{Node, Notes, Start, Subject, is_routine};
+use interlock_witness::{CatchUpTurns, Node, Notes, Start, Subject, is_routine};
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
@@ -62,6 +62,7 @@ impl Witness {
     pub(super) fn new(
         key: &KeyConfig,
         signer: &Arc<LeasedSigner>,
+        turns: CatchUpTurns,
         mut stop: watch::Receiver<bool>,
     ) -> Option<(Self, impl Future<Output = ()> + use<>)> {
         let config = key.witness.clone().unwrap_or_default();
@@ -93,7 +94,7 @@ impl Witness {
         let witness = Self { signer: Arc::clone(signer), config: key.witness.clone().map(Arc::new), notes };
         let running = witness.clone();
         let task = async move {
-            let _followers = interlock_witness::watch(subject, nodes, &running.notes);
+            let _followers = interlock_witness::watch(subject, nodes, &running.notes, &turns);
             tokio::select! {
                 () = running.show_heights(own_count) => {}
                 () = running.keep_reporting() => {}
