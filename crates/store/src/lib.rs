@@ -32,6 +32,7 @@ mod shadow;
 pub mod snapshot;
 pub mod state_machine;
 mod store;
+mod subscription;
 mod timing;
 pub mod types;
 pub mod wal;
@@ -61,6 +62,7 @@ pub use roster::{RevocationList, Revocations, Roster, RosterMember};
 pub use snapshot::{SnapshotData, SnapshotError, SnapshotInbox, TransferError, TransferId};
 pub use state_machine::{Applied, AppliedEntry, SnapshotBuilder, StateHandle, StateMachine};
 pub use store::{Store, StoreOpenError, StoreOptions};
+pub use subscription::Subscription;
 pub use timing::{Timing, TimingHook};
 pub use types::{
     Entry, GuardNode, LeaderId, LogId, Membership, Payload, Raft, Snapshot, SnapshotMeta, StoredMembership,

@@ -26,11 +26,9 @@ use crate::fatal::{Fatal, FatalError};
 use crate::reading::Reading;
 use crate::shadow::{Shadow, StatePosition};
 use crate::snapshot::{self, SnapshotData, SnapshotError, SnapshotFiles};
+use crate::subscription::{CHANNEL_ENTRIES, Subscription};
 use crate::timing::TimingHook;
 use crate::types::{LogId, Payload, Snapshot, SnapshotMeta, StoredMembership, TypeConfig, Verdicts};
-
-/// How many applied entries a slow subscriber may lag behind. If it lags more, it loses some and gets an error.
-pub const APPLIED_CHANNEL_ENTRIES: usize = 4096;
 
 /// Commands that are applied before other tasks of this thread can run.
 const COMMANDS_AT_ONCE: usize = 256;
@@ -147,7 +145,7 @@ impl StateMachine {
             cluster,
             progress: watch::Sender::new(applied.last_applied),
             applied: RwLock::new(applied),
-            entries: broadcast::Sender::new(APPLIED_CHANNEL_ENTRIES),
+            entries: broadcast::Sender::new(CHANNEL_ENTRIES),
             current: Mutex::new(snapshots.current()),
             snapshots: Mutex::new(snapshots),
             fatal,
@@ -196,8 +194,8 @@ impl StateHandle {
 
     /// Receives each entry with commands after it was applied, from now on. Entries in another node's snapshot are
     /// missing. If a subscriber lags, or [`StateHandle::progress`] jumps, it must read the state instead.
-    pub fn subscribe(&self) -> broadcast::Receiver<Arc<AppliedEntry>> {
-        self.shared.entries.subscribe()
+    pub fn subscribe(&self) -> Subscription<Arc<AppliedEntry>> {
+        Subscription::to(&self.shared.entries)
     }
 }
 

@@ -17,7 +17,7 @@ use crate::proposer::{Proposer, not_proposed};
 use crate::sessions::{KEYS_AT_ONCE, Sessions};
 use interlock_core::{Command, Grounds, Verdict};
 use interlock_health::REPORT_KEYS_MAX;
-use interlock_store::AppliedEntry;
+use interlock_store::{AppliedEntry, Subscription};
 use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ pub(crate) async fn run(driver: Driver, settings: Failover) -> String {
 
 struct Running {
     driver: Arc<Driver>,
-    applied: broadcast::Receiver<Arc<AppliedEntry>>,
+    applied: Subscription<Arc<AppliedEntry>>,
     events: mpsc::UnboundedSender<Event>,
     detector: Detector,
     /// Searches for a node that more signers can reach. At most one task, which ends with the driver.

@@ -15,7 +15,7 @@ use interlock_proto::{
     ConversionError, SESSION_KEYS_MAX, cluster_id, incarnation, key_id, millis, position_from_wire,
     signer_report_from_wire, v1,
 };
-use interlock_store::AppliedEntry;
+use interlock_store::{AppliedEntry, Subscription};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -140,7 +140,7 @@ struct Session {
 }
 
 impl Session {
-    async fn run(mut self, mut requests: Requests, mut applied: broadcast::Receiver<Arc<AppliedEntry>>) {
+    async fn run(mut self, mut requests: Requests, mut applied: Subscription<Arc<AppliedEntry>>) {
         let reason = match self.serve(&mut requests, &mut applied).await {
             Ok(()) => "ended by the signer".to_owned(),
             Err(reason) => reason,
@@ -155,7 +155,7 @@ impl Session {
     async fn serve(
         &mut self,
         requests: &mut Requests,
-        applied: &mut broadcast::Receiver<Arc<AppliedEntry>>,
+        applied: &mut Subscription<Arc<AppliedEntry>>,
     ) -> Result<(), String> {
         let local = self.shared.local;
         let welcome = v1::Welcome { cluster_id: local.cluster.0.to_vec(), node_id: local.node_id };
