@@ -92,7 +92,9 @@ async fn streams_and_connections_of_one_caller_are_counted() {
     third.node_status(v1::NodeStatusRequest::default()).await.unwrap();
     let mut fourth = viewer(&cluster, "eve");
     fourth.node_status(v1::NodeStatusRequest::default()).await.unwrap_err();
-    assert!(refusals(&cluster, "connections").await >= 1.0);
+    // The node closes the connection before it counts it.
+    eventually("a counted refusal", async || (refusals(&cluster, "connections").await >= 1.0).then_some(()))
+        .await;
     drop(third);
     eventually("the place of a connection that ended", async || {
         viewer(&cluster, "eve").node_status(v1::NodeStatusRequest::default()).await.ok()
@@ -154,7 +156,8 @@ async fn whoever_stalls_before_its_first_words_is_cut_off_and_holds_up_nobody() 
         let stream = connector.call(format!("http://{address}").parse().unwrap()).await.unwrap().into_inner();
         closed(stream).await;
     }
-    assert!(refusals(&cluster, "handshake").await >= 4.0);
+    eventually("counted refusals", async || (refusals(&cluster, "handshake").await >= 4.0).then_some(()))
+        .await;
     // Open as many handshakes as one address may have, and then a real connection.
     let idle: Vec<TcpStream> = futures::future::join_all((0..32).map(|_| stalled(listen.clients))).await;
     eventually("somebody else to be served", async || {
