@@ -7,7 +7,7 @@ use crate::problem::{Kind, Problem, Severity, Subject};
 use crate::report::Refusals;
 use crate::rhythm::{Rhythm, SILENCE_MIN};
 use crate::shares::assess_shares;
-use crate::signers::{SignerFacts, assess_holder, assess_reserve, assess_signer_of_key};
+use crate::signers::{SignerFacts, assess_holder, assess_reserve, assess_signer_of_key, limit_absence};
 use interlock_core::book::RULES_WITH_BAKERS;
 use interlock_core::text::word;
 use interlock_core::witness::Standing;
@@ -120,6 +120,8 @@ pub struct KeyHistory {
     explained_at: Option<Instant>,
     /// At the last look, this node saw the present approvals.
     was_watching: bool,
+    /// The first look since this node last became the leader. `None`: it does not lead.
+    leads_since: Option<Instant>,
     first_seen: FirstSeen<Kind>,
     /// `None`: this node has not seen the key while it was new.
     installation: Option<Box<Installation>>,
@@ -214,12 +216,18 @@ impl KeyHistory {
         activity.is_idle =
             !is_stopped && !facts.has_identity_lease() && activity.signed_ago.is_none_or(|ago| ago > lately);
         self.first_seen.date(&mut problems, |problem| problem.kind, now);
-        problems.sort();
-        let (advice, mut problems): (_, Vec<_>) = problems.into_iter().partition(Problem::is_advice);
         let lost_holder = facts.holder.iter().filter(|holder| !holder.is_connected());
         let signers = lost_holder.chain(facts.others);
         let mut of_signers: Vec<_> =
             signers.filter_map(|signer| assess_signer_of_key(facts, signer)).collect();
+
+        self.leads_since = (facts.viewpoint == Viewpoint::Leader).then(|| self.leads_since.unwrap_or(now));
+        if let Some(since) = self.leads_since.filter(|_| facts.has_identity_lease()) {
+            let led = now.saturating_duration_since(since);
+            problems.iter_mut().chain(&mut of_signers).for_each(|problem| limit_absence(problem, led));
+        }
+        problems.sort();
+        let (advice, mut problems): (_, Vec<_>) = problems.into_iter().partition(Problem::is_advice);
 
         if self.installation.is_none() && is_new_key(facts.record) {
             self.installation = Some(Box::new(Installation::new(now)));

@@ -164,6 +164,21 @@ pub(crate) fn assess_reserve(facts: &KeyFacts<'_>, key: &Subject) -> Option<Prob
     Some(Problem::new(facts.if_leader(severity), kind, key, text))
 }
 
+/// An agent has its session only with the leader. So a node can have missed it only for the time that it has `led`.
+pub(crate) fn limit_absence(problem: &mut Problem, led: Duration) {
+    let is_absence = matches!(
+        problem.kind,
+        Kind::HolderNotHeard
+            | Kind::HolderGone
+            | Kind::HolderSilent
+            | Kind::NoStandby
+            | Kind::SignerDisconnected
+    );
+    if is_absence {
+        problem.lasted = problem.lasted.map(|lasted| lasted.min(led));
+    }
+}
+
 /// The problem of a signer that is not the holder, or that has disconnected.
 pub(crate) fn assess_signer_of_key(facts: &KeyFacts<'_>, signer: &SignerFacts<'_>) -> Option<Problem> {
     let problem = |kind, text: &str, lasted| {

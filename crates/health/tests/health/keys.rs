@@ -1,6 +1,6 @@
 //! Every fault of every type of key is named in time, and nothing is reported without a fault.
 
-use crate::world::{Fault, KeyType, World, position};
+use crate::world::{Fault, KeyType, Sessions, World, position};
 use interlock_core::tezos::{LevelRound, TezosMark, TezosRecord};
 use interlock_core::{Digest, KeyState, Reason, Watermark};
 use interlock_health::{
@@ -74,6 +74,35 @@ proptest! {
             prop_assert!(run.until(promised, <[Problem]>::is_empty).is_some(), "{fault:?} has ended");
         }
         prop_assert_eq!(run.until(promised, |found| !found.is_empty()), None, "no fault");
+    }
+}
+
+proptest! {
+    /// An agent has its session only with the leader. A new leader has none with it, or the one that closed when it
+    /// last lost the leadership.
+    #[test]
+    fn a_new_leader_waits_for_its_agents_and_reports_those_that_stay_away(
+        terms in prop::collection::vec((0..600_u64, any::<bool>(), 1..=4_u64, any::<bool>()), 1..6),
+    ) {
+        let is_due = |found: &[Problem]| found.iter().any(Problem::is_due);
+        let mut run = Run::new(KeyType::Generic, vec![Duration::from_secs(3_600)]);
+        run.world.record.policy.lease_ttl_ms = Some(15_000);
+
+        for (follows_seconds, has_old_sessions, looks_without_agents, agents_connect) in terms {
+            run.world.viewpoint = Viewpoint::Follower;
+            run.world.sessions = if has_old_sessions { Sessions::ClosedAt(run.world.now) } else { Sessions::None };
+            run.after(follows_seconds);
+
+            run.world.viewpoint = Viewpoint::Leader;
+            prop_assert_eq!(run.until(Duration::from_secs(2 * looks_without_agents), is_due), None);
+
+            if agents_connect {
+                run.world.sessions = Sessions::Open;
+                prop_assert_eq!(run.until(Duration::from_secs(60), |found| !found.is_empty()), None);
+            } else {
+                prop_assert!(run.until(Duration::from_secs(10), is_due).is_some());
+            }
+        }
     }
 }
 

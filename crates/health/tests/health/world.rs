@@ -107,6 +107,7 @@ pub(crate) struct World {
     pub(crate) record: KeyRecord,
     pub(crate) viewpoint: Viewpoint,
     pub(crate) fault: Option<Fault>,
+    pub(crate) sessions: Sessions,
     pub(crate) now: Instant,
     pub(crate) history: KeyHistory,
     pub(crate) has_silence_alarm: bool,
@@ -117,6 +118,15 @@ pub(crate) struct World {
     pub(crate) releases: [Option<Release>; 3],
     height: u64,
     first_seen: FirstSeen<(Kind, Subject)>,
+}
+
+/// The sessions of all signers with the guard node that looks.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Sessions {
+    None,
+    ClosedAt(Instant),
+    /// Unless a fault closes one.
+    Open,
 }
 
 pub(crate) fn position(height: u64) -> Position {
@@ -159,6 +169,7 @@ impl World {
             record,
             viewpoint: Viewpoint::Leader,
             fault: None,
+            sessions: Sessions::Open,
             now: Instant::now(),
             history: KeyHistory::default(),
             has_silence_alarm: false,
@@ -256,6 +267,11 @@ impl World {
     }
 
     fn link(&self, number: usize) -> Link {
+        match self.sessions {
+            Sessions::None => return Link::None,
+            Sessions::ClosedAt(at) => return Link::Closed(self.now - at),
+            Sessions::Open => {}
+        }
         let moment = Duration::from_secs(1);
         match (self.fault, number) {
             (Some(Fault::HolderDies), 0) | (Some(Fault::StandbysDie), 1 | 2) => Link::Closed(moment),
