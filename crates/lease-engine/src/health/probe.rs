@@ -72,7 +72,7 @@ impl Probe {
         }
     }
 
-    async fn probe_once(&mut self) {
+    pub(super) async fn probe_once(&mut self) {
         self.written += 1;
         let (file, number) = (Arc::clone(&self.file), self.written);
         let mut writing = Box::pin(try_blocking(move || {
@@ -81,17 +81,15 @@ impl Probe {
         }));
         let began = Instant::now();
         match timeout(self.patience, &mut writing).await {
-            Ok(written) => {
-                // Also after an error, so that no trial calls a failed disk slow.
-                self.stopwatch.record(began.elapsed());
-                self.report_result(written);
-            }
+            Ok(written) => self.report_result(written),
             Err(_) => {
                 self.report_result(Err(format!("a write took longer than {} ms", self.patience.as_millis())));
                 // A disk that is always this slow must not look healthy between two writes.
                 let _too_late = writing.await;
             }
         }
+        // Also after an error, so that no trial calls a failed disk slow.
+        self.stopwatch.record(began.elapsed());
     }
 
     fn report_result(&mut self, works: Result<(), String>) {

@@ -3,7 +3,7 @@
 use super::*;
 use interlock_client::fake_guard::PATIENCE;
 use interlock_core::cometbft::{Step, Timestamp};
-use interlock_disk::sim::{Fault, FaultKind};
+use interlock_disk::sim::{Fault, FaultKind, Gate, GatedDisk};
 use interlock_disk::{Operation, SimDisk};
 use std::path::Path;
 use std::time::Duration;
@@ -109,4 +109,23 @@ async fn the_probe_reports_each_failure_and_each_recovery_for_all_keys() {
         disk.clear_faults();
         wait_fit(&mut health, [true; 3]).await;
     }
+}
+
+/// Without the time of the write, a trial would report its own limit.
+#[tokio::test]
+async fn a_write_that_ends_too_late_is_still_measured() {
+    let ((boards, mut health), gate) = (boards(&KEYS, &Default::default()), Arc::new(Gate::default()));
+    let (disk, patience) = (GatedDisk::new(SimDisk::new(), &gate), Duration::from_millis(20));
+    let mut probe = Probe::open(&disk, Path::new("/"), boards, PATIENCE, patience).unwrap();
+    let stopwatch = Arc::clone(&probe.stopwatch);
+    gate.set_closed(true);
+
+    let release = async {
+        wait_fit(&mut health, [false; 3]).await;
+        gate.set_closed(false);
+    };
+    let (took, (), ()) = tokio::join!(stopwatch.measure(PATIENCE), probe.probe_once(), release);
+
+    assert!((patience..PATIENCE).contains(&took), "{took:?}");
+    assert!(health.borrow().iter().all(|key| !key.fit), "a late write is no recovery");
 }
