@@ -382,7 +382,7 @@ pub struct TrialResponse {
     pub round_trip_ms: u32,
     #[prost(uint32, tag = "3")]
     pub sync_ms: u32,
-    /// As in RegionResponse.
+    /// As in RegionResponse, but without the keys that have an identity lease.
     #[prost(uint64, tag = "4")]
     pub heard_keys: u64,
     /// It gave up the leadership lately, because it was slow.
@@ -404,6 +404,9 @@ pub struct RegionResponse {
     /// For how many keys the asked node hears somebody who could sign. Absent: of a release that does not count them.
     #[prost(uint64, optional, tag = "3")]
     pub heard_keys: ::core::option::Option<u64>,
+    /// How many of these keys have an identity lease.
+    #[prost(uint64, tag = "4")]
+    pub heard_agent_keys: u64,
 }
 /// Generated client implementations.
 pub mod raft_client {

@@ -1,6 +1,7 @@
 //! The driver carries out the decisions of the failure detector. The test chooses the time of each tick.
 
 use super::*;
+use crate::failover::seek::HeardKeys;
 use crate::failover::testing::{CLUSTER, acquire, holder, intent, position, report, set_paused};
 use crate::proposer::ProposeError;
 use crate::sessions::KeyReport;
@@ -168,5 +169,22 @@ async fn a_node_counts_all_keys_that_a_connected_signer_could_sign_with() {
     let keys = node.add_keys(1_100, Policy::default()).await;
     node.connect(&holder("alpha", 1), &keys[..1_090], report(None));
     node.connect(&holder("beta", 1), &keys[1_000..], KeyReport { fit: false, ..report(None) });
-    assert_eq!(node.seeker.heard_keys().await, 1_090);
+    assert_eq!(node.seeker.heard_keys().await, HeardKeys { of_signers: 1_090, of_agents: 0 });
+}
+
+/// Only the leader hears an agent. If a trial counted its key, no voter could replace a slow leader.
+#[tokio::test]
+async fn a_trial_does_not_count_the_keys_of_agents() {
+    let node = LoneNode::leader().await;
+    let key = node.add_keys(1, Policy { lease_ttl_ms: Some(9_000), ..Policy::default() }).await;
+    node.connect(&holder("alpha", 1), &key, report(None));
+    assert_eq!(node.seeker.heard_keys().await, HeardKeys { of_signers: 0, of_agents: 1 });
+
+    let (trials, stopwatch) = (node.node_trials(node.network()), &node.health.disk.stopwatch);
+    let probe = async {
+        stopwatch.wanted().await;
+        stopwatch.record(Duration::ZERO);
+    };
+    let (measured, ()) = tokio::join!(trials.measure_self(), probe);
+    assert_eq!(measured.heard_keys, 0);
 }

@@ -19,6 +19,16 @@ const ASK_AGAIN: Duration = Duration::from_secs(10);
 /// Longer pause after a transfer of leadership, or an attempt, because the whole cluster waits during a transfer.
 const TRANSFER_AGAIN: Duration = Duration::from_secs(60);
 
+/// For how many keys a node hears somebody who could sign. The order compares the keys of signers first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct HeardKeys {
+    /// A signer has a session with every node that it reaches.
+    pub(crate) of_signers: u64,
+    /// An agent calls a follower only if it does not reach the leader. So a follower that hears fewer agents may be as
+    /// good a leader.
+    pub(crate) of_agents: u64,
+}
+
 /// Counts the keys that this node has signers for, and finds a node with signers for more keys.
 pub(crate) struct Seeker {
     pub(crate) cluster: Arc<Cluster>,
@@ -29,18 +39,24 @@ pub(crate) struct Seeker {
 
 impl Seeker {
     /// For how many keys this node has a session with a reachable signer that could sign.
-    pub(crate) async fn heard_keys(&self) -> u64 {
-        let (mut heard, mut after) = (0, None);
+    pub(crate) async fn heard_keys(&self) -> HeardKeys {
+        let (mut heard, mut after) = (HeardKeys::default(), None);
         loop {
             let now = Instant::now();
             let last = self.sessions.read(|sessions| {
                 let settings = &self.settings;
                 let view = View { sessions, settings, in_maintenance: Vec::new(), now, watching_since: now };
                 self.cluster.state.read(|applied| {
-                    let some = applied.state.keys_after(after).take(KEYS_AT_ONCE);
-                    some.inspect(|(key, record)| heard += u64::from(view.any_can_sign(*key, record)))
-                        .last()
-                        .map(|(key, _)| key)
+                    let mut last = None;
+                    for (key, record) in applied.state.keys_after(after).take(KEYS_AT_ONCE) {
+                        let count = match record.policy.lease_ttl_ms {
+                            None => &mut heard.of_signers,
+                            Some(_) => &mut heard.of_agents,
+                        };
+                        *count += u64::from(view.any_can_sign(key, record));
+                        last = Some(key);
+                    }
+                    last
                 })
             });
             if last.is_none() {
@@ -51,9 +67,11 @@ impl Seeker {
         }
     }
 
-    /// The same number for another node. `None`: it does not answer, or its release does not count them.
-    pub(crate) async fn heard_keys_of(&self, node_id: u64, node: &GuardNode) -> Option<u64> {
-        self.asker.region(node_id, node).await.ok()?.heard_keys
+    /// The same numbers for another node. `None`: it does not answer, or its release does not count them.
+    pub(crate) async fn heard_keys_of(&self, node_id: u64, node: &GuardNode) -> Option<HeardKeys> {
+        let answer = self.asker.region(node_id, node).await.ok()?;
+        let of_agents = answer.heard_agent_keys;
+        Some(HeardKeys { of_signers: answer.heard_keys?.saturating_sub(of_agents), of_agents })
     }
 
     /// Transfers leadership to the node with signers for the most keys, if that is another node. Returns only when a
@@ -79,7 +97,7 @@ impl Seeker {
 }
 
 /// The first node with the most keys, if they are more than `own`. `others` has node IDs with their numbers of keys.
-fn better_node(own: u64, others: &[(u64, u64)]) -> Option<u64> {
+fn better_node(own: HeardKeys, others: &[(u64, HeardKeys)]) -> Option<u64> {
     let (mut most, mut best_node) = (own, None);
     for &(node_id, heard) in others {
         if heard > most {
@@ -144,10 +162,21 @@ mod tests {
 
     #[test]
     fn leadership_moves_only_to_a_node_with_signers_for_more_keys() {
-        assert_eq!(better_node(0, &[(2, 0), (3, 0)]), None);
-        assert_eq!(better_node(5, &[(2, 5), (3, 4)]), None);
-        assert_eq!(better_node(5, &[(2, 6), (3, 8), (4, 7)]), Some(3));
-        assert_eq!(better_node(5, &[(3, 6), (2, 6)]), Some(3), "the first candidate lacks fewer entries");
+        let keys = |of_signers| HeardKeys { of_signers, of_agents: 0 };
+        assert_eq!(better_node(keys(0), &[(2, keys(0)), (3, keys(0))]), None);
+        assert_eq!(better_node(keys(5), &[(2, keys(5)), (3, keys(4))]), None);
+        assert_eq!(better_node(keys(5), &[(2, keys(6)), (3, keys(8)), (4, keys(7))]), Some(3));
+
+        let first = better_node(keys(5), &[(3, keys(6)), (2, keys(6))]);
+        assert_eq!(first, Some(3), "the first candidate lacks fewer entries");
+    }
+
+    #[test]
+    fn agents_count_only_between_nodes_that_hear_as_many_signers() {
+        let heard = |of_signers, of_agents| HeardKeys { of_signers, of_agents };
+        assert_eq!(better_node(heard(5, 3), &[(2, heard(6, 0))]), Some(2));
+        assert_eq!(better_node(heard(5, 0), &[(2, heard(5, 1))]), Some(2));
+        assert_eq!(better_node(heard(6, 0), &[(2, heard(5, 3))]), None);
     }
 
     /// Another node always seems better, and each transfer to it has this result.

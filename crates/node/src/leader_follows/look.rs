@@ -106,7 +106,7 @@ impl Follower {
         let Some((_, node)) = voters.iter().find(|(id, _)| *id == to) else { return false };
         // An older release does not count its keys. Such a voter may still become the leader.
         let Some(theirs) = self.seeker.heard_keys_of(to, node).await else { return false };
-        theirs < self.seeker.heard_keys().await
+        theirs.of_signers < self.seeker.heard_keys().await.of_signers
     }
 
     /// Returns how many keys each process holds, and the sum of all lease epochs.

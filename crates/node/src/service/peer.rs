@@ -131,9 +131,13 @@ impl Raft for PeerService {
 
     async fn region(&self, request: Request<proto::RegionRequest>) -> Reply<proto::RegionResponse> {
         self.shared.peers.check(calling_node(&request)?, request.get_ref().sender.as_ref())?;
-        let heard_keys = Some(self.shared.seeker.heard_keys().await);
-        let (region, presence) = (self.shared.region.clone(), Some(self.shared.peers.presence()));
-        Ok(Response::new(proto::RegionResponse { region, presence, heard_keys }))
+        let heard = self.shared.seeker.heard_keys().await;
+        Ok(Response::new(proto::RegionResponse {
+            region: self.shared.region.clone(),
+            presence: Some(self.shared.peers.presence()),
+            heard_keys: Some(heard.of_signers + heard.of_agents),
+            heard_agent_keys: heard.of_agents,
+        }))
     }
 
     async fn trial(&self, request: Request<proto::TrialRequest>) -> Reply<proto::TrialResponse> {

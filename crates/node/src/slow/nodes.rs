@@ -124,7 +124,7 @@ impl NodeTrials {
         TrialResponse {
             round_trip_ms: short_millis(round_trip.ok().flatten().unwrap_or(TRIAL_PART_MAX)),
             sync_ms: short_millis(sync),
-            heard_keys: self.seeker.heard_keys().await,
+            heard_keys: self.seeker.heard_keys().await.of_signers,
             was_slow: cluster.leadership.was_slow(cluster.local.node_id),
             presence: Some(peers.presence()),
         }

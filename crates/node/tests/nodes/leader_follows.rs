@@ -1,7 +1,8 @@
 //! Leadership moves to the region with most lease holders, or to the node that an operator names.
 
 use crate::support::actor::{Actor, Script};
-use crate::support::signer::{add_key, approved};
+use crate::support::caller::Caller;
+use crate::support::signer::{add_key, add_key_of, add_key_request, approved, generic_key_request};
 use crate::support::{Cluster, eventually, failovers};
 use interlock_node::config::{Failover, LeaderFollows};
 use interlock_proto::v1::membership_client::MembershipClient;
@@ -121,6 +122,31 @@ async fn the_lead_follows_to_no_node_that_hears_fewer_signers() {
     drop(cut_off);
     let _heard = Actor::start(&cluster, "alpha", script(2));
     eventually("the lead to move to region b", async || (cluster.leader().await == 2).then_some(())).await;
+}
+
+/// An agent calls only the leader, so the node in the holder's region never hears it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_does_not_keep_the_lead_away_from_the_holders() {
+    let cluster = two_regions(true).await;
+    let identity = v1::AddKeyRequest {
+        lease_ttl_ms: Some(60_000),
+        signers: vec!["gamma".into()],
+        ..generic_key_request()
+    };
+    let agent = Caller::new("gamma", &add_key_of(&cluster, identity).await);
+    agent.renew(&cluster).await;
+
+    // Two of the three leases are in region b.
+    let second = v1::AddKeyRequest { name: "second".into(), public_key: vec![8; 32], ..add_key_request() };
+    let keys = [add_key(&cluster).await, add_key_of(&cluster, second).await];
+    let _holders = [("alpha", &keys[0]), ("beta", &keys[1])]
+        .map(|(name, key)| Actor::start(&cluster, name, Script { region: "b", ..Script::new(key, 1) }));
+
+    eventually("the lead to move to region b", async || {
+        agent.renew(&cluster).await;
+        (cluster.leader().await == 2).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
