@@ -172,7 +172,7 @@ async fn a_node_counts_all_keys_that_a_connected_signer_could_sign_with() {
     assert_eq!(node.seeker.heard_keys().await, HeardKeys { of_signers: 1_090, of_agents: 0 });
 }
 
-/// Only the leader hears an agent. If a trial counted its key, no voter could replace a slow leader.
+/// An agent calls only the leader. If a trial counted its key, no voter could replace a slow leader.
 #[tokio::test]
 async fn a_trial_does_not_count_the_keys_of_agents() {
     let node = LoneNode::leader().await;

@@ -19,13 +19,13 @@ const ASK_AGAIN: Duration = Duration::from_secs(10);
 /// Longer pause after a transfer of leadership, or an attempt, because the whole cluster waits during a transfer.
 const TRANSFER_AGAIN: Duration = Duration::from_secs(60);
 
-/// For how many keys a node hears somebody who could sign. The order compares the keys of signers first.
+/// For how many keys a node has a session with a process that could sign. The order compares `of_signers` first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct HeardKeys {
     /// A signer has a session with every node that it reaches.
     pub(crate) of_signers: u64,
-    /// An agent calls a follower only if it does not reach the leader. So a follower that hears fewer agents may be as
-    /// good a leader.
+    /// An agent calls a follower only if it does not reach the leader. So a follower with fewer agents may be as good a
+    /// leader.
     pub(crate) of_agents: u64,
 }
 

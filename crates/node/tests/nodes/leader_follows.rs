@@ -124,7 +124,7 @@ async fn the_lead_follows_to_no_node_that_hears_fewer_signers() {
     eventually("the lead to move to region b", async || (cluster.leader().await == 2).then_some(())).await;
 }
 
-/// An agent calls only the leader, so the node in the holder's region never hears it.
+/// An agent calls only the leader, so the node in the holder's region has no session with it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_does_not_keep_the_lead_away_from_the_holders() {
     let cluster = two_regions(true).await;
