@@ -54,7 +54,7 @@ impl SlowPart {
     /// Whether a newer measurement is no news. Each new text is a new message of the webhook.
     pub fn is_like(&self, newer: &Self) -> bool {
         let is_similar = newer.takes < self.takes * 3 / 2 && self.takes < newer.takes * 3 / 2;
-        self.part == newer.part && is_similar && (self.loses_blocks || !newer.loses_blocks)
+        self.part == newer.part && is_similar && self.loses_blocks == newer.loses_blocks
     }
 }
 

@@ -10,6 +10,9 @@ use std::time::{Duration, Instant};
 pub(crate) const MEASURE_AGAIN: Duration = Duration::from_secs(5);
 /// A finding ends if no trial has confirmed it for this long.
 const LASTS: Duration = Duration::from_secs(10);
+/// A part loses blocks until no trial has found that for this long. The times of one slow part vary widely, and each
+/// change of this verdict ends or starts an alarm.
+const LOSS_LASTS: Duration = Duration::from_secs(30);
 
 #[derive(Debug)]
 struct Finding {
@@ -18,6 +21,8 @@ struct Finding {
     key: Option<KeyId>,
     since: Instant,
     confirmed_at: Instant,
+    /// The last trial of any key which found that the part loses blocks.
+    loss_found_at: Option<Instant>,
 }
 
 impl Finding {
@@ -47,11 +52,17 @@ impl SlowParts {
         });
 
         for part in found {
-            let new = Finding { part: part.clone(), key, since: now, confirmed_at: now };
+            let new = Finding { part: part.clone(), key, since: now, confirmed_at: now, loss_found_at: None };
             let finding = self.0.entry(part.subject.clone()).or_insert(new);
+            if part.loses_blocks {
+                finding.loss_found_at = Some(now);
+            }
+
             let takes_over = finding.key != key && harm(&part) > harm(&finding.part);
             if finding.key == key || takes_over {
                 (finding.key, finding.confirmed_at) = (key, now);
+                let loses_blocks = finding.loss_found_at.is_some_and(|at| now < at + LOSS_LASTS);
+                let part = SlowPart { loses_blocks, ..part };
                 if takes_over || !finding.part.is_like(&part) {
                     finding.part = part;
                 }
@@ -68,5 +79,43 @@ impl SlowParts {
         let shown =
             self.0.values().filter(|finding| finding.has_lasted() && now < finding.confirmed_at + LASTS);
         shown.map(|finding| finding.part.problem(now.saturating_duration_since(finding.since))).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_health::{Kind, Part};
+    use proptest::prelude::*;
+
+    fn slow_disk(sync_ms: u64, loses_blocks: bool) -> SlowPart {
+        let takes = Duration::from_millis(sync_ms);
+        SlowPart { subject: Subject::Node(4), part: Part::Disk, takes, block_time: None, loses_blocks }
+    }
+
+    proptest! {
+        /// Each trial has its pause in seconds, its time of a sync, and whether it finds that the part loses blocks.
+        #[test]
+        fn a_part_is_too_slow_until_no_trial_has_found_that_for_30_seconds(
+            trials in prop::collection::vec((1..7_u64, 300..1_000_u64, prop::bool::weighted(0.2)), 0..60),
+        ) {
+            let (mut known, start) = (SlowParts::default(), Instant::now());
+            let (mut second, mut too_slow_until) = (0, 0);
+
+            for (pause, sync_ms, loses_blocks) in trials {
+                second += pause;
+                if loses_blocks {
+                    too_slow_until = second + 30;
+                }
+                let now = start + Duration::from_secs(second);
+                known.record(None, vec![slow_disk(sync_ms, loses_blocks)], now);
+
+                if known.has_lasted(&Subject::Node(4)) {
+                    let kinds: Vec<Kind> = known.problems(now).iter().map(|problem| problem.kind).collect();
+                    let expected = if second < too_slow_until { Kind::TooSlow } else { Kind::Slow };
+                    prop_assert_eq!(kinds, [expected], "after {} s", second);
+                }
+            }
+        }
     }
 }
