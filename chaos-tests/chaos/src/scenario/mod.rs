@@ -138,13 +138,22 @@ impl Scenario {
         self.fixed.iter().any(|fixed| fixed.fault == Fault::Task(Task::AddChain))
     }
 
+    /// Whether signers and agents have the spares in their configuration. In a fleet, they learn of new members from
+    /// the guard cluster: a call would ask each spare that does not run, and that can cost a block.
+    pub(crate) fn lists_spares(&self) -> bool {
+        !self.load.fleet || self.is_restored()
+    }
+
+    fn is_restored(&self) -> bool {
+        self.fixed.iter().any(|fixed| fixed.fault == Fault::LoseGuard)
+    }
+
     /// Whether the key with this index among `count` of its kind is added after the backup from which operators
     /// restore.
     pub(crate) fn is_late(&self, index: usize, count: usize) -> bool {
         // With more signers, one of them might have no other key, and a signer does not start without keys.
         let is_possible = count > 1 && self.load.signers == 2;
-        let is_restored = self.fixed.iter().any(|fixed| fixed.fault == Fault::LoseGuard);
-        is_possible && is_restored && index + 1 == count
+        is_possible && self.is_restored() && index + 1 == count
     }
 }
 

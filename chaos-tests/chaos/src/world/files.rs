@@ -57,6 +57,7 @@ pub(crate) struct Files {
     cluster: ClusterFiles,
     members: Vec<Member>,
     founders: usize,
+    lists_spares: bool,
     adds_chain: bool,
     /// The sections `[failover]` and `[timing]` of the guard nodes.
     settings: String,
@@ -104,6 +105,7 @@ impl Files {
             cluster,
             members,
             founders,
+            lists_spares: scenario.lists_spares(),
             adds_chain: scenario.adds_chain(),
             settings,
             webhooks: BTreeMap::new(),
@@ -120,6 +122,11 @@ impl Files {
 
     pub(crate) fn members(&self) -> &[Member] {
         &self.members
+    }
+
+    /// The guard nodes in the configurations of signers and agents.
+    pub(super) fn listed_guards(&self) -> &[Member] {
+        if self.lists_spares { &self.members } else { &self.members[..self.founders] }
     }
 
     /// Configures a guard node with its data in `data`, and formats it. Returns the configuration and the cluster ID.
@@ -190,7 +197,7 @@ impl Files {
             *file += &witness_section(key.index);
         }
         self.write(chain_dir.join(if late.is_empty() { "none" } else { "late.toml" }), &late)?;
-        self.write_signer((name, process), state, &self.members, &(sections + more))
+        self.write_signer((name, process), state, self.listed_guards(), &(sections + more))
     }
 
     /// The section for the share of a signer.

@@ -76,7 +76,7 @@ fn agent(world: &mut World, index: usize, alive_file: &std::path::Path) -> Resul
     let cluster_id = json::text(&status, "/cluster_id")?;
     world.files.certificate("signer", name)?;
     let tls = tls_section(&world.files.home, &format!("signer-{name}"));
-    let guards = guard_sections(world.files.members());
+    let guards = guard_sections(world.files.listed_guards());
     let text = format!(
         "key = {IDENTITY_KEY:?}\ncluster_id = {cluster_id:?}\nstate_dir = {root:?}\nmode = \"run\"\n\
          [lease]\nttl_ms = {LEASE_TTL_MS}\n{tls}{guards}\
