@@ -371,8 +371,11 @@ impl<'a> Search<'a> {
         let node_id = hinted.or_else(|| {
             // Ask the nodes in turn, starting after the last one.
             let start = usable.iter().position(|id| Some(*id) > self.last).unwrap_or(0);
-            let ring = usable[start..].iter().chain(&usable[..start]);
-            ring.clone().find(|id| trusted(id)).or_else(|| ring.clone().next()).copied()
+            let mut ring = usable[start..].iter().chain(&usable[..start]);
+
+            // A spare machine can cost a whole attempt. If it leads, the members say so.
+            let member = ring.clone().find(|id| trusted(id) && !channels.members.borrow().is_spare(**id));
+            member.or_else(|| ring.clone().find(|id| trusted(id))).or_else(|| ring.next()).copied()
         })?;
         self.last = Some(node_id);
         channels.channel(node_id).map(|channel| (node_id, channel))

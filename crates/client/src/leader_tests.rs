@@ -34,6 +34,64 @@ async fn a_silent_leader_is_not_asked_again_while_the_others_elect() {
     assert!(asked.len() > 5 && !asked[1..].contains(&2), "{asked:?}");
 }
 
+/// Nodes 1 to 3 are the members. Nodes 4 to 9 are only in the configuration.
+fn client_with_spares() -> LeaderClient {
+    let address = |id: u64| format!("127.0.0.1:{}", 7400 + id);
+    let guards: Vec<GuardEndpoint> = (1..=9).map(|id| GuardEndpoint { id, address: address(id) }).collect();
+    let channels = Channels::plaintext(&guards).unwrap();
+    channels.update(|members| {
+        members.cluster = Some(vec![7; 16]);
+        members.list.cluster_id = vec![7; 16];
+        members.list.client_addresses = (1..=3).map(|id| (id, address(id))).collect();
+        members.list.highest_id = 3;
+    });
+    LeaderClient::new(channels)
+}
+
+/// The nodes that one call asks. The nodes in `answering` name `leader`, and all others are silent.
+async fn asked_nodes(client: &LeaderClient, answering: &[u64], leader: Option<u64>) -> Vec<u64> {
+    let attempt_timeout = Duration::from_millis(400);
+    let deadline = Instant::now() + Duration::from_secs(5);
+    let limits = CallLimits { deadline, attempt_timeout, repeat: Repeat::Always };
+    let mut search = Search::new(client);
+    let mut asked = Vec::new();
+    while let Some((node_id, _)) = search.next(limits).await {
+        asked.push(node_id);
+        let failure = if answering.contains(&node_id) {
+            Failure::NotCommitted { leader, message: "not the leader".to_owned() }
+        } else {
+            tokio::time::sleep(attempt_timeout).await;
+            Failure::Unknown { message: "no answer".to_owned() }
+        };
+        search.learn(node_id, &failure, attempt_timeout);
+    }
+    asked
+}
+
+/// Bug: while the leader changed, a call asked each spare machine before the next member.
+#[tokio::test(start_paused = true)]
+async fn a_spare_is_asked_only_if_no_member_answers_or_a_member_names_it() {
+    for members in 0..8_u64 {
+        let answering: Vec<u64> = (1..=3).filter(|id| members & (1 << (id - 1)) != 0).collect();
+        for old_leader in 1..=3 {
+            for named in [None, Some(old_leader), Some(6)] {
+                let client = client_with_spares();
+                client.remember(old_leader);
+                let asked = asked_nodes(&client, &answering, named).await;
+                let case = format!("{answering:?} name {named:?} after {old_leader}: {asked:?}");
+
+                let spares: Vec<u64> = asked.into_iter().filter(|id| *id > 3).collect();
+                if answering.is_empty() {
+                    assert!(!spares.is_empty(), "{case}");
+                } else {
+                    assert_eq!(spares.contains(&6), named == Some(6), "{case}");
+                    assert!(spares.iter().all(|id| *id == 6), "{case}");
+                }
+            }
+        }
+    }
+}
+
 /// Node 2 leads, and is asked first. Each attempt ends as `attempt` says for its number.
 async fn call_with(repeat: Repeat, attempt: impl Fn(u32) -> (u64, Result<(), Status>)) -> CallOutcome<()> {
     let client = client();

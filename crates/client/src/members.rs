@@ -73,6 +73,12 @@ impl Members {
         self.answers.keys().copied().find(|id| self.list_of(*id).is_some_and(|list| self.is_ours(list)))
     }
 
+    /// Whether the node is only in the configuration: it has not joined the cluster, and tells no list.
+    pub(crate) fn is_spare(&self, id: u64) -> bool {
+        let is_missing = self.own_list().is_some_and(|list| !list.client_addresses.contains_key(&id));
+        is_missing && self.list_of(id).is_none()
+    }
+
     pub(crate) fn is_complete(&self) -> bool {
         self.answers.len() == self.addresses().len()
     }
