@@ -28,8 +28,7 @@ const MACHINE: usize = 6;
 const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/docs a_validator_signs_again", Tier::Full, MACHINE),
     ("chaos-tests/docs many_chains::", Tier::Full, CLUSTER),
-    ("chaos/run each_lasting_fault", Tier::Full, MACHINE),
-    ("chaos/run each_slow_part", Tier::Full, MACHINE),
+    ("chaos/run each_", Tier::Full, MACHINE),
     ("chaos-tests/processes slow::long::", Tier::Full, CLUSTER),
     ("testkit/plain_network ", Tier::Full, MACHINE),
     ("lease/outside ", Tier::Full, MACHINE),

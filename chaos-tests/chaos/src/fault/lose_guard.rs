@@ -111,9 +111,9 @@ fn shown(world: &World, lost: &Lost) -> Vec<String> {
     options
 }
 
-/// Adds the keys that are missing in the backup, with their last signed height before the loss.
+/// Adds the keys that are missing in the backup, with their last signed height before the loss. An import would not do:
+/// it counts only if it raises the key, and the restore has raised each Ethereum key above the stated epoch (R39).
 fn add_again(world: &World, lost: &Lost, restored: &Value) -> Result<(), ChaosError> {
-    world.register_late_keys()?;
     for key in world.keys.iter().filter(|key| key.is_late) {
         let height = if lost.by_chain {
             world.height_at(key, lost.stopped).unsigned_abs()
@@ -121,7 +121,7 @@ fn add_again(world: &World, lost: &Lost, restored: &Value) -> Result<(), ChaosEr
             signed(restored, &key.id, "height")?
                 .ok_or_else(|| ChaosError::Other(format!("restore names no height of {}", key.name)))?
         };
-        world.import(&key.name, &["--at-height", &height.to_string()])?;
+        world.add_key(key, &["--at-height", &height.to_string(), "--covers-old-cluster"])?;
     }
     let network = &world.ethereum.network;
     for key in world.ethereum.keys.iter().filter(|key| key.is_late) {
@@ -135,7 +135,7 @@ fn add_again(world: &World, lost: &Lost, restored: &Value) -> Result<(), ChaosEr
             epoch.ok_or_else(|| ChaosError::Other(format!("restore names no epoch of {}", key.name)))?;
         let slot = slot.map_or_else(|| "none".to_owned(), |slot| slot.to_string());
         let epochs = format!("{}/{epoch}", epoch.saturating_sub(1));
-        world.import(&key.name, &["--at-slot", &slot, "--at-epochs", &epochs])?;
+        world.add_ethereum_key(key, &["--at-slot", &slot, "--at-epochs", &epochs, "--covers-old-cluster"])?;
     }
     Ok(())
 }

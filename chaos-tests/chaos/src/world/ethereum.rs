@@ -138,6 +138,17 @@ fn signer(world: &mut World, host: &str) -> Result<Station, ChaosError> {
 }
 
 impl World {
+    /// Adds one key as soon as there is a leader. `claim` states what the key may have signed.
+    pub(crate) fn add_ethereum_key(&self, key: &EthereumKey, claim: &[&str]) -> Result<(), ChaosError> {
+        let public_key = key.public_text();
+        let mut arguments = vec!["key", "add", "--name", &key.name, "--public-key", &public_key];
+        arguments.extend(["--protocol", "ethereum", "--shared", "on"]);
+        arguments.extend(["--genesis-validators-root", GENESIS_VALIDATORS_ROOT]);
+        arguments.extend(claim);
+        arguments.extend(self.signer_names().flat_map(|name| ["--signer", name]));
+        self.insist("a leader who takes an Ethereum key", &arguments).map(drop)
+    }
+
     /// The configuration of a process of signer `name` for all Ethereum keys. The process is called `process`, and its
     /// state is in `state`.
     pub(crate) fn ethereum_config(

@@ -76,20 +76,13 @@ impl World {
         Ok(data)
     }
 
-    /// Adds the late keys to the guard cluster. After a restore, each is quarantined until operators state what it
-    /// signed.
-    pub(crate) fn register_late_keys(&self) -> Result<(), ChaosError> {
+    /// Adds the late keys to the guard cluster, as keys that never signed.
+    pub(super) fn register_late_keys(&self) -> Result<(), ChaosError> {
         for key in self.keys.iter().filter(|key| key.is_late) {
             self.add_key(key, &["--never-signed"])?;
         }
         let late: Vec<&EthereumKey> = self.ethereum.keys.iter().filter(|key| key.is_late).collect();
         if late.is_empty() { Ok(()) } else { ethereum::add_keys(self, &late) }
-    }
-
-    /// States what a key signed in the lost cluster.
-    pub(crate) fn import(&self, key: &str, signed: &[&str]) -> Result<(), ChaosError> {
-        let arguments = [&["key", "import", key, "--reason", "signed in the lost cluster"], signed].concat();
-        self.insist("an import", &arguments).map(drop)
     }
 
     /// Enrolls every signer in the new cluster. The signers on host `lost` have also lost their state directories.

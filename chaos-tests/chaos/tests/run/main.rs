@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use interlock_chaos::{
-    Entered, HealthRecord, Outcome, RunOptions, Scenario, Verdict, enter, missing, preset, run,
+    Entered, HealthRecord, Outcome, PRESETS, RunOptions, Scenario, Verdict, enter, missing, preset, run,
 };
 use interlock_testkit::lab::only_this_test;
 use interlock_testkit::program::interlock;
@@ -60,6 +60,34 @@ fn each_slow_part_costs_only_a_few_blocks() {
     });
 }
 
+/// Bug: with the positions of the chains, an Ethereum key that the backup lacked stayed quarantined.
+#[test]
+#[ignore = "needs 70 s"]
+fn each_source_of_a_restore_lets_all_keys_sign_again() {
+    in_own_namespaces(|| {
+        for (seed, source) in [(1, "the positions of the chains"), (2, "the local watermarks")] {
+            let faults = good_run("restore", 8, seed).faults;
+            assert!(
+                faults.iter().any(|fault| fault.what.ends_with(source)),
+                "choose another seed: {faults:?}"
+            );
+        }
+    });
+}
+
+/// A new preset is tested here, until it has a test of its own.
+#[test]
+#[ignore = "needs 13 minutes"]
+fn each_other_preset_passes() {
+    const TESTED_ELSEWHERE: [&str; 8] =
+        ["smoke", "everything", "ethereum", "health", "slow", "restore", "fleet", "own-signer"];
+    in_own_namespaces(|| {
+        for preset in PRESETS.iter().filter(|preset| !TESTED_ELSEWHERE.contains(&preset.name)) {
+            good_run(preset.name, 60, 1);
+        }
+    });
+}
+
 /// Runs the calling test again, as the only one of a new process.
 fn in_own_namespaces(test: impl FnOnce()) {
     if !interlock_testkit::software::has_or_skip(&["ip"]) {
@@ -85,8 +113,8 @@ fn slow_down(scenario: &mut Scenario) {
 
 fn good_run(name: &str, seconds: u64, seed: u64) -> Outcome {
     let mut scenario = preset(name).unwrap().scenario();
-    // These are slow already, and their promises depend on the length of a height.
-    if !["health", "slow"].contains(&name) {
+    // These are light enough, and their promises depend on the length of a height.
+    if !["health", "slow", "restore"].contains(&name) {
         slow_down(&mut scenario);
     }
     let program = std::path::absolute(interlock()).unwrap();
