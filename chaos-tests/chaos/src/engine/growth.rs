@@ -7,20 +7,25 @@ use std::time::Duration;
 use interlock_testkit::process::Process;
 
 use crate::world::fleet::{SDK_NODE, SdkChain};
-use crate::world::{Supervisor, World};
+use crate::world::{SIGNER_NAMES, Supervisor, World};
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(5);
-/// Caches and the log need a third of this to reach their limits.
+/// In a shorter run, the caches and the log still fill.
 const LEVEL_AFTER: Duration = Duration::from_mins(30);
 /// Each node of the SDK chain grows with its blocks. This one shows how much without Interlock.
 const CONTROL: &str = "an SDK node without Interlock";
+const GUARD_NODES: &str = "guard nodes";
 /// A watermark journal is compacted at 64 MiB, and has some room ahead.
 const JOURNAL_BYTES_MAX: u64 = 70 * 1024 * 1024;
-const RESOURCES: [&str; 3] = ["KiB of memory", "descriptors", "KiB on disk"];
+const DISK: &str = "KiB on disk";
+const RESOURCES: [&str; 3] = ["KiB of memory", "descriptors", DISK];
 
 /// What one process uses, in the order of [`RESOURCES`].
 pub(super) struct Sample {
+    /// Since the start of the run.
     at: Duration,
+    /// Since the newest start of the process.
+    age: Duration,
     /// All guard nodes have one name, because they replace each other.
     process: String,
     used: [u64; 3],
@@ -29,13 +34,16 @@ pub(super) struct Sample {
 /// Measures all processes until the supervisor stops.
 pub(super) fn sample(world: &World, supervisor: &Supervisor) -> Vec<Sample> {
     let mut samples = Vec::new();
+    let mut first_seen = BTreeMap::new();
     while !supervisor.is_over() {
         let mut add = |process: &str, id: Option<u32>, disk: &Path| {
-            let (at, process) = (world.began.elapsed(), process.to_owned());
-            samples.extend(id.and_then(|id| usage(id, disk)).map(|used| Sample { at, process, used }));
+            let Some(used) = id.and_then(|id| usage(id, disk)) else { return };
+            let at = world.began.elapsed();
+            let age = at.saturating_sub(*first_seen.entry((disk.to_owned(), id)).or_insert(at));
+            samples.push(Sample { at, age, process: process.to_owned(), used });
         };
         for station in world.stations() {
-            let process = if station.name.starts_with("guard-") { "guard nodes" } else { &station.name };
+            let process = if station.name.starts_with("guard-") { GUARD_NODES } else { &station.name };
             add(process, station.process_id(), &station.disk_root);
         }
         if let Some(node) = world.fleet.sdk.as_ref().map(SdkChain::unguarded_node) {
@@ -68,32 +76,62 @@ fn bytes_below(directory: &Path) -> u64 {
     bytes.sum()
 }
 
-/// Names each resource whose median in the last third of the run is more than a quarter above that of the second third.
-/// A node of the SDK chain is compared with [`CONTROL`] instead.
+/// The values of one resource of one process, each with the time for which it could grow.
+type Series = Vec<(Duration, u64)>;
+
+/// A restart frees memory and descriptors, and caches then fill again. So these two grow with the age of a process.
+/// Disks grow with the time of the run, and so do guard nodes: they load their state again.
+fn series(samples: &[Sample]) -> BTreeMap<(&str, &'static str), Series> {
+    let mut all = BTreeMap::<_, Series>::new();
+    for sample in samples {
+        for (resource, used) in RESOURCES.into_iter().zip(sample.used) {
+            let survives_restart = resource == DISK || sample.process == GUARD_NODES;
+            let time = if survives_restart { sample.at } else { sample.age };
+            all.entry((sample.process.as_str(), resource)).or_default().push((time, used));
+        }
+    }
+    all
+}
+
+/// The longest time of a series, and the values in the second and in the last third of it.
+fn split(series: &Series) -> (Duration, [Vec<u64>; 2]) {
+    let longest = series.iter().map(|(time, _)| *time).max().unwrap_or_default();
+    let third = |number: u32| {
+        let is_within = |time: Duration| time > longest * number / 3 && time <= longest * (number + 1) / 3;
+        series.iter().filter(|(time, _)| is_within(*time)).map(|(_, used)| *used).collect()
+    };
+    (longest, [third(1), third(2)])
+}
+
+/// Names each resource whose median in the last third of its time is over a quarter above that of the second third.
+/// A node of the SDK chain is compared with [`CONTROL`] instead. A signer is compared with the highest of all signers,
+/// because it needs more once it has held their leases.
 ///
 /// Peaks are only reported. They depend on which faults a period has, and on when the log adds a file.
 pub(super) fn growth(samples: &[Sample], duration: Duration, say: &dyn Fn(&str)) -> Vec<String> {
-    let mut thirds: BTreeMap<_, [Vec<u64>; 2]> = BTreeMap::new();
-    for sample in samples.iter().filter(|sample| sample.at > duration / 3) {
-        for (resource, used) in RESOURCES.into_iter().zip(sample.used) {
-            let [second, last] = thirds.entry((sample.process.as_str(), resource)).or_default();
-            let third = if sample.at > duration * 2 / 3 { last } else { second };
-            third.push(used);
-        }
-    }
+    let thirds: BTreeMap<_, _> =
+        series(samples).iter().map(|(name, series)| (*name, split(series))).collect();
 
     let mut growing = Vec::new();
-    for (&(process, resource), [second, last]) in &thirds {
+    for (&(process, resource), (longest, [second, last])) in &thirds {
         let (Some(early), Some(late)) = (median(second), median(last)) else {
-            growing.push(format!("{process}: its {resource} are not known for both thirds of the run"));
+            growing.push(format!("{process}: too few samples of its {resource}"));
             continue;
         };
-        let text = format!("{process}: {early} {resource}, and {late} in the last third of the run");
+        let minutes = longest.as_secs() / 60;
+        let text =
+            format!("{process}: {early} {resource}, and {late} in the last third of {minutes} minutes");
         let peak = second.iter().chain(last).fold(0, |peak, used| peak.max(*used));
         say(&format!("{text}; at most {peak}"));
 
         let usual = match thirds.get(&(CONTROL, resource)) {
-            Some([_, of_control]) if process == CONTROL || process.ends_with(SDK_NODE) => median(of_control),
+            Some((_, [_, of_control])) if process == CONTROL || process.ends_with(SDK_NODE) => {
+                median(of_control)
+            }
+            _ if SIGNER_NAMES.contains(&process) => {
+                let signers = SIGNER_NAMES.iter().filter_map(|signer| thirds.get(&(*signer, resource)));
+                signers.filter_map(|(_, [of_signer, _])| median(of_signer)).max()
+            }
             _ => Some(early),
         };
         if usual.is_none_or(|usual| late > usual + usual / 4) {
@@ -121,12 +159,13 @@ mod tests {
     fn a_leak_is_named_and_a_cache_that_fills_is_not() {
         let at = |minute: u64| Sample {
             at: Duration::from_mins(minute),
+            age: Duration::from_mins(minute),
             process: "alpha".to_owned(),
             used: [minute.min(20), 10 + minute, 7],
         };
         let samples: Vec<Sample> = (0..=90).map(at).collect();
         let found = growth(&samples, Duration::from_mins(90), &|_| ());
-        assert_eq!(found, ["alpha: 56 descriptors, and 86 in the last third of the run"]);
+        assert_eq!(found, ["alpha: 56 descriptors, and 86 in the last third of 90 minutes"]);
     }
 
     /// A guard node can have a third file of its log for a moment, and needs more memory after a power cut.
@@ -137,12 +176,54 @@ mod tests {
                 let at = |minute: u64| {
                     let burst = if (start..start + 3).contains(&minute) { 1_000 } else { 0 };
                     let used = [50 + each_minute * minute + burst, 40, 7];
-                    Sample { at: Duration::from_mins(minute), process: "guard nodes".to_owned(), used }
+                    let at = Duration::from_mins(minute);
+                    Sample { at, age: at, process: "guard nodes".to_owned(), used }
                 };
                 let samples: Vec<Sample> = (0..=90).map(at).collect();
                 let found = growth(&samples, Duration::from_mins(90), &|_| ());
                 assert_eq!(found.len(), leaks, "burst at {start}, {each_minute} more each minute: {found:?}");
             }
+        }
+    }
+
+    /// Bug: a signer that had just restarted was compared with an older one.
+    #[test]
+    fn a_restart_is_no_leak_and_hides_none() {
+        for restarts in
+            (0..90).step_by(3).flat_map(|first| (first..90).step_by(3).map(move |then| [first, then]))
+        {
+            for (memory_each_minute, disk_each_minute, leaks) in [(0, 0, 0), (100, 0, 1), (0, 1, 1)] {
+                let at = |minute: u64| {
+                    let started = restarts.into_iter().filter(|start| *start <= minute).max().unwrap_or(0);
+                    let age = minute - started;
+                    let caches = 3 * age.min(25);
+                    Sample {
+                        at: Duration::from_mins(minute),
+                        age: Duration::from_mins(age),
+                        process: "gamma".to_owned(),
+                        used: [130 + caches + memory_each_minute * age, 40, 7 + disk_each_minute * minute],
+                    }
+                };
+                let samples: Vec<Sample> = (0..=90).map(at).collect();
+                let found = growth(&samples, Duration::from_mins(90), &|_| ());
+                assert_eq!(found.len(), leaks, "restarts at {restarts:?}: {found:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_standby_may_grow_only_to_the_size_of_a_holder() {
+        for (as_holder, leaks) in [(210, 0), (270, 1)] {
+            let mut samples = Vec::new();
+            for minute in 0..=90 {
+                let at = Duration::from_mins(minute);
+                let of_beta = if minute < 60 { 150 } else { as_holder };
+                for (process, memory) in [("alpha", 200), ("beta", of_beta)] {
+                    samples.push(Sample { at, age: at, process: process.to_owned(), used: [memory, 40, 7] });
+                }
+            }
+            let found = growth(&samples, Duration::from_mins(90), &|_| ());
+            assert_eq!(found.len(), leaks, "{found:?}");
         }
     }
 
@@ -152,11 +233,12 @@ mod tests {
         for (process, each_minute) in [(CONTROL, 2), ("alpha-sdk-node", 2), ("beta-sdk-node", 3)] {
             samples.extend((0..=90).map(|minute| Sample {
                 at: Duration::from_mins(minute),
+                age: Duration::from_mins(minute),
                 process: process.to_owned(),
                 used: [70 + each_minute * minute, 40, 7],
             }));
         }
         let found = growth(&samples, Duration::from_mins(90), &|_| ());
-        assert_eq!(found, ["beta-sdk-node: 208 KiB of memory, and 298 in the last third of the run"]);
+        assert_eq!(found, ["beta-sdk-node: 208 KiB of memory, and 298 in the last third of 90 minutes"]);
     }
 }
