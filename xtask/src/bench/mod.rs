@@ -131,26 +131,22 @@ fn shipped<'a>(options: &[&'a str]) -> (Profile, Vec<&'a str>) {
 
 fn build(profile: Profile) -> Outcome<Programs> {
     eprintln!("building interlock and the load");
-    let (interlock, compare) = match profile {
-        Profile::Dev => {
-            // With the features of the tests, so that nothing is built twice.
-            let build = |name| program::build(name, program::Profile::Dev);
-            return Ok(Programs { interlock: build("interlock")?, compare: build("interlock-compare")? });
-        }
-        Profile::Release => (("release", "release"), ("release", "release")),
-        Profile::Dist => (("dist", "dist"), ("release", "release")),
+    let usual = match profile {
+        Profile::Dev => program::Profile::Dev,
+        Profile::Release | Profile::Dist => program::Profile::Release,
     };
-    Ok(Programs {
-        interlock: build_one("interlock-cli", interlock)?.join("interlock"),
-        compare: build_one("interlock-compare", compare)?.join("interlock-compare"),
-    })
+    let interlock = match profile {
+        Profile::Dev | Profile::Release => program::build("interlock", usual)?,
+        Profile::Dist => build_shipped()?,
+    };
+    Ok(Programs { interlock, compare: program::build("interlock-compare", usual)? })
 }
 
-fn build_one(package: &str, (profile, directory): (&str, &str)) -> Outcome<PathBuf> {
+fn build_shipped() -> Outcome<PathBuf> {
     let mut command = cargo();
-    command.args(["build", "-p", package, "--profile", profile]).current_dir(workspace_root());
+    command.args(["build", "-p", "interlock-cli", "--profile", "dist"]).current_dir(workspace_root());
     run_to_end(&mut command)?;
-    Ok(workspace_root().join("target").join(directory))
+    Ok(workspace_root().join("target/dist/interlock"))
 }
 
 /// strace delays and counts the syncs.
