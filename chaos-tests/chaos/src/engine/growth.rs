@@ -17,8 +17,9 @@ const CONTROL: &str = "an SDK node without Interlock";
 const GUARD_NODES: &str = "guard nodes";
 /// A watermark journal is compacted at 64 MiB, and has some room ahead.
 const JOURNAL_BYTES_MAX: u64 = 70 * 1024 * 1024;
+const MEMORY: &str = "KiB of memory";
 const DISK: &str = "KiB on disk";
-const RESOURCES: [&str; 3] = ["KiB of memory", "descriptors", DISK];
+const RESOURCES: [&str; 3] = [MEMORY, "descriptors", DISK];
 
 /// What one process uses, in the order of [`RESOURCES`].
 pub(super) struct Sample {
@@ -104,8 +105,8 @@ fn split(series: &Series) -> (Duration, [Vec<u64>; 2]) {
 }
 
 /// Names each resource whose median in the last third of its time is over a quarter above that of the second third.
-/// A node of the SDK chain is compared with [`CONTROL`] instead. A signer is compared with the highest of all signers,
-/// because it needs more once it has held their leases.
+/// A node of the SDK chain is compared with [`CONTROL`] instead. The memory of a signer is compared with that of the
+/// largest signer, because it needs more once it has held their leases.
 ///
 /// Peaks are only reported. They depend on which faults a period has, and on when the log adds a file.
 pub(super) fn growth(samples: &[Sample], duration: Duration, say: &dyn Fn(&str)) -> Vec<String> {
@@ -128,7 +129,7 @@ pub(super) fn growth(samples: &[Sample], duration: Duration, say: &dyn Fn(&str))
             Some((_, [_, of_control])) if process == CONTROL || process.ends_with(SDK_NODE) => {
                 median(of_control)
             }
-            _ if SIGNER_NAMES.contains(&process) => {
+            _ if resource == MEMORY && SIGNER_NAMES.contains(&process) => {
                 let signers = SIGNER_NAMES.iter().filter_map(|signer| thirds.get(&(*signer, resource)));
                 signers.filter_map(|(_, [of_signer, _])| median(of_signer)).max()
             }
@@ -213,13 +214,13 @@ mod tests {
 
     #[test]
     fn a_standby_may_grow_only_to_the_size_of_a_holder() {
-        for (as_holder, leaks) in [(210, 0), (270, 1)] {
+        for (as_holder, leaks) in [([210, 30, 7], 0), ([270, 30, 7], 1), ([150, 40, 7], 1)] {
             let mut samples = Vec::new();
             for minute in 0..=90 {
                 let at = Duration::from_mins(minute);
-                let of_beta = if minute < 60 { 150 } else { as_holder };
-                for (process, memory) in [("alpha", 200), ("beta", of_beta)] {
-                    samples.push(Sample { at, age: at, process: process.to_owned(), used: [memory, 40, 7] });
+                let of_beta = if minute < 60 { [150, 30, 7] } else { as_holder };
+                for (process, used) in [("alpha", [200, 40, 7]), ("beta", of_beta)] {
+                    samples.push(Sample { at, age: at, process: process.to_owned(), used });
                 }
             }
             let found = growth(&samples, Duration::from_mins(90), &|_| ());
