@@ -2,6 +2,7 @@
 
 use super::{ConfigError, REGION_BYTES_MAX, refuse};
 use serde::Deserialize;
+use std::time::Duration;
 
 /// How fast leadership follows the leases, in milliseconds.
 #[derive(Debug, Clone, Copy, Deserialize)]
@@ -22,6 +23,14 @@ impl Default for LeaderFollows {
 }
 
 impl LeaderFollows {
+    pub(crate) fn stable(self) -> Duration {
+        Duration::from_millis(self.stable_ms)
+    }
+
+    pub(crate) fn quiet(self) -> Duration {
+        Duration::from_millis(self.quiet_ms)
+    }
+
     /// Rejects settings with which leadership could move all the time.
     pub(super) fn check(self) -> Result<(), ConfigError> {
         let Self { stable_ms, quiet_ms } = self;

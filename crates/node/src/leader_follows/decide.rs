@@ -7,6 +7,8 @@ use std::time::{Duration, Instant};
 /// Another region is clearly better if it has at least this many times as many holders. If two regions have similar
 /// numbers, the leader stays, so leadership does not alternate between them.
 const BETTER_FACTOR: usize = 2;
+/// The pause after moves that did not last grows to this length.
+const PAUSE_MAX: Duration = Duration::from_hours(6);
 
 /// What the leader knows at one look.
 #[derive(Debug, Clone)]
@@ -36,11 +38,13 @@ pub(crate) struct Memory {
     better: Option<(String, Instant)>,
     epochs: u128,
     tried_at: Option<Instant>,
+    /// The shortest time from one attempt of this node to its next.
+    pause: Duration,
 }
 
 impl Memory {
     pub(crate) fn new(settings: LeaderFollows) -> Self {
-        Self { settings, better: None, epochs: 0, tried_at: None }
+        Self { settings, better: None, epochs: 0, tried_at: None, pause: settings.quiet() }
     }
 
     /// Returns the voter that should lead instead of this node, if its region has been better for long enough.
@@ -53,13 +57,13 @@ impl Memory {
         let same = self.better.as_ref().filter(|(before, _)| before == region && !moved && !view.unsettled);
         let (agrees, since) = (same.is_some(), same.map_or(view.now, |(_, since)| *since));
         self.better = Some((region.to_owned(), since));
-        let lasted =
-            |since: Instant, ms: u64| view.now.saturating_duration_since(since) >= Duration::from_millis(ms);
-        let quiet = self.settings.quiet_ms;
+        let lasted = |since: Instant, time: Duration| view.now.saturating_duration_since(since) >= time;
+        let quiet = self.settings.quiet();
         let is_new = !lasted(view.leading_since, quiet);
         // An election chooses a leader without regard to regions. So a new leader only needs a second look that agrees.
-        let is_stable = if is_new { agrees } else { lasted(since, self.settings.stable_ms) };
-        let is_quiet = [self.tried_at, view.transferred_at].into_iter().flatten().all(|at| lasted(at, quiet));
+        let is_stable = if is_new { agrees } else { lasted(since, self.settings.stable()) };
+        let is_quiet = view.transferred_at.is_none_or(|at| lasted(at, quiet))
+            && self.tried_at.is_none_or(|at| lasted(at, self.pause));
         (is_stable && is_quiet && !view.unsettled).then_some(to)
     }
 
@@ -72,6 +76,18 @@ impl Memory {
     pub(crate) fn tried(&mut self, now: Instant) {
         self.tried_at = Some(now);
         self.better = None;
+    }
+
+    /// The voter kept the leadership for the quiet time.
+    pub(crate) fn move_lasted(&mut self) {
+        self.pause = self.settings.quiet();
+    }
+
+    /// The voter did not get the leadership, or lost it within the quiet time. The cause may be one that this node
+    /// cannot see, such as an agent that does not reach the voter. So each such move doubles the pause.
+    pub(crate) fn move_failed(&mut self, now: Instant) {
+        self.tried(now);
+        self.pause = self.pause.saturating_mul(2).min(PAUSE_MAX).max(self.settings.quiet());
     }
 }
 

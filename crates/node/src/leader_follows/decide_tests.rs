@@ -93,6 +93,30 @@ fn it_moves_at_most_once_in_the_quiet_time_also_when_the_move_failed() {
     assert_eq!(world.first(131..300), Some((190, 2)), "another leader gave it back meanwhile");
 }
 
+/// Bug: if an agent did not reach the node near the holders, the leadership went there and back every minute.
+#[test]
+fn moves_that_do_not_last_become_rare_until_one_lasts() {
+    const DAY: u64 = 24 * 3_600;
+    for lasts_s in [0, 1, 10, 59] {
+        let mut world = World::new(&[("b", 1)]);
+        let (mut moves, mut back) = (Vec::new(), 0);
+        while back < 2 * DAY {
+            let (moved, _) = world.first(back..back + DAY / 4 + 1).expect("an attempt within six hours");
+            moves.push(moved);
+            back = moved + lasts_s;
+            world.view.leading_since = world.start + Duration::from_secs(back);
+            world.view.transferred_at = Some(world.view.leading_since);
+            world.memory.move_failed(world.view.leading_since);
+        }
+        let on_day = |day: u64| moves.iter().filter(|second| *second / DAY == day).count();
+        assert_eq!([on_day(0), on_day(1)], [11, 4], "{moves:?}");
+        assert_eq!(moves[1], moves[0] + lasts_s + 120, "one restart costs little");
+
+        world.memory.move_lasted();
+        assert_eq!(world.first(back..back + DAY), Some((back + 60, 2)));
+    }
+}
+
 #[test]
 fn never_while_a_lease_is_on_its_way() {
     let mut world = World::new(&[("b", 1)]);

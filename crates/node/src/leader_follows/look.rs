@@ -32,8 +32,7 @@ pub(crate) struct Follower {
 
 /// Runs until its task is aborted.
 pub(crate) async fn run(follower: Follower) -> String {
-    let pause =
-        LOOK.min(Duration::from_millis(follower.settings.stable_ms / 2)).max(Duration::from_millis(10));
+    let pause = LOOK.min(follower.settings.stable() / 2).max(Duration::from_millis(10));
     let mut memory = Memory::new(follower.settings);
     let mut regions = BTreeMap::new();
     let mut leading: Option<(u64, Instant)> = None;
@@ -70,9 +69,11 @@ pub(crate) async fn run(follower: Follower) -> String {
             continue;
         }
         info!(to, holders = ?view.holders, "moving the leadership to the region of the holders");
-        match follower.seeker.cluster.leadership.transfer(Some(to)).await {
-            Ok(leader) => info!(leader, "leadership moved"),
-            Err(error) => warn!(to, %error, "leadership not moved"),
+        if follower.transfer_lasts(to, term).await {
+            memory.move_lasted();
+        } else {
+            warn!(to, "the node near the holders did not stay the leader; the next attempt waits longer");
+            memory.move_failed(Instant::now());
         }
     }
 }
@@ -80,6 +81,25 @@ pub(crate) async fn run(follower: Follower) -> String {
 type Regions = BTreeMap<u64, (String, Instant)>;
 
 impl Follower {
+    /// Transfers the leadership of this `term`, and waits to see whether the voter keeps it for the quiet time.
+    async fn transfer_lasts(&self, to: u64, term: u64) -> bool {
+        let cluster = &self.seeker.cluster;
+        match cluster.leadership.transfer(Some(to)).await {
+            Ok(leader) if leader == to => {}
+            Ok(_another) => return false,
+            Err(error) => {
+                warn!(to, %error, "leadership not moved");
+                return false;
+            }
+        }
+
+        // The voter leads in the next term.
+        let mut roles = cluster.roles.clone();
+        let is_replaced = async { roles.wait_for(|seen| seen.vote.leader_id.term > term + 1).await.is_ok() };
+        let replaced = tokio::time::timeout(self.settings.quiet(), is_replaced).await;
+        replaced != Ok(true)
+    }
+
     async fn ask_regions(&self, regions: &mut Regions) {
         let voters = self.seeker.cluster.other_voters();
         regions.retain(|id, (_, asked_at)| {

@@ -124,6 +124,28 @@ async fn the_lead_follows_to_no_node_that_hears_fewer_signers() {
     eventually("the lead to move to region b", async || (cluster.leader().await == 2).then_some(())).await;
 }
 
+/// Bug: the leadership returned at a fixed pace to a node that passed it on each time. Here an operator takes it away.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_move_that_did_not_last_is_repeated_only_after_a_longer_pause() {
+    const REGIONS: [&str; 3] = ["a", "b", "c"];
+    const QUIET_MS: u64 = 8_000;
+    let cluster = in_regions(REGIONS, Some(LeaderFollows { stable_ms: 500, quiet_ms: QUIET_MS })).await;
+    let first = cluster.leader().await;
+    let near = (first + 1) % 3;
+    let key = add_key(&cluster).await;
+    let _alpha = Actor::start(&cluster, "alpha", Script { region: REGIONS[near], ..Script::new(&key, 1) });
+    let is_near = async || (cluster.leader().await == near).then_some(());
+    eventually("the lead to move to the holder", is_near).await;
+
+    let taken_at = std::time::Instant::now();
+    transfer(&cluster, Role::Operator, Some(u64::try_from(first).unwrap() + 1)).await.unwrap();
+    eventually("the lead to come back", async || (cluster.leader().await == first).then_some(())).await;
+
+    eventually("the lead to move again", is_near).await;
+    let pause = taken_at.elapsed();
+    assert!(pause >= std::time::Duration::from_millis(2 * QUIET_MS), "{pause:?}");
+}
+
 /// An agent calls only the leader, so the node in the holder's region has no session with it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_agent_does_not_keep_the_lead_away_from_the_holders() {
