@@ -25,8 +25,8 @@ const RESOURCES: [&str; 3] = [MEMORY, "descriptors", DISK];
 pub(super) struct Sample {
     /// Since the start of the run.
     at: Duration,
-    /// Since the newest start of the process.
-    age: Duration,
+    /// A restart changes it.
+    process_id: u32,
     /// All guard nodes have one name, because they replace each other.
     process: String,
     used: [u64; 3],
@@ -35,13 +35,11 @@ pub(super) struct Sample {
 /// Measures all processes until the supervisor stops.
 pub(super) fn sample(world: &World, supervisor: &Supervisor) -> Vec<Sample> {
     let mut samples = Vec::new();
-    let mut first_seen = BTreeMap::new();
     while !supervisor.is_over() {
         let mut add = |process: &str, id: Option<u32>, disk: &Path| {
-            let Some(used) = id.and_then(|id| usage(id, disk)) else { return };
-            let at = world.began.elapsed();
-            let age = at.saturating_sub(*first_seen.entry((disk.to_owned(), id)).or_insert(at));
-            samples.push(Sample { at, age, process: process.to_owned(), used });
+            let Some(process_id) = id else { return };
+            let Some(used) = usage(process_id, disk) else { return };
+            samples.push(Sample { at: world.began.elapsed(), process_id, process: process.to_owned(), used });
         };
         for station in world.stations() {
             let process = if station.name.starts_with("guard-") { GUARD_NODES } else { &station.name };
@@ -84,10 +82,14 @@ type Series = Vec<(Duration, u64)>;
 /// Disks grow with the time of the run, and so do guard nodes: they load their state again.
 fn series(samples: &[Sample]) -> BTreeMap<(&str, &'static str), Series> {
     let mut all = BTreeMap::<_, Series>::new();
+    let mut first_seen = BTreeMap::new();
     for sample in samples {
+        let started = *first_seen.entry((&sample.process, sample.process_id)).or_insert(sample.at);
+        let age = sample.at.saturating_sub(started);
+
         for (resource, used) in RESOURCES.into_iter().zip(sample.used) {
             let survives_restart = resource == DISK || sample.process == GUARD_NODES;
-            let time = if survives_restart { sample.at } else { sample.age };
+            let time = if survives_restart { sample.at } else { age };
             all.entry((sample.process.as_str(), resource)).or_default().push((time, used));
         }
     }
@@ -160,7 +162,7 @@ mod tests {
     fn a_leak_is_named_and_a_cache_that_fills_is_not() {
         let at = |minute: u64| Sample {
             at: Duration::from_mins(minute),
-            age: Duration::from_mins(minute),
+            process_id: 1,
             process: "alpha".to_owned(),
             used: [minute.min(20), 10 + minute, 7],
         };
@@ -178,7 +180,7 @@ mod tests {
                     let burst = if (start..start + 3).contains(&minute) { 1_000 } else { 0 };
                     let used = [50 + each_minute * minute + burst, 40, 7];
                     let at = Duration::from_mins(minute);
-                    Sample { at, age: at, process: "guard nodes".to_owned(), used }
+                    Sample { at, process_id: 1, process: "guard nodes".to_owned(), used }
                 };
                 let samples: Vec<Sample> = (0..=90).map(at).collect();
                 let found = growth(&samples, Duration::from_mins(90), &|_| ());
@@ -200,7 +202,7 @@ mod tests {
                     let caches = 3 * age.min(25);
                     Sample {
                         at: Duration::from_mins(minute),
-                        age: Duration::from_mins(age),
+                        process_id: u32::try_from(started).unwrap(),
                         process: "gamma".to_owned(),
                         used: [130 + caches + memory_each_minute * age, 40, 7 + disk_each_minute * minute],
                     }
@@ -220,7 +222,7 @@ mod tests {
                 let at = Duration::from_mins(minute);
                 let of_beta = if minute < 60 { [150, 30, 7] } else { as_holder };
                 for (process, used) in [("alpha", [200, 40, 7]), ("beta", of_beta)] {
-                    samples.push(Sample { at, age: at, process: process.to_owned(), used });
+                    samples.push(Sample { at, process_id: 1, process: process.to_owned(), used });
                 }
             }
             let found = growth(&samples, Duration::from_mins(90), &|_| ());
@@ -234,7 +236,7 @@ mod tests {
         for (process, each_minute) in [(CONTROL, 2), ("alpha-sdk-node", 2), ("beta-sdk-node", 3)] {
             samples.extend((0..=90).map(|minute| Sample {
                 at: Duration::from_mins(minute),
-                age: Duration::from_mins(minute),
+                process_id: 1,
                 process: process.to_owned(),
                 used: [70 + each_minute * minute, 40, 7],
             }));
