@@ -5,9 +5,9 @@ use super::{Problem, SourceFile};
 const README: &str = "README.md";
 const MEASUREMENTS: &str = "docs/measurements.md";
 
-/// A figure of the README, and the cell that has it in milliseconds.
+/// A figure of the README, and the cell that has it.
 struct Figure {
-    /// `{ms}` stands for the number as it is, and `{s}` for seconds with one decimal.
+    /// `{n}` stands for the number as it is, and `{s}` for milliseconds as seconds with one decimal.
     words: &'static str,
     /// The start of the first cell of its row.
     row: &'static str,
@@ -15,13 +15,14 @@ struct Figure {
     column: usize,
 }
 
-const FIGURES: [Figure; 6] = [
+const FIGURES: [Figure; 7] = [
     Figure { words: "{s} s after a signer is killed", row: "`signer_killed`", column: 1 },
     Figure { words: "{s} s after it is cut off", row: "`signer_cut_off`", column: 1 },
     Figure { words: "continues after {s} s", row: "`leader_and_signer_killed`", column: 1 },
     Figure { words: "this takes {s} s", row: "`leader_and_signer_killed`", column: 5 },
-    Figure { words: "vote takes {ms} ms", row: "One vote", column: 1 },
-    Figure { words: "{ms} ms from each of them", row: "The same, 20 chains", column: 1 },
+    Figure { words: "vote takes {n} ms", row: "One vote", column: 1 },
+    Figure { words: "{n} ms from each of them", row: "The same, 20 chains", column: 1 },
+    Figure { words: "a fault cost a key at most {n} blocks", row: "Most blocks that one fault", column: 1 },
 ];
 
 pub(super) fn check(files: &[SourceFile]) -> Vec<Problem> {
@@ -42,9 +43,9 @@ impl Figure {
     fn measured(&self, measurements: &str) -> Option<String> {
         let mut rows = measurements.lines().filter_map(|line| line.strip_prefix("| "));
         let cell = rows.find(|row| row.starts_with(self.row))?.split('|').nth(self.column)?;
-        let ms = cell.trim().trim_end_matches(" ms");
-        let seconds = ms.parse::<f64>().ok()? / 1e3;
-        Some(self.words.replace("{ms}", ms).replace("{s}", &format!("{seconds:.1}")))
+        let number = cell.trim().trim_end_matches(" ms");
+        let seconds = number.parse::<f64>().ok()? / 1e3;
+        Some(self.words.replace("{n}", number).replace("{s}", &format!("{seconds:.1}")))
     }
 }
 
