@@ -28,6 +28,7 @@ mod soak;
 mod solana;
 mod suite;
 mod tidy;
+mod toolchain;
 mod upgrade;
 mod validator;
 mod watch;

@@ -5,9 +5,8 @@
 //! With `--bare`, it is built for a target that has no std.
 
 use std::path::Path;
-use std::process::Command;
 
-use crate::{Missing, Outcome, cargo, workspace_root};
+use crate::{Outcome, cargo, toolchain, workspace_root};
 
 /// A target without std. It is not x86-64, because the SHA-256 code for that processor needs vector registers.
 const BARE_TARGET: &str = "riscv64gc-unknown-none-elf";
@@ -20,8 +19,8 @@ pub(crate) fn run(bare: bool) -> Outcome<()> {
     let proof = root.join(PROOF);
     // Use the same versions as everywhere. cargo removes unneeded ones from the copy.
     std::fs::copy(root.join("Cargo.lock"), proof.join("Cargo.lock"))?;
-    if bare && !bare_target_is_there(&proof)? {
-        return Err(Missing(format!("rustup cannot install the target {BARE_TARGET}")).into());
+    if bare {
+        toolchain::add_target(BARE_TARGET)?;
     }
     build(&root, &proof, bare.then_some(BARE_TARGET))
 }
@@ -37,19 +36,4 @@ fn build(root: &Path, proof: &Path, target: Option<&str>) -> Outcome<()> {
     }
     eprintln!("core builds and links without std for {target}");
     Ok(())
-}
-
-/// Installs the target with rustup if it is missing. Returns false without rustup or a network.
-fn bare_target_is_there(proof: &Path) -> Outcome<bool> {
-    if has_bare_target(proof)? {
-        return Ok(true);
-    }
-    let added = Command::new("rustup").args(["target", "add", BARE_TARGET]).current_dir(proof).output();
-    Ok(added.is_ok_and(|output| output.status.success()) && has_bare_target(proof)?)
-}
-
-fn has_bare_target(proof: &Path) -> Outcome<bool> {
-    let output = Command::new("rustc").args(["--print", "sysroot"]).current_dir(proof).output()?;
-    let sysroot = String::from_utf8(output.stdout)?;
-    Ok(Path::new(sysroot.trim()).join("lib/rustlib").join(BARE_TARGET).is_dir())
 }

@@ -1,5 +1,5 @@
 //! The Debian package for ARM: a guard node and a signer run in an emulator, beside guard nodes of this machine's
-//! architecture. Only a release build makes this program.
+//! architecture.
 
 use std::fs;
 use std::path::Path;

@@ -16,7 +16,7 @@ use interlock_toychain::SigningKey;
 
 use crate::release::Arch;
 use crate::watch::write_key_file;
-use crate::{Outcome, release, workspace_root};
+use crate::{Missing, Outcome, release, workspace_root};
 use container::Container;
 
 /// Exposure of a unit after `systemd-analyze security`, of 10; it counts in tenths here.
@@ -151,7 +151,14 @@ fn release_files(binary: &Path, scratch: &Path) -> Outcome<Vec<String>> {
     let mut missing = Vec::new();
     let clean = clean_root::find()?.map_err(|reason| missing.push(reason)).ok();
     let base = clean.clone().filter(|_| is_there("podman"));
-    let for_arm = release::last_built(Arch::Arm64).filter(|_| base.is_some());
+    let mut for_arm = None;
+    if base.is_some() && Arch::here() != Arch::Arm64 {
+        match release::for_emulator(Arch::Arm64) {
+            Ok(program) => for_arm = Some(program),
+            Err(error) if error.is::<Missing>() => missing.push(error.to_string()),
+            Err(error) => return Err(error),
+        }
+    }
     let programs = [binary.to_owned()].into_iter().chain(for_arm.clone()).collect();
     let files = release::make(&release::Options::trial(programs, base.clone(), scratch.join("out")))?;
     let names = fs::read_dir(&files)?.filter_map(Result::ok).map(|entry| entry.path()).collect::<Vec<_>>();
@@ -170,10 +177,8 @@ fn release_files(binary: &Path, scratch: &Path) -> Outcome<Vec<String>> {
         return Ok(missing);
     }
     let guard = images(find("-images.tar")?, binary, scratch)?;
-    match for_arm {
-        Some(_) => arm::sign(find("_arm64.deb")?, &guard, binary, &new(scratch, "arm")?)?,
-        None => missing
-            .push("a program for ARM (`cargo xtask release --dev --arch arm64 --no-images`)".to_owned()),
+    if for_arm.is_some() {
+        arm::sign(find("_arm64.deb")?, &guard, binary, &new(scratch, "arm")?)?;
     }
     Ok(missing)
 }

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 pub(crate) use arch::Arch;
-pub(crate) use program::last_built;
+pub(crate) use program::for_emulator;
 
 use crate::packages::{carries_everything, run_command};
 use crate::{Outcome, workspace_root};

@@ -7,7 +7,7 @@ use interlock_testkit::program::{self, Profile};
 
 use super::{Arch, Options};
 use crate::packages::{is_there, run_command};
-use crate::{Outcome, cargo, workspace_root};
+use crate::{Missing, Outcome, cargo, toolchain, workspace_root};
 
 /// The programs of one release.
 pub(super) struct Programs {
@@ -50,6 +50,10 @@ pub(super) fn all(options: &Options, epoch: &str) -> Outcome<Programs> {
 /// The program that Debian's cross compiler for this architecture has.
 fn compiler(arch: Arch) -> String {
     format!("{}-linux-gnu-gcc", arch.linux())
+}
+
+fn emulator(arch: Arch) -> String {
+    format!("qemu-{}-static", arch.linux())
 }
 
 fn needed(arch: Arch) -> String {
@@ -95,12 +99,16 @@ fn built(arch: Arch, dev: bool) -> PathBuf {
     directory.join(arch.target()).join(if dev { "debug/interlock" } else { "dist/interlock" })
 }
 
-/// The program of the last build for this architecture, if there was one.
-pub(crate) fn last_built(arch: Arch) -> Option<PathBuf> {
-    let programs = [true, false].map(|dev| built(arch, dev)).into_iter();
-    programs
-        .max_by_key(|program| program.metadata().and_then(|file| file.modified()).ok())
-        .filter(|program| program.exists())
+/// Builds the program for another architecture without optimization, to try it in an emulator.
+///
+/// # Errors
+/// [`Missing`] if this machine cannot build or emulate it.
+pub(crate) fn for_emulator(arch: Arch) -> Outcome<PathBuf> {
+    if !is_there(&compiler(arch)) || !is_there(&emulator(arch)) {
+        return Err(Missing(format!("the tools for {} ({})", arch.debian(), needed(arch))).into());
+    }
+    toolchain::add_target(&arch.target())?;
+    build(arch, true, &super::epoch()?)
 }
 
 fn same_paths() -> Outcome<[String; 2]> {
@@ -112,7 +120,7 @@ fn same_paths() -> Outcome<[String; 2]> {
 
 /// Runs a program of another architecture: one that does not start would be found by whoever installs it.
 fn emulated(arch: Arch, program: &Path) -> Outcome<Command> {
-    let emulator = format!("qemu-{}-static", arch.linux());
+    let emulator = emulator(arch);
     if !is_there(&emulator) {
         return Err(format!("there is no {emulator} here; {}", needed(arch)).into());
     }

@@ -72,7 +72,7 @@ fn full() -> Vec<Step> {
         step("documentation", Work::Cargo("doc --workspace --no-deps --document-private-items")),
         step("long-tests", tests(Tier::Full)).within_minutes(120),
         step("no-std-bare", task("no-std --bare")),
-        step("packages", task("packages")),
+        step("packages", task("packages")).within_minutes(80),
         step("helm", task("helm")),
         step("watching", task("watch-test")),
         step("upgrade", task("upgrade")).within_minutes(120),
