@@ -13,6 +13,8 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 const SEQUENCES: u32 = 800;
+/// With some seeds, one round of sequences misses a rare rule.
+const ROUNDS_MAX: usize = 5;
 const COMMANDS_MAX: usize = 120;
 
 fn raise_rules(world: &mut World, to: u32) {
@@ -60,33 +62,49 @@ pub(crate) fn seed() -> [u8; 32] {
     seed
 }
 
+/// Runs rounds of `cases` sequences until each wanted rule has decided. Returns all rules that decided.
+fn reach<S: Strategy>(
+    wanted: &BTreeSet<Rule>,
+    cases: u32,
+    sequences: &S,
+    run: impl Fn(S::Value) -> BTreeSet<Rule>,
+) -> BTreeSet<Rule> {
+    let reached = RefCell::new(BTreeSet::new());
+    let run = |sequence| {
+        reached.borrow_mut().extend(run(sequence));
+        Ok(())
+    };
+    let mut random = TestRng::from_seed(RngAlgorithm::ChaCha, &seed());
+    for _ in 0..ROUNDS_MAX {
+        let config = Config { cases, failure_persistence: None, ..Config::default() };
+        let mut runner = TestRunner::new_with_rng(config, random);
+        runner.run(sequences, run).unwrap();
+        if reached.borrow().is_superset(wanted) {
+            break;
+        }
+        random = runner.new_rng();
+    }
+    reached.into_inner()
+}
+
 #[test]
 fn random_commands_get_the_verdicts_of_the_oracle() {
     let cases = std::env::var("PROPTEST_CASES").map_or(SEQUENCES, |text| text.parse().unwrap());
-    let config = Config { cases, failure_persistence: None, ..Config::default() };
-    let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &seed()));
-    let reached = RefCell::new(BTreeSet::new());
     let keys = (prop_oneof![3 => Just(COMETBFT), 3 => 0_u8..4], 1_u8..4)
         .prop_map(|(one, further)| [one, (one + further) % 4]);
     let windows = prop_oneof![1 => Just(0_u64), 2 => 3_u64..9];
     let prepared = prop::option::weighted(0.93, (windows, prop::bool::weighted(0.3), any::<bool>()));
     let steps = prop::collection::vec(step(), 1..COMMANDS_MAX);
-    let run = |(keys, prepared, steps): ([u8; 2], _, Vec<Step>)| {
-        reached.borrow_mut().extend(run(keys, prepared, &steps));
-        Ok(())
-    };
-    runner.run(&(keys, prepared, steps), run).unwrap();
+    let run = |(keys, prepared, steps): ([u8; 2], _, Vec<Step>)| run(keys, prepared, &steps);
     // `split.rs` has the random commands of split keys, and `witness.rs` those of witnesses.
     let elsewhere = [Rule::InvariantKept, Rule::SplitKept, Rule::Witnessed];
     let all: BTreeSet<_> = Rule::ALL.iter().copied().filter(|rule| !elsewhere.contains(rule)).collect();
-    assert_eq!(reached.into_inner(), all, "a rule that no sequence reaches is not tested");
+    let reached = reach(&all, cases, &(keys, prepared, steps), run);
+    assert_eq!(reached, all, "a rule that no sequence reaches is not tested");
 }
 
 #[test]
 fn commands_of_operators_get_the_verdicts_of_the_oracle_under_each_rule_version() {
-    let config = Config { cases: SEQUENCES, failure_persistence: None, ..Config::default() };
-    let mut runner = TestRunner::new_with_rng(config, TestRng::from_seed(RngAlgorithm::ChaCha, &seed()));
-    let reached = RefCell::new(BTreeSet::new());
     let key = prop_oneof![Just(GENERIC), 0_u8..4];
     let steps = prop::collection::vec(operator_step(), 1..60);
     let run = |(key, rules, steps): (u8, u32, Vec<Step>)| {
@@ -96,12 +114,12 @@ fn commands_of_operators_get_the_verdicts_of_the_oracle_under_each_rule_version(
             world.take((key + u8::from(step.second_key)) % 4, step);
         }
         world.finish();
-        reached.borrow_mut().extend(world.reached);
-        Ok(())
+        world.reached
     };
-    runner.run(&(key, 1..=RULES_NEWEST, steps), run).unwrap();
-    for rule in [Rule::HistoryStated, Rule::KeyUnused, Rule::StateFits, Rule::RulesInForce, Rule::Advance] {
-        assert!(reached.borrow().contains(&rule), "{rule}");
+    let wanted = [Rule::HistoryStated, Rule::KeyUnused, Rule::StateFits, Rule::RulesInForce, Rule::Advance];
+    let reached = reach(&wanted.into(), SEQUENCES, &(key, 1..=RULES_NEWEST, steps), run);
+    for rule in wanted {
+        assert!(reached.contains(&rule), "{rule}");
     }
 }
 
