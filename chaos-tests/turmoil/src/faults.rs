@@ -14,6 +14,8 @@ const EVERY_MS: (u64, u64) = (250, 1_300);
 const BROKEN_MS: (u64, u64) = (200, 3_500);
 /// Changing operations after which the power may fail.
 const OPERATIONS_MAX: u64 = 40;
+/// More operations than any disk of a seed does.
+const NEVER: u64 = u64::MAX / 2;
 /// Latency of a slow network, ms.
 const SLOW_MS: u64 = 150;
 
@@ -77,6 +79,8 @@ impl World<'_> {
         all.into_iter().for_each(|(_, mend)| self.mend(mend));
         for index in 0..self.guards.len() {
             self.guards[index].disk.clear_faults();
+            // Replaces a power cut that is still to come.
+            self.guards[index].disk.cut_after(NEVER);
             self.start_guard(index);
         }
         for index in 0..self.signers.len() {
