@@ -21,8 +21,8 @@
 use crate::Outcome;
 use std::path::Path;
 
-/// Longest allowed time limit of a test.
-const SECONDS_MAX: u64 = 300;
+/// Longest allowed time limit of a test. A simulation that fails needs six minutes if four share two processors.
+const SECONDS_MAX: u64 = 900;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
@@ -215,7 +215,7 @@ mod tests {
         assert_eq!((unit.target, unit.filter.as_str(), unit.seconds), (Target::Library, "b::c", 60));
         assert_eq!(proof("test: -p a --test t b\nseconds: 1\n").to_string(), "-p a --test t b");
         assert_eq!(with("test: -p a --lib\n").unwrap_err(), "test: and seconds: come together");
-        assert_eq!(with("test: -p a --lib\nseconds: 0\n").unwrap_err(), "seconds: is a number from 1 to 300");
+        assert_eq!(with("test: -p a --lib\nseconds: 0\n").unwrap_err(), "seconds: is a number from 1 to 900");
         for refused in ["-p a --release --lib", "-p a", "--lib", "-p a --lib b c"] {
             let refused = with(&format!("test: {refused}\nseconds: 1\n")).unwrap_err();
             assert!(refused.starts_with("test: is -p PACKAGE"), "{refused}");
