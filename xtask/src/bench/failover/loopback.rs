@@ -76,8 +76,8 @@ pub(super) async fn listen() -> Outcome<Listener> {
 }
 
 impl Validator {
-    /// Waits until the signer of this key connects. The first request will be for step `next`.
-    pub(super) async fn accept(listener: &Listener, key: &SigningKey, next: u64) -> Outcome<Self> {
+    /// Waits until the signer of this key connects.
+    pub(super) async fn accept(listener: &Listener, key: &SigningKey) -> Outcome<Self> {
         let identity = SigningKey::from_bytes(&[1; 32]);
         let accepted = async {
             loop {
@@ -88,7 +88,7 @@ impl Validator {
             }
         };
         let connection = tokio::time::timeout(PATIENCE, accepted).await.map_err(|_| "no signer dialled")?;
-        Ok(Self { connection, chain: Chain::begin(&key.verifying_key()), next })
+        Ok(Self { connection, chain: Chain::begin(&key.verifying_key()), next: 0 })
     }
 
     /// Requests the next step. If it was refused, returns the reason.

@@ -72,10 +72,10 @@ async fn measure(
     add_key(program, &files.operator_config(), SIGNER, (KEY_NAME, &key))?;
     let listener = listen().await?;
     let _signer = start_signer(program, &files, &key, &listener)?;
-    let mut guarded = Validator::accept(&listener, &key, 0).await?;
+    let mut guarded = Validator::accept(&listener, &key).await?;
     let listener = listen().await?;
     let _server = start_server(server, &files, &own_key, &listener)?;
-    let mut local = Validator::accept(&listener, &own_key, 0).await?;
+    let mut local = Validator::accept(&listener, &own_key).await?;
     for validator in [&mut guarded, &mut local] {
         validator.warm_up(WARM_UP).await?;
     }

@@ -13,8 +13,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use futures::future::join_all;
-use interlock_privval::Listener;
+use futures::future::{join_all, try_join_all};
 use interlock_testkit::files::key_sections;
 use interlock_testkit::process::{Process, ProcessSpec, run_to_end};
 use interlock_testkit::program::{self, Profile};
@@ -36,8 +35,6 @@ const IN_VAULT: usize = 0;
 const WARM_UP: usize = 100;
 /// How often each validator sends a request while all do.
 const ASK_EVERY: Duration = Duration::from_millis(500);
-/// More steps than a validator requests in one phase. Each phase starts above the previous one.
-const STEPS_OF_PHASE: u64 = 10_000;
 /// Time before the measurement starts.
 const SETTLE: Duration = Duration::from_secs(5);
 /// How long all send requests before the simulated Vault hangs or signs again.
@@ -137,8 +134,8 @@ async fn measure(program: &Path, home: &Path, options: &Options) -> Outcome<Repo
     let token = Token::create(&files, &in_softhsm)?;
     let places = [file_place(&files, &in_file)?, token.place.clone()];
     let keys = [in_file, in_softhsm].into_iter().zip(places).collect();
-    let (signer, validators) = start_signer(program, &files, &operator, "pair", keys).await?;
-    let (softhsm_signature, [prevote, precommit]) = in_turn(&validators, &token, options.rounds).await?;
+    let (signer, mut validators) = start_signer(program, &files, &operator, "pair", keys).await?;
+    let (softhsm_signature, [prevote, precommit]) = in_turn(&mut validators, &token, options.rounds).await?;
     drop((signer, validators));
 
     let in_vault = key();
@@ -149,11 +146,11 @@ async fn measure(program: &Path, home: &Path, options: &Options) -> Outcome<Repo
         let place = file_place(&files, &key)?;
         keys.push((key, place));
     }
-    let (_signer, validators) = start_signer(program, &files, &operator, "many", keys).await?;
+    let (_signer, mut validators) = start_signer(program, &files, &operator, "many", keys).await?;
     let mut others: [Times; 2] = Default::default();
     for phase in 1..=u64::from(options.hangs) * 2 {
         let is_hang = phase % 2 == 0;
-        let took = all_ask(&validators, &vault, is_hang, phase * STEPS_OF_PHASE).await?;
+        let took = all_ask(&mut validators, &vault, is_hang).await?;
         others[usize::from(is_hang)].merge(took);
     }
     let [others, others_beside_hang] = others.map(|mut times| Spread::of(&mut times));
@@ -165,48 +162,41 @@ fn file_place(files: &Files, key: &SigningKey) -> Outcome<String> {
     Ok(format!("key_file = {:?}", files.key_file(&name, key)?))
 }
 
-/// Starts a signer with these keys. Each has its location in the configuration, and a validator that waits for the
-/// signer.
+/// Starts a signer with these keys. Each has its location in the configuration, and a validator that stays
+/// connected to the signer.
 async fn start_signer(
     program: &Path,
     files: &Files,
     operator: &Path,
     signer: &str,
     keys: Vec<(SigningKey, String)>,
-) -> Outcome<(Process, Vec<(Listener, SigningKey)>)> {
-    let (mut validators, mut sections) = (Vec::new(), String::new());
+) -> Outcome<(Process, Vec<Validator>)> {
+    let (mut listeners, mut sections) = (Vec::new(), String::new());
     for (key, place) in keys {
-        let name = format!("{signer}-{}", validators.len());
+        let name = format!("{signer}-{}", listeners.len());
         add_key(program, operator, signer, (&name, &key))?;
         let listener = listen().await?;
         sections += &key_sections((&name, CHAIN_ID), &place, (&name, &listener.local_address().to_string()));
-        validators.push((listener, key));
+        listeners.push((listener, key));
     }
     let config = files.signer_beside(None, signer, &sections)?;
     run_to_end(Command::new(program).args(["signer", "enroll", "--config"]).arg(&config))?;
     let spec = ProcessSpec::new(signer, program, files.log(signer));
     let started = spec.argument("signer").argument("start").argument("--config").argument(config).start()?;
-    Ok((started, validators))
+    let accepted = listeners.iter().map(|(listener, key)| Validator::accept(listener, key));
+    Ok((started, try_join_all(accepted).await?))
 }
 
 /// Measures signatures of SoftHSM alone, then prevotes and precommits.
-async fn in_turn(
-    validators: &[(Listener, SigningKey)],
-    token: &Token,
-    rounds: u32,
-) -> Outcome<(Spread, [Vote; 2])> {
+async fn in_turn(validators: &mut [Validator], token: &Token, rounds: u32) -> Outcome<(Spread, [Vote; 2])> {
     let mut alone = Times::default();
     let mut votes: [[Times; 2]; 2] = Default::default();
-    let mut asked = Vec::new();
-    for (listener, key) in validators {
-        asked.push(Validator::accept(listener, key, 0).await?);
-    }
     // At the same time, because a signer closes the connection to a validator that is silent for 10 seconds.
-    for warm in join_all(asked.iter_mut().map(|validator| validator.warm_up(WARM_UP))).await {
+    for warm in join_all(validators.iter_mut().map(|validator| validator.warm_up(WARM_UP))).await {
         warm?;
     }
     for _ in 0..rounds {
-        for (store, validator) in asked.iter_mut().enumerate() {
+        for (store, validator) in validators.iter_mut().enumerate() {
             for vote in &mut votes {
                 vote[store].add(validator.ask().await??);
                 alone.add(token.sign()?);
@@ -222,18 +212,11 @@ async fn in_turn(
     Ok((alone, votes))
 }
 
-/// All validators send requests for some time, starting with this step. Returns the times of all keys except the one
-/// whose store may hang.
-async fn all_ask(
-    validators: &[(Listener, SigningKey)],
-    vault: &Vault,
-    is_hang: bool,
-    step: u64,
-) -> Outcome<Times> {
-    // Requests before this time are not counted, because connections and leases are new.
+/// All validators send requests for some time. Returns the times of all keys except the one whose store may hang.
+async fn all_ask(validators: &mut [Validator], vault: &Vault, is_hang: bool) -> Outcome<Times> {
+    // Requests before this time are not counted, because the leases are new, or the key store has just recovered.
     let begin = Instant::now() + SETTLE;
-    let ask = async |index: usize, (listener, key): &(Listener, SigningKey)| -> Outcome<Times> {
-        let mut validator = Validator::accept(listener, key, step).await?;
+    let ask = async |index: usize, validator: &mut Validator| -> Outcome<Times> {
         validator.warm_up(2).await?;
         let offset = ASK_EVERY * u32::try_from(index)? / u32::from(KEYS);
         let mut ticks = tokio::time::interval_at(Instant::now() + offset, ASK_EVERY);
@@ -258,7 +241,7 @@ async fn all_ask(
         }
     };
     let mut took = Times::default();
-    let asked = validators.iter().enumerate().map(|(index, validator)| ask(index, validator));
+    let asked = validators.iter_mut().enumerate().map(|(index, validator)| ask(index, validator));
     for times in join_all(asked).await {
         took.merge(times?);
     }
