@@ -8,14 +8,14 @@ const GB_PER_MONTH_AT_ONE_KB_PER_S: f64 = 30.0 * GB_PER_DAY_AT_ONE_KB_PER_S;
 
 /// `cargo xtask bench cost` measures these numbers of chains, each with one block a second.
 const CHAINS: [f64; 3] = [1.0, 20.0, 80.0];
-const TRAFFIC_KB_PER_S: [f64; 3] = [29.0, 128.0, 400.0];
-const WRITTEN_KB_PER_S: [f64; 3] = [130.0, 1541.0, 5822.0];
-const GUARD_NODE_MB: [f64; 3] = [34.0, 38.0, 55.0];
-const SIGNER_MB: [f64; 3] = [26.0, 28.0, 40.0];
+const TRAFFIC_KB_PER_S: [f64; 3] = [29.0, 127.0, 408.0];
+const WRITTEN_KB_PER_S: [f64; 3] = [116.0, 1543.0, 5955.0];
+const GUARD_NODE_MB: [f64; 3] = [34.0, 38.0, 50.0];
+const SIGNER_MB: [f64; 3] = [26.0, 28.0, 34.0];
 
 /// From `cargo xtask witness cost`, with 150 validators.
-const WITNESS_KB_PER_BLOCK: f64 = 223.0;
-const WITNESS_MB_PER_CHAIN: f64 = 13.0 / 80.0;
+const WITNESS_KB_PER_BLOCK: f64 = 224.0;
+const WITNESS_MB_PER_CHAIN: f64 = 15.0 / 80.0;
 
 #[derive(Debug, Serialize)]
 pub(super) struct Cost {
