@@ -15,7 +15,7 @@ use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::{Claim, ClusterId, KeyName, KeyRecord};
 use interlock_disk::Disk as _;
 use interlock_node::{ClaimOrigin, FloorSource, format_to_join_on, restored_record};
-use interlock_store::{Backup, FoundingMember, WalOptions};
+use interlock_store::{Backup, FoundingMember, RestorePurpose, WalOptions};
 use interlock_testkit::ethereum::SLOTS_PER_EPOCH;
 use std::path::{Path, PathBuf};
 
@@ -125,6 +125,7 @@ impl World<'_> {
                 let me = FoundingMember { id, peer_address, client_address };
                 let incarnation = u128::from(self.random.next_u64());
                 interlock_store::restore(
+                    RestorePurpose::Recovery,
                     &guard.disk,
                     &config.data_dir,
                     me,

@@ -99,6 +99,7 @@ impl GuardClient {
             incarnation: self.incarnation().0.to_vec(),
             health: Some(health.to_wire(None)),
             certificate_expires_at: self.leader.channels().certificate_expires_at(),
+            unreachable_node_ids: self.leader.channels().members.borrow().unreachable_nodes(),
         };
         let call = |channel| async { Rpc::new(channel).renew(request.clone()).await };
         match self.leader.call(self.limits(deadline), call).await {

@@ -79,6 +79,11 @@ impl Members {
         is_missing && self.list_of(id).is_none()
     }
 
+    /// The nodes at which the newest attempt has failed.
+    pub(crate) fn unreachable_nodes(&self) -> Vec<u64> {
+        self.answers.iter().filter(|(_, answer)| answer.is_none()).map(|(id, _)| *id).collect()
+    }
+
     pub(crate) fn is_complete(&self) -> bool {
         self.answers.len() == self.addresses().len()
     }

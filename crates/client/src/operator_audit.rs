@@ -12,7 +12,7 @@ use tonic::{Code, Response, Status};
 /// Longest wait for a page. A node may have to search many records for a few matches.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(20);
 
-fn or_default<T: Default>(answer: Result<Response<T>, Status>) -> Result<Response<T>, Status> {
+pub(crate) fn or_default<T: Default>(answer: Result<Response<T>, Status>) -> Result<Response<T>, Status> {
     match answer {
         Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(T::default())),
         answer => answer,

@@ -45,7 +45,7 @@ pub use interlock_telemetry::http::TokenError;
 pub use raft::founders_digest;
 pub use restore::{
     ClaimOrigin, Doubt, EPOCH_MARGIN, FloorError, FloorSource, HEAD_MARGIN_HEIGHTS, KeyFloor, Outlook,
-    RestoreError, Restored, outlook, restore, restore_for, restored_record, survivor,
+    RestoreError, Restored, outlook, restore, restored_record, survivor,
 };
 pub use revocations::{RevocationCheck, RevocationError, check_revocations, inherit_revocations};
 pub use run::{RunningNode, StartError, StopError, check_data, check_start, start, start_on};
@@ -54,9 +54,9 @@ pub use webhook::{TestWebhookError, test_webhook};
 /// Errors of a data directory. The command line reports each of them differently.
 pub use interlock_store::identity::TEST_RESTORE_FILE;
 pub use interlock_store::{
-    Backup, BackupError, BackupLabel, BackupOrigin, FormatError as DirectoryError, IdentityError,
-    RestoreError as RestoreDirectoryError, RestorePurpose, StoreOpenError, Survivor, SurvivorError,
-    write_backup,
+    Backup, BackupError, BackupFile, BackupLabel, BackupOrigin, BackupWriter, EventCoverage,
+    FormatError as DirectoryError, IdentityError, RestoreError as RestoreDirectoryError, RestorePurpose,
+    StoreOpenError, Survivor, SurvivorError,
 };
 
 /// The members and revocations in a backup, or in the data of a surviving node.

@@ -16,7 +16,8 @@ use interlock_core::{Action, ClusterId, Command, Holder, KeyId, KeyRecord, Polic
 use interlock_disk::SimDisk;
 use interlock_proto::{Identity, Role};
 use interlock_store::{
-    AuditOptions, Disk, Expected, FatalHook, FormatSpec, FoundingMember, StateHandle, Store, StoreOptions,
+    AuditOptions, Disk, Expected, FatalHook, FormatSpec, FoundingMember, RestorePurpose, StateHandle, Store,
+    StoreOptions,
 };
 use interlock_tls::test_ca::CaDirectory;
 use std::collections::BTreeMap;
@@ -172,7 +173,8 @@ pub(crate) fn store(restored: Option<&State>) -> Store {
     options.audit = AuditOptions { index: false, ..AuditOptions::default() };
     let (disk, path): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::new()), Path::new("/data"));
     if let Some(state) = restored {
-        interlock_store::restore(&*disk, path, member(), 1, state, &options.wal).unwrap();
+        interlock_store::restore(RestorePurpose::Recovery, &*disk, path, member(), 1, state, &options.wal)
+            .unwrap();
     } else {
         let spec = FormatSpec { cluster_id: CLUSTER, node_id: 1, incarnation: 1, members: vec![member()] };
         interlock_store::format(&*disk, path, &spec, &options.wal).unwrap();

@@ -1252,6 +1252,9 @@ pub struct RenewRequest {
     /// As in Heartbeat.
     #[prost(int64, optional, tag = "5")]
     pub certificate_expires_at: ::core::option::Option<i64>,
+    /// The guard nodes that the caller has tried in vain. The leader avoids them as its successors.
+    #[prost(fixed64, repeated, tag = "6")]
+    pub unreachable_node_ids: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RenewResponse {
@@ -3567,7 +3570,22 @@ pub struct NoteExportRequest {
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NoteExportResponse {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SaveBackupRequest {}
+pub struct SaveBackupRequest {
+    /// Leave out the full pages of the event trail, which EventTrail gives, and make no event. An older node ignores this.
+    #[prost(bool, tag = "1")]
+    pub state_only: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NoteBackupRequest {
+    /// The node that gave the state.
+    #[prost(uint64, tag = "1")]
+    pub node_id: u64,
+    /// Pages of the event trail that the backup lacks.
+    #[prost(uint64, tag = "2")]
+    pub missing_pages: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NoteBackupResponse {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupChunk {
     #[prost(bytes = "vec", tag = "1")]
@@ -4496,6 +4514,31 @@ pub mod operator_client {
                 .insert(GrpcMethod::new("interlock.v1.Operator", "SaveBackup"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Makes a backup an event, when the caller of SaveBackup with state_only has stored and verified it.
+        pub async fn note_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::NoteBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::NoteBackupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::CountingCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/interlock.v1.Operator/NoteBackup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("interlock.v1.Operator", "NoteBackup"));
+            self.inner.unary(req, path, codec).await
+        }
         /// What happens to keys and leases, as the answering node applies it, after what its audit trail says of before.
         pub async fn events(
             &mut self,
@@ -4709,6 +4752,14 @@ pub mod operator_server {
             &self,
             request: tonic::Request<super::SaveBackupRequest>,
         ) -> std::result::Result<tonic::Response<Self::SaveBackupStream>, tonic::Status>;
+        /// Makes a backup an event, when the caller of SaveBackup with state_only has stored and verified it.
+        async fn note_backup(
+            &self,
+            request: tonic::Request<super::NoteBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::NoteBackupResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the Events method.
         type EventsStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::Event, tonic::Status>,
@@ -6089,6 +6140,51 @@ pub mod operator_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/interlock.v1.Operator/NoteBackup" => {
+                    #[allow(non_camel_case_types)]
+                    struct NoteBackupSvc<T: Operator>(pub Arc<T>);
+                    impl<
+                        T: Operator,
+                    > tonic::server::UnaryService<super::NoteBackupRequest>
+                    for NoteBackupSvc<T> {
+                        type Response = super::NoteBackupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::NoteBackupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Operator>::note_backup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = NoteBackupSvc(inner);
+                        let codec = crate::CountingCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -13,7 +13,7 @@ use interlock_core::{
     Action, ChainIdentity, Claim, Command, Digest, Epoch, Grounds, Holder, Incarnation, KeyId, LogPosition,
     Policy, PublicKey, Reason, State,
 };
-use interlock_store::{EventPages, FIRST_INDEX, RealDisk, WalOptions, identity};
+use interlock_store::{EventPages, FIRST_INDEX, RealDisk, RestorePurpose, WalOptions, identity};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -64,6 +64,7 @@ fn main() -> Fallible<()> {
 
     let member = identity.founding_members.remove(0);
     interlock_store::restore(
+        RestorePurpose::Recovery,
         &RealDisk,
         Path::new(new),
         member,

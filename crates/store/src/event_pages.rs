@@ -2,10 +2,12 @@
 //!
 //! Invariant: a page is on disk before a snapshot lets the log forget its entries. Apply never waits for that.
 
+use interlock_core::State;
 use interlock_core::events::{self, Event, Link, Outline, Page, TrailView};
 use interlock_disk::{Disk, DiskError, checksummed, directory_of, read_all, replace_file, verify_checksum};
 use interlock_host::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -45,6 +47,24 @@ impl EventPages {
             self.unwritten.lock().remove(&page.index);
         }
         Ok(())
+    }
+
+    /// Writes the pages of a restored node, one at a time, and returns their indexes.
+    ///
+    /// # Errors
+    /// If the device fails. The pages are then removed, because a node cannot run on a disk that they have filled.
+    pub fn import(&self, pages: impl Iterator<Item = Page>) -> Result<BTreeSet<usize>, DiskError> {
+        let mut written = BTreeSet::new();
+        for page in pages {
+            if let Err(error) = self.replace(&self.path(page.index), &page.bytes) {
+                for index in written {
+                    drop(self.remove(index));
+                }
+                return Err(error);
+            }
+            written.insert(page.index);
+        }
+        Ok(written)
     }
 
     pub fn write_view(&self, view: &TrailView) -> Result<(), DiskError> {
@@ -103,5 +123,32 @@ impl EventPages {
 
     fn path(&self, index: usize) -> PathBuf {
         self.directory.join(format!("{index:08}{SUFFIX}"))
+    }
+}
+
+/// How much of its event trail a copy of a state has.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct EventCoverage {
+    pub pages: usize,
+    pub missing_pages: usize,
+    /// The times of the missing pages. Neighbors are joined.
+    pub gaps_ms: Vec<Range<u64>>,
+}
+
+impl EventCoverage {
+    /// Pages before `first_page` have expired. If it is unknown, the oldest page that was found stands for it.
+    pub fn of(state: &State, first_page: Option<usize>, found: &BTreeSet<usize>) -> Self {
+        let mut coverage = Self { pages: found.len(), ..Self::default() };
+        let first_page = first_page.or(found.first().copied()).unwrap_or(0);
+        let labels = state.trail().into_iter().flat_map(|trail| &trail.outline.full).enumerate();
+
+        for (index, label) in labels.skip(first_page).filter(|(index, _)| !found.contains(index)) {
+            coverage.missing_pages += 1;
+            match coverage.gaps_ms.last_mut() {
+                Some(gap) if !found.contains(&(index - 1)) => gap.end = gap.end.max(label.to_ms),
+                _ => coverage.gaps_ms.push(label.from_ms..label.to_ms),
+            }
+        }
+        coverage
     }
 }

@@ -44,11 +44,11 @@ pub use audit::{
     AuditOptions, AuditOptionsError, AuditPage, AuditReader, AuditRecord, AuditSummary, Break, ChainCheck,
     ChainReport, Gap, IndexStatus, StoredRecord,
 };
-pub use backup::{Backup, BackupError, BackupLabel, BackupOrigin, write_backup};
+pub use backup::{Backup, BackupError, BackupFile, BackupLabel, BackupOrigin, BackupWriter};
 pub use batch::{Batch, BatchError};
 pub use chain_history::{CHAIN_HISTORY_ENTRIES, ChainHistory};
 pub use divergence::DivergenceMark;
-pub use event_pages::EventPages;
+pub use event_pages::{EventCoverage, EventPages};
 pub use fatal::{EXIT_DIVERGED, EXIT_STORAGE_FAILED, EXIT_TOO_OLD, FatalError, FatalHook};
 pub use flushed::{Flushed, Mark};
 pub use identity::{Expected, FormatError, FormatSpec, FoundingMember, Identity, IdentityError, format};
@@ -57,7 +57,7 @@ pub use log_store::{LogReader, LogStore};
 pub use peers::{PeerBook, PeerBookError, PeerMark, PeerRefused, Presence};
 pub use reading::assert_no_state_is_read;
 pub use restore::{
-    FIRST_INDEX, RestoreError, RestorePurpose, Survivor, SurvivorError, read_survivor, restore, restore_for,
+    FIRST_INDEX, RestoreError, RestorePurpose, Survivor, SurvivorError, read_survivor, restore,
 };
 pub use revocation_file::{RevocationFile, RevocationFileError};
 pub use roster::{RevocationList, Revocations, Roster, RosterMember};

@@ -12,7 +12,6 @@ use std::sync::Arc;
 
 use interlock_core::State;
 use interlock_core::book::NotUnderstood;
-use interlock_core::events::Page;
 use interlock_disk::{DirectoryLock, Disk, DiskError, LockError, read_all};
 use openraft::RaftLogReader as _;
 use openraft::storage::RaftLogStorage as _;
@@ -47,22 +46,6 @@ pub enum RestoreError {
     Snapshot(#[from] SnapshotError),
 }
 
-/// Creates the data directory for the first node of a restored cluster, its only voter. It is durable when this
-/// returns.
-///
-/// # Errors
-/// If the directory is not empty, or the device fails.
-pub fn restore(
-    disk: &dyn Disk,
-    path: &Path,
-    node: FoundingMember,
-    incarnation: u128,
-    state: &State,
-    options: &WalOptions,
-) -> Result<Identity, RestoreError> {
-    restore_for(RestorePurpose::Recovery, disk, path, node, incarnation, state, options)
-}
-
 /// What a restored data directory is good for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RestorePurpose {
@@ -71,11 +54,12 @@ pub enum RestorePurpose {
     Test,
 }
 
-/// Like [`restore()`], for any purpose.
+/// Creates the data directory for the first node of a restored cluster, its only voter. It is durable when this
+/// returns.
 ///
 /// # Errors
 /// If the directory is not empty, or the device fails.
-pub fn restore_for(
+pub fn restore(
     purpose: RestorePurpose,
     disk: &dyn Disk,
     path: &Path,
@@ -109,7 +93,8 @@ pub struct Survivor {
     pub doubt: Option<String>,
     /// The newest members in its log, and the revocations that it has loaded.
     pub roster: Roster,
-    pub event_pages: Vec<Page>,
+    /// Those of its directory, and those that its log has filled. Only for reading.
+    pub event_pages: EventPages,
 }
 
 /// Why a dead node's directory was not read. Nothing in it changed.
@@ -167,8 +152,14 @@ pub async fn read_survivor(disk: Arc<dyn Disk>, path: &Path, copy: &Path) -> Res
     let pages = EventPages::new(Arc::clone(&disk), path);
     let mut log = open_log(disk, &identity, copy.join(LOG_DIRECTORY), lock)?;
     let (state, last) = replay(&mut log, state, &mut members, covered, &pages).await?;
-    let event_pages = state.trail().iter().flat_map(|trail| pages.newest_first(&trail.outline)).collect();
-    Ok(Survivor { identity, state, last, doubt, roster: Roster::of(&members, revocations), event_pages })
+    Ok(Survivor {
+        identity,
+        state,
+        last,
+        doubt,
+        roster: Roster::of(&members, revocations),
+        event_pages: pages,
+    })
 }
 
 fn copy_data(disk: &dyn Disk, from: &Path, to: &Path) -> Result<(), DiskError> {

@@ -15,7 +15,7 @@ use interlock_disk::{Disk as _, SimDisk};
 use interlock_node::{FloorSource, NodeConfig, format_on, format_to_join_on, restored_record};
 use interlock_proto::v1;
 use interlock_proto::v1::change_members_request::Goal;
-use interlock_store::{Backup, EventPages, FoundingMember, WalOptions};
+use interlock_store::{BackupFile, EventPages, FoundingMember, RestorePurpose, WalOptions};
 use observer::{Observer, insist};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -198,7 +198,10 @@ impl Fleet {
 
     async fn restore(&mut self, members: &[u64]) -> Fallible<()> {
         let client = self.observer.operator()?;
-        let backup = Backup::decode(&insist(async || Ok(client.save_backup().await?)).await?)?;
+        let bytes = insist(async || Ok(client.save_backup().await?)).await?;
+        let archive = SimDisk::new();
+        archive.create(Path::new("/backup"))?.write_at(0, &bytes)?;
+        let file = BackupFile::open(&archive, Path::new("/backup"))?;
         let before = self.observer.seen();
         self.observer.work(&mut self.random).await?;
         self.observer.lose_after(before);
@@ -206,13 +209,20 @@ impl Fleet {
 
         let (id, cluster) = (members[2] + 1, ClusterId([2; 16]));
         let head = FloorSource::Head { chain_id: observer::CHAIN.parse()?, height: 1, is_typed: true };
-        let state = restored_record(&backup.state, cluster, &[head], "all nodes were lost")?;
+        let state = restored_record(&file.backup.state, cluster, &[head], "all nodes were lost")?;
         let first = FoundingMember { id, peer_address: peer_address(id), client_address: client_address(id) };
         let disk = &self.machines[&id].0;
-        interlock_store::restore(disk, Path::new(DATA), first, 1, &state, &WalOptions::default())?;
+        interlock_store::restore(
+            RestorePurpose::Recovery,
+            disk,
+            Path::new(DATA),
+            first,
+            1,
+            &state,
+            &WalOptions::default(),
+        )?;
         let pages = EventPages::new(Arc::new(disk.clone()), Path::new(DATA));
-        pages.add(backup.label.event_pages);
-        pages.write()?;
+        pages.import(file.pages())?;
         disk.sync_dir(Path::new("/"))?;
 
         (self.observer.members, self.observer.cluster) = (vec![id], cluster);

@@ -1,5 +1,6 @@
 //! `interlock backup`, and code that restore and recovery share.
 
+mod download;
 mod roster;
 mod series;
 
@@ -13,13 +14,16 @@ use crate::restore::{FloorFlags, Origin};
 use clap::{Args, Subcommand};
 use interlock_core::{ClusterId, KeyRecord};
 use interlock_disk::RealDisk;
-use interlock_node::{Backup, BackupLabel, RestorePurpose, Restored, write_backup};
-use interlock_proto::Role;
+use interlock_node::{BackupFile, EventCoverage, RestorePurpose, Restored};
+use interlock_proto::{Role, v1};
 use roster::RosterView;
 use serde::Serialize;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use time::OffsetDateTime;
+
+/// A warning names at most so many periods without events.
+const GAPS_NAMED: usize = 5;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum BackupCommand {
@@ -91,6 +95,11 @@ struct BackupView {
     program: String,
     #[serde(flatten)]
     roster: RosterView,
+    /// The sound full pages of the event trail.
+    event_pages: usize,
+    missing_event_pages: usize,
+    /// False: only the state is proven, and not the members, the revocations and the date.
+    label_verified: bool,
     /// Only with `--dir`.
     #[serde(skip_serializing_if = "Option::is_none")]
     file: Option<PathBuf>,
@@ -100,7 +109,8 @@ struct BackupView {
 }
 
 impl BackupView {
-    fn of(label: &BackupLabel) -> Self {
+    fn of(file: &BackupFile, events: &EventCoverage) -> Self {
+        let label = &file.backup.label;
         Self {
             cluster_id: label.cluster.to_string(),
             keys: label.keys,
@@ -112,6 +122,9 @@ impl BackupView {
             saved_by: label.saved_by.clone(),
             program: label.program.clone(),
             roster: RosterView::of(&label.roster),
+            event_pages: events.pages,
+            missing_event_pages: events.missing_pages,
+            label_verified: file.is_label_proven(),
             file: None,
             removed: None,
         }
@@ -128,6 +141,7 @@ fn render(view: &BackupView) -> String {
         ("state digest", view.state_digest.clone()),
         ("saved by", format!("{}, node {}, Interlock {}", view.saved_by, view.node_id, view.program)),
         ("saved at", format!("{}, by that node's clock", date(view.saved_at_unix_seconds))),
+        ("events", format!("{} full page(s), {} missing", view.event_pages, view.missing_event_pages)),
     ];
     let lines = lines.into_iter().chain(view.roster.lines());
     lines.map(|(name, value)| format!("{name:<12}  {value}\n")).collect()
@@ -146,22 +160,36 @@ async fn save(args: &BackupSaveArgs) -> Result<(), CliError> {
         let problem = "it is not a directory; create it, or mount its disk".to_owned();
         return Err(wrong_argument("--dir", &missing.display().to_string(), problem));
     }
-    let bytes = connect(&args.operator)?.save_backup().await?;
+    let client = connect(&args.operator)?;
+    let in_series = args.dir.as_ref().map(|dir| dir.join(series::name(OffsetDateTime::now_utc())));
+    let Some(path) = in_series.as_ref().or(args.out.as_ref()) else {
+        unreachable!("clap requires --out or --dir")
+    };
+
+    let saved = download::download(&client, path).await?;
+    let events = saved.check_events();
     let role = operator_config(&args.operator)?.1.tls.load().map(|tls| tls.identity().role);
     if args.dir.is_some() && role.is_ok_and(|role| role == Role::Operator) {
         output::note(
             "advice: this certificate can change every key; give a job one from `interlock pki issue --role backup`",
         );
     }
-    let in_series = args.dir.as_ref().map(|dir| dir.join(series::name(OffsetDateTime::now_utc())));
-    let Some(path) = in_series.as_ref().or(args.out.as_ref()) else {
-        unreachable!("clap requires --out or --dir")
-    };
-    let saved = write_backup(&RealDisk, path, &bytes).map_err(|error| CliError::backup(path, error))?;
     output::note(&format!("saved and verified {}", path.display()));
-    let mut view = BackupView::of(&saved.label);
+    warn_of_gaps(&events);
+
+    let finished = v1::NoteBackupRequest {
+        node_id: saved.backup.label.node_id,
+        missing_pages: events.missing_pages as u64,
+    };
+    if let Err(error) = client.note_backup(finished).await {
+        output::note(&format!(
+            "warning: the file is good, but the cluster may not count it as a backup: {error}"
+        ));
+    }
+
+    let mut view = BackupView::of(&saved, &events);
     if let (Some(keep), Some(new)) = (args.keep, &in_series) {
-        view.removed = Some(prune(new, saved.label.cluster, keep)?);
+        view.removed = Some(prune(new, saved.backup.label.cluster, keep)?);
     }
     view.file = in_series;
     output::show(args.output, &view, render)
@@ -180,8 +208,40 @@ fn prune(new: &Path, cluster: ClusterId, keep: NonZeroUsize) -> Result<Vec<PathB
 }
 
 fn verify(file: &Path, format: OutputFormat) -> Result<(), CliError> {
-    let backup = Backup::read(&RealDisk, file).map_err(|error| CliError::backup(file, error))?;
-    output::show(format, &BackupView::of(&backup.label), render)
+    let backup = open(file)?;
+    let events = backup.check_events();
+    warn_of_gaps(&events);
+    output::show(format, &BackupView::of(&backup, &events), render)
+}
+
+/// Opens a backup, and warns if only its state is proven.
+pub(crate) fn open(path: &Path) -> Result<BackupFile, CliError> {
+    let file = BackupFile::open(&RealDisk, path).map_err(|error| CliError::backup(path, error))?;
+    if !file.is_label_proven() {
+        output::note(&format!(
+            "warning: {} has damaged events. Its state is verified, but this older format cannot prove its members, \
+             revocations and date. Check them in the output of `interlock backup verify`, or use another backup",
+            path.display()
+        ));
+    }
+    Ok(file)
+}
+
+pub(crate) fn warn_of_gaps(events: &EventCoverage) {
+    if events.missing_pages == 0 {
+        return;
+    }
+    output::note(&format!(
+        "warning: {} of {} pages of events are missing or damaged. The state is complete. Keep an older backup if you need these events:",
+        events.missing_pages,
+        events.missing_pages + events.pages
+    ));
+    for gap in events.gaps_ms.iter().take(GAPS_NAMED) {
+        output::note(&format!("  from {} to {}", date(gap.start / 1_000), date(gap.end / 1_000)));
+    }
+    if events.gaps_ms.len() > GAPS_NAMED {
+        output::note(&format!("  and {} later period(s)", events.gaps_ms.len() - GAPS_NAMED));
+    }
 }
 
 async fn restore_backup(args: &BackupRestoreArgs) -> Result<(), CliError> {

@@ -74,7 +74,7 @@ mod tests {
     use interlock_core::{Action, Command, KeyId, LogPosition, State};
     use interlock_disk::sim::{Fault, FaultKind};
     use interlock_disk::{Operation, SimDisk};
-    use interlock_node::{BackupOrigin, write_backup};
+    use interlock_node::BackupOrigin;
     use time::Duration;
 
     const DIRECTORY: &str = "/backups";
@@ -106,7 +106,7 @@ mod tests {
 
     fn add(disk: &SimDisk, name: &str, keep: usize) -> Pruned {
         let path = Path::new(DIRECTORY).join(name);
-        write_backup(disk, &path, &bytes(3)).unwrap();
+        write(disk, name, &bytes(3));
         prune(disk, &path, cluster(3), NonZeroUsize::new(keep).unwrap()).unwrap()
     }
 
@@ -157,7 +157,7 @@ mod tests {
             program: "0.1.0".to_owned(),
         };
         let path = Path::new(DIRECTORY).join(day(at_day.into()));
-        write_backup(disk, &path, &Backup::of(state, origin).encode()).unwrap();
+        interlock_disk::replace_file(disk, &path, &Backup::of(state, origin).encode()).unwrap();
         path
     }
 

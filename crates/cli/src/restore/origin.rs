@@ -4,15 +4,16 @@
 use super::old_cluster;
 use super::sources::{Evidence, FloorFlags};
 use super::survey::Survey;
+use crate::backup;
 use crate::error::{CliError, codes};
 use crate::output;
 use interlock_client::{GuardEndpoint, RunningNodes};
 use interlock_core::State;
-use interlock_core::events::Page;
 use interlock_core::text::word;
-use interlock_disk::RealDisk;
+use interlock_disk::{DiskError, RealDisk};
 use interlock_node::{
-    Backup, EventPages, FloorSource, NodeConfig, RestorePurpose, Restored, Roster, Survivor,
+    Backup, BackupFile, EventCoverage, EventPages, FloorSource, NodeConfig, RestorePurpose, Restored, Roster,
+    Survivor,
 };
 use serde::Serialize;
 use std::path::Path;
@@ -27,7 +28,13 @@ pub(crate) struct Origin {
     written_at: Option<SystemTime>,
     /// A data directory without any log entry.
     is_empty_node: bool,
-    event_pages: Vec<Page>,
+    events: EventSource,
+}
+
+/// Where the full pages of the event trail are.
+enum EventSource {
+    Backup(Box<BackupFile>),
+    Survivor(EventPages),
 }
 
 /// Programs rely on the JSON names.
@@ -46,8 +53,8 @@ pub(super) struct OriginView {
 
 impl Origin {
     pub(crate) fn backup(file: &Path) -> Result<Self, CliError> {
-        let Backup { label, state } =
-            Backup::read(&RealDisk, file).map_err(|error| CliError::backup(file, error))?;
+        let file = backup::open(file)?;
+        let Backup { label, state } = file.backup.clone();
         let view = OriginView {
             kind: "backup",
             cluster_id: label.cluster.to_string(),
@@ -62,7 +69,7 @@ impl Origin {
             view,
             written_at,
             is_empty_node: false,
-            event_pages: label.event_pages,
+            events: EventSource::Backup(Box::new(file)),
         })
     }
 
@@ -83,7 +90,7 @@ impl Origin {
         Ok(Self {
             state: survivor.state,
             roster: survivor.roster,
-            event_pages: survivor.event_pages,
+            events: EventSource::Survivor(survivor.event_pages),
             view,
             written_at,
             is_empty_node: survivor.last.is_none(),
@@ -136,15 +143,29 @@ impl Origin {
         reason: &str,
     ) -> Result<Restored, CliError> {
         old_cluster::require_no_test_restore(&config.data_dir)?;
-        let restored = interlock_node::restore_for(purpose, config, &self.state, &evidence.sources, reason)?;
+        let restored = interlock_node::restore(purpose, config, &self.state, &evidence.sources, reason)?;
         interlock_node::inherit_revocations(&self.roster, &config.data_dir)?;
 
-        let pages = EventPages::new(Arc::new(RealDisk), &config.data_dir);
-        pages.add(self.event_pages.iter().cloned());
-        if let Err(error) = pages.write() {
-            output::note(&format!("cannot write the older events, so reports will lack them: {error}"));
+        match self.copy_events(&config.data_dir) {
+            Ok(events) => backup::warn_of_gaps(&events),
+            Err(error) => {
+                output::note(&format!("cannot write the older events, so reports will lack them: {error}"))
+            }
         }
         Ok(restored)
+    }
+
+    fn copy_events(&self, data_dir: &Path) -> Result<EventCoverage, DiskError> {
+        let target = EventPages::new(Arc::new(RealDisk), data_dir);
+        match &self.events {
+            EventSource::Backup(file) => Ok(file.coverage(&target.import(file.pages())?)),
+            EventSource::Survivor(pages) => {
+                let first_page = pages.list()?.first().copied();
+                let sound =
+                    self.state.trail().into_iter().flat_map(|trail| pages.newest_first(&trail.outline));
+                Ok(EventCoverage::of(&self.state, first_page, &target.import(sound)?))
+            }
+        }
     }
 
     /// Creates the cluster in a temporary directory, reads it back, and deletes it. So no client can ever meet it.

@@ -18,7 +18,6 @@ use crate::restore::old_cluster;
 use interlock_client::TlsFiles;
 use interlock_command::config::location::ConfigKind;
 use interlock_core::text::word;
-use interlock_disk::RealDisk;
 use interlock_node::{Backup, RevocationCheck, check_revocations};
 use interlock_tls::certificates_in;
 use std::collections::BTreeSet;
@@ -100,7 +99,7 @@ async fn read_state(
 ) -> Result<(Backup, BTreeSet<String>), CliError> {
     let mut running = BTreeSet::new();
     if let Some(file) = &args.backup {
-        let backup = Backup::read(&RealDisk, file).map_err(|error| CliError::backup(file, error))?;
+        let backup = crate::backup::open(file)?.backup;
         let (_, config) = operator_config(operator)?;
         let nodes = old_cluster::find(&backup.label.roster, config.guard, &config.tls).await;
         if !args.rehearse {
@@ -110,7 +109,8 @@ async fn read_state(
         return Ok((backup, running));
     }
     let client = connect(operator)?;
-    let backup = Backup::decode(&client.save_backup().await?).map_err(CliError::answer)?;
+    let backup =
+        Backup::decode(&client.download_state().await?.into_bytes().await?).map_err(CliError::answer)?;
     for node in client.node_status().await.into_iter().filter_map(|report| report.status.ok()) {
         let signers = node.signers.into_iter().filter(|signer| signer.silent_ms < LOST_AFTER_MS);
         running.extend(signers.map(|signer| signer.signer).chain([node.node_id.to_string()]));

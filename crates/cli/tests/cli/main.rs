@@ -10,6 +10,7 @@ mod audit;
 mod audit_report;
 mod automation;
 mod backup;
+mod backup_events;
 mod bad_configuration;
 mod bench;
 mod chaos;

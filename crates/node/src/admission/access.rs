@@ -11,6 +11,7 @@ const KEY: &[Role] = &[Role::Signer, Role::Operator, Role::Viewer];
 const MEMBERS: &[Role] = &[Role::Node, Role::Operator, Role::Viewer];
 const CLIENT: &[Role] = &[Role::Signer, Role::Operator, Role::Viewer, Role::Backup];
 const BACKUP: &[Role] = &[Role::Operator, Role::Backup];
+const TRAIL: &[Role] = &[Role::Operator, Role::Viewer, Role::Backup];
 const ALL: &[Role] = &Role::ALL;
 
 /// What a call costs this node.
@@ -37,7 +38,7 @@ const fn method(path: &'static str, roles: &'static [Role], kind: Kind) -> Metho
 }
 
 /// Sorted by path, for the binary search.
-pub(crate) const METHODS: [Method; 62] = [
+pub(crate) const METHODS: [Method; 63] = [
     method("/grpc.health.v1.Health/Check", ALL, Kind::Plain),
     method("/grpc.health.v1.Health/Watch", ALL, Kind::Stream),
     method("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", ALL, Kind::Stream),
@@ -75,7 +76,7 @@ pub(crate) const METHODS: [Method; 62] = [
     method("/interlock.v1.Operator/AuditPage", READ, Kind::Large),
     method("/interlock.v1.Operator/AuditTail", READ, Kind::Large),
     method("/interlock.v1.Operator/DiscardJumps", CHANGE, Kind::Large),
-    method("/interlock.v1.Operator/EventTrail", READ, Kind::Large),
+    method("/interlock.v1.Operator/EventTrail", TRAIL, Kind::Large),
     method("/interlock.v1.Operator/Events", READ, Kind::Stream),
     method("/interlock.v1.Operator/ExplainKey", READ, Kind::Plain),
     method("/interlock.v1.Operator/Failover", CHANGE, Kind::Plain),
@@ -87,6 +88,7 @@ pub(crate) const METHODS: [Method; 62] = [
     method("/interlock.v1.Operator/LiftQuarantines", CHANGE, Kind::Large),
     method("/interlock.v1.Operator/ListKeys", READ, Kind::Large),
     method("/interlock.v1.Operator/NodeStatus", READ, Kind::Large),
+    method("/interlock.v1.Operator/NoteBackup", BACKUP, Kind::Plain),
     method("/interlock.v1.Operator/NoteExport", READ, Kind::Plain),
     method("/interlock.v1.Operator/RaiseRules", CHANGE, Kind::Plain),
     method("/interlock.v1.Operator/RecordExports", READ, Kind::Large),

@@ -6,11 +6,14 @@
 //! Invariants: leadership is transferred only to a voter that answers and lacks almost no entries. Only one transfer
 //! runs at a time.
 
+mod agents;
 mod present;
 
 pub(crate) use present::{hears_majority, present_leader, wait_for_quorum};
 
 use crate::membership::{behind, listed, silence};
+use agents::AgentReports;
+use interlock_core::KeyId;
 use interlock_host::Mutex;
 use interlock_proto::millis;
 use interlock_store::{Raft, TypeConfig};
@@ -84,6 +87,7 @@ pub(crate) struct Leadership {
     transferred_at: Arc<Mutex<Option<Instant>>>,
     /// When each node was last found slow.
     slow_at: Arc<Mutex<BTreeMap<u64, Instant>>>,
+    agents: Arc<Mutex<AgentReports>>,
 }
 
 impl Leadership {
@@ -93,6 +97,7 @@ impl Leadership {
             turn: Arc::new(Semaphore::new(1)),
             transferred_at: Arc::default(),
             slow_at: Arc::default(),
+            agents: Arc::default(),
         }
     }
 
@@ -121,10 +126,22 @@ impl Leadership {
         self.slow_at.lock().get(&node_id).is_some_and(|at| at.elapsed() < SLOW_FOR)
     }
 
+    /// Records which nodes the holder of an identity lease does not reach.
+    pub(crate) fn record_unreachable(&self, key: KeyId, node_ids: &[u64], lease_end: std::time::Instant) {
+        let members = Arc::clone(&self.raft.metrics().borrow_watched().membership_config);
+        let voters = members.membership().voter_ids().filter(|id| node_ids.contains(id)).collect();
+        self.agents.lock().record(key, voters, lease_end);
+    }
+
+    /// How many validators with an identity lease would stop if this node led. Agents of older releases do not count.
+    pub(crate) fn stranded_keys(&self, node_id: u64) -> usize {
+        self.agents.lock().stranded_keys(node_id, std::time::Instant::now())
+    }
+
     /// The voters that could lead immediately, best first. Empty if this node is not the leader.
     pub(crate) fn candidates(&self) -> Vec<u64> {
         let mut ready = ready_voters(&self.raft.metrics().borrow_watched(), self.silent_max());
-        ready.sort_by_key(|node_id| self.was_slow(*node_id));
+        ready.sort_by_key(|node_id| (self.stranded_keys(*node_id), self.was_slow(*node_id)));
         ready
     }
 

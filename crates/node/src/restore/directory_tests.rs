@@ -13,7 +13,7 @@ fn a_restore_that_is_refused_creates_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let (good, old) = (config_in(dir.path()), state(&[cometbft("val", "a")]));
     let refused = |config: &NodeConfig, sources: &[FloorSource]| {
-        let error = restore(config, &old, sources, "lost").unwrap_err();
+        let error = restore(RestorePurpose::Recovery, config, &old, sources, "lost").unwrap_err();
         assert!(!config.data_dir.exists(), "{error}");
         error
     };
@@ -38,9 +38,9 @@ async fn the_directory_has_the_raised_record_and_only_this_node() {
     let dir = tempfile::tempdir().unwrap();
     let (config, add) = (config_in(dir.path()), cometbft("val", "a"));
     let old = state(std::slice::from_ref(&add));
-    let restored = restore(&config, &old, &head(), "lost").unwrap();
+    let restored = restore(RestorePurpose::Recovery, &config, &old, &head(), "lost").unwrap();
     assert_eq!((restored.before.cluster(), restored.after.cluster()), (OLD, restored.cluster));
-    restore(&config, &old, &head(), "lost").unwrap_err();
+    restore(RestorePurpose::Recovery, &config, &old, &head(), "lost").unwrap_err();
 
     let (next, copy) = (dir.path().join("next/"), dir.path().join("next.recovering"));
     let read = survivor(&next, &config.data_dir).await.unwrap();
@@ -55,7 +55,9 @@ async fn the_directory_has_the_raised_record_and_only_this_node() {
         (member.id, &member.peer_address, &member.client_address),
         (2, &own.peer_address, &own.client_address)
     );
-    let again = restore(&NodeConfig { data_dir: next, ..config }, &old, &head(), "lost").unwrap();
+    let again =
+        restore(RestorePurpose::Recovery, &NodeConfig { data_dir: next, ..config }, &old, &head(), "lost")
+            .unwrap();
     assert_ne!(again.cluster, restored.cluster);
 }
 

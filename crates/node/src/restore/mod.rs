@@ -80,16 +80,6 @@ pub enum RestoreError {
 
 /// Creates the data directory of the first node of a new cluster that continues this record.
 pub fn restore(
-    config: &NodeConfig,
-    record: &State,
-    sources: &[FloorSource],
-    reason: &str,
-) -> Result<Restored, RestoreError> {
-    restore_for(RestorePurpose::Recovery, config, record, sources, reason)
-}
-
-/// Like [`restore()`], for any purpose.
-pub fn restore_for(
     purpose: RestorePurpose,
     config: &NodeConfig,
     record: &State,
@@ -105,7 +95,7 @@ pub fn restore_for(
     let incarnation = u128::from_be_bytes(random().map_err(|error| RestoreError::Random(error.to_string()))?);
     let after = restored_record(record, cluster, sources, reason)?;
     let options = WalOptions::default();
-    interlock_store::restore_for(purpose, &RealDisk, &config.data_dir, me, incarnation, &after, &options)?;
+    interlock_store::restore(purpose, &RealDisk, &config.data_dir, me, incarnation, &after, &options)?;
     Ok(Restored { cluster, before: record.clone(), after, purpose })
 }
 

@@ -310,7 +310,7 @@ async fn a_renewal_lets_only_the_holder_of_an_active_key_run_and_only_on_the_lea
             key_id: key.0.to_vec(),
             incarnation: process.incarnation.0.to_vec(),
             health: Some(health(key)),
-            certificate_expires_at: None,
+            ..v1::RenewRequest::default()
         };
         let answer = guard(node).renew(from(process.signer.as_str(), Role::Signer, request)).await;
         answer.map(|answer| (answer.get_ref().active, answer.get_ref().runs_for_ms))
@@ -349,7 +349,7 @@ async fn a_renewal_lets_no_validator_run_while_its_lease_is_being_moved() {
         key_id: key.0.to_vec(),
         incarnation: alpha.incarnation.0.to_vec(),
         health: Some(health(key)),
-        certificate_expires_at: None,
+        ..v1::RenewRequest::default()
     };
     let answer = guard(&node).renew(from("alpha", Role::Signer, request)).await.unwrap();
     assert_eq!(answer.get_ref().runs_for_ms, None);

@@ -285,7 +285,7 @@ impl Operator for OperatorService {
     }
 
     async fn event_trail(&self, request: Request<v1::EventTrailRequest>) -> Reply<v1::EventTrailResponse> {
-        caller(&request, READ)?;
+        caller(&request, &[Role::Operator, Role::Viewer, Role::Backup])?;
         super::audit::event_trail(&self.shared, request.get_ref().page).await.map(Response::new)
     }
 
@@ -368,7 +368,13 @@ impl Operator for OperatorService {
 
     async fn save_backup(&self, request: Request<v1::SaveBackupRequest>) -> Reply<Self::SaveBackupStream> {
         let who = caller(&request, &[Role::Operator, Role::Backup])?;
-        super::backup::save(&self.shared, &who).await.map(Response::new)
+        super::backup::save(&self.shared, &who, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn note_backup(&self, request: Request<v1::NoteBackupRequest>) -> Reply<v1::NoteBackupResponse> {
+        let who = caller(&request, &[Role::Operator, Role::Backup])?;
+        super::backup::note(&self.shared.proposer, &who, request.into_inner()).await?;
+        Ok(Response::new(v1::NoteBackupResponse {}))
     }
 
     type EventsStream = super::events::EventStream;

@@ -221,7 +221,7 @@ async fn a_node_that_does_not_lead_reads_and_changes_no_key() {
         service.explain_key(ops(explain)).await.err(),
         service.list_keys(ops(v1::ListKeysRequest::default())).await.err(),
         service.removed_versions(ops(v1::RemovedVersionsRequest { keys: vec![add(1)] })).await.err(),
-        service.save_backup(ops(v1::SaveBackupRequest {})).await.err(),
+        service.save_backup(ops(v1::SaveBackupRequest::default())).await.err(),
         service.raise_rules(ops(v1::RaiseRulesRequest {})).await.err(),
         service.freeze_key(ops(change(key, 1))).await.err(),
         service.freeze_keys(ops(v1::FreezeKeysRequest { keys: vec![change(key, 1); 2] })).await.err(),
@@ -231,11 +231,10 @@ async fn a_node_that_does_not_lead_reads_and_changes_no_key() {
     }
 }
 
-/// With the event trail, the event of a backup needs the leadership too, and would hide a missing check.
 #[tokio::test]
 async fn a_follower_saves_no_backup_under_a_rule_version_without_events() {
     let follower = LoneNode::with_rules(7).await.follower().await;
-    let refusal = operator(&follower).save_backup(ops(v1::SaveBackupRequest {})).await.err();
+    let refusal = operator(&follower).save_backup(ops(v1::SaveBackupRequest::default())).await.err();
     assert!(refusal.as_ref().and_then(not_committed_of).is_some(), "{refusal:?}");
 }
 

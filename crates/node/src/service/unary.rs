@@ -66,6 +66,13 @@ pub(super) async fn renew(
     let Renewal { holder, report } = &renewal;
     shared.sessions.renewed(holder, Some(report), received_at).map_err(too_many_sessions)?;
     shared.sessions.certificate(holder, request.certificate_expires_at);
+    if let Some(runs_for) = runs_for {
+        shared.leadership.record_unreachable(
+            report.key,
+            &request.unreachable_node_ids,
+            received_at + runs_for,
+        );
+    }
     Ok(answer)
 }
 

@@ -1,5 +1,6 @@
 //! Writes the pages of the event trail, removes the old ones, and fetches missing or damaged ones from the peers.
 
+use super::retention::expired_pages;
 use crate::cluster::Cluster;
 use crate::raft::PeerAsker;
 use crate::wall_clock::unix_ms;
@@ -29,6 +30,8 @@ pub(crate) struct Keeper {
 pub(crate) struct Reach {
     pub(crate) approvals_ms: Option<u64>,
     pub(crate) events_ms: Option<u64>,
+    /// The pages before this one have expired.
+    pub(crate) first_page: usize,
     /// For each of the first so many pages: this node has it, or needs it no more, or has asked a peer in vain.
     checked_pages: usize,
 }
@@ -85,17 +88,20 @@ impl Keeper {
         let (pages, outline) = (self.cluster.state.event_pages(), view.outline.clone());
         // One clock that is far ahead must not empty the trail on all nodes.
         let now_ms = unix_ms().unwrap_or(0).min(outline.unix_ms);
-        let from_ms = now_ms.saturating_sub(retain_days.saturating_mul(DAY_MS));
-        let tidied =
-            try_blocking(move || pages.write_view(&view).and_then(|()| tidy(&pages, &view.outline, from_ms)));
-        let mut missing = tidied.await.map_err(|error| error.to_string())?;
+        let retain_ms = retain_days.saturating_mul(DAY_MS);
+        let tidied = try_blocking(move || {
+            pages.write_view(&view).and_then(|()| tidy(&pages, &view.outline, now_ms, retain_ms))
+        });
+        let Absent { expired, mut missing } = tidied.await?;
+        self.reach.lock().first_page =
+            (0..outline.full.len()).take_while(|index| expired.contains(index)).count();
 
         let (answered, asked) = self.fetch(&outline, &mut missing).await?;
         let lacking = outline
             .full
             .iter()
             .enumerate()
-            .filter(|(index, it)| it.to_ms < from_ms || missing.contains(index));
+            .filter(|(index, _)| expired.contains(index) || missing.contains(index));
         let mut reach = self.reach.lock();
         reach.events_ms = lacking.map(|(_, label)| label.to_ms).max().or(outline.began_ms);
         if missing.is_empty() || answered > 0 {
@@ -133,18 +139,29 @@ impl Keeper {
     }
 }
 
-/// Removes the pages from before `from_ms`, and reads one of the others. Returns those that must be fetched.
-fn tidy(pages: &EventPages, outline: &Outline, from_ms: u64) -> Result<BTreeSet<usize>, DiskError> {
+/// The pages that this node does not have.
+struct Absent {
+    expired: BTreeSet<usize>,
+    /// These must be fetched.
+    missing: BTreeSet<usize>,
+}
+
+/// Removes the pages that are older than `retain_ms`, and reads one of the others.
+fn tidy(pages: &EventPages, outline: &Outline, now_ms: u64, retain_ms: u64) -> Result<Absent, DiskError> {
     let present = pages.list()?;
     let minute = usize::try_from(unix_ms().unwrap_or(0) / 60_000).unwrap_or(0);
     let sample = minute.checked_rem(outline.full.len());
+    let removable = expired_pages(&outline.full, now_ms, retain_ms);
+    let mut expired = BTreeSet::new();
     let mut missing = BTreeSet::new();
 
     for (index, label) in outline.full.iter().enumerate() {
-        if label.to_ms < from_ms {
-            if present.contains(&index) {
-                pages.remove(index)?;
-            }
+        let is_old = label.to_ms < now_ms.saturating_sub(retain_ms);
+        if is_old && !present.contains(&index) {
+            expired.insert(index);
+        } else if is_old && index < removable {
+            pages.remove(index)?;
+            expired.insert(index);
         } else if !present.contains(&index) {
             missing.insert(index);
         } else if sample == Some(index) && pages.events(outline, index).is_none() {
@@ -155,5 +172,50 @@ fn tidy(pages: &EventPages, outline: &Outline, from_ms: u64) -> Result<BTreeSet<
             missing.insert(index);
         }
     }
-    Ok(missing)
+    Ok(Absent { expired, missing })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use interlock_core::events::{HOUR_MS, Link, PageLabel};
+    use interlock_disk::SimDisk;
+    use std::path::Path;
+
+    const RETAIN_MS: u64 = 40 * DAY_MS;
+
+    /// How many pages are removed, if they were filled at these times.
+    fn removed(times_ms: &[u64], now_ms: u64) -> usize {
+        let mut outline = Outline::default();
+        let label = |pair: &[u64]| PageLabel { end: Link::start(), from_ms: pair[0], to_ms: pair[1] };
+        outline.full = times_ms.windows(2).map(label).collect();
+        let pages = EventPages::new(Arc::new(SimDisk::new()), Path::new("/"));
+        pages.import((0..outline.full.len()).map(|index| Page { index, bytes: vec![0] })).unwrap();
+
+        let absent = tidy(&pages, &outline, now_ms, RETAIN_MS).unwrap();
+        assert_eq!(pages.list().unwrap().len() + absent.expired.len(), outline.full.len());
+        absent.expired.len()
+    }
+
+    #[test]
+    fn pages_expire_on_time_and_a_jump_of_the_clock_costs_at_most_a_day() {
+        for (pace_ms, count) in [(1, 1), (1_000, 30), (10 * HOUR_MS, 120), (30 * DAY_MS, 1), (30 * DAY_MS, 9)]
+        {
+            let times_ms: Vec<u64> = (0..=count).map(|page| 9_000 * DAY_MS + page * pace_ms).collect();
+            let now_ms = times_ms[times_ms.len() - 1] + pace_ms / 2;
+            let old_at = |at_ms| times_ms[1..].iter().filter(|to_ms| **to_ms + RETAIN_MS < at_ms).count();
+            assert_eq!(removed(&times_ms, now_ms), old_at(now_ms), "{count} pages of {pace_ms} ms");
+
+            let wrong_ms = now_ms + 500 * DAY_MS;
+            let with_wrong_page = [&times_ms[..], &[wrong_ms]].concat();
+            for (times_ms, clock_ms) in
+                [(&times_ms, wrong_ms), (&with_wrong_page, wrong_ms), (&with_wrong_page, now_ms)]
+            {
+                assert!(
+                    removed(times_ms, clock_ms) <= old_at(now_ms + DAY_MS),
+                    "{count} pages of {pace_ms} ms"
+                );
+            }
+        }
+    }
 }

@@ -5,6 +5,7 @@
 mod keeper;
 mod read;
 mod recorder;
+mod retention;
 
 pub(crate) use keeper::Keeper;
 pub(crate) use read::{newest_events, uptimes};

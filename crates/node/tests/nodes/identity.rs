@@ -1,13 +1,14 @@
 //! Identity leases on real nodes. No other process gets the lease before it has expired, under any leader and whatever
 //! the failure detector finds. It moves earlier only if the holder returns it or an operator confirms a fence.
 
+use crate::leader_follows::transfer;
 use crate::support::caller::{Caller, raise_rules};
 use crate::support::signer::{add_key_request, committed};
 use crate::support::{Cluster, eventually};
 use interlock_core::generic::{GenericClaim, GenericIntent};
 use interlock_core::{Claim, Digest, Intent};
 use interlock_proto::v1::failover_response::Outcome as Moved;
-use interlock_proto::{claim_to_wire, intent_to_wire, v1};
+use interlock_proto::{Role, claim_to_wire, intent_to_wire, v1};
 use std::time::Duration;
 
 /// Duration of a lease. The failure detector finds an unreachable holder long before it ends.
@@ -151,4 +152,27 @@ async fn the_lead_goes_to_the_node_that_the_holder_of_an_identity_lease_reaches(
         alpha.renew_at(&cluster, reached).await.then_some(())
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leadership_avoids_a_node_that_the_holder_does_not_reach() {
+    let (cluster, alpha, _) = running().await;
+    // On a busy machine, the better voter is not always ready. Chance does not give so many right moves in a row.
+    let mut right_moves = 0;
+    for turn in 0..60 {
+        let leader = cluster.leader().await;
+        let unreachable = (leader as u64 + 1 + turn % 2) % 3 + 1;
+        let renewal = v1::RenewRequest { unreachable_node_ids: vec![unreachable], ..alpha.renewal(&cluster) };
+        committed(async || cluster.signer(cluster.leader().await, alpha.name).renew(renewal.clone()).await)
+            .await;
+
+        match transfer(&cluster, Role::Operator, None).await {
+            Ok(moved) if moved.leader != unreachable => right_moves += 1,
+            _ => right_moves = 0,
+        }
+        if right_moves == 8 {
+            return;
+        }
+    }
+    panic!("the leadership moves to nodes that the holder does not reach");
 }

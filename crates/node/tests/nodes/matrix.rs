@@ -54,7 +54,7 @@ const MATRIX: &str = "
     interlock.v1.Operator/AuditPage                                  ov
     interlock.v1.Operator/AuditTail                                  ov
     interlock.v1.Operator/DiscardJumps                               o
-    interlock.v1.Operator/EventTrail                                 ov
+    interlock.v1.Operator/EventTrail                                 ovb
     interlock.v1.Operator/Events                                     ov
     interlock.v1.Operator/ExplainKey                                 ov
     interlock.v1.Operator/Failover                                   o
@@ -66,6 +66,7 @@ const MATRIX: &str = "
     interlock.v1.Operator/LiftQuarantines                            o
     interlock.v1.Operator/ListKeys                                   ov
     interlock.v1.Operator/NodeStatus                                 ov
+    interlock.v1.Operator/NoteBackup                                 ob
     interlock.v1.Operator/NoteExport                                 ov
     interlock.v1.Operator/RaiseRules                                 o
     interlock.v1.Operator/RecordExports                              ov

@@ -84,7 +84,7 @@ impl<'a> Caller<'a> {
             key_id: self.key.clone(),
             incarnation: self.incarnation.clone(),
             health: Some(health),
-            certificate_expires_at: None,
+            ..v1::RenewRequest::default()
         }
     }
 

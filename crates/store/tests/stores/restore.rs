@@ -9,7 +9,7 @@ use interlock_core::{ClusterId, State};
 use interlock_disk::{LockError, RealDisk};
 use interlock_store::{
     Entry, Expected, FIRST_INDEX, FormatError, GuardNode, IdentityError, Membership, Payload, RestoreError,
-    RevocationList, Revocations, Store, Survivor, SurvivorError, read_survivor, restore,
+    RestorePurpose, RevocationList, Revocations, Store, Survivor, SurvivorError, read_survivor, restore,
 };
 use openraft::StorageHelper;
 use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _, RaftSnapshotBuilder as _};
@@ -26,7 +26,7 @@ async fn old_state() -> State {
 
 fn make(data: &Directory, state: &State) -> Result<interlock_store::Identity, RestoreError> {
     let node = spec(NEW).members.remove(0);
-    restore(data.disk.as_ref(), &data.path, node, 0x77, state, &options().wal)
+    restore(RestorePurpose::Recovery, data.disk.as_ref(), &data.path, node, 0x77, state, &options().wal)
 }
 
 #[tokio::test]

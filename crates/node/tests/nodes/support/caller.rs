@@ -48,14 +48,14 @@ impl Caller {
         assert!(matches!(outcome, v1::release_response::Outcome::Done(_)), "{outcome:?}");
     }
 
-    fn renewal(&self, cluster: &Cluster) -> v1::RenewRequest {
+    pub(crate) fn renewal(&self, cluster: &Cluster) -> v1::RenewRequest {
         let health = v1::KeyHealth { fit: true, node_connected: true, ..v1::KeyHealth::default() };
         v1::RenewRequest {
             cluster_id: cluster.id.0.to_vec(),
             key_id: self.key.clone(),
             incarnation: self.incarnation(),
             health: Some(health),
-            certificate_expires_at: None,
+            ..v1::RenewRequest::default()
         }
     }
 

@@ -1,24 +1,38 @@
 //! Backup files: the complete state of a cluster at one log position, with a label that operators can read.
 //!
-//! Invariants: a backup is completely verified before it is used: checksum, format, canonical state, and that the label
-//! matches the state. It never replaces another file. A restore creates another cluster ([`crate::restore()`]).
+//! Invariants: the state is verified before it is used: checksum, format, canonical encoding, and that the label
+//! matches it. It never depends on the pages of the event trail, each of which it proves. A backup never replaces
+//! another file. A restore creates another cluster ([`crate::restore()`]).
+//!
+//! | Format | After the magic, the version, and the length of the first part |
+//! |---|---|
+//! | 1 | the label with the pages as its last field, the state, a checksum |
+//! | 2 | format 1 without pages, the index of the oldest page that belongs here, a checksum, the pages |
+
+#[cfg(test)]
+mod events_tests;
+mod read;
+mod write;
+
+pub use read::BackupFile;
+pub use write::BackupWriter;
 
 use std::path::{Path, PathBuf};
 
-use interlock_core::events::Page;
 use interlock_core::state::StateError;
 use interlock_core::{ClusterId, Digest, LogPosition, State};
-use interlock_disk::{
-    Disk, DiskError, TEMPORARY_SUFFIX, checksummed, read_all, replace_file, verify_checksum,
-};
+use interlock_disk::{Disk, DiskError};
 use minicbor::{Decode, Encode};
 use thiserror::Error;
 
 use crate::roster::Roster;
-use crate::snapshot::SNAPSHOT_BYTES_MAX;
+use read::Source;
 
 const MAGIC: [u8; 8] = *b"INTLKBKP";
-const FORMAT_VERSION: u32 = 1;
+const FORMAT_VERSION: u32 = 2;
+/// The first byte of a label, which is a CBOR array. In format 1, the pages are its eleventh field.
+const LABEL_WITHOUT_PAGES: u8 = 0x8a;
+const LABEL_WITH_PAGES: u8 = 0x8b;
 
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct BackupLabel {
@@ -49,9 +63,6 @@ pub struct BackupLabel {
     /// Members and revocations, as that node knew them. Older releases do not write this field, and skip it.
     #[cbor(n(9), default)]
     pub roster: Roster,
-    /// The full pages of the event trail that this node had.
-    #[cbor(n(10), skip_if = "Vec::is_empty")]
-    pub event_pages: Vec<Page>,
 }
 
 /// A verified backup.
@@ -105,47 +116,16 @@ impl Backup {
             saved_by,
             program,
             roster: Roster::default(),
-            event_pages: Vec::new(),
         };
         Backup { label, state }
     }
 
-    pub fn encode(&self) -> Vec<u8> {
-        let mut label = Vec::new();
-        minicbor::encode(&self.label, &mut label).expect("integers and strings encode into memory");
-        let state = self.state.to_bytes();
-        let mut bytes = Vec::with_capacity(MAGIC.len() + 8 + label.len() + state.len());
-        bytes.extend_from_slice(&MAGIC);
-        bytes.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
-        // Far below 4 GiB, because its texts, the CA files and the event pages have a maximum length.
-        bytes.extend_from_slice(&(label.len() as u32).to_le_bytes());
-        bytes.extend_from_slice(&label);
-        bytes.extend_from_slice(&state);
-        checksummed(bytes)
-    }
-
-    /// Decodes and verifies the bytes from [`Backup::encode`].
+    /// Decodes and verifies the label and the state. [`BackupFile`] also gives the pages.
     ///
     /// # Errors
     /// If the bytes are something else, damaged, or from a later release.
     pub fn decode(bytes: &[u8]) -> Result<Backup, BackupError> {
-        let cut_short = || BackupError::Damaged("it is cut short".to_owned());
-        let Some(rest) = bytes.strip_prefix(&MAGIC) else { return Err(BackupError::NotABackup) };
-        let (version, _) = rest.split_first_chunk::<4>().ok_or_else(cut_short)?;
-        let found = u32::from_le_bytes(*version);
-        if found > FORMAT_VERSION {
-            return Err(BackupError::NewerFormat { found, known: FORMAT_VERSION });
-        }
-        let body = verify_checksum(bytes).map_err(BackupError::Damaged)?;
-        let rest = body.get(MAGIC.len() + 4..).ok_or_else(cut_short)?;
-        let (length, rest) = rest.split_first_chunk::<4>().ok_or_else(cut_short)?;
-        let (label, state) =
-            rest.split_at_checked(u32::from_le_bytes(*length) as usize).ok_or_else(cut_short)?;
-        let label: BackupLabel =
-            minicbor::decode(label).map_err(|error| BackupError::Damaged(error.to_string()))?;
-        let backup = Backup { label, state: State::from_bytes(state)? };
-        backup.check_label()?;
-        Ok(backup)
+        Ok(Source::Memory(bytes).parse_proven()?.0)
     }
 
     fn check_label(&self) -> Result<(), BackupError> {
@@ -165,29 +145,8 @@ impl Backup {
     }
 
     pub fn read(disk: &dyn Disk, path: &Path) -> Result<Backup, BackupError> {
-        Backup::decode(&read_all(disk, path, SNAPSHOT_BYTES_MAX)?)
+        Ok(Source::File(&*disk.open_to_read(path)?).parse_proven()?.0)
     }
-}
-
-/// Writes a backup under an unused name, and reads it back. It is durable when this returns.
-///
-/// # Errors
-/// If a file with this name exists, the device fails, or the bytes are not a backup.
-pub fn write_backup(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<Backup, BackupError> {
-    let backup = Backup::decode(bytes)?;
-    // A name without a directory has an empty parent path, which cannot be listed or synced.
-    let path = if path.parent() == Some(Path::new("")) { Path::new(".").join(path) } else { path.to_owned() };
-    match disk.open_to_read(&path) {
-        Ok(_) => return Err(BackupError::Exists { path }),
-        Err(error) if error.is_not_found() => {}
-        Err(error) => return Err(error.into()),
-    }
-    // Each backup has a new name, so no later one would remove the rest of this one.
-    replace_file(disk, &path, bytes)
-        .inspect_err(|_| drop(disk.remove(&path.with_added_extension(TEMPORARY_SUFFIX))))?;
-    let found = Backup::read(disk, &path)?;
-    // Another process may have chosen the same name at the same moment.
-    if found == backup { Ok(found) } else { Err(BackupError::Exists { path }) }
 }
 
 #[cfg(test)]
@@ -203,6 +162,22 @@ mod tests {
             program: "0.1.0".to_owned(),
         };
         Backup::of(State::genesis(ClusterId([3; 16])), origin)
+    }
+
+    fn write_backup(disk: &SimDisk, path: &Path, bytes: &[u8]) -> Result<Backup, BackupError> {
+        let mut writer = BackupWriter::create(disk, path)?;
+        writer.write(bytes)?;
+        let (published, _) = writer.publish()?;
+        Ok(writer.read_back(&published)?.backup)
+    }
+
+    #[test]
+    fn a_label_can_be_long() {
+        let mut saved = backup();
+        let serials = (0..1_000).map(|serial| format!("{serial:040}")).collect();
+        let list = crate::RevocationList { number: 1, serials };
+        saved.label.roster.revocations = Some(crate::Revocations([("ca".to_owned(), list)].into()));
+        assert_eq!(Backup::decode(&saved.encode()).unwrap(), saved);
     }
 
     #[test]
@@ -228,7 +203,7 @@ mod tests {
     /// Release 3159e506 saved this file.
     #[test]
     fn an_older_backup_has_unknown_members_and_revocations() {
-        let label = Backup::decode(include_bytes!("../tests/golden/without-roster.backup")).unwrap().label;
+        let label = Backup::decode(include_bytes!("../../tests/golden/without-roster.backup")).unwrap().label;
         assert!(label.keys > 0 && label.roster == Roster { members: None, revocations: None }, "{label:?}");
     }
 
@@ -265,7 +240,7 @@ mod tests {
         let error = Backup::decode(&swapped.encode()).unwrap_err();
         assert!(matches!(error, BackupError::Differs { what: "cluster", .. }), "{error}");
         let mut later = backup().encode();
-        later[8] = 2;
-        assert!(matches!(Backup::decode(&later), Err(BackupError::NewerFormat { found: 2, known: 1 })));
+        later[8] = 3;
+        assert!(matches!(Backup::decode(&later), Err(BackupError::NewerFormat { found: 3, known: 2 })));
     }
 }
