@@ -64,9 +64,9 @@ async fn find_page(
             Err(error) => {
                 let cause = match error {
                     OperatorError::Unavailable { message } => message,
-                    other => other.to_string(),
+                    other => format!("guard node {node_id}: {other}"),
                 };
-                output::note(&format!("warning: no further events from guard node {node_id}: {cause}"));
+                output::note(&format!("warning: {cause}; this node is not asked for further events"));
                 nodes.retain(|id| *id != node_id);
             }
         }

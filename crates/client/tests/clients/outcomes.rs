@@ -1,7 +1,7 @@
 //! Requests of a signer with every kind of answer. Refused, not committed and unknown must never be mixed.
 
 use crate::scripted::{Nodes, denied, lost, not_leader, until};
-use futures::FutureExt as _;
+use futures::{FutureExt as _, StreamExt as _, stream};
 use interlock_client::fake_guard::{CLUSTER, PATIENCE};
 use interlock_client::{
     AcquireOutcome, ApproveOutcome, BatchItem, CallLimits, GetKeyError, Guard, KeyHealth, KeySelector,
@@ -323,6 +323,26 @@ async fn each_value_of_the_health_arrives_in_its_own_field() {
         };
         assert_eq!(asked.last().health, Some(expected));
         assert_ne!(asked.last().certificate_expires_at, None);
+    }
+}
+
+#[tokio::test]
+async fn a_renewal_names_the_nodes_that_do_not_answer() {
+    let nodes = Nodes::start(3).await;
+    let client_addresses = nodes.endpoints.iter().map(|node| (node.id, node.address.clone())).collect();
+    let list = v1::MemberList { cluster_id: CLUSTER.0.to_vec(), client_addresses, ..Default::default() };
+    nodes.on_stream("WatchMembers", move |node, _: Streaming<v1::WatchMembersRequest>| {
+        let lists = stream::iter([Ok(list.clone())]).chain(stream::pending()).boxed();
+        std::future::ready(if node == 2 { Err(lost()) } else { Ok(lists) }).boxed()
+    });
+    let asked = nodes.in_turn::<v1::RenewRequest, _>("Renew", vec![Ok(v1::RenewResponse::default())]);
+    let channels = nodes.channels(Role::Signer, &nodes.endpoints).following(Some(CLUSTER), None);
+    let guard = Guard::new(LeaderClient::new(channels), CLUSTER, ALPHA, PATIENCE);
+
+    let end = Instant::now() + 3 * PATIENCE;
+    while !asked.requests().iter().any(|request| request.unreachable_node_ids == [2]) {
+        assert!(Instant::now() < end, "{:?}", asked.last());
+        guard.renew(&KeyHealth::fresh(KEY), deadline()).await;
     }
 }
 

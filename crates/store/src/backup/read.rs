@@ -173,7 +173,7 @@ impl Source<'_> {
         std::iter::from_fn(move || self.next_page(&state.trail()?.outline, &mut rest))
     }
 
-    /// Searches for the next page that the outline proves. So a wrong length or an unreadable block hides no other page.
+    /// Searches for the next page that the outline proves. So a wrong length or a bad block hides no other page.
     fn next_page(self, outline: &Outline, rest: &mut Range<u64>) -> Option<Page> {
         while !rest.is_empty() {
             let block_end = rest.end.min(rest.start + BLOCK_BYTES + PAGE_HEADER_BYTES);
