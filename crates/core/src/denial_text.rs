@@ -163,7 +163,7 @@ texts! {
         word(name), ImportAbove(name, protocol, above);
     Self::OldHistoryMissing { name, protocol, above, was_there: true } =>
         "it is not known what {name} signed before this cluster was restored. Run `interlock signer enroll --repin` on all its signers. If that \
-            is not enough, import its last signature: {}",
+            is not enough, look up the present position of its chain, and import it: {}",
         ImportAbove(name, protocol, above);
     Self::WasInOldCluster { name } =>
         "{name} was in the old cluster: the restored state or a signer has it. Give --attestation instead of --never-in-old-cluster";

@@ -102,6 +102,14 @@ impl Claim {
         }
     }
 
+    /// Its highest height, or for Ethereum its target epoch. A restore compares positions by this number.
+    pub fn duty(&self) -> u64 {
+        match self {
+            Self::Ethereum(claim) => claim.epochs.map_or(0, |epochs| epochs.target_epoch),
+            Self::Cometbft(_) | Self::Tezos(_) | Self::Generic(_) => self.reach_height(),
+        }
+    }
+
     /// The highest height in the claim.
     pub fn reach_height(&self) -> u64 {
         match self {
@@ -366,6 +374,18 @@ impl Watermark {
             Self::Tezos(record) => record.attested_level().map(u64::from),
             Self::Cometbft(_) | Self::Generic(_) => Some(self.height()),
         }
+    }
+
+    /// The duty of the newest request. An imported position has no payload, and signers may not know it.
+    pub(crate) fn approved_duty(&self) -> u64 {
+        let approved = self.marks().filter(|(_, payload)| payload.is_some());
+        let duties = approved.map(|(position, _)| match position {
+            // A validator proposes a block once in months, so its last block does not show the age of a file.
+            Position::EthereumBlock { .. } => 0,
+            Position::EthereumAttestation { target_epoch, .. } => target_epoch,
+            other => other.height(),
+        });
+        duties.max().unwrap_or(0)
     }
 
     /// Whether this watermark already refuses everything that conflicts with the claim.

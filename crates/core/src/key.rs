@@ -389,6 +389,9 @@ pub enum OldHistory {
     /// certainly was in an old cluster.
     #[n(2)]
     MissingSince,
+    /// The key was added after a restore under rule version 9 or later. The book has the facts, and no flag.
+    #[n(3)]
+    InFacts,
 }
 
 impl OldHistory {
@@ -399,7 +402,11 @@ impl OldHistory {
 
     /// The new value after an import that raises the record.
     pub(crate) fn after_import(self) -> Option<Self> {
-        (self != Self::MissingSince).then_some(Self::Stated)
+        match self {
+            Self::Missing | Self::Stated => Some(Self::Stated),
+            Self::MissingSince => None,
+            Self::InFacts => Some(self),
+        }
     }
 
     /// The new value after another restore.
@@ -440,7 +447,8 @@ impl KeyRecord {
 
     /// Whether the key is still in the state that it got when it was added after a restore.
     pub(crate) fn is_as_added_after_restore(&self) -> bool {
-        let added_here = matches!(self.old_history, Some(OldHistory::Missing | OldHistory::Stated));
+        let added_here =
+            matches!(self.old_history, Some(OldHistory::Missing | OldHistory::Stated | OldHistory::InFacts));
         added_here && matches!(self.state, KeyState::Quarantined { frozen: None, .. })
     }
 
@@ -448,6 +456,14 @@ impl KeyRecord {
     /// Exports and backups must state this height.
     pub fn reach_height(&self) -> u64 {
         self.watermark.height().max(self.window_height.unwrap_or(0))
+    }
+
+    /// Like [`crate::Claim::duty`], for all that may have been signed.
+    pub(crate) fn duty(&self) -> u64 {
+        match &self.watermark {
+            Watermark::Ethereum(record) => record.target_epoch().unwrap_or(0),
+            Watermark::Cometbft(_) | Watermark::Tezos(_) | Watermark::Generic(_) => self.reach_height(),
+        }
     }
 
     /// Ends the lease and its window. The heights of the window are excluded permanently, because only the holder knows

@@ -5,6 +5,7 @@ use crate::ids::ClusterId;
 use crate::intent::Claim;
 use crate::key::WINDOW_HEIGHTS_MAX;
 use alloc::vec::Vec;
+use minicbor::{Decode, Encode};
 
 /// A floor from the newest height of a chain also excludes the largest reserved window, and this many heights more. The
 /// chain may grow by this much between the look at its height and the fencing of the last old signer.
@@ -28,6 +29,31 @@ impl LocalHistory {
     }
 }
 
+/// What local watermarks must reach, to show all that a key signed after a state was saved.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Encode, Decode)]
+pub struct OpenHistory {
+    /// The oldest cluster in which the key may have signed more than the state shows.
+    #[n(0)]
+    pub since: ClusterId,
+    /// The duty of the newest request in the state.
+    #[n(1)]
+    pub approved_duty: u64,
+}
+
+impl OpenHistory {
+    /// Whether a local watermark of these clusters is the one that its signer used then.
+    pub fn is_reached_by(self, clusters: &[ClusterId]) -> bool {
+        reaches_back(clusters, self.since)
+    }
+
+    /// Whether these local watermarks are copies from before the state was saved. A signer writes its own watermark
+    /// before an approval counts. So all of them together are at most one message behind the requests.
+    pub fn is_newer_than<'a>(self, watermarks: impl Iterator<Item = &'a Claim>) -> bool {
+        let newest = watermarks.map(Claim::duty).max().unwrap_or(0);
+        newest.saturating_add(1) < self.approved_duty
+    }
+}
+
 /// Adds the clusters of another file of the same directory.
 pub fn join_clusters(clusters: &mut Vec<ClusterId>, others: &[ClusterId]) {
     if clusters.is_empty() || others.is_empty() {
@@ -46,7 +72,7 @@ pub fn add_cluster(clusters: &mut Vec<ClusterId>, cluster: ClusterId) {
 
 /// Whether a watermark of these clusters shows all that its signer signed in the cluster `since`, and later. One that
 /// was created after the loss of that cluster does not: it replaces a lost one.
-pub fn reaches_back(clusters: &[ClusterId], since: ClusterId) -> bool {
+pub(crate) fn reaches_back(clusters: &[ClusterId], since: ClusterId) -> bool {
     clusters.is_empty() || clusters.contains(&since)
 }
 
@@ -63,4 +89,12 @@ pub fn signed_height(claim: &Claim) -> u64 {
         Claim::Generic(claim) => (claim.floor_height.unwrap_or(0), claim.newest.map(|newest| newest[0])),
     };
     mark.unwrap_or(0).max(floor.saturating_sub(WINDOW_HEIGHTS_MAX + HEAD_MARGIN_HEIGHTS))
+}
+
+/// [`signed_height`] in the unit of [`Claim::duty`].
+pub(crate) fn signed_duty(claim: &Claim) -> u64 {
+    match claim {
+        Claim::Ethereum(_) => claim.duty(),
+        Claim::Cometbft(_) | Claim::Tezos(_) | Claim::Generic(_) => signed_height(claim),
+    }
 }

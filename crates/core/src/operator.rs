@@ -32,7 +32,7 @@ pub(crate) fn check_version(record: &KeyRecord, expected: u64) -> Result<(), Den
     }
 }
 
-fn check_not_retired(record: &KeyRecord) -> Result<(), Denial> {
+pub(crate) fn check_not_retired(record: &KeyRecord) -> Result<(), Denial> {
     match &record.state {
         KeyState::Active | KeyState::Frozen { .. } | KeyState::Quarantined { .. } => Ok(()),
         state @ KeyState::Retired { .. } => Err(Denial::StateUnfit { state: state.clone() }),
@@ -234,7 +234,7 @@ pub(crate) fn set_policy(
 }
 
 /// Quarantines the key again. A frozen key also stays frozen.
-fn quarantined_again(state: &KeyState, why: &'static str) -> KeyState {
+pub(crate) fn quarantined_again(state: &KeyState, why: &'static str) -> KeyState {
     match state {
         KeyState::Frozen { reason } => frozen(&quarantined(why), reason),
         KeyState::Active => quarantined(why),

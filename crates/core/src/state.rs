@@ -3,7 +3,7 @@
 //! Replicas that applied the same log have the same bytes.
 
 use crate::audit::AuditChain;
-use crate::book::{Book, Findings, RULES_NEWEST, RULES_WITH_EVENTS};
+use crate::book::{Book, Findings, RULES_NEWEST, RULES_WITH_EVENTS, Sources};
 use crate::command::{Action, Command};
 use crate::events::{Recorded, Stamp, TrailHead, TrailView};
 use crate::ids::{ClusterId, Digest, KeyId, LogPosition};
@@ -57,8 +57,19 @@ impl State {
     ///
     /// # Panics
     /// If it is the same cluster.
+    pub fn restored(&self, cluster: ClusterId, reason: &Reason, sources: Sources) -> Self {
+        self.continued_by(self.book.restored(cluster, reason, sources), reason)
+    }
+
+    /// The same under rule version 7 or 8.
+    ///
+    /// # Panics
+    /// If it is the same cluster.
     pub fn restored_with(&self, cluster: ClusterId, reason: &Reason, findings: Findings) -> Self {
-        let book = self.book.restored_with(cluster, reason, findings);
+        self.continued_by(self.book.restored_with(cluster, reason, findings), reason)
+    }
+
+    fn continued_by(&self, book: Book, reason: &Reason) -> Self {
         let trail = (book.rules() >= RULES_WITH_EVENTS)
             .then(|| Box::new(self.trail.clone().unwrap_or_default().restored(reason)));
         Self::first_of(book, trail)

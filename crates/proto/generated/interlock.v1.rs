@@ -259,11 +259,11 @@ pub struct Key {
     /// For a CometBFT test network that restarts under its old chain ID: the run of this key, from 1. Zero: it has no runs.
     #[prost(uint32, tag = "38")]
     pub testnet_run: u32,
-    /// The signers of a quarantined key that have not reported. Only in ListKeys and ShowKey.
+    /// The signers of a quarantined key that have not reported. Only in ListKeys, ShowKey and GetKey.
     #[prost(string, repeated, tag = "45")]
     pub awaited_signers: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// A position that a restore has not applied, because it is far ahead. The quarantine ends only after ImportClaim with
-    /// this position, or after DiscardJumps. Only in ListKeys and ShowKey.
+    /// this position, or after DiscardJumps. Only in ListKeys, ShowKey and GetKey.
     #[prost(message, optional, tag = "46")]
     pub unconfirmed_jump: ::core::option::Option<Claim>,
 }

@@ -75,7 +75,7 @@ impl Survey {
         let row = |floor: &KeyFloor| {
             let row = KeyRow::new(before.key(floor.key)?, after.key(floor.key)?, floor, &evidence.from);
             Some(KeyRow {
-                unconfirmed_position: after.book().unconfirmed_jump(floor.key).map(claimed),
+                unconfirmed_position: after.book().unconfirmed_jump(floor.key).as_ref().map(claimed),
                 ..row
             })
         };

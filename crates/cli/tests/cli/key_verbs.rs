@@ -97,7 +97,7 @@ fn policy_and_rules_and_signers() {
     assert_eq!(guard.json("cluster raise-rules"), json!({"rules": 2, "already": false}));
     assert_eq!(guard.json("cluster raise-rules"), json!({"rules": 3, "already": false}));
     let raised = guard.scratch.run("cluster raise-rules --newest --config operator.toml");
-    assert_eq!((raised.code, &*raised.stdout), (0, "rule version 8 is in force\n"), "{raised:?}");
+    assert_eq!((raised.code, &*raised.stdout), (0, "rule version 9 is in force\n"), "{raised:?}");
     assert_eq!(
         raised.stderr,
         [4, 5, 6, 7, 8].map(|rules| format!("raised the rule version to {rules}\n")).concat()

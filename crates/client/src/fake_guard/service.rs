@@ -413,7 +413,9 @@ impl Guard for Service {
             Status::not_found(format!("R1 KeyKnown: unknown key {what}; `interlock key list` shows all"))
         })?;
         admission::check_reader(&who, record)?;
-        let key = Some(interlock_proto::key_to_wire(key, record));
+        let unconfirmed_jump =
+            inner.state.book().unconfirmed_jump(key).as_ref().map(interlock_proto::claim_to_wire);
+        let key = Some(v1::Key { unconfirmed_jump, ..interlock_proto::key_to_wire(key, record) });
         let automation = Some(interlock_proto::automation_to_wire(inner.state.book().settings()));
         Ok(Response::new(v1::GetKeyResponse { cluster_id, key, automation }))
     }

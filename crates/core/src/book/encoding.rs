@@ -2,7 +2,8 @@
 
 use super::Book;
 use super::cluster::{Automation, Settings};
-use super::evidence::Evidence;
+use super::legacy::Evidence;
+use super::quarantine::Facts;
 use super::removal::Removed;
 use super::restored::Continued;
 use crate::ids::{ClusterId, KeyId};
@@ -35,6 +36,8 @@ struct EncodedBook<'a> {
     continued: Option<Continued>,
     #[n(7)]
     evidence: Option<Cow<'a, Evidence>>,
+    #[n(8)]
+    facts: Option<Cow<'a, Facts>>,
 }
 
 impl<C> Encode<C> for Book {
@@ -48,6 +51,7 @@ impl<C> Encode<C> for Book {
             removed: (!self.removed.is_empty()).then_some(Cow::Borrowed(&self.removed)),
             continued: self.continued,
             evidence: self.evidence.as_ref().map(Cow::Borrowed),
+            facts: self.facts.as_ref().map(Cow::Borrowed),
         };
         encoded.encode(e, context)
     }
@@ -55,7 +59,7 @@ impl<C> Encode<C> for Book {
 
 impl<'b, C> Decode<'b, C> for Book {
     fn decode(d: &mut Decoder<'b>, context: &mut C) -> Result<Self, DecodeError> {
-        let EncodedBook { cluster, rules, keys, names, automation, removed, continued, evidence } =
+        let EncodedBook { cluster, rules, keys, names, automation, removed, continued, evidence, facts } =
             EncodedBook::decode(d, context)?;
         if names.len() != keys.len() || keys.iter().any(|(key, record)| names.get(&record.name) != Some(key))
         {
@@ -64,7 +68,8 @@ impl<'b, C> Decode<'b, C> for Book {
         let settings = Settings::decoded(rules, automation);
         let removed = removed.unwrap_or_default().into_owned();
         let evidence = evidence.map(Cow::into_owned);
-        let mut book = Self { settings, removed, continued, evidence, ..Self::new(cluster) };
+        let facts = facts.map(Cow::into_owned);
+        let mut book = Self { settings, removed, continued, evidence, facts, ..Self::new(cluster) };
         keys.into_owned().into_iter().for_each(|(key, record)| book.insert(key, *record));
         Ok(book)
     }

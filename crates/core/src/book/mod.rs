@@ -6,12 +6,10 @@
 
 mod cluster;
 mod encoding;
-mod evidence;
-mod judge;
-mod jumps;
+mod legacy;
 mod protocols;
+mod quarantine;
 mod removal;
-mod reports;
 mod restored;
 mod testnet;
 
@@ -34,8 +32,8 @@ use alloc::sync::Arc;
 use core::ops::Bound;
 
 pub use cluster::Settings;
-pub use evidence::Findings;
-pub use jumps::Jumps;
+pub use legacy::{Findings, Jumps};
+pub use quarantine::{Scope, Sources, Statement};
 pub(crate) use restored::{ADDED_LATER, quarantined};
 
 /// Rule version of a new cluster.
@@ -55,7 +53,8 @@ pub const RULES_OLDEST: u32 = 1;
 /// - 8: a lift that comes before the reports is stored; a quarantine can wait for the confirmation of a jump;
 ///   a restored cluster knows its ancestors, and keeps every report; a public key has one protocol on a chain;
 ///   a record says whether its witnesses freeze the key by default; log entries have stamps for the event trail.
-pub const RULES_NEWEST: u32 = 8;
+/// - 9: a restored cluster keeps reports and statements apart, and one rule ends each quarantine.
+pub const RULES_NEWEST: u32 = 9;
 
 pub(crate) const RULES_WITH_WINDOWS: u32 = 2;
 pub(crate) const RULES_WITH_AUTOMATION: u32 = 3;
@@ -86,7 +85,7 @@ pub const RULES_WITH_BAKERS: u32 = 7;
 pub const RULES_WITH_WITNESS: u32 = 7;
 pub(crate) const RULES_WITH_MAINTENANCE: u32 = 7;
 pub(crate) const RULES_WITH_TESTNET_RUNS: u32 = 7;
-/// A restored cluster stores early lifts and unconfirmed jumps. A restore puts this rule version in force.
+/// A restored cluster stores early lifts and unconfirmed jumps.
 pub const RULES_WITH_STORED_LIFTS: u32 = 8;
 /// A cluster that is restored under this rule version knows its ancestors, and keeps every report.
 pub const RULES_WITH_KEPT_REPORTS: u32 = 8;
@@ -94,6 +93,8 @@ pub(crate) const RULES_WITH_ONE_PROTOCOL: u32 = 8;
 const RULES_WITH_DEFAULT_FREEZE: u32 = 8;
 /// Every node can read a [`crate::events::Stamp`].
 pub const RULES_WITH_EVENTS: u32 = 8;
+/// A restored cluster keeps facts with their origin. A restore puts this rule version in force.
+const RULES_WITH_FACTS: u32 = 9;
 /// All earlier releases can read the commands of the rule versions up to this number.
 const RULES_READ_BY_ALL: u32 = 2;
 
@@ -108,8 +109,10 @@ pub struct Book {
     removed: removal::Removed,
     /// `None` unless this cluster was restored.
     continued: Option<restored::Continued>,
-    /// `None` unless this cluster was restored under rule version 7 or later.
-    evidence: Option<evidence::Evidence>,
+    /// `None` unless this cluster was restored under rule version 7 or 8.
+    evidence: Option<legacy::Evidence>,
+    /// `None` unless this cluster was restored under rule version 9 or later.
+    facts: Option<quarantine::Facts>,
     /// Only saves memory.
     pool: Pool,
 }
@@ -127,7 +130,7 @@ impl Book {
     pub fn new(cluster: ClusterId) -> Self {
         let (keys, names, pool) = (Records::new(), Names::default(), Pool::default());
         let (settings, removed) = (Settings::new(), removal::Removed::new());
-        Self { cluster, settings, keys, names, removed, continued: None, evidence: None, pool }
+        Self { cluster, settings, keys, names, removed, continued: None, evidence: None, facts: None, pool }
     }
 
     pub fn cluster(&self) -> ClusterId {
@@ -220,6 +223,14 @@ impl Book {
                 self.raise_rules(command.key, *expected_rules, *rules)
             }
             Action::Remove { expected_version, reason: _ } => self.remove_key(command, *expected_version),
+            Action::Report { .. }
+            | Action::CheckHistory
+            | Action::DiscardJump { .. }
+            | Action::LiftQuarantine { .. }
+                if self.facts.is_some() =>
+            {
+                self.decide_by_facts(command)
+            }
             Action::Report { signer, claim, clusters } => {
                 let history = claim.clone().map(|claim| LocalHistory { claim, clusters: clusters.clone() });
                 self.report(command, signer, history.as_ref())
@@ -251,6 +262,9 @@ impl Book {
                 let context =
                     |epoch| LeaseContext { cluster, key: command.key, epoch, at, rules: settings.rules() };
                 let verdict = change(&mut next, action, context, &settings)?;
+                if let Some(facts) = &mut self.facts {
+                    facts.follow(command.key, &record, &mut next);
+                }
                 next.is_starting |= next.state != record.state && settings.rules() >= RULES_WITH_WITNESS;
                 invariant::check(&record, &next).map_err(|invariant| Denial::Broken { invariant })?;
                 if let Some(evidence) = &mut self.evidence
@@ -286,8 +300,7 @@ impl Book {
             return Err(Denial::KeyIdMismatch { computed, asked: key });
         }
         if let Some(existing) = self.keys.get(&key) {
-            let is_called_new = self.evidence.as_ref().is_some_and(|evidence| evidence.is_called_new(key));
-            return repeat_add(existing, add, is_called_new, self.rules());
+            return self.repeat_add(key, existing, add);
         }
         if let Some((by, _)) = self.key_named(&add.name) {
             return Err(Denial::NameTaken { name: add.name.clone(), by });
@@ -312,6 +325,35 @@ impl Book {
         let version = record.version;
         self.insert(key, record);
         Ok(Verdict::Changed { version })
+    }
+
+    /// Answers an `AddKey` for an existing key. A copy of the command that created the record is harmless, even after
+    /// the key has signed. Anything else would register the key again, which S4 forbids.
+    fn repeat_add(&self, key: KeyId, existing: &KeyRecord, add: &AddKey) -> Result<Verdict, Denial> {
+        let mut raised = existing.watermark.clone();
+        let covered = raised.raise(&add.claim, self.rules()).is_ok() && raised == existing.watermark;
+        let same =
+            existing.name == add.name && *existing.signers == *add.signers && existing.policy == add.policy;
+        let waits = existing.is_as_added_after_restore();
+        if same && covered && (existing.state == KeyState::Active || waits) {
+            // The sender expects an active key. So the refusal must say how to activate this one.
+            let (stated, is_called_new) = match &self.facts {
+                Some(facts) => (facts.is_stated(key, existing), facts.is_called_new(key)),
+                None => (
+                    existing.old_history == Some(OldHistory::Stated),
+                    self.evidence.as_ref().is_some_and(|evidence| evidence.is_called_new(key)),
+                ),
+            };
+            return match add.old_cluster {
+                Some(OldCluster::Covered) if waits && !stated => Err(operator::old_history_missing(existing)),
+                Some(OldCluster::Never) if is_called_new => Ok(operator::already_done(existing)),
+                Some(OldCluster::Never | OldCluster::NeverNamed) if waits => {
+                    Err(operator::old_history_missing(existing))
+                }
+                _ => Ok(operator::already_done(existing)),
+            };
+        }
+        Err(Denial::KeyExists { name: existing.name.clone() })
     }
 
     fn insert(&mut self, key: KeyId, mut record: KeyRecord) {
@@ -444,32 +486,4 @@ fn new_record(add: &AddKey, watermark: Watermark) -> KeyRecord {
         is_starting: false,
         freezes_by_default: false,
     }
-}
-
-/// Answers an `AddKey` for an existing key. A copy of the command that created the record is harmless, even after the
-/// key has signed. Anything else would register the key again, which S4 forbids.
-fn repeat_add(
-    existing: &KeyRecord,
-    add: &AddKey,
-    is_called_new: bool,
-    rules: u32,
-) -> Result<Verdict, Denial> {
-    let mut raised = existing.watermark.clone();
-    let covered = raised.raise(&add.claim, rules).is_ok() && raised == existing.watermark;
-    let same =
-        existing.name == add.name && *existing.signers == *add.signers && existing.policy == add.policy;
-    let waits = existing.is_as_added_after_restore();
-    if same && covered && (existing.state == KeyState::Active || waits) {
-        // The sender expects an active key. So the refusal must say how to activate this one.
-        let stated = existing.old_history == Some(OldHistory::Stated);
-        return match add.old_cluster {
-            Some(OldCluster::Covered) if waits && !stated => Err(operator::old_history_missing(existing)),
-            Some(OldCluster::Never) if is_called_new => Ok(operator::already_done(existing)),
-            Some(OldCluster::Never | OldCluster::NeverNamed) if waits => {
-                Err(operator::old_history_missing(existing))
-            }
-            _ => Ok(operator::already_done(existing)),
-        };
-    }
-    Err(Denial::KeyExists { name: existing.name.clone() })
 }

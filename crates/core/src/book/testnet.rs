@@ -36,7 +36,7 @@ impl Book {
 
     /// A restored cluster can learn of the key without a run after a run was added. Then that run signs no more.
     pub(super) fn check_run_may_sign(&self, key: KeyId) -> Result<(), Denial> {
-        match self.evidence.as_ref().and_then(|_| self.key(key)) {
+        match self.takes_reports().then(|| self.key(key)).flatten() {
             Some(KeyRecord { name, chain, public_key, .. }) if chain.testnet_run().is_some() => {
                 self.check_only_runs(name, chain, public_key).map(drop)
             }
@@ -60,5 +60,10 @@ impl Book {
         self.keys.contains_key(&key)
             || self.removed.contains_key(&key)
             || self.evidence.as_ref().is_some_and(|evidence| evidence.has_watermark(key))
+            || self
+                .facts
+                .as_ref()
+                .and_then(|facts| facts.keys.get(&key))
+                .is_some_and(|key| key.was_in_old_cluster)
     }
 }

@@ -6,7 +6,7 @@
 
 use crate::build::{CLUSTER, COMETBFT, ETHEREUM, GENERIC, Machine, TEZOS};
 use crate::build::{add_key, chain, holder, intent, key_id, nothing_signed, reason, signer};
-use interlock_core::book::{Findings, RULES_NEWEST};
+use interlock_core::book::{Findings, RULES_NEWEST, Scope, Sources, Statement};
 use interlock_core::cometbft::{ClaimedMessage, CometbftClaim, Position, Step};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::ethereum::EthereumIntent;
@@ -219,6 +219,35 @@ fn rules_8() -> State {
     state
 }
 
+/// Adds what is new in rule version 9: the evidence of older restores as facts, statements, a sibling and an added key.
+fn rules_9() -> State {
+    let floor = |height| Claim::Cometbft(CometbftClaim::floor(height));
+    let statement = |scope| Statement { claim: floor(96_000), scope, is_confirmed: true };
+    let history =
+        interlock_core::LocalHistory { claim: floor(900), clusters: vec![RESTORED, ClusterId([12; 16])] };
+    let sources = Sources {
+        watermarks: [(key_id(COMETBFT), vec![(Some(signer(1)), history)])].into(),
+        statements: vec![(key_id(COMETBFT), statement(Scope::Key))],
+        chains: vec![(chain(COMETBFT), statement(Scope::Chain))],
+    };
+    let cluster = ClusterId([11; 16]);
+    let mut state = rules_8().restored(cluster, &reason("lost"), sources);
+
+    let report = |key, claim| Command {
+        cluster,
+        key,
+        action: Action::Report { signer: signer(0), claim, clusters: Vec::new() },
+    };
+    let commands = [
+        AddKey { old_cluster: Some(OldCluster::Never), ..add_key(36, Policy::default()) }
+            .into_command(cluster),
+        report(key_id(COMETBFT), Some(floor(1_000))),
+        report(KeyId::of_cluster(cluster), None),
+    ];
+    state.apply_batch(2, &commands).into_iter().for_each(accepted);
+    state
+}
+
 fn about_the_cluster(machine: &mut Machine, action: Action) {
     let key = KeyId::of_cluster(CLUSTER);
     accepted(machine.apply(&Command { cluster: CLUSTER, key, action }));
@@ -331,6 +360,11 @@ fn a_state_of_rules_7_is_read_and_written_as_it_was() {
 #[test]
 fn a_state_of_rules_8_is_read_and_written_as_it_was() {
     golden("state-rules-8", &rules_8());
+}
+
+#[test]
+fn a_state_of_rules_9_is_read_and_written_as_it_was() {
+    golden("state-rules-9", &rules_9());
 }
 
 /// Releases before rule version 6 restored in another way. Such a cluster must continue unchanged.

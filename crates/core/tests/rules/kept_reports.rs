@@ -111,7 +111,7 @@ fn a_stored_report_and_the_ancestors_outlast_another_restore() {
     world.machine.state =
         world.machine.state.restored_with(ClusterId([9; 16]), &reason("again"), Findings::default());
     assert_eq!(world.machine.state.book().ancestors(), [CLUSTER, RESTORED]);
-    assert_eq!(world.machine.state.book().history_open_since(key_id(COMETBFT)), CLUSTER);
+    assert_eq!(world.machine.state.book().open_history(key_id(COMETBFT)).since, CLUSTER);
     assert!(matches!(world.lift(&[ALPHA, BETA]), Err(Denial::ReportUnconfirmed { .. })));
 }
 
@@ -224,7 +224,7 @@ fn an_unconfirmed_jump_is_in_each_snapshot() {
     let mut findings = Findings::default();
     findings.jumps.add_key(key_id(COMETBFT), floor(50_000));
     let state = State::from_bytes(&Restored::under_rules_8(findings).machine.state.to_bytes()).unwrap();
-    assert_eq!(state.book().unconfirmed_jump(key_id(COMETBFT)), Some(&floor(50_000)));
+    assert_eq!(state.book().unconfirmed_jump(key_id(COMETBFT)), Some(floor(50_000)));
 }
 
 proptest! {

@@ -6,15 +6,15 @@
 //! signers. These say nothing about later signatures: an export from before the loss, an old copy, and a number of
 //! heights above the record. A statement covers nothing if any other source disproves it.
 
-use super::compare::{Compared, compare, is_older};
-use super::signatures::{Signature, Signatures, epoch_height, is_stated, jump_limit};
+use super::compare::{Compared, compare};
+use super::signatures::{Signature, Signatures, duty_height, epoch_height, is_stated, jump_limit};
 use super::sources::{ClaimOrigin, Doubt, EPOCH_MARGIN, FloorSource, HEAD_MARGIN_HEIGHTS};
-use interlock_core::book::{Findings, RULES_WITH_KEPT_REPORTS};
+use interlock_core::book::{Scope, Sources, Statement};
 use interlock_core::cometbft::CometbftClaim;
 use interlock_core::ethereum::{ClaimedEpochs, EthereumClaim};
 use interlock_core::generic::GenericClaim;
 use interlock_core::key::WINDOW_HEIGHTS_MAX;
-use interlock_core::local_history::{reaches_back, signed_height};
+use interlock_core::local_history::{LocalHistory, OpenHistory};
 use interlock_core::tezos::TezosClaim;
 use interlock_core::{
     ChainIdentity, Claim, ClusterId, Digest, KeyId, KeyName, KeyRecord, KeyState, Protocol, SignerId, State,
@@ -43,12 +43,10 @@ pub struct KeyFloor {
     /// Registered signers without a watermark. If a watermark does not name its signer, that signer may be listed here
     /// too.
     pub silent_signers: Vec<SignerId>,
-    /// The signers whose watermarks count as their reports.
-    pub(super) reporters: Vec<SignerId>,
+    /// The positions that the restore imports.
     pub(super) claims: Vec<Claim>,
-    /// Stated positions that are too far ahead, with the index of their source. They do not raise the key: its
-    /// quarantine waits until an operator confirms or discards them.
-    jumps: Vec<(usize, Claim)>,
+    /// What the operator has said about the key, with the index of each source.
+    statements: Vec<(usize, Statement)>,
 }
 
 impl KeyFloor {
@@ -131,7 +129,7 @@ fn floor(
 ) -> Result<KeyFloor, FloorError> {
     let own = about.iter().filter_map(|(_, source)| match source {
         FloorSource::Watermark { claim, .. } => {
-            Some(Signature { height: signed_height(claim), key, source: Some(source) })
+            Some(Signature { height: duty_height(claim), key, source: Some(source) })
         }
         _ => None,
     });
@@ -139,7 +137,7 @@ fn floor(
     let check =
         |signature: Option<Signature<'_>>, stated| check_not_disproved(state, record, signature, stated);
     let (mut claims, mut heard, mut watermarks) = (Vec::new(), Vec::new(), Vec::new());
-    let mut jumps = Vec::new();
+    let mut statements = Vec::new();
     let limit = jump_limit(record, about, newest);
     for (index, source) in about.iter().copied() {
         let Some(claim) = claim_of(record, source)? else {
@@ -148,12 +146,12 @@ fn floor(
             );
             continue;
         };
-        let on_chain = |stated| check(newest, stated).and_then(|()| check_not_below(record, &claim));
-        let covers = match source {
+        let on_chain = |stated| {
+            check(newest, stated).and_then(|()| check_not_below(record, &claim)).map(|()| Scope::Chain)
+        };
+        let scope = match source {
             FloorSource::Claim { origin, .. } => {
-                check_history_covers(state.cluster(), record, &claim, origin).and_then(|()| {
-                    check(own.filter(|_| *origin == ClaimOrigin::ByHand), claim.reach_height())
-                })
+                check_history_covers(state.cluster(), record, &claim, origin).map(|()| Scope::Key)
             }
             FloorSource::Head { height, .. } => on_chain(height.saturating_add(SIGNED_AHEAD_HEIGHTS)),
             FloorSource::Epoch { epoch, .. } => on_chain(epoch_height(epoch.saturating_add(EPOCH_MARGIN))),
@@ -166,15 +164,20 @@ fn floor(
                 continue;
             }
         };
-        if is_stated(source, state.cluster()) && limit.is_some_and(|limit| claim.reach_height() > limit) {
-            jumps.push((index, claim));
-        } else {
-            claims.push(claim);
-        }
+        // The export of a retired key is final, whatever its signers have asked for.
+        let is_export = matches!(source, FloorSource::Claim { origin: ClaimOrigin::Export { .. }, .. });
+        let covers = scope.clone().and_then(|_| check(own.filter(|_| !is_export), duty_height(&claim)));
         heard.push((index, covers));
+
+        let is_jump =
+            is_stated(source, state.cluster()) && limit.is_some_and(|limit| claim.reach_height() > limit);
+        if !is_jump {
+            claims.push(claim.clone());
+        }
+        statements
+            .push((index, Statement { claim, scope: scope.unwrap_or(Scope::Past), is_confirmed: !is_jump }));
     }
-    let are_old = is_older(watermarks.iter().map(|given| given.claim), record);
-    let covers = check_watermarks_cover(record, &watermarks, are_old, state.book().history_open_since(key));
+    let covers = check_watermarks_cover(record, &watermarks, state.book().open_history(key));
     heard.extend(watermarks.iter().map(|given| (given.index, covers.clone())));
     let named: Vec<SignerId> = watermarks.iter().filter_map(|given| given.signer.cloned()).collect();
     Ok(KeyFloor {
@@ -185,9 +188,8 @@ fn floor(
         later_state: later_state(state, about.iter().map(|(_, source)| *source)),
         heard,
         silent_signers: record.signers.iter().filter(|signer| !named.contains(signer)).cloned().collect(),
-        reporters: if are_old { Vec::new() } else { named },
         claims,
-        jumps,
+        statements,
     })
 }
 
@@ -204,14 +206,13 @@ struct Given<'a> {
 fn check_watermarks_cover(
     record: &KeyRecord,
     watermarks: &[Given<'_>],
-    are_old: bool,
-    since: ClusterId,
+    open: OpenHistory,
 ) -> Result<(), Doubt> {
     // The lost directory may have been found again.
     let has_whole =
-        |signer| watermarks.iter().any(|given| given.signer == signer && reaches_back(given.clusters, since));
+        |signer| watermarks.iter().any(|given| given.signer == signer && open.is_reached_by(given.clusters));
     if let Some(new) = watermarks.iter().find(|given| !has_whole(given.signer)) {
-        return Err(Doubt::NewWatermark { file: new.file.to_owned(), since });
+        return Err(Doubt::NewWatermark { file: new.file.to_owned(), since: open.since });
     }
 
     // A copy of the file under another name is from the same signer.
@@ -225,6 +226,7 @@ fn check_watermarks_cover(
     if found < signers {
         return Err(Doubt::SignersMissing { found, signers });
     }
+    let are_old = open.is_newer_than(watermarks.iter().map(|given| given.claim));
     if are_old { Err(Doubt::OldWatermarks) } else { Ok(()) }
 }
 
@@ -248,44 +250,32 @@ fn claim_of(record: &KeyRecord, source: &FloorSource) -> Result<Option<Claim>, F
     })
 }
 
-/// What the new cluster stores besides the positions of its keys.
-pub(super) fn findings(
-    state: &State,
-    sources: &[FloorSource],
-    keys: &[KeyFloor],
-) -> Result<Findings, FloorError> {
-    let mut findings = Findings { rules: RULES_WITH_KEPT_REPORTS, ..Findings::default() };
-    let mut unconfirmed = BTreeSet::new();
-    for key in keys {
-        for (index, claim) in &key.jumps {
-            unconfirmed.insert(*index);
-            findings.jumps.add_key(key.key, claim.clone());
+/// The sources as the approval rules take them.
+pub(super) fn facts(state: &State, sources: &[FloorSource], keys: &[KeyFloor]) -> Sources {
+    let mut facts = Sources::default();
+    for source in sources {
+        if let FloorSource::Watermark { key, claim, signer, clusters, .. } = source {
+            let history = LocalHistory { claim: claim.clone(), clusters: clusters.clone() };
+            facts.watermarks.entry(*key).or_default().push((signer.clone(), history));
         }
-        findings.skipped_keys.extend(key.is_skipped.then(|| (key.key, key.claims.clone())));
-        findings.watermarks.extend(key.reporters.iter().map(|signer| (key.key, signer.clone())));
     }
-    let chains: BTreeMap<&ChainIdentity, &KeyRecord> =
-        state.keys().map(|(_, record)| (&*record.chain, record)).collect();
-    for (index, source) in sources.iter().enumerate() {
-        match source {
-            FloorSource::Watermark { key, claim, signer, .. } if state.key(*key).is_none() => {
-                findings.unknown_keys.entry(*key).or_insert_with(|| claim.clone()).join(claim);
-                findings.watermarks.extend(signer.clone().map(|signer| (*key, signer)));
-            }
-            FloorSource::Head { .. } | FloorSource::Epoch { .. } => {
-                for (chain, record) in &chains {
-                    let Some(claim) = claim_of(record, source)? else { continue };
-                    if unconfirmed.contains(&index) {
-                        findings.jumps.add_chain((*chain).clone(), claim);
-                    } else {
-                        findings.chains.push(((*chain).clone(), claim));
-                    }
+
+    // The position of a chain is confirmed and current only if it is for each key of that chain.
+    let mut chains: BTreeMap<(&ChainIdentity, usize), Statement> = BTreeMap::new();
+    for ((key, record), floor) in state.keys().zip(keys) {
+        for (index, statement) in &floor.statements {
+            facts.statements.push((key, statement.clone()));
+            if matches!(sources[*index], FloorSource::Head { .. } | FloorSource::Epoch { .. }) {
+                let of_chain = chains.entry((&record.chain, *index)).or_insert_with(|| statement.clone());
+                of_chain.is_confirmed &= statement.is_confirmed;
+                if statement.scope == Scope::Past {
+                    of_chain.scope = Scope::Past;
                 }
             }
-            _ => {}
         }
     }
-    Ok(findings)
+    facts.chains = chains.into_iter().map(|((chain, _), statement)| (chain.clone(), statement)).collect();
+    facts
 }
 
 /// The state of the key in the newest export, if this export is of the same cluster and newer than the restored state.

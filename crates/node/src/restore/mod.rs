@@ -3,9 +3,8 @@
 //! This enforces S4 and S6. The new cluster has its own ID, every key is quarantined and has no holder, and no
 //! watermark is lower than before. Nothing is created before sources show how far each key signed.
 //!
-//! All decisions of a restore are here: `sources` lists what can be known, `signatures` checks statements against it,
-//! and `floors` decides for each key. Each local watermark then goes to `book/judge.rs` of the approval rules,
-//! like a later report.
+//! `sources` lists what can be known, `signatures` checks statements against it, and `floors` turns the sources into
+//! the reports and statements of each key. The approval rules alone decide when a key signs again (R39).
 
 mod compare;
 mod floors;
@@ -161,7 +160,7 @@ fn new_record(
     keys: &[KeyFloor],
     reason: &Reason,
 ) -> Result<State, RestoreError> {
-    let mut state = record.restored_with(cluster, reason, floors::findings(record, sources, keys)?);
+    let mut state = record.restored(cluster, reason, floors::facts(record, sources, keys));
     let mut item = 0;
     let mut apply = |key: KeyId, action: &dyn Fn(u64, Reason) -> Action| {
         let action = action(state.key(key).map_or(0, |record| record.version), reason.clone());
@@ -193,23 +192,7 @@ fn new_record(
             Some(StateName::Active | StateName::Quarantined) | None => {}
         }
     }
-    for (key, report) in reports(sources, keys) {
-        apply(key, &|_, _| report.clone())?;
-    }
     Ok(state)
-}
-
-/// The local watermarks among the sources, as the reports of their signers. `keys` is sorted by ID.
-fn reports(sources: &[FloorSource], keys: &[KeyFloor]) -> impl Iterator<Item = (KeyId, Action)> {
-    sources.iter().filter_map(|source| {
-        let FloorSource::Watermark { key, claim, signer: Some(signer), clusters, .. } = source else {
-            return None;
-        };
-        let known = keys.binary_search_by_key(key, |floor| floor.key).ok();
-        let report =
-            Action::Report { signer: signer.clone(), claim: Some(claim.clone()), clusters: clusters.clone() };
-        known.is_none_or(|at| keys[at].reporters.contains(signer)).then_some((*key, report))
-    })
 }
 
 #[cfg(test)]

@@ -5,6 +5,8 @@
 //! behind, one digit too many, and steps that are repeated or left out. No typing error stops a key for good, and no
 //! quarantine ends without a lift for this cluster.
 //!
+//! `chaos-tests/model` has all orders of true inputs.
+//!
 //! The restore and the approval rules are real. The signers have no veto here, so the guard cluster alone must hold.
 
 use super::*;
@@ -257,7 +259,7 @@ impl World {
 
     fn check_jumps(&mut self) {
         for key in KEYS {
-            let Some(claim) = self.state.book().unconfirmed_jump(key.id()).cloned() else { continue };
+            let Some(claim) = self.state.book().unconfirmed_jump(key.id()) else { continue };
             if claim.reach_height() < TYPING_ERROR {
                 self.import(key, claim);
                 continue;

@@ -5,7 +5,7 @@
 
 use super::sources::{ClaimOrigin, FloorSource};
 use interlock_core::local_history::signed_height;
-use interlock_core::{ChainIdentity, ClusterId, KeyId, KeyRecord, Position, State, StateName};
+use interlock_core::{ChainIdentity, Claim, ClusterId, KeyId, KeyRecord, Position, State, StateName};
 use std::collections::BTreeMap;
 
 /// Above the pace of any chain: the fastest ones make a block in 0.4 s.
@@ -67,6 +67,14 @@ impl<'a> Signatures<'a> {
 
 pub(super) fn epoch_height(target_epoch: u64) -> u64 {
     Position::EthereumAttestation { source_epoch: 0, target_epoch }.height()
+}
+
+/// [`Claim::duty`] in the unit of [`Signature::height`].
+pub(super) fn duty_height(claim: &Claim) -> u64 {
+    match claim {
+        Claim::Ethereum(_) => epoch_height(claim.duty()),
+        Claim::Cometbft(_) | Claim::Tezos(_) | Claim::Generic(_) => claim.duty(),
+    }
 }
 
 /// Whether an operator typed or chose the position in this source.

@@ -2,6 +2,7 @@
 
 use crate::admission::caller::{caller, calling_signer};
 use crate::service::answer::{Reply, changed, no_verdict, unexpected_verdict};
+use crate::service::keys_page::with_evidence;
 use crate::service::session::{self, SessionStream};
 use crate::service::{Shared, approve_batch, operator, report, split_keys, unary, witness};
 use interlock_core::text::word;
@@ -10,7 +11,7 @@ use interlock_proto::v1::guard_server::Guard;
 use interlock_proto::v1::{approve_response, change_response, release_response, reserve_response};
 use interlock_proto::{
     RequestId, Role, approved_to_wire, cluster_id, denied_to_wire, incarnation, intent_from_wire, key_id,
-    key_to_wire, reserved_to_wire, v1, watermark_from_wire,
+    reserved_to_wire, v1, watermark_from_wire,
 };
 use std::sync::Arc;
 use std::time::Instant;
@@ -156,7 +157,7 @@ impl Guard for GuardService {
         }
         Ok(Response::new(v1::GetKeyResponse {
             cluster_id: self.shared.local.cluster.0.to_vec(),
-            key: Some(key_to_wire(key, &record)),
+            key: Some(self.shared.state.read(|applied| with_evidence(&applied.state, key, &record))),
             automation: Some(self.shared.automation()),
         }))
     }

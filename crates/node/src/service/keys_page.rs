@@ -25,8 +25,8 @@ pub(super) fn page(state: &State, after: Option<KeyId>) -> v1::ListKeysResponse 
 /// The key, and what its quarantine waits for.
 pub(super) fn with_evidence(state: &State, key: KeyId, record: &KeyRecord) -> v1::Key {
     v1::Key {
-        awaited_signers: state.book().awaited_signers(key).map(ToString::to_string).collect(),
-        unconfirmed_jump: state.book().unconfirmed_jump(key).map(claim_to_wire),
+        awaited_signers: state.book().awaited_signers(key).iter().map(ToString::to_string).collect(),
+        unconfirmed_jump: state.book().unconfirmed_jump(key).as_ref().map(claim_to_wire),
         ..key_to_wire(key, record)
     }
 }

@@ -88,7 +88,7 @@ fn ancestor_ids(book: &Book) -> Vec<Vec<u8>> {
     if book.rules() < RULES_WITH_REPORTS {
         return Vec::new();
     }
-    book.ancestors().iter().map(|cluster| cluster.0.to_vec()).collect()
+    book.replaced_clusters().iter().map(|cluster| cluster.0.to_vec()).collect()
 }
 
 fn role(configs: &[BTreeSet<u64>], id: u64) -> v1::MemberRole {

@@ -19,7 +19,6 @@ mod guard;
 mod key_updates;
 mod keys;
 mod keys_page;
-mod lift;
 mod many;
 mod membership;
 mod operator;

@@ -7,7 +7,6 @@ use crate::service::Shared;
 use crate::service::answer::{Reply, internal, no_verdict};
 use crate::service::keys::{self, KeyChange};
 use crate::service::keys_page::{page, with_evidence};
-use crate::service::lift::LiftCheck;
 use crate::service::many::Step;
 use crate::service::{condition, many, signer_support};
 use interlock_core::book::RULES_WITH_SEEN_REMOVALS;
@@ -69,6 +68,15 @@ impl OperatorService {
             add.old_cluster = add.old_cluster.filter(|_| applied.state.book().continues().is_some());
         });
         Ok(command)
+    }
+
+    /// Call this after a linearizable read.
+    fn lift_step(&self, request: &v1::LiftQuarantineRequest, command: Command) -> Step {
+        let names_cluster = request.cluster_id.is_some();
+        match self.shared.state.read(|applied| applied.state.book().check_lift(&command, names_cluster)) {
+            Ok(()) => Step::Propose(Box::new(command)),
+            Err(denial) => Step::Answer(command.key, Box::new(interlock_core::Verdict::Denied(denial))),
+        }
     }
 
     /// Returns the command that changes the settings of a key. Clients from before shared keys send all settings that
@@ -313,7 +321,7 @@ impl Operator for OperatorService {
     ) -> Reply<v1::ChangeResponse> {
         let command = request.get_ref().parse(&caller(&request, CHANGE)?, self.shared.local.cluster)?;
         self.shared.linearizable().await?;
-        match LiftCheck::new(&self.shared).step(request.get_ref(), command) {
+        match self.lift_step(request.get_ref(), command) {
             Step::Propose(command) => self.propose(*command).await,
             Step::Answer(key, verdict) => many::change(key, &verdict).map(Response::new),
         }
@@ -327,8 +335,7 @@ impl Operator for OperatorService {
         let commands = many::parse(&request.get_ref().keys, |key| key.parse(&who, cluster))?;
         self.shared.linearizable().await?;
         let lifts = request.get_ref().keys.iter().zip(commands);
-        let mut check = LiftCheck::new(&self.shared);
-        let steps = lifts.map(|(lift, command)| check.step(lift, command)).collect();
+        let steps = lifts.map(|(lift, command)| self.lift_step(lift, command)).collect();
         many::run(&self.shared, steps).await.map(Response::new)
     }
 

@@ -1,25 +1,23 @@
-//! Judges a local watermark in a cluster that was restored under rule version 8 or later (R39). The sources of the
+//! Judges a local watermark in a cluster that was restored under rule version 8 (R39). The sources of the
 //! restore and the reports of signers both come here.
 //!
 //! Invariants: no report is dropped, unless an operator discards it. Each signer raises a key at most once, within R13.
 //! Any other report above the record only stops the key. So a false report cannot stop it permanently (S8).
 
+use super::Findings;
 use super::evidence::{Evidence, Report, StoredLift};
-use super::reports::is_quarantined;
-use super::{Book, Findings, RULES_WITH_KEPT_REPORTS, Settings};
+use crate::book::restored::{ANCESTORS_MAX, is_quarantined};
+use crate::book::{Book, RULES_WITH_KEPT_REPORTS, Settings};
 use crate::denial::Denial;
 use crate::ids::KeyId;
 use crate::intent::Claim;
 use crate::key::{KeyRecord, OldHistory};
-use crate::local_history::{LocalHistory, reaches_back, signed_height};
+use crate::local_history::{LocalHistory, reaches_back, signed_duty};
 use crate::rule::Rule;
 use crate::text::SignerId;
 use crate::{invariant, operator};
 use alloc::collections::BTreeMap;
 use minicbor::{Decode, Encode};
-
-/// A cluster forgets older ancestors.
-const ANCESTORS_MAX: usize = 256;
 
 /// The statement about a chain, and the reports that disprove it. For Ethereum, the numbers are target epochs.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
@@ -44,17 +42,9 @@ pub(super) struct Unapplied {
     claim: Option<Claim>,
 }
 
-/// `height`, or for Ethereum the target epoch: the unit of [`crate::Watermark::newest_duty`].
-fn duty(claim: &Claim, height: u64) -> u64 {
-    match claim {
-        Claim::Ethereum(claim) => claim.epochs.map_or(0, |epochs| epochs.target_epoch),
-        Claim::Cometbft(_) | Claim::Tezos(_) | Claim::Generic(_) => height,
-    }
-}
-
 impl Evidence {
-    /// Whether this cluster was restored under rule version 8 or later.
-    pub(super) fn keeps_reports(&self) -> bool {
+    /// Whether this cluster was restored under rule version 8.
+    pub(in crate::book) fn keeps_reports(&self) -> bool {
         !self.ancestors.is_empty()
     }
 
@@ -70,14 +60,14 @@ impl Evidence {
             reports.unapplied.values_mut().for_each(|unapplied| unapplied.has_raised = false);
         }
         for key in old.keys.keys().chain(findings.unknown_keys.keys()) {
-            self.reports.entry(*key).or_default().open_since = Some(old.history_open_since(*key));
+            self.reports.entry(*key).or_default().open_since = Some(old.legacy_open_since(*key));
         }
 
         self.stated.clear();
         let applied = findings.chains.iter().map(|(chain, claim)| (chain, claim));
         for (chain, claim) in applied.chain(findings.jumps.chains()) {
             let stated = self.stated.entry(chain.clone()).or_default();
-            stated.excluded = stated.excluded.max(duty(claim, claim.reach_height()));
+            stated.excluded = stated.excluded.max(claim.duty());
         }
     }
 
@@ -217,7 +207,7 @@ impl Evidence {
 
     /// A chain is at least as far as any signature on it.
     fn compare_with_chain(&mut self, signer: &SignerId, claim: &Claim, record: &KeyRecord) {
-        let signed = duty(claim, signed_height(claim));
+        let signed = signed_duty(claim);
         if let Some(stated) = self.stated.get_mut(&record.chain).filter(|stated| signed > stated.excluded) {
             let known = stated.signed_above.entry(signer.clone()).or_default();
             *known = signed.max(*known);
@@ -251,10 +241,14 @@ impl Evidence {
         }
     }
 
+    pub(super) fn stored_reports(&self, key: KeyId) -> impl Iterator<Item = (&SignerId, &Claim)> {
+        let unapplied = self.reports.get(&key).into_iter().flat_map(|reports| &reports.unapplied);
+        unapplied.filter_map(|(signer, unapplied)| Some((signer, unapplied.claim.as_ref()?)))
+    }
+
     /// The highest stored report that the record does not exclude.
     pub(super) fn unconfirmed_report(&self, key: KeyId, record: &KeyRecord) -> Option<(&SignerId, &Claim)> {
-        let unapplied = self.reports.get(&key)?.unapplied.iter();
-        let stored = unapplied.filter_map(|(signer, unapplied)| Some((signer, unapplied.claim.as_ref()?)));
+        let stored = self.stored_reports(key);
         let above = stored.filter(|(_, claim)| !record.watermark.excludes(claim, RULES_WITH_KEPT_REPORTS));
         above.max_by_key(|(_, claim)| claim.reach_height())
     }

@@ -1,43 +1,29 @@
 //! The commands and queries about the evidence of a restored cluster (R39).
 
-use super::Book;
 use super::evidence::{Report, StoredLift};
+use crate::book::Book;
+use crate::book::restored::{WAITING_KEYS_MAX, is_quarantined, verdict};
 use crate::command::{Action, Command};
 use crate::denial::Denial;
-use crate::ids::{ClusterId, Epoch, KeyId};
+use crate::ids::{ClusterId, KeyId};
 use crate::intent::Claim;
 use crate::key::{KeyRecord, OldHistory, StateName};
 use crate::local_history::LocalHistory;
-use crate::rule::Rule;
 use crate::text::SignerId;
 use crate::verdict::Verdict;
 use crate::{invariant, operator};
 use alloc::vec::Vec;
 
-/// Most keys that can wait for reports before a report about an unknown key is refused.
-const WAITING_KEYS_MAX: usize = 1_000_000;
-
 impl Book {
-    /// Whether this cluster takes reports: it was restored under rule version 7 or later.
-    pub fn takes_reports(&self) -> bool {
-        self.evidence.is_some()
-    }
-
-    /// The signers that have not reported about this quarantined key.
-    pub fn awaited_signers(&self, key: KeyId) -> impl Iterator<Item = &SignerId> {
-        let can_wait = self.key(key).is_none_or(is_quarantined);
-        self.evidence.iter().filter(move |_| can_wait).flat_map(move |evidence| evidence.awaited(key))
-    }
-
     /// The position that this key must import, or an operator must discard, before its quarantine can end.
-    pub fn unconfirmed_jump(&self, key: KeyId) -> Option<&Claim> {
+    pub(in crate::book) fn legacy_jump(&self, key: KeyId) -> Option<&Claim> {
         let evidence = self.evidence.as_ref()?;
         let record = self.key(key)?;
         evidence.jumps.unconfirmed(key, record).or_else(|| Some(evidence.unconfirmed_report(key, record)?.1))
     }
 
     /// If this command is a lift that would only be stored: the refusal that names the missing reports.
-    pub fn why_lift_waits(&self, command: &Command) -> Option<Denial> {
+    pub(in crate::book) fn legacy_why_lift_waits(&self, command: &Command) -> Option<Denial> {
         self.check_cluster(command).ok()?;
         let lift = StoredLift::of(command, &self.settings)?;
         let lifted =
@@ -46,7 +32,7 @@ impl Book {
     }
 
     /// The oldest cluster in which this key may have signed more than this state shows.
-    pub fn history_open_since(&self, key: KeyId) -> ClusterId {
+    pub(in crate::book) fn legacy_open_since(&self, key: KeyId) -> ClusterId {
         let noted = self.evidence.as_ref().and_then(|evidence| evidence.reports.get(&key)?.open_since);
         let since = match self.key(key) {
             Some(record) if !is_quarantined(record) => None,
@@ -56,9 +42,8 @@ impl Book {
         since.unwrap_or(self.cluster)
     }
 
-    /// What the reports of this signer imply for keys that they do not name: a stored lift can pass, or the stated
-    /// height of their chain is wrong. A command changes only one key, so the leader must propose these commands.
-    pub fn implied_reports(&self, signer: &SignerId) -> Vec<Command> {
+    /// See [`Self::implied_reports`].
+    pub(in crate::book) fn legacy_implied_reports(&self, signer: &SignerId) -> Vec<Command> {
         let Some(evidence) = &self.evidence else { return Vec::new() };
         let action = if evidence.keeps_reports() {
             Action::CheckHistory
@@ -81,7 +66,7 @@ impl Book {
             .collect()
     }
 
-    pub(super) fn check_history(&mut self, command: &Command) -> Result<Verdict, Denial> {
+    pub(in crate::book) fn check_history(&mut self, command: &Command) -> Result<Verdict, Denial> {
         let mut next = self.record(command)?.clone();
         self.settings.check_rules(command.action.rules_needed())?;
         if let Some(evidence) = &mut self.evidence {
@@ -95,11 +80,15 @@ impl Book {
     }
 
     /// Without a stated position, the history is missing, unless the watermarks of all its signers are known.
-    pub(super) fn discard_jump(&mut self, command: &Command, expected: u64) -> Result<Verdict, Denial> {
+    pub(in crate::book) fn discard_jump(
+        &mut self,
+        command: &Command,
+        expected: u64,
+    ) -> Result<Verdict, Denial> {
         let key = command.key;
         let mut next = self.record(command)?.clone();
         self.settings.check_rules(command.action.rules_needed())?;
-        let is_waiting = self.unconfirmed_jump(key).is_some();
+        let is_waiting = self.legacy_jump(key).is_some();
         let Some(evidence) = self.evidence.as_mut().filter(|_| is_waiting) else {
             return Ok(operator::already_done(&next));
         };
@@ -118,7 +107,7 @@ impl Book {
     }
 
     /// Applies the report of a signer. With the ID of the cluster as its key, it says that the signer has finished.
-    pub(super) fn report(
+    pub(in crate::book) fn report(
         &mut self,
         command: &Command,
         signer: &SignerId,
@@ -168,18 +157,5 @@ impl Book {
         let is_news = is_news || next != **record;
         **record = next;
         Ok(verdict(is_news, Some(record)))
-    }
-}
-
-pub(super) fn is_quarantined(record: &KeyRecord) -> bool {
-    record.state.name() == StateName::Quarantined
-}
-
-pub(super) fn verdict(is_news: bool, record: Option<&KeyRecord>) -> Verdict {
-    let (epoch, version) = record.map_or((Epoch::NONE, 0), |record| (record.epoch, record.version));
-    if is_news {
-        Verdict::Changed { version }
-    } else {
-        Verdict::AlreadyDone { rule: Rule::KeyChanged, epoch, version }
     }
 }

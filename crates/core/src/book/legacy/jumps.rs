@@ -3,7 +3,7 @@
 //! Such a position is true for a key that was idle, and a typing error otherwise. Nothing lowers a watermark, so the
 //! position waits here. Invariant: its key stays quarantined until the record covers it, or an operator discards it.
 
-use super::RULES_WITH_STORED_LIFTS;
+use crate::book::RULES_WITH_STORED_LIFTS;
 use crate::ids::KeyId;
 use crate::intent::Claim;
 use crate::key::{ChainIdentity, KeyRecord};

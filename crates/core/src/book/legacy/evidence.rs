@@ -8,9 +8,10 @@
 //!
 //! `judge.rs` decides what one report changes. Invariant: a signer raises only keys that it is or was registered for.
 
+use super::Jumps;
 use super::judge::{StatedHeight, Unapplied};
-use super::reports::verdict;
-use super::{ADDED_LATER, Jumps, RULES_WITH_STORED_LIFTS, Settings, quarantined};
+use crate::book::restored::verdict;
+use crate::book::{ADDED_LATER, RULES_WITH_STORED_LIFTS, Settings, quarantined};
 use crate::command::{Action, AddKey, Command, OldCluster};
 use crate::denial::Denial;
 use crate::ids::{ClusterId, KeyId};
@@ -44,23 +45,23 @@ pub struct Findings {
 
 /// The evidence of all restores that led to this cluster.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Default, Encode, Decode)]
-pub(super) struct Evidence {
+pub(in crate::book) struct Evidence {
     /// See [`Findings`]. An entry stays after its key is added, because the key can be removed again.
     #[n(0)]
     pub(super) unknown_keys: BTreeMap<KeyId, Claim>,
     #[n(1)]
-    chains: BTreeMap<ChainIdentity, Claim>,
+    pub(super) chains: BTreeMap<ChainIdentity, Claim>,
     /// Under rule version 7, only for keys that are quarantined or unknown.
     #[n(2)]
     pub(super) reports: BTreeMap<KeyId, Reports>,
     /// Signers that have reported a whole state directory to this cluster.
     #[n(3)]
-    pub(super) finished: BTreeSet<SignerId>,
+    pub(in crate::book) finished: BTreeSet<SignerId>,
     #[cbor(n(4), skip_if = "Jumps::is_empty")]
     pub(super) jumps: Jumps,
     /// The clusters that this one continues, oldest first. Empty if it was restored under rule version 7.
     #[cbor(n(5), skip_if = "Vec::is_empty")]
-    pub(super) ancestors: Vec<ClusterId>,
+    pub(in crate::book) ancestors: Vec<ClusterId>,
     /// What the newest restore was told about each chain.
     #[cbor(n(6), skip_if = "BTreeMap::is_empty")]
     pub(super) stated: BTreeMap<ChainIdentity, StatedHeight>,
@@ -175,7 +176,7 @@ impl Evidence {
         }
     }
 
-    fn reports_of(&self, key: KeyId) -> impl Iterator<Item = (&SignerId, Report)> {
+    pub(super) fn reports_of(&self, key: KeyId) -> impl Iterator<Item = (&SignerId, Report)> {
         let signers = self.reports.get(&key).into_iter().flat_map(|reports| &reports.signers);
         signers.map(|(signer, report)| (signer, *report))
     }
@@ -201,7 +202,7 @@ impl Evidence {
     }
 
     /// The signers that may know more about the key than its record.
-    pub(super) fn awaited(&self, key: KeyId) -> impl Iterator<Item = &SignerId> {
+    pub(in crate::book) fn awaited(&self, key: KeyId) -> impl Iterator<Item = &SignerId> {
         let is_awaited = move |(signer, report): &(&SignerId, Report)| match report {
             Report::Awaited => !self.has_nothing(key, signer),
             Report::Deferred => true,
@@ -210,12 +211,12 @@ impl Evidence {
         self.reports_of(key).filter(is_awaited).map(|(signer, _)| signer)
     }
 
-    pub(super) fn is_called_new(&self, key: KeyId) -> bool {
+    pub(in crate::book) fn is_called_new(&self, key: KeyId) -> bool {
         self.reports.get(&key).is_some_and(|reports| reports.is_called_new)
     }
 
     /// Whether a local watermark shows that the key was in an old cluster.
-    pub(super) fn has_watermark(&self, key: KeyId) -> bool {
+    pub(in crate::book) fn has_watermark(&self, key: KeyId) -> bool {
         let has_watermark = |(_, report)| matches!(report, Report::Deferred | Report::Watermark);
         self.unknown_keys.contains_key(&key)
             || self.was_in_old_cluster(key)
@@ -238,7 +239,7 @@ impl Evidence {
     }
 
     /// Raises the watermark of a key that is added to what the restores have seen.
-    pub(super) fn raise(
+    pub(in crate::book) fn raise(
         &self,
         key: KeyId,
         add: &AddKey,
@@ -256,7 +257,12 @@ impl Evidence {
 
     /// Checks the statement about a key that is added. An old script can repeat a statement that names no cluster. So
     /// such a statement counts only after all signers of the key have confirmed it.
-    pub(super) fn add(&mut self, key: KeyId, add: &AddKey, record: &mut KeyRecord) -> Result<(), Denial> {
+    pub(in crate::book) fn add(
+        &mut self,
+        key: KeyId,
+        add: &AddKey,
+        record: &mut KeyRecord,
+    ) -> Result<(), Denial> {
         if record.state == KeyState::Active {
             self.check_new(key, record)?;
         }
@@ -287,7 +293,7 @@ impl Evidence {
     }
 
     /// Checks a change of a record, and follows it.
-    pub(super) fn change(
+    pub(in crate::book) fn change(
         &mut self,
         key: KeyId,
         action: &Action,
@@ -335,7 +341,7 @@ impl Evidence {
     }
 
     /// Stores a lift that lacks only reports, and declares no signer lost. Any other command keeps its refusal.
-    pub(super) fn store_lift(
+    pub(in crate::book) fn store_lift(
         &mut self,
         command: &Command,
         denial: Denial,
