@@ -18,7 +18,7 @@ pub(super) fn report_keys(refused: &[EnrollError], keys: usize) -> Result<(), Co
         return Ok(());
     }
     refused.iter().for_each(|error| output::note(&format!("not enrolled: {error}")));
-    output::note("the signer starts when all keys of its configuration are enrolled in one cluster");
+    output::note("these keys do not sign here until they are enrolled; the others do");
     Err(CommandError::SomeRefused { refused: refused.len(), keys })
 }
 

@@ -4,9 +4,9 @@
 //! the record of the new cluster can only raise it. This signer still refuses whatever conflicts with its signatures
 //! under the old cluster (S7).
 //!
-//! Other signers do not know what this one signed. So it first reports its watermarks, which raises the new cluster.
-//! A cluster of an older release takes no reports, and any cluster refuses one that is too far above its record. If it
-//! still knows less about a key, the key stays pinned to the old cluster until an operator has imported its history.
+//! Other signers do not know what this one signed. So it first reports its watermarks. The new cluster applies each
+//! report, or stores it and stops the key. A cluster of an older release may do neither. Then the key stays pinned to
+//! the old cluster until an operator has imported its history.
 
 use super::{
     EnrollError, Enrolled, Enrolling, LocalKey, missing, new_watermark, one_cluster, open_all, read, report,
@@ -15,10 +15,11 @@ use crate::config::SignerConfig;
 use crate::open::open_shares;
 use interlock_client::{GetKeyError, KeyState};
 use interlock_core::text::word;
-use interlock_core::{ClusterId, Position, Protocol};
+use interlock_core::{ClusterId, Position, Protocol, SignerId};
 use interlock_disk::{Disk, RealDisk};
 use interlock_gate::watermark::{Excess, NewWatermark, Watermark};
 use interlock_history::cometbft::{StateForm, write_state_file};
+use interlock_proto::{claim_from_wire, v1};
 
 #[derive(Debug)]
 pub struct Repinned {
@@ -64,7 +65,7 @@ pub async fn repin_on(disk: &dyn Disk, config: &SignerConfig) -> Result<Repinned
         let watermarks: Vec<Watermark> = shares.into_iter().chain([watermark]).collect();
         let asked = read(&leader, section).await.and_then(|(cluster, wire)| {
             let asked = new_watermark(cluster, &wire, section, &ours, &signer)?;
-            check(&mut pinned, &watermarks, asked, KeyState::from(&wire) == KeyState::Retired)
+            check(&mut pinned, &watermarks, asked, &wire)
         });
         match asked {
             Ok(None) => {}
@@ -97,18 +98,31 @@ fn check(
     pinned: &mut Option<ClusterId>,
     watermarks: &[Watermark],
     (new_watermark, enrolled): NewPin,
-    is_retired: bool,
+    wire: &v1::Key,
 ) -> Result<Option<NewPin>, EnrollError> {
     one_cluster(pinned, &enrolled)?;
     if watermarks.last().is_some_and(|watermark| watermark.cluster() == enrolled.cluster) {
         return Ok(None);
     }
+
     // No signer signs with a retired key again, and its watermark in the guard cluster cannot be raised.
+    if KeyState::from(wire) == KeyState::Retired || has_stored_report(wire, &new_watermark.signer, watermarks)
+    {
+        return Ok(Some((new_watermark, enrolled)));
+    }
+
     let by_kind = new_watermark.protocol == Protocol::Tezos;
-    match watermarks.iter().find_map(|watermark| watermark.excess(&new_watermark)).filter(|_| !is_retired) {
+    match watermarks.iter().find_map(|watermark| watermark.excess(&new_watermark)) {
         None => Ok(Some((new_watermark, enrolled))),
         Some(excess) => Err(knows_less(&enrolled, excess, by_kind)),
     }
+}
+
+/// Whether the key stays quarantined until an operator has decided about the report of this signer.
+fn has_stored_report(wire: &v1::Key, signer: &SignerId, watermarks: &[Watermark]) -> bool {
+    let Ok(stored) = claim_from_wire(wire.unconfirmed_jump.as_ref()) else { return false };
+    let is_awaited = wire.awaited_signers.iter().any(|awaited| awaited == signer.as_str());
+    !is_awaited && watermarks.iter().all(|watermark| watermark.reach_height() <= stored.reach_height())
 }
 
 fn knows_less(guard: &Enrolled, excess: Excess, by_kind: bool) -> EnrollError {

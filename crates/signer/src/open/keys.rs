@@ -3,8 +3,9 @@
 use super::known_keys::{note, recall};
 use super::{OpenKey, Sections, StartError, open, open_shares};
 use crate::config::{KeyConfig, SignerConfig, Taken};
-use interlock_core::{KeyName, SignerId};
+use interlock_core::{ClusterId, KeyName, SignerId};
 use interlock_disk::Disk;
+use interlock_gate::watermark::{path_of, read_watermark};
 use std::time::Instant;
 
 /// The keys that did not start, each with its cause.
@@ -67,5 +68,41 @@ pub(crate) fn open_keys<'a>(
             opened.retain(|key| key.config.name != *first);
         }
     }
+    fail_replaced(disk, config, &mut opened, &mut failures);
     (opened, failures)
+}
+
+/// After a restore, a key can still be enrolled in a cluster that other keys have left. It fails alone.
+fn fail_replaced(
+    disk: &dyn Disk,
+    config: &SignerConfig,
+    opened: &mut Vec<OpenKey<'_>>,
+    failures: &mut KeyFailures,
+) {
+    if opened.is_empty() || one_cluster(opened).is_ok() {
+        return;
+    }
+
+    let files = opened.iter().map(|key| read_watermark(disk, &path_of(&config.state_dir, &key.config.name)));
+    let files: Vec<_> = files.flatten().collect();
+    opened.retain(|key| {
+        let found = key.watermark.cluster();
+        let Some(newer) = files.iter().find(|file| file.cluster != found && file.clusters.contains(&found))
+        else {
+            return true;
+        };
+        let key = key.config.name.clone();
+        failures.push((key.clone(), StartError::TwoClusters { key, pinned: newer.cluster, found }));
+        false
+    });
+}
+
+pub(crate) fn one_cluster(keys: &[OpenKey<'_>]) -> Result<ClusterId, StartError> {
+    let pinned = keys[0].watermark.cluster();
+    match keys.iter().find(|key| key.watermark.cluster() != pinned) {
+        Some(OpenKey { config, watermark, .. }) => {
+            Err(StartError::TwoClusters { key: config.name.clone(), pinned, found: watermark.cluster() })
+        }
+        None => Ok(pinned),
+    }
 }

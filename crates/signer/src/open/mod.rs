@@ -10,7 +10,7 @@ pub use check::check_start;
 pub use interlock_lease_engine::start::StateDirError;
 pub(crate) use interlock_lease_engine::start::lock_state_dir;
 pub use keys::KeyFailures;
-pub(crate) use keys::{open_keys, open_whole};
+pub(crate) use keys::{one_cluster, open_keys, open_whole};
 
 use crate::config::{ConfigError, HttpsConfig, KeyConfig, KeyProtocol, SignerConfig};
 use crate::http_server::HttpsError;
@@ -237,16 +237,6 @@ pub(crate) fn open(
 /// Whether the local watermark of the section `name` is one of this key.
 pub(crate) fn has_watermark(disk: &dyn Disk, config: &SignerConfig, name: &KeyName, key: KeyId) -> bool {
     read_record(disk, &path_of(&config.state_dir, name)).is_ok_and(|found| found.key == key)
-}
-
-pub(crate) fn one_cluster(keys: &[OpenKey<'_>]) -> Result<ClusterId, StartError> {
-    let pinned = keys[0].watermark.cluster();
-    match keys.iter().find(|key| key.watermark.cluster() != pinned) {
-        Some(OpenKey { config, watermark, .. }) => {
-            Err(StartError::TwoClusters { key: config.name.clone(), pinned, found: watermark.cluster() })
-        }
-        None => Ok(pinned),
-    }
 }
 
 #[cfg(test)]

@@ -2,13 +2,13 @@
 
 use super::{RESTORED, World, names, reason};
 use crate::rig::prevote;
-use interlock_core::book::Findings;
+use interlock_core::book::Sources;
 use interlock_core::{Action, Command, State, StateName};
-use interlock_signer::EnrollError;
+use interlock_signer::{EnrollError, Signer, StartError};
 
 impl World {
     fn restore_with_reports(&self, backup: &State) {
-        self.rig.guard.shared.inner().state = backup.restored_with(RESTORED, &reason(), Findings::default());
+        self.rig.guard.shared.inner().state = backup.restored(RESTORED, &reason(), Sources::default());
     }
 
     /// A lift that lacks reports is stored. The last report then ends the quarantine.
@@ -48,8 +48,8 @@ async fn the_newest_vote_can_be_signed_again_and_no_other_one() {
     signer.shutdown().await;
 
     world.restore_with_reports(&backup);
-    assert_eq!(world.lift("val"), StateName::Quarantined);
     assert_eq!(names(&world.repin().await.unwrap().enrolled), ["val"]);
+    assert_eq!(world.lift("val"), StateName::Quarantined);
     let action = Action::Report {
         signer: "beta".parse().unwrap(),
         claim: Some(super::floor(4)),
@@ -89,15 +89,19 @@ async fn shares_and_keys_without_a_section_are_reported_too() {
 }
 
 #[tokio::test]
-async fn a_key_whose_report_is_refused_stays_quarantined_and_unpinned() {
+async fn a_far_report_stops_its_key_which_is_pinned_only_if_the_cluster_has_stored_it() {
     let world = World::of_three().await;
     let backup = world.backup();
     world.raise_floor("two", 9_000);
     world.raise_floor("two", 18_000);
     world.enroll().await;
-    world.restore_with_reports(&backup);
+    world.rig.guard.shared.inner().state = backup.restored_as(RESTORED, &reason());
     let refused = world.repin().await.unwrap().refused;
     assert!(matches!(&refused[..], [EnrollError::KnowsLess { .. }]), "{refused:?}");
+
+    world.restore_with_reports(&backup);
+    assert!(world.repin().await.unwrap().refused.is_empty());
+    assert_eq!(world.clusters(), [RESTORED; 3]);
     assert_eq!(world.lift("two"), StateName::Quarantined);
 }
 
@@ -106,9 +110,33 @@ async fn a_first_enrollment_reports_that_the_signer_has_nothing() {
     let mut world = World::of_three().await;
     world.config.keys.pop();
     world.restore_with_reports(&world.backup());
+    world.raise_floor("two", 50);
+    world.raise_floor("three", 50);
     world.repin().await.unwrap_err();
     assert_eq!(world.lift("two"), StateName::Quarantined, "--repin in an empty directory is no report");
     world.enroll().await;
     assert_eq!(world.state_of("two"), StateName::Active);
     assert_eq!(world.lift("three"), StateName::Quarantined, "another state directory may have this key");
+}
+
+#[tokio::test]
+async fn a_key_that_stays_in_the_replaced_cluster_fails_alone() {
+    for place in 0..2 {
+        let mut world = World::new().await;
+        world.config.state_dir = world.rig.path("real-state");
+        let (mut node, backup) = (world.node(0).await, world.backup());
+        world.add("late", 20);
+        world.config.keys.swap(1, place);
+        interlock_signer::enroll(&world.config).await.unwrap();
+
+        world.restore(&backup);
+        assert_eq!(interlock_signer::repin(&world.config).await.unwrap().refused.len(), 1);
+        assert_eq!(world.lift("val"), StateName::Active);
+        let (signer, failures) = Signer::start_whole_keys(&world.config, None).await.unwrap();
+        assert!(matches!(&failures[..], [(key, StartError::TwoClusters { .. })] if key.as_str() == "late"));
+
+        world.rig.guard.grant(world.id("val"), "alpha", signer.holder().incarnation);
+        node.accept().await;
+        node.vote(prevote(7, 1)).await.unwrap();
+    }
 }
