@@ -151,7 +151,7 @@ fn a_key_that_is_added_after_a_restore_needs_a_word_on_the_old_cluster() {
     let mut guard = Guard::start();
     let add = |name: &str, number: u8, options: &str| {
         let public = write_key(&guard.scratch, &format!("{name}.json"), number);
-        let key = format!("--name {name} --chain-id {CHAIN} --public-key {public} --signer alpha");
+        let key = format!("--name {name} --chain-id {name} --public-key {public} --signer alpha");
         format!("key add --config operator.toml {key} --at-height 7 {options}")
     };
     let (first, old, late) = (add("first", 4, ""), add("val", 1, ""), add("late", 2, ""));
@@ -164,7 +164,7 @@ fn a_key_that_is_added_after_a_restore_needs_a_word_on_the_old_cluster() {
 
     guard.clients = write_node(&guard.scratch, "restored", 1, "data-restored", &[1]);
     let restore = "backup restore backup --config restored.toml --reason disaster";
-    let restored = guard.scratch.run(&format!("{restore} --chain-height {CHAIN}=84"));
+    let restored = guard.scratch.run(&format!("{restore} --chain-height first=84"));
     assert_eq!(restored.code, 0, "{restored:?}");
     guard.scratch.write("operator.toml", &(tls("operator-ops") + &guard_section(&guard.clients)));
     guard.node = Some(Running::start(&guard.scratch, "node start --config restored.toml", "restored.log"));

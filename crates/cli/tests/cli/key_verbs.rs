@@ -100,9 +100,9 @@ fn policy_and_rules_and_signers() {
     assert_eq!((raised.code, &*raised.stdout), (0, "rule version 9 is in force\n"), "{raised:?}");
     assert_eq!(
         raised.stderr,
-        [4, 5, 6, 7, 8].map(|rules| format!("raised the rule version to {rules}\n")).concat()
+        [4, 5, 6, 7, 8, 9].map(|rules| format!("raised the rule version to {rules}\n")).concat()
     );
-    assert_eq!(guard.json("cluster raise-rules --newest"), json!({"rules": 8, "already": true}));
+    assert_eq!(guard.json("cluster raise-rules --newest"), json!({"rules": 9, "already": true}));
     done(&guard, windows);
     let key = guard.json("key show val");
     assert_eq!((&key["window_heights"], &key["max_jump_heights"]), (&json!(4), &json!(10_000)));

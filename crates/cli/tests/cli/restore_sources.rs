@@ -171,6 +171,7 @@ fn a_backup_and_its_restore_show_each_value_in_its_place() {
         "cluster_id": OLD.to_string(), "keys": 2, "log_index": 12, "rules": 1,
         "state_digest": state.digest().to_string(), "node_id": 3, "saved_at_unix_seconds": SAVED_AT,
         "saved_by": "operator ops", "program": "0.1.0", "members": null, "revocations": null,
+        "event_pages": 0, "missing_event_pages": 0, "label_verified": true,
     });
     assert_eq!(answer(&scratch, "backup verify backup", 0), expected);
 

@@ -202,7 +202,7 @@ fn an_ethereum_signer_that_cannot_write_its_watermarks_ends_with_5() {
 }
 
 #[test]
-fn a_repin_fails_until_an_operator_confirms_what_is_too_far_for_a_report() {
+fn a_lift_fails_until_an_operator_confirms_what_is_too_far_for_a_report() {
     let mut guard = Guard::start();
     let key = write_key(&guard.scratch, "key.json", 1);
     done(
@@ -217,11 +217,13 @@ fn a_repin_fails_until_an_operator_confirms_what_is_too_far_for_a_report() {
     assert_eq!(guard.scratch.run("signer enroll --config alpha.toml").code, 0);
     restore(&mut guard, &format!("--chain-height {CHAIN}=100"));
     write_signer(&guard.scratch, "alpha", &guard.guards(), &validator);
-    let repin = "signer enroll --repin --config alpha.toml";
-    let refused = guard.refused(repin, 1, "IL-0250");
-    assert!(refused.contains("interlock key import val") && refused.contains("1 of 1 keys"), "{refused}");
-    done(&guard, import);
-    let pinned = guard.scratch.run(&format!("{repin} --output json"));
+    let pinned = guard.scratch.run("signer enroll --repin --config alpha.toml --output json");
     let view: Value = serde_json::from_str(&pinned.stdout).unwrap();
-    assert_eq!((pinned.code, &view[0]["floor_height"]), (0, &json!(90_000)), "{pinned:?}");
+    assert_eq!((pinned.code, &view[0]["floor_height"]), (0, &json!(124)), "{pinned:?}");
+
+    let lift = "key lift-quarantine val --attestation fenced";
+    let refused = guard.refused(&format!("{lift} --config operator.toml"), 1, "IL-0040");
+    assert!(refused.contains("height 90000") && refused.contains("--confirm-jump"), "{refused}");
+    assert_eq!(guard.json(&format!("{lift} --confirm-jump"))["state"], "active");
+    assert_eq!(guard.json("key show val")["reach_height"], 90_000);
 }

@@ -101,7 +101,7 @@ async fn a_far_report_stops_its_key_which_is_pinned_only_if_the_cluster_has_stor
 
     world.restore_with_reports(&backup);
     assert!(world.repin().await.unwrap().refused.is_empty());
-    assert_eq!(world.clusters(), [RESTORED; 3]);
+    assert_eq!(world.cluster_of("two"), RESTORED);
     assert_eq!(world.lift("two"), StateName::Quarantined);
 }
 
