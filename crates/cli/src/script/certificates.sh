@@ -3,9 +3,11 @@
 # shellcheck shell=sh disable=SC2154
 [ $# = 0 ] || fail "this script takes no arguments"
 
+# One call replaces both files: a service cannot start with a new key and an old certificate.
 deliver() {
     host=$(host_of "$1") && require_owner "$host" "$1" &&
-        put "$here/$1.key" "$host" "$etc/$1.key" && put "$here/$1.pem" "$host" "$etc/$1.pem"
+        stage "$here/$1.key" "$host" "$etc/$1.key" && stage "$here/$1.pem" "$host" "$etc/$1.pem" &&
+        on "$host" "mv $etc/$1.key.part $etc/$1.key && mv $etc/$1.pem.part $etc/$1.pem"
 }
 
 missed=

@@ -15,13 +15,28 @@ plain() {
     esac
 }
 
-# on HOST COMMAND...
-on() { to=$(echo "$1" | tr -d '[]'); shift; ssh "root@$to" "$@"; }
+# Only the next three functions reach other machines.
+# on HOST COMMAND...: $seconds limits its time.
+seconds=
+on() { to=$(echo "$1" | tr -d '[]'); shift; ${seconds:+timeout --foreground "$seconds"} ssh "root@$to" "$@"; }
+
+# upload FILE_OR_DIRECTORY HOST PATH
+upload() { scp -r "$1" "root@$2:$3"; }
+
+# download HOST PATH FILE
+download() { scp "root@$1:$2" "$3"; }
+
+# stage FILE HOST PATH: the service can read PATH.part afterwards.
+stage() { upload "$1" "$2" "$3.part" && on "$2" "chmod 600 $3.part && chown interlock: $3.part && sync $3.part"; }
 
 # put FILE HOST PATH: the service gets the whole file, or keeps the old one.
-put() {
-    scp "$1" "root@$2:$3.part" &&
-        on "$2" "chmod 600 $3.part && chown interlock: $3.part && sync $3.part && mv $3.part $3"
+put() { stage "$@" && on "$2" "mv $3.part $3"; }
+
+# require_same FILE HOST PATH: the machine has this secret there, or none.
+require_same() {
+    found=$(on "$2" "! test -e $3 || sha256sum <$3")
+    [ -z "$found" ] || [ "$found" = "$(sha256sum <"$1")" ] ||
+        fail "$2 has another $3, and no secret is overwritten: check your file, or move that one away"
 }
 
 # listed OWNER: prints the host of a certificate's owner, if the file `machines` has it. The last line counts.
@@ -53,20 +68,24 @@ require_free() {
 
 # install_files DIRECTORY HOST CA
 install_files() {
-    scp interlock.deb "root@$2:interlock.deb"
+    upload interlock.deb "$2" interlock.deb
     on "$2" apt-get install -y ./interlock.deb
-    scp -r "$1/." "root@$2:$etc"
-    scp "$3" "root@$2:$etc/ca.pem"
+    upload "$1/." "$2" "$etc"
+    upload "$3" "$2" "$etc/ca.pem"
     on "$2" "rm -f $etc/install && chown -R interlock: $etc"
 }
 
 signer_runs() { on "$1" systemctl is-active --quiet interlock-signer; }
 
-# start_signer HOST
+# start_signer HOST: one call enrolls and enables it. So a signer that is enrolled and disabled was fenced.
 start_signer() {
-    said=$(on "$1" "$service signer enroll --config $etc/signer.toml 2>&1") ||
-        case $said in *IL-0031*) said='already enrolled' ;; *) fail "$said" ;; esac
-    echo "$said"
+    if said=$(on "$1" "$service signer enroll --config $etc/signer.toml 2>&1 && systemctl enable --now interlock-signer"); then
+        echo "$said"
+        return
+    fi
+    case $said in *IL-0031*) ;; *) fail "the signer on $1 has not started: $said" ;; esac
+    on "$1" systemctl is-enabled --quiet interlock-signer ||
+        fail "the signer on $1 is enrolled and disabled, so it stays off. During a restore, finish that first. Otherwise run 'systemctl enable --now interlock-signer' there"
     on "$1" systemctl enable --now interlock-signer
 }
 

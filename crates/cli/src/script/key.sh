@@ -10,9 +10,6 @@ umask 077
 record() { interlock key show --output json -- "$name" 2>/dev/null | tr -d '"' | tr -s ',{}' '\n'; }
 has_holder() { record | grep '^holder:' | grep -qvx holder:null; }
 
-# digest_on HOST PATH: empty if the file does not exist.
-digest_on() { on "$1" "! test -e $2 || sha256sum <$2"; }
-
 # check_node HOST HOME
 check_node() {
     plain "$1:$2:$public_key"
@@ -85,7 +82,7 @@ for signer in $signers; do
     signer_runs "$host" || ! on "$host" systemctl is-enabled --quiet interlock-signer ||
         fail "the signer on $host does not run: start it first"
     on "$host" "mkdir -p interlock-keys $etc/chains && chown interlock: $etc/chains"
-    scp "$keys_file" "root@$host:interlock-keys/${keys_file##*/}"
+    upload "$keys_file" "$host" "interlock-keys/${keys_file##*/}"
     write_chain_file "$host" "$signer" --check
 done
 # Each word of $needs and of $places is SIGNER:PATH.
@@ -97,6 +94,10 @@ done
 
 echo "2. Checking that the old signer has stopped"
 mkdir -p "$secrets"
+# A position counts only in the run that has read it.
+forget_position() { rm -f "$secrets/validator.json" "$secrets/state.json"; }
+forget_position
+trap forget_position EXIT
 node_has_key=
 if [ -n "$validator" ]; then
     plain "$validator"
@@ -109,16 +110,18 @@ if [ -n "$validator" ]; then
         node_has_key=yes
         case " $* " in *' --never-signed '*) new=--never-signed ;; *) new= ;; esac
         on "$old_host" "interlock key read-validator --home $old_home $new >interlock-validator.json"
-        scp "root@$old_host:interlock-validator.json" "$secrets/validator.json"
+        download "$old_host" interlock-validator.json "$secrets/validator.json"
         grep -qF "\"chain_id\":\"$chain_id\"" "$secrets/validator.json" || fail "$validator is no node of $chain_id"
         [ -n "$public_key" ] || public_key=$(sed 's/.*"public_key":"\([^"]*\)".*/\1/' "$secrets/validator.json")
         [ ! -e "$key_file" ] || grep -qF "$public_key" "$key_file" || fail "$key_file is of another key: move $secrets away"
-        scp "root@$old_host:$old_key" "$key_file.part"
+        download "$old_host" "$old_key" "$key_file.part"
         grep -qF "$public_key" "$key_file.part" || { rm "$key_file.part"; fail "$old_host:$old_key is another key"; }
         chmod 600 "$key_file.part"
         sync "$key_file.part"
         # Signers may have the first copy already.
         if [ -e "$key_file" ]; then rm "$key_file.part"; else mv "$key_file.part" "$key_file"; fi
+    elif [ -z "$(record)" ]; then
+        fail "$validator no longer has the key, so it cannot show how far the key has signed: give --key-file $key_file in place of --validator, and the signing history until now, such as --at-height"
     fi
 fi
 [ -n "$public_key" ] || fail "add --public-key KEY"
@@ -145,11 +148,7 @@ if [ -n "$threshold" ] && [ -n "$key_file" ] && [ ! -e "$secrets/shares" ]; then
     mv "$secrets/draft" "$secrets/shares"
 fi
 secret_of() { if [ -n "$threshold" ]; then echo "$secrets/shares/${1%%:*}/${1##*/}"; else echo "$key_file"; fi; }
-for pair in $places; do
-    found=$(digest_on "$(listed "signer-${pair%%:*}")" "${pair#*:}")
-    [ -z "$found" ] || [ "$found" = "$(sha256sum <"$(secret_of "$pair")")" ] ||
-        fail "${pair%%:*} has another ${pair#*:}, and no secret is overwritten: choose another name, or move that file away"
-done
+for pair in $places; do require_same "$(secret_of "$pair")" "$(listed "signer-${pair%%:*}")" "${pair#*:}"; done
 for pair in $places; do put "$(secret_of "$pair")" "$(listed "signer-${pair%%:*}")" "${pair#*:}"; done
 
 echo "4. Adding the key to the guard cluster"
@@ -167,7 +166,7 @@ if [ -z "$(record)" ]; then
 elif [ -n "$node_has_key" ] || [ -z "$validator" ] && ! add "$@" </dev/null >/dev/null 2>&1; then
     # The signing history differs from that of an earlier run.
     if [ -n "$validator" ]; then
-        scp "root@$old_host:$old_home/data/priv_validator_state.json" "$secrets/state.json"
+        download "$old_host" "$old_home/data/priv_validator_state.json" "$secrets/state.json"
         set -- --state "$secrets/state.json"
     fi
     interlock key import --reason "the old signer signed during the installation" "$@" -- "$name"
@@ -180,10 +179,17 @@ if [ -n "$node_has_key" ]; then
 fi
 
 echo "5. Starting the key"
+state=$(record | grep -Ex 'state:(active|frozen|quarantined|retired)') || fail "the guard cluster does not answer: repeat this command"
 for signer in $signers; do
     host=$(listed "signer-$signer")
     [ -z "$keys_file" ] || write_chain_file "$host" "$signer"
-    if signer_runs "$host"; then on "$host" systemctl reload interlock-signer; else start_signer "$host"; fi
+    if signer_runs "$host"; then
+        on "$host" systemctl reload interlock-signer
+    elif [ "$state" = state:quarantined ]; then
+        echo "$name is quarantined, so $signer stays stopped: only the restore enrolls and starts it"
+    else
+        start_signer "$host"
+    fi
 done
 echo "Next, connect each node to its signer. Then run: sh $0 --check HOME"
 rmdir "$secrets" 2>/dev/null || echo "After that, move $secrets to offline storage."

@@ -1,30 +1,48 @@
 # Installs this directory on its machine. Run it on your own machine, beside interlock.deb. It is safe to repeat.
-# Usage: sh install [--new-shares] [FILE...]    FILE: a key, share or token that the settings name
+# Usage: sh install [--new-shares] [FILE[:PATH]...]    FILE: a key, share or token that the settings name as PATH
 # shellcheck shell=sh disable=SC2029,SC2086,SC2154
 missed=
 reshare=
 [ "${1-}" != --new-shares ] || { reshare=${split_keys:?this signer has no split key}; shift; }
 
 # A replaced machine may be in other hands, so the revocations go first.
-for other in $guards; do scp "$ca" "root@$other:$etc/ca.pem" || missed="$missed $other"; done
+for other in $guards; do upload "$ca" "$other" "$etc/ca.pem" || missed="$missed $other"; done
+
+# place_of FILE[:PATH]: prints the one path on the machine that it is for.
+place_of() {
+    places=
+    for file in $files; do
+        case $1 in
+            *:/*) [ "/${1##*:/}" != "$file" ] || places=$file ;;
+            *) [ "${1##*/}" != "${file##*/}" ] || places="${places:+$places }$file" ;;
+        esac
+    done
+    case $places in
+        '') fail "the settings name no file ${1##*:}, only: $files" ;;
+        *' '*) fail "several files have the name ${1##*/}: give $1:PATH, with one of $places" ;;
+    esac
+    echo "$places"
+}
 
 # Check everything before the machine changes.
 require_free "$here" "$host" "$data_dir"
+taken=
 for given in "$@"; do
-    [ -f "$given" ] || fail "$given is no file"
-    case " $files " in *"/${given##*/} "*) ;; *) fail "the settings name no file ${given##*/}, only: $files" ;; esac
+    [ -f "${given%:/*}" ] || fail "${given%:/*} is no file"
+    place=$(place_of "$given")
+    case "$taken " in *" $place "*) fail "two of your files are for $place: give only one" ;; esac
+    taken="$taken $place"
+    require_same "${given%:/*}" "$host" "$place"
 done
 for file in $files; do
-    case "$* " in "${file##*/} "* | *[/\ ]"${file##*/} "*) continue ;; esac
+    case "$taken " in *" $file "*) continue ;; esac
     case "${reshare:+ $shares }" in *" $file "*) continue ;; esac
     on "$host" "test -e $file" || fail "add your copy of ${file##*/} to this command; for a share, or add --new-shares"
 done
 
 install_files "$here" "$host" "$ca"
 for owner in $owners; do [ "$(listed "$owner")" = "$host" ] || printf '\n%s %s\n' "$owner" "$host" >>machines; done
-for file in $files; do
-    for given in "$@"; do [ "${given##*/}" != "${file##*/}" ] || put "$given" "$host" "$file"; done
-done
+for given in "$@"; do put "${given%:/*}" "$host" "$(place_of "$given")"; done
 
 if [ -n "$data_dir" ] && ! on "$host" "test -e $data_dir/identity"; then
     if [ -n "$backup" ]; then
