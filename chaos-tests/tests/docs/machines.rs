@@ -1,11 +1,14 @@
 //! The hosts of the page: the directories of their files, their processes, and the answers to the stand-ins.
+//!
+//! A loopback address is the name of a further host, in the network of the operator's machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
+use std::io::Write as _;
 use std::os::unix::net::UnixDatagram;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Output};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -59,6 +62,7 @@ struct Shared {
     scratch: tempfile::TempDir,
     /// The processes that `systemctl` started, by host and role.
     services: Mutex<BTreeMap<(String, String), Process>>,
+    enabled: Mutex<BTreeSet<(String, String)>>,
     /// What a reader types in place of a text of the pages.
     adaptations: Mutex<Vec<(String, String)>>,
 }
@@ -69,6 +73,7 @@ impl Machines {
             lab,
             scratch: tempfile::tempdir().unwrap(),
             services: Mutex::default(),
+            enabled: Mutex::default(),
             adaptations: Mutex::default(),
         });
         super::standins::write(&shared.path("bin"), &program);
@@ -76,9 +81,9 @@ impl Machines {
             fs::create_dir(shared.path(directory)).unwrap();
         }
         for (name, _) in super::HOSTS {
-            fs::create_dir_all(shared.root(shared.host(name))).unwrap();
+            fs::create_dir_all(shared.root(name)).unwrap();
         }
-        let home = shared.root(shared.host("you"));
+        let home = shared.root("you");
         fs::write(home.join("interlock.deb"), "a package").unwrap();
         let stop = Arc::new(AtomicBool::new(false));
         let answering = std::thread::spawn({
@@ -90,7 +95,7 @@ impl Machines {
 
     /// The directory with the files of a host.
     pub(crate) fn home(&self, host: &str) -> PathBuf {
-        self.shared.root(self.shared.host(host))
+        self.shared.root(host)
     }
 
     pub(crate) fn host(&self, name: &str) -> &Host {
@@ -105,12 +110,12 @@ impl Machines {
 
     /// Runs commands on a host, in its directory.
     pub(crate) fn run(&self, host: &str, commands: &str) -> Ended {
-        self.shared.run(self.shared.host(host), commands)
+        self.shared.run_in(host, &self.home(host), commands, &[])
     }
 
     /// Runs a block of a page in the host's configuration directory.
     pub(crate) fn run_block(&self, block: &Block) -> Ended {
-        let host = self.shared.host(&block.host);
+        let host = block.host.as_str();
         let directory = self.directory(&block.host);
         match block.end {
             End::File => {
@@ -125,6 +130,10 @@ impl Machines {
                 let ended = self.shared.run_in(host, &directory, &block.text, &[]);
                 let refused = matches!(ended.code, Some(1 | 2)) && ended.output.contains("error IL-");
                 Ended { success: refused, ..ended }
+            }
+            End::Confirmed if block.text.starts_with("sh ") => {
+                let answers = "printf 'y\\nswitched off, seen by Ann\\n'";
+                self.run(host, &format!("{answers} | script -qec '{}' /dev/null", block.text))
             }
             End::Confirmed => {
                 // Commands ask for a confirmation only at a terminal.
@@ -190,9 +199,15 @@ impl Machines {
 
     /// Kills the processes of a host that `systemctl` started, and empties its disk.
     pub(crate) fn lose(&self, host: &str) {
-        self.shared.kill(host);
-        fs::remove_dir_all(self.home(host)).unwrap();
+        self.destroy(host);
         fs::create_dir(self.home(host)).unwrap();
+    }
+
+    /// The host no longer answers.
+    pub(crate) fn destroy(&self, host: &str) {
+        self.shared.kill(host);
+        self.shared.enabled.lock().unwrap().retain(|(name, _)| name != host);
+        fs::remove_dir_all(self.home(host)).unwrap();
     }
 
     /// Every signature of the first key by these signers, oldest first.
@@ -240,18 +255,21 @@ impl Shared {
     }
 
     fn host(&self, name: &str) -> &Host {
-        self.lab.host(name).unwrap()
+        self.lab.host(if name.starts_with("127.") { "you" } else { name }).unwrap()
     }
 
-    fn root(&self, host: &Host) -> PathBuf {
-        self.path("roots").join(host.address().to_string())
+    fn root(&self, host: &str) -> PathBuf {
+        let address = self.lab.host(host).map_or_else(|_| host.to_owned(), |host| host.address().to_string());
+        self.path("roots").join(address)
     }
 
-    fn run(&self, host: &Host, commands: &str) -> Ended {
-        self.run_in(host, &self.root(host), commands, &[])
+    fn run_in(&self, host: &str, directory: &Path, commands: &str, before: &[&str]) -> Ended {
+        let ended = self.shell(host, directory, commands, before);
+        let output = String::from_utf8_lossy(&ended.stdout).into_owned();
+        Ended { success: ended.status.success(), code: ended.status.code(), output }
     }
 
-    fn run_in(&self, host: &Host, directory: &Path, commands: &str, before: &[&str]) -> Ended {
+    fn shell(&self, host: &str, directory: &Path, commands: &str, before: &[&str]) -> Output {
         let adapt = |text: String, (old, new): &(String, String)| text.replace(old, new);
         let commands = self.adaptations.lock().unwrap().iter().fold(commands.to_owned(), adapt);
         let commands = format!("exec 2>&1; {}", self.here(host, &commands));
@@ -261,14 +279,12 @@ impl Shared {
         for (name, value) in self.environment(host) {
             shell.env(name, value);
         }
-        let ended = host.within(|| shell.output()).unwrap().unwrap();
-        let output = String::from_utf8_lossy(&ended.stdout).into_owned();
-        Ended { success: ended.status.success(), code: ended.status.code(), output }
+        self.host(host).within(|| shell.output()).unwrap().unwrap()
     }
 
     /// Replaces the paths of a host in a text with their paths in this test.
-    fn here(&self, host: &Host, text: &str) -> String {
-        if host.name() == "you" {
+    fn here(&self, host: &str, text: &str) -> String {
+        if host == "you" {
             return text.to_owned();
         }
         let root = self.root(host).display().to_string();
@@ -277,12 +293,12 @@ impl Shared {
             .fold(text.to_owned(), |text, path| text.replace(path, &format!("{root}{path}")))
     }
 
-    fn environment(&self, host: &Host) -> Vec<(&'static str, String)> {
+    fn environment(&self, host: &str) -> Vec<(&'static str, String)> {
         let path = |path: &Path| path.display().to_string();
         let search = std::env::var("PATH").unwrap_or_default();
         vec![
             ("PATH", format!("{}:{search}", path(&self.path("bin")))),
-            ("HOST", host.name().to_owned()),
+            ("HOST", host.to_owned()),
             ("ROOT", path(&self.root(host))),
             ("ROOTS", path(&self.path("roots"))),
             ("QUESTIONS", path(&self.path("questions"))),
@@ -290,15 +306,23 @@ impl Shared {
     }
 
     /// `ssh root@ADDRESS COMMAND...`: runs the command on that host, like its shell.
-    fn ssh(&self, words: &[String]) -> Ended {
+    fn ssh(&self, words: &[String]) -> (bool, Vec<u8>) {
         let (address, command) = words.split_first().expect("ssh says where to");
         let address = address.strip_prefix("root@").expect("the page is root there");
-        let name = super::HOSTS.iter().map(|(name, _)| *name);
-        let host = name.map(|name| self.host(name)).find(|host| host.address().to_string() == address);
-        let host = host.expect("a host of the page");
-        let ended = self.run(host, &command.join(" "));
-        // On a separate machine, there would be no directory above its paths.
-        Ended { output: ended.output.replace(&self.root(host).display().to_string(), ""), ..ended }
+        let mut names = super::HOSTS.iter().map(|(name, _)| *name);
+        let host = names.find(|name| self.host(name).address().to_string() == address).unwrap_or(address);
+        let root = self.root(host);
+        if !root.exists() {
+            return (false, b"No route to host\n".to_vec());
+        }
+
+        let ended = self.shell(host, &root, &format!("set +e; {}", command.join(" ")), &[]);
+        let output = match String::from_utf8(ended.stdout) {
+            // On a separate machine, there would be no directory above its paths.
+            Ok(text) => text.replace(&root.display().to_string(), "").into_bytes(),
+            Err(archive) => archive.into_bytes(),
+        };
+        (ended.status.success(), output)
     }
 
     /// `systemctl enable --now interlock-node`, or `interlock-signer`: starts the program of the unit. Other commands
@@ -316,16 +340,24 @@ impl Shared {
                 running.expect("something runs there").hang_up().unwrap();
                 return ended(true);
             }
-            ["is-active" | "is-enabled", "--quiet", unit] => return ended(runs(unit)),
+            ["is-active", "--quiet", unit] => return ended(runs(unit)),
+            ["is-enabled", "--quiet", unit] => {
+                return ended(
+                    self.enabled.lock().unwrap().contains(&(host.to_owned(), unit.replace("interlock-", ""))),
+                );
+            }
             ["enable", "--now", unit] | ["start", unit] => (!runs(unit), false, unit),
-            ["stop", unit] => (false, runs(unit), unit),
+            ["stop", unit] | ["disable", "--now", unit] => (false, runs(unit), unit),
             ["restart", unit] => (true, true, unit),
-            ["disable", "--now", unit] => (false, true, unit),
             other => panic!("{other:?}"),
         };
         let role = unit.strip_prefix("interlock-").expect("one of our units");
-        let host = self.host(host);
-        let service = (host.name().to_owned(), role.to_owned());
+        let service = (host.to_owned(), role.to_owned());
+        if words[0] == "enable" {
+            self.enabled.lock().unwrap().insert(service.clone());
+        } else if words[0] == "disable" {
+            self.enabled.lock().unwrap().remove(&service);
+        }
         if stops {
             let running = self.services.lock().unwrap().remove(&service);
             running.expect("something runs there").terminate(STOP).unwrap();
@@ -334,9 +366,9 @@ impl Shared {
             return ended(true);
         }
         let mut spec = ProcessSpec::new(
-            host.name(),
+            host,
             self.path("bin").join("interlock"),
-            self.path("logs").join(format!("{}-{role}", host.name())),
+            self.path("logs").join(format!("{host}-{role}")),
         )
         .argument(role)
         .argument("start")
@@ -349,9 +381,11 @@ impl Shared {
         let socket = directory.path().join("notify");
         let notify = UnixDatagram::bind(&socket).unwrap();
         let spec = spec.environment("NOTIFY_SOCKET", socket.to_str().unwrap());
-        let process = host.start(&spec).unwrap().unwrap();
+        let process = self.host(host).start(&spec).unwrap().unwrap();
         self.services.lock().unwrap().insert(service, process);
-        wait_until_ready(&notify);
+        if role != "agent" {
+            wait_until_ready(&notify);
+        }
         ended(true)
     }
 }
@@ -387,17 +421,15 @@ fn answer(shared: &Shared, question: &Path) {
     let [host, program, arguments @ ..] = words.as_slice() else { panic!("{words:?}") };
     let deed = || match program.as_str() {
         "ssh" => shared.ssh(arguments),
-        "systemctl" => shared.systemctl(host, arguments),
+        "systemctl" => (shared.systemctl(host, arguments).success, Vec::new()),
         other => panic!("{other} does not ask"),
     };
     // Answer even if this code panics, because the caller is waiting. The output then has the reason.
-    let ended = catch_unwind(AssertUnwindSafe(deed)).unwrap_or_else(|_| Ended {
-        success: false,
-        code: None,
-        output: format!("{program} {} failed", arguments.join(" ")),
-    });
-    fs::write(question.with_extension("output"), ended.output).unwrap();
-    let draft = question.with_extension("draft");
-    fs::write(&draft, if ended.success { "0" } else { "1" }).unwrap();
-    fs::rename(draft, question.with_extension("status")).unwrap();
+    let (success, output) = catch_unwind(AssertUnwindSafe(deed))
+        .unwrap_or_else(|_| (false, format!("{program} {} failed", arguments.join(" ")).into_bytes()));
+    fs::write(question.with_extension("output"), output).unwrap();
+    // A pipe that is also opened for reading does not wait for a caller that has ended.
+    let mut status =
+        fs::File::options().read(true).write(true).open(question.with_extension("status")).unwrap();
+    writeln!(status, "{}", u8::from(!success)).unwrap();
 }

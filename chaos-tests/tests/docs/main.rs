@@ -7,6 +7,8 @@
 #![allow(clippy::unwrap_used, clippy::print_stderr, reason = "a test")]
 
 mod coverage;
+mod fleet;
+mod fleet_keys;
 mod machines;
 mod many_chains;
 mod own_signer;
@@ -31,7 +33,7 @@ use machines::Machines;
 const DOCS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs");
 const FIRST: &str = "operating/install.md";
 /// The pages that are tested afterwards on the same cluster, in this order. The last ones end the cluster.
-const PAGES: [&str; 13] = [
+const PAGES: [&str; 12] = [
     "operating/keys.md",
     "operating/audit.md",
     "operating/certificates.md",
@@ -44,13 +46,13 @@ const PAGES: [&str; 13] = [
     replace::MEMBERS,
     replace::GUARD_NODE,
     SURVIVOR,
-    OTHER_GUARDS,
 ];
 /// Sections of the page about restores.
 const SAVE: &str = "operating/backup-and-restore.md#Save";
 const RESTORE: &str = "operating/backup-and-restore.md#Restore";
 const SURVIVOR: &str = "operating/backup-and-restore.md#Losing a majority";
-const OTHER_GUARDS: &str = "operating/backup-and-restore.md#Add the other guard nodes";
+const REHEARSE: &str = "operating/backup-and-restore.md#Rehearse";
+const BY_HAND: &str = "operating/backup-and-restore.md#Without the script";
 /// The hosts with their names in the page and their regions. Their order determines the addresses in the page.
 const HOSTS: [(&str, &str); 8] = [
     ("guard-1", "fra"),
@@ -84,7 +86,7 @@ fn a_validator_signs_again_after_a_restore_by_the_page() {
 }
 
 fn in_lab(work: fn(Lab)) {
-    if !interlock_testkit::software::has_or_skip(&["curl"]) {
+    if !interlock_testkit::software::has_or_skip(&["curl", "script"]) {
         return;
     }
     let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
@@ -140,17 +142,7 @@ fn restore(lab: Lab) {
     let signed = chain.wait_for_our_vote_above(&machines, signed + HEIGHTS_SINCE, DEADLINE);
     eprintln!("{:.1} s: all guard nodes are lost after height {signed}", started.elapsed().as_secs_f64());
     ["guard-1", "guard-2", "guard-3"].into_iter().for_each(|guard| machines.lose(guard));
-    let mut steps = 0;
-    for block in page::blocks(&read(RESTORE)) {
-        let ended = machines.run_block(&block);
-        eprintln!("{:.1} s: {}{}", started.elapsed().as_secs_f64(), block.text, ended.output);
-        judge(&machines, RESTORE, &block, &ended);
-        let (done, wrong) = follow_steps(&machines, &block, &ended);
-        assert!(wrong.is_empty(), "{}\n{}\n{}", wrong.join("\n"), status(&machines), machines.logs());
-        steps += done;
-    }
-    assert!(steps > 0, "the page ends without the steps of a restore");
-    follow(&machines, OTHER_GUARDS);
+    follow(&machines, RESTORE);
     let again = chain.wait_for_our_vote_above(&machines, signed + 2, REPEATS);
     let elapsed = started.elapsed().as_secs_f64();
     eprintln!("{elapsed:.1} s: the key signs again at height {again}; the chain is at {}", chain.height());
@@ -161,23 +153,6 @@ fn restore(lab: Lab) {
     let members =
         machines.run("you", "interlock cluster members --output json --config operator.toml").output;
     assert_eq!(members.matches("\"role\":\"voter\"").count(), 3, "{members}");
-}
-
-/// Does the printed steps of a command. Returns their number, and what was wrong.
-fn follow_steps(machines: &Machines, block: &page::Block, ended: &machines::Ended) -> (usize, Vec<String>) {
-    let steps = steps::printed(&ended.output);
-    let mut wrong = Vec::new();
-    for step in &steps {
-        // An operator would stop after an error.
-        if !wrong.is_empty() {
-            break;
-        }
-        for (ran, ended) in steps::follow(machines, &block.host, step) {
-            eprintln!("{}\n{} on {}:\n{}", step.text, ran.text, ran.host, ended.output);
-            wrong.extend(fault(&step.text, &ran, &ended));
-        }
-    }
-    (steps.len(), wrong)
 }
 
 /// Runs the first page until the validator nodes start, with additional options for `interlock setup`. Returns the rest
@@ -258,7 +233,6 @@ fn read_on(machines: &Machines) {
             }
             let ended = machines.run_block(&block);
             wrong.extend(fault(page, &block, &ended));
-            wrong.extend(follow_steps(machines, &block, &ended).1);
         }
         if page == replace::GUARD_NODE {
             prometheus_reads(machines, "guard-4", 4);

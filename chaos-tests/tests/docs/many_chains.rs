@@ -1,4 +1,5 @@
-//! Follows the page about many chains, on the machines of the first page. Then it replaces a signer.
+//! Follows the page about many chains, on the machines of the first page. Then it replaces a signer, and
+//! restores a backup that lacks the second chain.
 
 use interlock_testkit::files::validator_key_file;
 use interlock_testkit::lab::Lab;
@@ -7,7 +8,7 @@ use interlock_testkit::wait::{Seen, wait_until};
 use interlock_toychain::SigningKey;
 
 use super::machines::Machines;
-use super::{page, replace, validators};
+use super::{page, replace, steps, validators};
 
 pub(crate) const PAGE: &str = "operating/many-chains.md";
 
@@ -20,6 +21,7 @@ fn walk(lab: Lab) {
     let machines = Machines::new(lab, interlock().to_owned());
     let _first = validators::start(&machines, &validators::Key::write(&machines, "alpha"));
     super::install(&machines, super::FAR_APART);
+    super::follow(&machines, super::SAVE);
     let _second = start_chain(&machines, ("osmosis", 8), &["alpha", "beta", "delta"], "127.0.0.1:26759");
     for block in page::blocks(&super::read(PAGE)) {
         if block.text.contains("--validator") {
@@ -45,6 +47,42 @@ fn walk(lab: Lab) {
     let check =
         "interlock apply keys.toml --signer beta --chain-dir ../10.2.8.1/etc/interlock/chains --check";
     assert!(machines.run("you", check).success, "the chain files are those of `apply`");
+    add_again_after_a_restore(&machines);
+}
+
+/// The script of a key takes no position from its first run, and starts no signer that a restore has stopped.
+fn add_again_after_a_restore(machines: &Machines) {
+    run(
+        machines,
+        "you",
+        "for host in 10.1.4.1 10.2.8.1; do ssh root@$host systemctl disable --now interlock-signer; done",
+    );
+    refuses(
+        machines,
+        "sh add-osmosis --validator 10.1.4.1:/var/lib/osmosis --fenced",
+        "enrolled and disabled",
+    );
+
+    ["guard-1", "guard-2", "guard-3"].into_iter().for_each(|guard| machines.lose(guard));
+    let mut printed = String::new();
+    for block in page::blocks(&super::read(super::BY_HAND)) {
+        let ended = machines.run_block(&block);
+        super::judge(machines, super::BY_HAND, &block, &ended);
+        printed = ended.output;
+    }
+    let steps = steps::printed(&printed.replace("beta", "delta"));
+    let follow = |steps: &[steps::Step]| {
+        for (block, ended) in steps.iter().flat_map(|step| steps::follow(machines, "guard-1", step)) {
+            super::judge(machines, super::BY_HAND, &block, &ended);
+        }
+    };
+    follow(&steps[..1]);
+
+    let add = "sh add-osmosis --fenced --covers-old-cluster";
+    refuses(machines, &format!("{add} --validator 10.1.4.1:/var/lib/osmosis"), "no longer has the key");
+    run(machines, "you", &format!("{add} --key-file osmosis.secrets/osmosis.key.json --at-height 1209000"));
+    assert_eq!(machines.signers(), 0);
+    follow(&steps[1..]);
 }
 
 /// Starts the chain `NAME-1`, whose stopped validator is on the first host.

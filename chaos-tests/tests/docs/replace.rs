@@ -16,7 +16,9 @@ pub(crate) const RESTORE: &str = "operating/backup-and-restore.md#Restore three 
 
 #[test]
 fn the_pages_for_repairs_stay_short() {
-    for (section, count) in [(MACHINE, 5), (GUARD_NODE, 5), (SIGNER, 5), (RESTORE, 11)] {
+    for (section, count) in
+        [(MACHINE, 5), (GUARD_NODE, 5), (SIGNER, 5), (RESTORE, 3), (super::RESTORE, 3), (super::SURVIVOR, 3)]
+    {
         let text = super::read(section);
         assert_eq!(page::commands(&page::blocks(&text)), count, "{section}");
         for word in [" sed ", "chown", "runuser", "[[guard]]", "cluster/machine-"] {
@@ -52,6 +54,7 @@ pub(crate) fn by_the_page(machines: &Machines, section: &str, lost: &str, certif
         let refused = run(&format!("sh new/install {arguments}"));
         assert!(!refused.success && refused.output.contains(part), "{}", refused.output);
     }
+    secrets_keep_their_places(machines, lines[0].rsplit_once(',').unwrap().0.rsplit('=').next().unwrap());
     // Now it is as if the first run had been interrupted after its revocations.
     assert!(run("rm -r new").success);
     for mut block in blocks {
@@ -59,6 +62,23 @@ pub(crate) fn by_the_page(machines: &Machines, section: &str, lost: &str, certif
         super::judge(machines, section, &block, &machines.run_block(&block));
     }
     wait_until_accepted(machines, lost, certificates, false);
+}
+
+/// The settings of the new machine name two secrets with one file name.
+fn secrets_keep_their_places(machines: &Machines, address: &str) {
+    let prepare = format!(
+        "sed -i \"s|^files=.*|files='/etc/interlock/a/key /etc/interlock/b/key'|\" new/install; echo mine > key
+        ssh root@{address} 'mkdir -p /etc/interlock/a; echo other > /etc/interlock/a/key'"
+    );
+    assert!(machines.run("you", &prepare).success);
+    for (arguments, part) in [
+        ("key", "several files have the name key"),
+        ("key:/etc/interlock/a/key", "no secret is overwritten"),
+        ("key:/etc/interlock/b/key ca.pem:/etc/interlock/b/key", "two of your files"),
+    ] {
+        let refused = machines.run("you", &format!("sh new/install {arguments}"));
+        assert!(!refused.success && refused.output.contains(part), "{}", refused.output);
+    }
 }
 
 /// Waits until both surviving guard nodes accept, or refuse, each certificate on the disk of a lost host.

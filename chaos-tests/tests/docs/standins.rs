@@ -11,17 +11,21 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 /// Writes a request for the test, and waits for its answer. The names of hosts and the paths come from the environment.
-/// With `FAIL_AT`, the call of that number fails.
+/// With `FAIL_AT`, the call of that number fails. With `FAIL_ON`, each call with that text fails.
 const ASK: &str = r#"#!/bin/sh
 if [ -n "${FAIL_AT-}" ] && echo >> "$ROOT/calls" && [ "$(wc -l < "$ROOT/calls")" = "$FAIL_AT" ]; then
     echo "Connection closed" >&2; exit 255
 fi
+case "$*" in *"${FAIL_ON-no failure}"*) echo "Connection closed" >&2; exit 255;; esac
 question="$QUESTIONS/$$"
+mkfifo "$question.status"
+exec 3<> "$question.status"
 { printf '%s\0' "$HOST" "${0##*/}" "$@"; } > "$question.new"
 mv "$question.new" "$question.asked"
-while [ ! -e "$question.status" ]; do sleep 0.02; done
+read -r status <&3
 cat "$question.output"
-exit "$(cat "$question.status")"
+rm "$question".*
+exit "$status"
 "#;
 
 /// `scp [-r] FILE... root@ADDRESS:PATH`, or one file in the other direction. Configurations in a host's directory
@@ -35,7 +39,7 @@ address=${1#root@}; path=${address#*:}; address=${address%%:*}
 case "$path" in /*) to="$ROOTS/$address$path";; *) to="$ROOTS/$address/$path";; esac
 case "$path" in */interlock) mkdir -p "$to";; *) mkdir -p "${to%/*}";; esac
 cp -r $sources "$to"
-find "$ROOTS/$address/etc" -name '*.toml' -exec sed -i -e "s|\"/var/lib|\"$ROOTS/$address/var/lib|" \
+find "$ROOTS/$address/etc" -name '*.toml*' -exec sed -i -e "s|\"/var/lib|\"$ROOTS/$address/var/lib|" \
     -e "s|\"$ROOTS/[0-9.]*/|\"$ROOTS/$address/|" {} + 2>/dev/null || true
 "#;
 

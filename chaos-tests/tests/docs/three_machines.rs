@@ -150,9 +150,14 @@ fn renew(machines: &Machines) {
         files.map(|(host, owner)| fs::read(machines.directory(host).join(format!("{owner}.pem"))).unwrap())
     };
     let before = read();
+    let key = || fs::read(machines.directory("guard-1").join("node-1.key")).unwrap();
+    let old_key = key();
+    let mut renewal = page::blocks(&super::read(replace::RENEW)).remove(0);
+    renewal.text.insert_str(0, "export FAIL_ON=node-1.pem.part\n");
     // The first attempt of the replacement has left a certificate that no machine has.
-    let first = machines.run_block(&page::blocks(&super::read(replace::RENEW))[0]);
-    assert!(!first.success && first.output.contains("certificate: node-4."), "{}", first.output);
+    let first = machines.run_block(&renewal);
+    assert!(key() == old_key, "a lost connection has left a key without its certificate");
+    assert!(!first.success && first.output.contains("certificate: node-1 node-4."), "{}", first.output);
     assert!(machines.run("you", "interlock pki revoke --dir cluster/authority --role node --name 4").success);
     super::follow(machines, replace::RENEW);
     assert!(before.iter().zip(read()).all(|(old, new)| *old != new));
@@ -179,11 +184,9 @@ fn save(machines: &Machines) {
 fn restore(machines: &Machines) {
     machines.adapt(&[
         WITH_KEYS_FILE,
-        ("a/share.json", "a/*"),
-        (":26657 --", ":26657 --comet-rpc http://10.2.8.1:26757 --comet-rpc http://10.2.8.1:26857 --"),
         (
-            "interlock key lift-quarantine val",
-            "echo val osmosis juno | xargs -n 1 interlock key lift-quarantine",
+            "10.2.8.1:26657",
+            "10.2.8.1:26657 --comet-rpc http://10.2.8.1:26757 --comet-rpc http://10.2.8.1:26857",
         ),
     ]);
     super::follow(machines, replace::RESTORE);

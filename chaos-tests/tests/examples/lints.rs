@@ -44,7 +44,7 @@ fn go_is_formatted_linted_and_typed() {
 fn scripts_are_linted() {
     if has_or_skip(&["shellcheck"]) {
         output_in("", Command::new("shellcheck").args(["curl/sign", "local-cluster"]));
-        let scripts = ["common.sh", "cluster.sh", "machine.sh", "key.sh", "certificates.sh"];
+        let scripts = ["common.sh", "cluster.sh", "machine.sh", "key.sh", "certificates.sh", "restore.sh"];
         output_in("../crates/cli/src/script", Command::new("shellcheck").args(scripts));
     }
 }

@@ -22,6 +22,7 @@ use crate::pki::args::PkiCommand;
 use crate::plan::PlanArgs;
 use crate::restore::RestoreArgs;
 use crate::setup::args::SetupArgs;
+use crate::setup::restore::StepArgs;
 use crate::status::StatusArgs;
 use crate::tools::bench_args::BenchCommand;
 use crate::tools::chaos_args::ChaosCommand;
@@ -94,8 +95,11 @@ pub(crate) enum Command {
     /// Save, check and restore the state of a guard cluster
     #[command(subcommand)]
     Backup(BackupCommand),
-    /// After the loss of a majority: show what is known of each key, then create a new cluster
+    /// After the loss of a majority: create a new cluster on this machine; `setup --restore` does all machines
     Restore(RestoreArgs),
+    /// The script of `interlock setup --restore`: stop and read all machines, show a plan, and restore the cluster
+    #[command(hide = true)]
+    RestoreStep(StepArgs),
     /// Find what runs or is configured on this machine, and check all of it; changes nothing
     Doctor(DoctorArgs),
     /// Check configuration files

@@ -57,7 +57,9 @@ mod tests {
 
     #[test]
     fn each_command_has_one_group_and_each_task_a_valid_command() {
-        for command in Cli::command().get_subcommands().map(clap::Command::get_name) {
+        for command in
+            Cli::command().get_subcommands().filter(|it| !it.is_hide_set()).map(clap::Command::get_name)
+        {
             assert_eq!(GROUPS.iter().filter(|(_, names)| names.contains(&command)).count(), 1, "{command}");
             assert!(for_task(command).is_none(), "{command}");
         }

@@ -81,6 +81,7 @@ fn runtime(command: &Command) -> std::io::Result<Runtime> {
 
 async fn run(command: Command) -> Result<(), CliError> {
     match command {
+        Command::Setup(args) if args.one.restore => setup::restore::write_script(&args),
         Command::Setup(args) => match &args.one.like {
             Some(like) => setup::replace::run(&args, like).await,
             None => setup::run(&args),
@@ -102,6 +103,7 @@ async fn run(command: Command) -> Result<(), CliError> {
         Command::Audit(command) => audit::run(&command).await,
         Command::Backup(command) => backup::run(&command).await,
         Command::Restore(args) => restore::run(&args).await,
+        Command::RestoreStep(args) => Box::pin(setup::restore::step(args)).await,
         Command::Doctor(args) => doctor::run(&args).await,
         Command::Config(ConfigCommand::Check(args)) => config_check::run(&args),
         Command::Plan(args) => plan::run(&args),

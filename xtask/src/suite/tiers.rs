@@ -27,6 +27,7 @@ const MACHINE: usize = 6;
 /// this order, so that no long one runs alone at the end.
 const RULES: &[(&str, Tier, usize)] = &[
     ("chaos-tests/docs a_validator_signs_again", Tier::Full, MACHINE),
+    ("chaos-tests/docs fleet::eighty_keys", Tier::Full, MACHINE),
     ("chaos-tests/docs many_chains::", Tier::Full, CLUSTER),
     ("chaos/run each_", Tier::Full, MACHINE),
     ("chaos-tests/processes slow::long::", Tier::Full, CLUSTER),
@@ -38,6 +39,7 @@ const RULES: &[(&str, Tier, usize)] = &[
     ("cli/agent systemd::", Tier::Full, CLUSTER),
     ("chaos-tests/docs the_installation", Tier::Ci, MACHINE),
     ("chaos-tests/docs three_machines::", Tier::Ci, MACHINE),
+    ("chaos-tests/docs fleet::", Tier::Ci, CLUSTER),
     ("turmoil/seeds seeds_are_safe_and_live", Tier::Quick, BUSY),
     ("chaos/run no_promise_breaks_under_the_faults_of_smoke", Tier::Quick, CLUSTER),
     ("chaos/run ", Tier::Ci, MACHINE),

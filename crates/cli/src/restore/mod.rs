@@ -6,10 +6,12 @@
 mod next_steps;
 pub(crate) mod old_cluster;
 mod origin;
+mod scripted;
 mod sources;
 pub(crate) mod survey;
 
 pub(crate) use origin::Origin;
+pub(crate) use scripted::SavedState;
 pub(crate) use sources::FloorFlags;
 
 use crate::confirm::ConfirmArgs;

@@ -53,6 +53,10 @@ pub(crate) fn next_steps(
     steps.extend(name_first_node(config, old));
     steps.extend(sign_again(cluster, survey, packaged.is_some()));
     steps.push(step(
+        "On your own machine, save a backup of the new cluster. Older backups do not know it.",
+        vec![format!("interlock backup save --out restored-{cluster}.backup")],
+    ));
+    steps.push(step(
         "On your own machine, add the other guard nodes with `interlock setup --like`: see docs/operating/backup-and-restore.md. Until \
          then, one failure stops all keys.",
         Vec::new(),
@@ -82,12 +86,14 @@ fn sign_again(cluster: ClusterId, survey: &Survey, is_packaged: bool) -> Vec<Ste
     } else {
         ("interlock signer enroll --repin", "interlock signer start")
     };
-    let unknown =
-        survey.unknown.iter().map(|key| format!("# key {} signed up to {}", key.key_id, key.signed_position));
+    let unknown = survey
+        .unknown
+        .iter()
+        .map(|key| format!("# key {} signed at least up to {}", key.key_id, key.signed_position));
     let more = survey.unknown.len().checked_sub(KEYS_SHOWN).filter(|more| *more > 0);
     let mut steps = vec![step(
-        "On your own machine, add each key that was added after this state was saved, with `interlock key add \
-         --covers-old-cluster`. State how far it signed until the loss, not the height at which it was added. It \
+        "On your own machine, add each key that was added after this state was saved, with all signers that it had. If one of \
+         them is lost, give `interlock key add --covers-old-cluster` the present position of the chain. The key \
          begins quarantined, like the others.",
         unknown.take(KEYS_SHOWN).chain(more.map(|more| format!("# and {more} more"))).collect(),
     )];

@@ -45,10 +45,11 @@ fn the_steps_come_in_the_order_of_work_with_the_values_of_the_new_cluster() {
 [[guard]]
 id = 3
 address = "node-3:7401"
-# key {unknown} signed up to height 77
+# key {unknown} signed at least up to height 77
 interlock signer enroll --repin
 interlock key lift-quarantine --all --cluster-id {NEW} --attestation "HOW YOU KNOW THAT NOTHING ELSE SIGNS"
-interlock signer start"#,
+interlock signer start
+interlock backup save --out restored-{NEW}.backup"#,
         unknown = KeyId([9; 32])
     );
     assert_eq!(lines(Path::new("new.toml"), &[1, 3, 5], &survey).join("\n"), expected);

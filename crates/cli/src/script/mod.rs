@@ -20,6 +20,7 @@ pub(crate) enum Task {
     Machine,
     Key,
     Certificates,
+    Restore,
 }
 
 /// A value that would be more than text for the shell of another machine.
@@ -57,12 +58,8 @@ impl Script {
 
     pub(crate) fn render(&self, task: Task) -> Result<String, NotPlain> {
         let mut script = "#!/bin/sh\n".to_owned();
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:[]".contains(&byte);
         for (name, words) in &self.lists {
-            if let Some(wrong) = words.iter().find(|word| !word.bytes().all(is_plain)) {
-                return Err(NotPlain(wrong.clone()));
-            }
-            script += &format!("{name}='{}'\n", words.join(" "));
+            script += &format!("{name}='{}'\n", plain_line(words)?);
         }
         for (name, text) in &self.texts {
             script += &format!("{name}={}\n", posix_word(text));
@@ -73,8 +70,18 @@ impl Script {
             Task::Machine => include_str!("machine.sh"),
             Task::Key => include_str!("key.sh"),
             Task::Certificates => include_str!("certificates.sh"),
+            Task::Restore => include_str!("restore.sh"),
         };
         Ok(script + include_str!("common.sh") + steps)
+    }
+}
+
+/// Joins words that other shells read.
+pub(crate) fn plain_line(words: &[String]) -> Result<String, NotPlain> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:[]".contains(&byte);
+    match words.iter().find(|word| !word.bytes().all(is_plain)) {
+        Some(wrong) => Err(NotPlain(wrong.clone())),
+        None => Ok(words.join(" ")),
     }
 }
 

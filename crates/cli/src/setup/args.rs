@@ -1,7 +1,7 @@
 //! Parses the arguments of `interlock setup`.
 
 use crate::output::OutputFormat;
-use clap::Args;
+use clap::{ArgGroup, Args};
 use interlock_proto::{Identity, Role};
 use interlock_signer::Address;
 use interlock_tls::host_and_port;
@@ -22,10 +22,10 @@ pub(crate) struct SetupArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) dir: PathBuf,
     /// A guard node: its id, the host where all others reach it, and where it stands; three or five times
-    #[arg(long = "guard", value_name = "ID=HOST[,REGION]", required_unless_present_any = ["machines", "like"])]
+    #[arg(long = "guard", value_name = "ID=HOST[,REGION]", required_unless_present_any = ["machines", "like", "restore"])]
     pub(crate) guards: Vec<GuardArg>,
     /// A signer, the host where the other signers of a split key reach it, and where it stands; in order of priority
-    #[arg(long = "signer", value_name = "NAME[=HOST][,REGION]", required_unless_present_any = ["machines", "like"])]
+    #[arg(long = "signer", value_name = "NAME[=HOST][,REGION]", required_unless_present_any = ["machines", "like", "restore"])]
     pub(crate) signers: Vec<SignerArg>,
     /// A machine with a guard node and a signer: the name of its signer, its host, and where it stands; three or five
     /// times, in order of priority. It replaces --guard
@@ -69,13 +69,18 @@ pub(crate) struct SetupArgs {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "One machine for an existing cluster")]
-#[group(requires = "like", conflicts_with_all = ["operators", "viewers", "keys", "split", "from", "longest_rtt_ms", "data_dir"])]
+#[command(next_help_heading = "For an existing cluster", group = ArgGroup::new("existing").multiple(true))]
+#[group(requires = "existing", conflicts_with_all = ["operators", "viewers", "keys", "split", "from", "longest_rtt_ms", "data_dir"])]
 pub(crate) struct OneMachineArgs {
     /// Write only the directory of one --machine, --guard or --signer, from the cluster and from the settings of
     /// this machine or directory
-    #[arg(long, value_name = "root@HOST|DIR")]
+    #[arg(long, value_name = "root@HOST|DIR", group = "existing")]
     pub(crate) like: Option<String>,
+    /// After the loss of a majority: write a script that restores the cluster on all machines, from a surviving guard
+    /// node or from --backup. Give --guard, --machine and --signer only if machines are replaced, and --like for
+    /// lost settings
+    #[arg(long, group = "existing", conflicts_with = "rehearse")]
+    pub(crate) restore: bool,
     /// Revoke all certificates of these guard nodes and signers
     #[arg(long, value_name = "ID|NAME,...", value_delimiter = ',')]
     pub(crate) lost: Vec<String>,
@@ -85,7 +90,7 @@ pub(crate) struct OneMachineArgs {
     /// The keys file of `interlock apply`, for the keys that have [key.on] sections
     #[arg(long, value_name = "FILE")]
     pub(crate) keys_file: Option<PathBuf>,
-    /// For the first guard node of a restore: read the state from this backup
+    /// For a restore: read the state from this backup
     #[arg(long, value_name = "FILE")]
     pub(crate) backup: Option<PathBuf>,
     /// Practice with --backup: make all checks, but revoke and write nothing. The old cluster can run

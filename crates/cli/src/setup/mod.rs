@@ -13,6 +13,7 @@ mod nodes;
 mod one_machine;
 mod other_signer;
 pub(crate) mod replace;
+pub(crate) mod restore;
 mod scripts;
 
 pub(crate) use config_files::node_name;

@@ -52,13 +52,18 @@ impl Present<'_> {
 }
 
 impl Plan {
-    pub(super) fn new(now: &Present<'_>) -> Result<Self, String> {
+    fn empty() -> Self {
         let mut plan = Self::default();
         for optional in
-            ["data_dir", "join", "shares", "split_keys", "cosigners", "old_address", "new_address"]
+            ["guards", "data_dir", "join", "shares", "split_keys", "cosigners", "old_address", "new_address"]
         {
             plan.set(optional, [""]);
         }
+        plan
+    }
+
+    pub(super) fn new(now: &Present<'_>) -> Result<Self, String> {
+        let mut plan = Self::empty();
         let (args, runs) = (now.args, now.cluster.is_some());
         if runs && now.members.is_empty() {
             return Err("the leader runs an older release, which names no members: upgrade it".into());
@@ -84,12 +89,44 @@ impl Plan {
             _ => return Err("add one --machine, --guard or, without --backup, --signer NAME=HOST".into()),
         }
         plan.revoke(now)?;
-        plan.set("files", plan.needs.clone());
-        plan.script.set_words("owners", plan.owners.iter().map(file_stem));
-        now.local.iter().for_each(|(name, path)| plan.script.set_path(name, *path));
-        let script = plan.script.render(Task::Machine).map_err(|error| error.to_string())?;
-        plan.files.insert("install".to_owned(), script);
-        Ok(plan)
+        plan.with_script(now)
+    }
+
+    /// A guard node of a restored cluster. The first one gets its data from the restore, and the others join it.
+    pub(super) fn restored_guard(
+        now: &Present<'_>,
+        host: &str,
+        config: Table,
+        member: &RosterMember,
+        is_first: bool,
+    ) -> Result<Self, String> {
+        let mut plan = Self::empty();
+        plan.owners
+            .push(Identity::new(&member.id.to_string(), Role::Node).map_err(|error| error.to_string())?);
+        plan.set("host", [host]);
+        plan.add_node_file(config, member, now.cluster, (!is_first).then_some("add"));
+        plan.with_script(now)
+    }
+
+    /// A signer of a restored cluster. The restore itself gives its address to the other signers.
+    pub(super) fn restored_signer(
+        now: &Present<'_>,
+        own: &SignerArg,
+        guards: Vec<Table>,
+    ) -> Result<Self, String> {
+        let mut plan = Self::empty();
+        plan.add_signer(own, now, guards)?;
+        plan.set("old_address", [""]);
+        plan.with_script(now)
+    }
+
+    fn with_script(mut self, now: &Present<'_>) -> Result<Self, String> {
+        self.set("files", self.needs.clone());
+        self.script.set_words("owners", self.owners.iter().map(file_stem));
+        now.local.iter().for_each(|(name, path)| self.script.set_path(name, *path));
+        let script = self.script.render(Task::Machine).map_err(|error| error.to_string())?;
+        self.files.insert("install".to_owned(), script);
+        Ok(self)
     }
 
     /// One name never belongs to two machines, and no machine that works is revoked.
@@ -118,23 +155,39 @@ impl Plan {
         let mut config = now.like.get("node.toml").ok_or("it has no node.toml")?.clone();
         let machine = SignerArg { name: id.to_string(), host: Some(host.clone()), region: region.clone() };
         self.adopt(&mut config, Role::Node, &machine)?;
+        let member = RosterMember {
+            id: *id,
+            peer_address: like::address(&config, "listen.peers", host),
+            client_address: like::address(&config, "listen.clients", host),
+            is_voter: true,
+        };
+        let old = now.members.iter().find(|old| now.is_lost(&old.id));
+        let change = old.map_or_else(|| "add".to_owned(), |old| format!("replace {}", old.id));
+        self.add_node_file(config, &member, now.cluster, now.cluster.and(Some(change.as_str())));
+        Ok(guard_section(*id, &member.client_address))
+    }
+
+    /// `change` begins the `cluster` command with which the node joins. `None`: it is the first node of a restore.
+    fn add_node_file(
+        &mut self,
+        mut config: Table,
+        own: &RosterMember,
+        cluster: Option<ClusterId>,
+        change: Option<&str>,
+    ) {
+        let (id, peers, clients) = (own.id, own.peer_address.as_str(), own.client_address.as_str());
         config.retain(|name, _| !["cluster_id", "member", "peer_override", "raise_rules_to"].contains(&name));
         config.insert("node_id".to_owned(), id.cast_signed().into());
-        let peers = like::address(&config, "listen.peers", host);
-        let clients = like::address(&config, "listen.clients", host);
-        if let Some(cluster) = now.cluster {
-            config.insert("cluster_id".to_owned(), cluster.to_string().into());
-            let old = now.members.iter().find(|old| now.is_lost(&old.id));
-            let change = old.map_or_else(|| "add".to_owned(), |old| format!("replace {}", old.id));
+        config.extend(cluster.map(|cluster| ("cluster_id".to_owned(), cluster.to_string().into())));
+        if let Some(change) = change {
             let join = format!("{change} {id} --peer-address {peers} --client-address {clients}");
             self.set("join", join.split(' '));
         } else {
-            let member = toml! { id = (id.cast_signed()) peer_address = peers client_address = (&*clients) };
+            let member = toml! { id = (id.cast_signed()) peer_address = peers client_address = clients };
             config.insert("member".to_owned(), vec![member].into());
         }
         self.set("data_dir", [on_machine(text(&config, "data_dir"))]);
         self.add_file("node.toml", config.to_string(), config);
-        Ok(guard_section(*id, &clients))
     }
 
     fn add_signer(&mut self, own: &SignerArg, now: &Present<'_>, guards: Vec<Table>) -> Result<(), String> {
@@ -238,10 +291,10 @@ impl Plan {
     }
 }
 
-fn guard_section(id: u64, address: &str) -> Table {
+pub(super) fn guard_section(id: u64, address: &str) -> Table {
     toml! { id = (id.cast_signed()) address = address }
 }
 
-fn host_of(address: &str) -> &str {
+pub(super) fn host_of(address: &str) -> &str {
     address.rsplit_once(':').map_or(address, |(host, _)| host)
 }

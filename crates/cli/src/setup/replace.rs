@@ -21,7 +21,7 @@ use interlock_core::text::word;
 use interlock_node::{Backup, RevocationCheck, check_revocations};
 use interlock_tls::certificates_in;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 /// A signer counts as lost if it was unreachable for this long.
@@ -35,12 +35,7 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
     super::require_new(&args.dir)?;
     let operator = OperatorArgs { config: Some(ConfigKind::Operator.path(config.as_deref())?) };
     let tls = operator_config(&operator)?.1.tls;
-    let (ca, own_ca) = (authority.join("ca.pem"), tls.ca.clone());
-    let trusted = |path: &Path| certificates_in(read_file(path).ok()?.as_bytes()).ok();
-    pki::read_authority(authority)?;
-    if trusted(&ca) != trusted(&own_ca) {
-        return Err(wrong(&ca, &"it has other CAs than your operator.toml trusts: correct --authority"));
-    }
+    let (ca, own_ca) = (check_authority(authority, &tls)?, tls.ca.clone());
     let (Backup { label, state }, running) = read_state(&args.one, &operator).await?;
     let checked = check_revocations(&label.roster, &TlsFiles { ca: ca.clone(), ..tls })?;
     if checked == RevocationCheck::Unknown {
@@ -74,15 +69,7 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
 
     pki::revoke_serials(authority, &plan.revoked)?;
     write(&own_ca, &read_file(&ca)?)?;
-    create_directory(&args.dir, |draft| {
-        make_directory(&draft.join(CHAIN_DIR))?;
-        write(&draft.join("ca.pem"), &read_file(&ca)?)?;
-        plan.files.iter().try_for_each(|(name, text)| write(&draft.join(name), text))?;
-        Ok(plan
-            .owners
-            .iter()
-            .try_for_each(|owner| pki::issue_to(authority, owner, args.valid_days, draft))?)
-    })?;
+    create_directory(&args.dir, |draft| write_machine(args, &plan, draft))?;
     let (directory, count) = (word(args.dir.display()), plan.revoked.len());
     let needs: String = plan.needs.iter().map(|file| format!("\n    with your copy of {file}")).collect();
     output::note(&format!(
@@ -90,6 +77,29 @@ pub(crate) async fn run(args: &SetupArgs, like: &str) -> Result<(), CliError> {
     ));
     let view = serde_json::json!({ "directory": directory, "revoked": plan.revoked, "needs": plan.needs });
     output::show(args.output, &view, |_| String::new())
+}
+
+/// Returns the path of its `ca.pem`.
+pub(super) fn check_authority(authority: &Path, operator: &TlsFiles) -> Result<PathBuf, CliError> {
+    let ca = authority.join("ca.pem");
+    let trusted = |path: &Path| certificates_in(read_file(path).ok()?.as_bytes()).ok();
+    pki::read_authority(authority)?;
+    if trusted(&ca) != trusted(&operator.ca) {
+        return Err(wrong(&ca, &"it has other CAs than your operator.toml trusts: correct --authority"));
+    }
+    Ok(ca)
+}
+
+/// Writes the files of one machine, with new certificates.
+pub(super) fn write_machine(args: &SetupArgs, plan: &Plan, directory: &Path) -> Result<(), CliError> {
+    let authority = &args.one.authority;
+    make_directory(&directory.join(CHAIN_DIR))?;
+    write(&directory.join("ca.pem"), &read_file(&authority.join("ca.pem"))?)?;
+    plan.files.iter().try_for_each(|(name, text)| write(&directory.join(name), text))?;
+    Ok(plan
+        .owners
+        .iter()
+        .try_for_each(|owner| pki::issue_to(authority, owner, args.valid_days, directory))?)
 }
 
 /// The state of the cluster, and the guard nodes and signers that answer.
@@ -119,7 +129,7 @@ async fn read_state(
 }
 
 /// Reads the configurations in a directory, or in `/etc/interlock` of `USER@HOST`.
-fn read_settings(like: &str) -> Result<Files, CliError> {
+pub(super) fn read_settings(like: &str) -> Result<Files, CliError> {
     let failed = |problem: &dyn std::fmt::Display| wrong(Path::new(like), problem);
     let is_remote = like.contains('@') && !like.contains('/') && !like.starts_with('-');
     let mut command = Command::new(if is_remote { "ssh" } else { "sh" });

@@ -23,6 +23,7 @@ pub(super) fn args(dir: PathBuf) -> SetupArgs {
         output: OutputFormat::Table,
         one: args::OneMachineArgs {
             rehearse: false,
+            restore: false,
             like: None,
             lost: Vec::new(),
             cosigners: Vec::new(),

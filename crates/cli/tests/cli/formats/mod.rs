@@ -102,6 +102,7 @@ fn readers_of_other_projects_accept_each_output() {
 
     services.save_pages();
     services.save_webhooks();
+    scratch.write("machines", "node-1 127.0.0.1\n");
     for step in Step::all() {
         step.run(scratch);
     }
