@@ -2,6 +2,7 @@
 
 use crate::identity::{Clause, IdentitySetting, check_identity};
 use crate::plant::Plant;
+use crate::restore::{RestoreSetting, check_restore};
 use crate::run::{Outcome, check, check_planted};
 use crate::setting::Setting;
 use crate::worlds::{Size, World, setting};
@@ -34,6 +35,15 @@ those of leaders advance 5 s. The rules are in `crates/core/src/identity.rs`. `c
 says which states are merged. Two holders must never run at once.
 
 | Bounds | Depth | States | Two run |
+|---|---|---|---|
+";
+
+const RESTORES: &str = "\
+## Restores
+
+One key, and an operator who says nothing false. `chaos-tests/model/src/restore/mod.rs` describes the worlds.
+
+| World | States | Conflict | A key cannot sign again |
 |---|---|---|---|
 ";
 
@@ -84,6 +94,20 @@ fn identity_lines(size: Size, mut progress: impl FnMut(&str)) -> (String, bool) 
     (text, good)
 }
 
+fn restore_lines(size: Size, mut progress: impl FnMut(&str)) -> (String, bool) {
+    let (mut text, mut good) = (RESTORES.to_owned(), true);
+    for setting in RestoreSetting::all(size) {
+        let outcome = check_restore(setting);
+        good &= outcome.conflict.is_none() && outcome.stuck.is_none();
+        let [conflict, stuck] =
+            [outcome.conflict, outcome.stuck].map(|steps| steps.map_or("never", |_| "yes"));
+        let line = format!("| {} | {} | {conflict} | {stuck} |\n", setting.name, outcome.unique_states);
+        progress(&line);
+        text.push_str(&line);
+    }
+    (text, good)
+}
+
 /// Explores all worlds of a size and describes the results. The second value is false if there was a problem.
 #[must_use]
 pub fn page(size: Size, mut progress: impl FnMut(&str)) -> (String, bool) {
@@ -110,8 +134,10 @@ pub fn page(size: Size, mut progress: impl FnMut(&str)) -> (String, bool) {
     }
     let (identity, right) = identity_lines(size, &mut progress);
     good &= right;
+    let (restores, right) = restore_lines(size, &mut progress);
+    good &= right;
     let rules: Vec<String> = rules.iter().map(|rule| format!("R{rule}")).collect();
     let total =
         format!("All worlds together have {states} states. These rules decided: {}.", rules.join(", "));
-    (format!("{INTRODUCTION}\n{total}\n\n## Worlds\n\n{worlds}\n{planted}\n{identity}"), good)
+    (format!("{INTRODUCTION}\n{total}\n\n## Worlds\n\n{worlds}\n{planted}\n{identity}\n{restores}"), good)
 }

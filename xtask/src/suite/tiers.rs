@@ -64,6 +64,8 @@ const RULES: &[(&str, Tier, usize)] = &[
     ("turmoil/seeds ", Tier::Quick, BUSY),
     ("signer/ethereum_keys ", Tier::Quick, BUSY),
     ("model/models follower_commit::it_also", Tier::Full, BUSY),
+    ("model/models restore::large", Tier::Full, BUSY),
+    ("model/models restore::", Tier::Quick, BUSY),
     ("model/models worlds::", Tier::Quick, BUSY),
     ("node/nodes ", Tier::Ci, BUSY),
     ("cli/table problems::", Tier::Ci, BUSY),

@@ -4,4 +4,5 @@
 mod follower_commit;
 mod identity;
 mod planted;
+mod restore;
 mod worlds;

@@ -1,8 +1,9 @@
 //! The promise of a restore, with real guard nodes, commands, enrollments and watermark files.
 //!
-//! Each chain has two keys, and each signer two state directories. After the backup, a signer is added, and another
-//! can be lost. The operator can state heights that are too low, and takes the steps in any order. Old guard nodes
-//! return at any step. No signature that the restore must know is made twice, and in the end each key signs again.
+//! Each chain has two keys, and each signer two state directories. The backup is older than R13 allows. After it,
+//! a signer is added. A signer can be lost, or all can return from old snapshots. The operator is that of
+//! `chaos-tests/model/src/restore`, and can also state heights that are too low. Old guard nodes return at any step. No
+//! signature that the restore must know is made twice, and in the end each key signs again.
 //!
 //! `INTERLOCK_RESTORE_SEEDS=100` runs more histories.
 
@@ -12,13 +13,16 @@ use interlock_disk::sim::SplitMix;
 use std::collections::{BTreeMap, BTreeSet};
 use world::{CHAINS, Directory, GAMMA, KEYS, SIGNERS, World, chain_of, protocol_of};
 
-/// What a chain node that is behind says. All signatures are far above it.
-const BEHIND: u64 = 110;
+/// What a chain node that is behind says. All signatures after the backup are far above it.
+const BEHIND: u64 = 13_000;
+/// One of these is within R13, and two are not.
+const STRIDE: u64 = 6_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Source {
     Watermarks,
     LowHeights,
+    SkippedKeys,
     TrueHeights,
 }
 
@@ -26,6 +30,9 @@ enum Source {
 enum Step {
     Enroll(Directory),
     Lift,
+    ConfirmAndLift,
+    /// What signers of older releases print: an import of their own position.
+    ImportReport(Directory),
     Freeze,
     OldNodeReturns,
     OldNodesStop,
@@ -46,6 +53,8 @@ struct History {
     backups: usize,
     signatures: Vec<Signature>,
     source: Source,
+    /// The operator registers gamma again after each restore.
+    remembers_gamma: bool,
     /// The directories that have reported since the last restore.
     reported: BTreeSet<Directory>,
     /// The directories whose enrollment told the operator to start the signer.
@@ -64,6 +73,7 @@ impl History {
             backups: 0,
             signatures: Vec::new(),
             source: Source::TrueHeights,
+            remembers_gamma: false,
             reported: BTreeSet::new(),
             started: BTreeSet::new(),
             violations: BTreeMap::new(),
@@ -75,6 +85,11 @@ impl History {
     }
 
     fn run(&mut self) {
+        for directory in self.world.directories().into_iter().filter(|directory| directory.signer != GAMMA) {
+            self.take(Step::Enroll(directory));
+            self.world.take_snapshot(directory);
+        }
+        self.sign();
         self.save_backup();
         self.world.register_gamma();
         self.enroll_the_rest();
@@ -83,7 +98,8 @@ impl History {
         for is_last in [false, true] {
             self.lose_and_restore(is_last);
             let mut steps: Vec<Step> = self.world.directories().into_iter().map(Step::Enroll).collect();
-            steps.extend([Step::Lift; 4]);
+            steps.extend(self.world.directories().into_iter().map(Step::ImportReport));
+            steps.extend([Step::Lift, Step::Lift, Step::ConfirmAndLift, Step::ConfirmAndLift]);
             if self.random.one_in(2) {
                 steps.extend([Step::OldNodeReturns, Step::OldNodesStop, Step::Freeze]);
             }
@@ -94,7 +110,7 @@ impl History {
 
             self.take(Step::OldNodesStop);
             self.enroll_the_rest();
-            self.take(Step::Lift);
+            self.take(Step::ConfirmAndLift);
             let recovers = is_last || self.random.one_in(3);
             if recovers && self.violations.is_empty() {
                 self.recover();
@@ -122,7 +138,7 @@ impl History {
     /// Each key signs two heights, each on any of its signers.
     fn sign(&mut self) {
         for _ in 0..2 {
-            self.height += 100;
+            self.height += STRIDE;
             for key in 0..KEYS {
                 let directories = self.started_with(key);
                 let by = directories[self.below(directories.len())];
@@ -137,8 +153,13 @@ impl History {
         self.world.stop_nodes(true);
         self.reported.clear();
         self.started.clear();
-        if self.random.one_in(if is_again { 6 } else { 2 }) {
-            let signer = self.below(GAMMA);
+        let is_rollback = is_again && self.random.one_in(4);
+        self.remembers_gamma |= is_rollback || self.random.one_in(2);
+        if is_rollback {
+            self.world.roll_back();
+            self.signatures.iter_mut().for_each(|signature| signature.is_lost = true);
+        } else if self.random.one_in(if is_again { 6 } else { 2 }) {
+            let signer = self.below(GAMMA + usize::from(self.remembers_gamma));
             self.world.lose(signer);
             self.signatures
                 .iter_mut()
@@ -146,13 +167,15 @@ impl History {
         }
 
         let backup = self.below(self.backups);
-        let skips_watermarks = self.random.one_in(4) == is_again;
-        let sources = [Source::Watermarks, Source::LowHeights, Source::TrueHeights];
-        let accepted = sources.into_iter().skip(skips_watermarks.into()).find(|source| {
+        let sources = [Source::Watermarks, Source::SkippedKeys, Source::LowHeights, Source::TrueHeights];
+        let accepted = sources.into_iter().skip(self.below(sources.len())).find(|source| {
             let options = self.options(*source).join(" ");
             self.world.restore(&format!("backup-{backup} {options}"))
         });
         self.source = accepted.expect("the true heights are enough");
+        if self.remembers_gamma {
+            self.world.register_gamma();
+        }
     }
 
     fn options(&self, source: Source) -> Vec<String> {
@@ -161,6 +184,7 @@ impl History {
         match source {
             Source::LowHeights => heights(BEHIND),
             Source::TrueHeights => heights(self.height),
+            Source::SkippedKeys => (0..KEYS).map(|key| format!("--skip-key key-{key}")).collect(),
             Source::Watermarks => {
                 let known =
                     self.world.directories().into_iter().filter(|directory| directory.signer != GAMMA);
@@ -180,7 +204,13 @@ impl History {
                     self.started.insert(directory);
                 }
             }
-            Step::Lift => self.world.lift_all(),
+            Step::Lift => self.world.lift_all(""),
+            Step::ConfirmAndLift => self.world.lift_all("--confirm-jump"),
+            Step::ImportReport(directory) => {
+                if self.started.contains(&directory) {
+                    self.world.import_positions(directory);
+                }
+            }
             Step::Freeze => {
                 if self.world.freeze_misses(0) {
                     self.violations
@@ -200,12 +230,14 @@ impl History {
     /// Whether "What a restore promises" covers this signature now.
     fn is_promised(&self, signature: &Signature) -> bool {
         let is_told = |other: &Signature| !other.is_lost && self.reported.contains(&other.by);
-        let disproves = |other: &Signature| chain_of(other.key) == chain_of(signature.key) && is_told(other);
+        let disproves = |other: &Signature| {
+            chain_of(other.key) == chain_of(signature.key) && other.height > BEHIND && is_told(other)
+        };
         match self.source {
             Source::TrueHeights => true,
-            _ if signature.by.signer == GAMMA => is_told(signature),
+            _ if signature.by.signer == GAMMA && !self.remembers_gamma => is_told(signature),
             Source::LowHeights if signature.is_lost => self.signatures.iter().any(disproves),
-            Source::LowHeights | Source::Watermarks => true,
+            Source::LowHeights | Source::Watermarks | Source::SkippedKeys => true,
         }
     }
 
@@ -232,12 +264,12 @@ impl History {
         }
     }
 
-    /// A true height is enough for each key that is still stopped.
+    /// A true height is enough for each key that is still stopped, or that a wrong height has left behind.
     fn recover(&mut self) {
         for key in 0..KEYS {
-            if self.world.key(key).state != "active" {
+            if self.world.key(key).state != "active" || self.source == Source::LowHeights {
                 self.world.must(&format!(
-                    "key import key-{key} --at-height {} --reason looked-up",
+                    "key import key-{key} --at-height {} --confirm-jump --reason looked-up",
                     self.height + 50
                 ));
             }

@@ -23,6 +23,7 @@ use interlock_testkit::files::{Member, guard_sections, validator_key_file};
 use interlock_toychain::SigningKey;
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt as _;
+use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Runtime;
@@ -202,6 +203,42 @@ impl World {
         }
     }
 
+    pub(super) fn take_snapshot(&self, directory: Directory) {
+        let name = directory.name();
+        let snapshot = self.scratch.path(&format!("{name}.snapshot"));
+        assert!(
+            Command::new("cp")
+                .arg("-a")
+                .arg(self.scratch.path(&name))
+                .arg(snapshot)
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+
+    /// Gamma has no snapshots, so it is lost.
+    pub(super) fn roll_back(&self) {
+        (0..SIGNERS.len()).for_each(|signer| self.lose(signer));
+        for directory in self.directories().into_iter().filter(|directory| directory.signer != GAMMA) {
+            let name = directory.name();
+            std::fs::rename(self.scratch.path(&format!("{name}.snapshot")), self.scratch.path(&name))
+                .unwrap();
+        }
+    }
+
+    /// For each key of the directory that waits for a confirmation.
+    pub(super) fn import_positions(&self, directory: Directory) {
+        for key in
+            (0..KEYS).filter(|key| self.has(directory, *key) && self.key(*key).unconfirmed_jump.is_some())
+        {
+            let height = self.watermark(directory, key).claim.reach_height();
+            self.operate(&format!(
+                "key import key-{key} --at-height {height} --confirm-jump --reason printed"
+            ));
+        }
+    }
+
     /// Returns whether the command has accepted these sources.
     pub(super) fn restore(&mut self, sources: &str) -> bool {
         let line =
@@ -219,14 +256,14 @@ impl World {
     }
 
     /// Declares only those signers lost that are. The command may refuse any key.
-    pub(super) fn lift_all(&self) {
+    pub(super) fn lift_all(&self, options: &str) {
         let missing = self.directories().into_iter().find(|directory| !self.exists(*directory));
         let lost = missing
             .map(|directory| format!("--lost-signer {}", SIGNERS[directory.signer]))
             .unwrap_or_default();
         let cluster = self.clusters[self.present()];
         self.operate(&format!(
-            "key lift-quarantine --all --attestation fenced --cluster-id {cluster} {lost}"
+            "key lift-quarantine --all --attestation fenced --cluster-id {cluster} {lost} {options}"
         ));
     }
 
