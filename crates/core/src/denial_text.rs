@@ -43,16 +43,20 @@ struct ImportAbove<'a>(&'a KeyName, &'a Protocol, &'a u64);
 impl fmt::Display for ImportAbove<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self(name, protocol, above) = self;
-        let (flags, number) = match protocol {
-            Protocol::Cometbft | Protocol::Generic => ("--at-height HEIGHT", "HEIGHT"),
-            Protocol::Ethereum => ("--at-slot SLOT --at-epochs SOURCE/TARGET", "TARGET"),
-            Protocol::Tezos => ("--at-level LEVEL", "LEVEL"),
-        };
-        write!(
-            f,
-            "`interlock key import {} {flags} --reason TEXT` ({number} must be above {above})",
-            word(name)
-        )
+        // A lost signer may have voted for a block that the chain does not show.
+        let margin = crate::key::WINDOW_HEIGHTS_MAX + crate::local_history::HEAD_MARGIN_HEIGHTS;
+        write!(f, "`interlock key import {} ", word(name))?;
+        match protocol {
+            Protocol::Cometbft | Protocol::Generic => {
+                write!(f, "--at-height HEIGHT --reason TEXT` (HEIGHT is the newest height plus {margin}")?;
+            }
+            Protocol::Tezos => write!(f, "--at-level LEVEL --reason TEXT` (LEVEL is the newest level plus {margin}")?,
+            Protocol::Ethereum => f.write_str(
+                "--at-slot SLOT --at-epochs SOURCE/TARGET --reason TEXT` (SLOT is the last slot of TARGET, and \
+                 SOURCE the epoch before it. TARGET is the present epoch plus 3",
+            )?,
+        }
+        write!(f, ", and must be above {above})")
     }
 }
 
@@ -159,11 +163,11 @@ texts! {
         "{name} may have signed in this cluster, so it cannot be removed; `interlock key retire` stops it permanently";
     Self::OldHistoryMissing { name, protocol, above, was_there: false } =>
         "{name} was added after this cluster was restored, and may have signed in the old cluster. If it never was there, run `interlock key \
-            lift-quarantine {} --never-in-old-cluster`. Otherwise, import its last signature there first: {}",
+            lift-quarantine {} --never-in-old-cluster`. Otherwise, look up how far its chain is now, and run {}",
         word(name), ImportAbove(name, protocol, above);
     Self::OldHistoryMissing { name, protocol, above, was_there: true } =>
         "it is not known what {name} signed before this cluster was restored. Run `interlock signer enroll --repin` on all its signers. If that \
-            is not enough, look up the present position of its chain, and import it: {}",
+            is not enough, look up how far its chain is now, and run {}",
         ImportAbove(name, protocol, above);
     Self::WasInOldCluster { name } =>
         "{name} was in the old cluster: the restored state or a signer has it. Give --attestation instead of --never-in-old-cluster";

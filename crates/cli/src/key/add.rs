@@ -154,9 +154,8 @@ fn quarantine_advice(name: &str, stated: OldClusterFlags) -> String {
     }
     format!(
         "{name} is quarantined, because this guard cluster was restored and does not know all keys of the old one. If \
-            {name} never was there, run `interlock key lift-quarantine {name} --never-in-old-cluster`. Otherwise, run \
-            `interlock key import {name}` with its last signature there, then `interlock key lift-quarantine {name} \
-            --attestation TEXT`"
+            {name} never was there, run `interlock key lift-quarantine {name} --never-in-old-cluster`. Otherwise, enroll \
+            its signers, and run `interlock key lift-quarantine {name} --attestation TEXT`, which says what else it needs"
     )
 }
 

@@ -10,7 +10,7 @@ use interlock_core::{
     ChainIdentity, Claim, KeyId, KeyRecord, KeyState, SignerId, State, StateName, Watermark,
 };
 use interlock_messages::ethereum::Network;
-use interlock_node::{FloorSource, KeyFloor, Outlook};
+use interlock_node::{Doubt, FloorSource, KeyFloor, Outlook};
 use serde::{Serialize, Serializer};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,6 +50,9 @@ pub(crate) struct KeyRow {
     because: Vec<String>,
     /// Sources that do not cover the key, and why.
     not_enough: Vec<String>,
+    /// Those of them that are wrong. The operator may rely on them, even if other sources cover the key.
+    #[serde(skip)]
+    rejected: Vec<String>,
     /// Options that would cover the key. One of them is enough.
     missing: Vec<String>,
 }
@@ -173,7 +176,7 @@ impl Survey {
         let mut text = table(["KEY", "CHAIN", "KNOWN", "EXCLUDED UP TO", "WHY"], rows);
         for UnknownKey { key_id, signed_position, from } in self.unknown.iter().take(ALIKE_SHOWN) {
             text += &format!(
-                "key {key_id} is unknown here: it was added later, or removed. It signed up to {signed_position} ({from})\n"
+                "key {key_id} is unknown here: it was added later, or removed. It signed at least up to {signed_position} ({from})\n"
             );
         }
         if self.unknown.len() > ALIKE_SHOWN {
@@ -187,7 +190,11 @@ impl KeyRow {
     fn new(before: &KeyRecord, after: &KeyRecord, floor: &KeyFloor, from: &[String]) -> Self {
         let source = |index: usize| from.get(index).cloned().unwrap_or_default();
         let (mut because, mut not_enough) = (Vec::new(), Vec::new());
+        let mut rejected = Vec::new();
         for (index, covers) in &floor.heard {
+            if let Err(doubt @ (Doubt::Disproved { .. } | Doubt::ChainBelow)) = covers {
+                rejected.push(format!("REJECTED: {}: {doubt}", source(*index)));
+            }
             match covers {
                 Ok(()) => because.push(source(*index)),
                 Err(doubt) => not_enough.push(format!("{}: {doubt}", source(*index))),
@@ -210,6 +217,7 @@ impl KeyRow {
             covered: floor.is_covered(),
             because,
             not_enough,
+            rejected,
             missing: if floor.is_covered() { Vec::new() } else { missing(before, &floor.silent_signers) },
         }
     }
@@ -225,7 +233,7 @@ impl KeyRow {
             return format!("UNCONFIRMED: {position}; {}", self.because.join("; "));
         }
         if self.covered {
-            return self.because.join("; ");
+            return [&self.because[..], &self.rejected].concat().join("; ");
         }
         let doubts: String = self.not_enough.iter().map(|doubt| format!("{doubt}. ")).collect();
         if self.is_skipped {

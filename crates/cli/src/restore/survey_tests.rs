@@ -322,7 +322,7 @@ fn every_unknown_key_has_its_own_highest_position() {
         survey.unknown.iter().map(|key| (&key.key_id[..2], &*key.signed_position, &*key.from)).collect();
     assert_eq!(found[..2], [("01", "height 41", "source 3"), ("02", "height 7", "source 2")]);
     assert_eq!(found.len(), 5);
-    assert!(line(&survey, "key 0101").ends_with("It signed up to height 41 (source 3)"));
+    assert!(line(&survey, "key 0101").ends_with("It signed at least up to height 41 (source 3)"));
     assert_eq!(line(&survey, "2 more"), "2 more keys are unknown here");
 }
 
@@ -340,4 +340,27 @@ fn a_baker_needs_a_level() {
     let record = state.key(id_of(&state, "baker")).unwrap();
     let expected = ["--chain-height NetXdQprcVkpaWU=LEVEL", "--watermark STATE_DIR of beta"];
     assert_eq!(missing(record, &["beta".parse().unwrap()]), expected);
+}
+
+#[test]
+fn a_wrong_height_is_shown_even_if_another_source_covers_the_key() {
+    let chain = ChainIdentity::Cometbft("hub".parse().unwrap());
+    let state = state(&[("val", chain)]);
+    let mut evidence = Evidence::default();
+    for signer in ["alpha", "beta"] {
+        let watermark = FloorSource::Watermark {
+            key: state.keys().next().unwrap().0,
+            claim: Claim::Cometbft(CometbftClaim::floor(100)),
+            signer: signer.parse().ok(),
+            file: signer.into(),
+            chain: None,
+            clusters: Vec::new(),
+        };
+        evidence.push(watermark, signer.to_owned());
+    }
+    evidence.push(
+        FloorSource::Head { chain_id: "hub".to_owned(), height: 19, is_typed: true },
+        "typo".to_owned(),
+    );
+    assert!(Survey::of(&state, &evidence).unwrap().render().contains("alpha; beta; REJECTED: typo"));
 }

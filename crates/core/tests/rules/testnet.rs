@@ -1,11 +1,12 @@
 //! R30 for test networks: whatever operators add, retire, remove and restore, only runs sign a height again.
 
 use crate::build::{COMETBFT, Machine, add_key, holder, intent, reason, signer};
-use interlock_core::book::{Findings, RULES_NEWEST};
+use interlock_core::book::{Findings, RULES_NEWEST, Sources};
 use interlock_core::cometbft::{CometbftClaim, Position, Step};
 use interlock_core::command::{AddKey, OldCluster};
 use interlock_core::{
-    Action, ChainIdentity, Claim, ClusterId, Command, Denial, Intent, KeyId, KeyName, Policy, State, Verdict,
+    Action, ChainIdentity, Claim, ClusterId, Command, Denial, Intent, KeyId, KeyName, LocalHistory, Policy,
+    State, Verdict,
 };
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -62,6 +63,8 @@ struct World {
     is_told: bool,
     is_told_in_backup: bool,
     restores: u8,
+    /// So many of the first restores are those of an older release.
+    legacy_restores: u8,
 }
 
 impl World {
@@ -80,6 +83,7 @@ impl World {
             is_told: false,
             is_told_in_backup: false,
             restores: 0,
+            legacy_restores: 0,
         }
     }
 
@@ -126,11 +130,24 @@ impl World {
             Event::Restore(has_sources) => {
                 let sources =
                     self.signed.iter().filter(|run| has_sources && self.backup.key(id(**run)).is_none());
-                let unknown_keys = sources.map(|run| (id(*run), claim.clone())).collect();
-                let findings = Findings { unknown_keys, ..Findings::default() };
                 self.restores += 1;
                 let cluster = ClusterId([100 + self.restores; 16]);
-                self.machine.state = self.backup.restored_with(cluster, &reason("lost"), findings);
+                self.machine.state = if self.restores <= self.legacy_restores {
+                    let unknown_keys = sources.map(|run| (id(*run), claim.clone())).collect();
+                    self.backup.restored_with(
+                        cluster,
+                        &reason("lost"),
+                        Findings { unknown_keys, ..Findings::default() },
+                    )
+                } else {
+                    let history = LocalHistory { claim, clusters: Vec::new() };
+                    let watermarks = sources.map(|run| (id(*run), vec![(None, history.clone())])).collect();
+                    self.backup.restored(
+                        cluster,
+                        &reason("lost"),
+                        Sources { watermarks, ..Sources::default() },
+                    )
+                };
                 self.is_told = self.is_told_in_backup || (has_sources && self.signed.contains(&0));
             }
             Event::Report if self.restores == 0 => {}
@@ -175,8 +192,9 @@ proptest! {
     #[test]
     fn a_key_that_was_added_without_a_run_never_signs_in_one(
         events in prop::collection::vec((event(), prop::bool::weighted(0.7)), 1..30),
+        legacy_restores in 0..3_u8,
     ) {
-        let mut world = World::with_rules(RULES_NEWEST);
+        let mut world = World { legacy_restores, ..World::with_rules(RULES_NEWEST) };
         for (event, is_asked) in events {
             world.play(event);
             let signing: Vec<u32> = (0..RUNS).filter(|run| is_asked && world.sign(*run)).collect();

@@ -82,8 +82,8 @@ pub enum EnrollError {
     )]
     OtherCluster { key: KeyName, pinned: ClusterId, answered: ClusterId },
     #[error(
-        "key {key}: the cluster that answers does not know this key ({message}). If the key was added after the backup, add it again with `interlock \
-            key add` and state what it signed until the loss; then repeat this command. If the key has gone, remove its [[key]] section"
+        "key {key}: the cluster that answers does not have this key for this signer ({message}). Repeat each `interlock key add` or \
+            `interlock key signers` from after the backup; then repeat this command. If the key has gone, remove its [[key]] section"
     )]
     NotInCluster { key: KeyName, message: String },
     #[error(

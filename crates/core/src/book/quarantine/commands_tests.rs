@@ -31,6 +31,7 @@ fn awaited(world: &World) -> Vec<&str> {
 #[test]
 fn an_early_lift_waits_for_the_last_report_about_its_key() {
     let mut world = World::stated(Cometbft, 200);
+    assert!(world.book.takes_reports() && !World::new(Cometbft).book.takes_reports());
     let lift = world.lift_command(false, &[]);
     assert!(matches!(world.lift(&["alpha"]), Err(Denial::ReportsMissing { .. })));
     assert!(world.book.check_lift(&lift, true).is_err() && world.book.check_lift(&lift, false).is_ok());
@@ -103,6 +104,10 @@ fn outdated_copies_are_no_reports() {
     let mut world = World::new(Cometbft);
     world.restore(world.directories(BOTH, 98, &[OLD]));
     assert_eq!(awaited(&world), BOTH);
+
+    world.report("alpha", 150);
+    world.restore(world.directories(BOTH, 148, &[OLD]));
+    assert_eq!(awaited(&world), BOTH);
 }
 
 #[test]
@@ -169,6 +174,16 @@ fn one_signer_raises_a_split_key_only_before_the_lift() {
         world.report("alpha", 5_000);
         world.report("beta", 5_001);
         assert_eq!((world.record().duty(), world.is_active()), (duty, false));
+    }
+}
+
+/// Bug: the operator imported the newest height, but the lost signer had voted at the next one.
+#[test]
+fn the_advised_import_has_the_margin_of_a_restore() {
+    for (protocol, margin) in
+        [(Cometbft, "height plus 24"), (Protocol::Tezos, "level plus 24"), (Ethereum, "epoch plus 3")]
+    {
+        assert!(format!("{}", skipped(protocol).lift(BOTH).unwrap_err()).contains(margin));
     }
 }
 
