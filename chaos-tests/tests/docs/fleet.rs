@@ -14,11 +14,13 @@ use tokio::task::JoinSet;
 use super::fleet_keys::{Key, Kind, append, host};
 use super::machines::Machines;
 
-const GUARDS: [&str; 3] = ["guard-1", "guard-2", "guard-3"];
+const GUARDS: [&str; 3] = ["127.2.1.1", "127.2.2.1", "127.2.3.1"];
+const SPARE: &str = "127.2.4.1";
 /// All processes share one machine.
 const SIGNER_TIMING: &str =
     "heartbeat_interval_ms = 1000\nprobe_interval_ms = 20000\nprobe_timeout_ms = 10000\n";
-const NODE_TIMING: &str = "[failover]\nheartbeat_timeout_ms = 10000\nstalled_ms = 0\n";
+const NODE_TIMING: &str =
+    "[failover]\nheartbeat_timeout_ms = 10000\nsession_grace_ms = 2000\nstalled_ms = 0\n";
 /// What a restore adds to the height of a chain.
 const MARGIN: u64 = 24;
 const ATTESTED: &str = "sh new/restore --attestation 'seen by Ann; $(false)' --fenced node-1,node-2,node-3";
@@ -78,7 +80,8 @@ impl Fleet {
 
         let mut setup = "setup --dir cluster --longest-rtt-ms 500".to_owned();
         for (id, guard) in (1..).zip(GUARDS) {
-            setup += &format!(" --guard {id}={}", machines.host(guard).address());
+            fs::create_dir(machines.home(guard)).unwrap();
+            setup += &format!(" --guard {id}={guard}");
         }
         for signer in 0..2 * size {
             fs::create_dir(machines.home(&host(signer))).unwrap();
@@ -86,7 +89,14 @@ impl Fleet {
         }
         let created = json(&machines, &setup);
         let directory = machines.home("you").join("cluster");
-        GUARDS.iter().for_each(|guard| append(&directory.join(guard).join("node.toml"), NODE_TIMING));
+        for (id, guard) in (1..).zip(GUARDS) {
+            append(&directory.join(format!("guard-{id}/node.toml")), NODE_TIMING);
+            run(
+                &machines,
+                "you",
+                &format!("sed -i 's/0[.]0[.]0[.]0/{guard}/; /^http/d' cluster/guard-{id}/node.toml"),
+            );
+        }
         (0..2 * size).for_each(|signer| {
             append(&directory.join(format!("signer-s{signer}/signer.toml")), SIGNER_TIMING)
         });
@@ -100,16 +110,16 @@ impl Fleet {
         for key in &mut keys {
             run(&machines, "you", &key.add_command());
             runtime.block_on(key.install(&machines, created["cluster_id"].as_str().unwrap()));
-            let start = match key.kind {
-                Kind::Identity => "systemctl enable --now interlock-agent",
-                _ => {
-                    "interlock signer enroll --config /etc/interlock/signer.toml; systemctl enable --now interlock-signer"
-                }
-            };
-            for signer in &key.signers[..2] {
-                run(&machines, &host(*signer), start);
+            for signer in key.signers[..2].iter().filter(|_| key.kind != Kind::Identity) {
+                run(&machines, &host(*signer), "interlock signer enroll --config /etc/interlock/signer.toml");
             }
         }
+        for key in &keys {
+            let unit = if key.kind == Kind::Identity { "interlock-agent" } else { "interlock-signer" };
+            key.signers[..2].iter().for_each(|signer| machines.restart(&host(*signer), unit));
+        }
+
+        machines.adapt(&[("10.1.1.1", GUARDS[0])]);
         super::follow(&machines, super::SAVE);
         Self { keys, machines, runtime }
     }
@@ -160,9 +170,6 @@ impl Fleet {
     /// The holder of a key is lost, and its signers have another key that is newer than the backup.
     /// The first guard node moves to another host. One run loses its connection at the command `cut`.
     fn restore_with_a_lost_signer(&mut self, cut: Option<&str>) {
-        if json(&self.machines, "key show key-1")["holder_signer"] != "s3" {
-            run(&self.machines, "you", "interlock failover key-1 --to s3 --force --reason test");
-        }
         let mut newer = Key::new(&self.machines, 99, 1);
         run(&self.machines, "you", &format!("{} --never-in-old-cluster", newer.add_command()));
         self.runtime.block_on(newer.install(&self.machines, ""));
@@ -170,19 +177,24 @@ impl Fleet {
             run(&self.machines, &host(*signer), "systemctl reload interlock-signer");
         }
         self.runtime.block_on(newer.sign(1));
+        // So only the signer that is lost knows the signatures of this day.
+        run(&self.machines, &host(2), "systemctl stop interlock-signer");
         self.sign(true);
-        assert_eq!(self.keys[1].signers[0], 3, "the signer that is lost has signed last");
 
         GUARDS.into_iter().for_each(|guard| self.machines.lose(guard));
         self.machines.destroy(&host(3));
+        fs::create_dir(self.machines.home(SPARE)).unwrap();
         self.start_chain_nodes();
 
         let started = Instant::now();
         run(
             &self.machines,
             "you",
-            "rm -r new; interlock setup --dir new --restore --backup restored-* --like settings \
-             --guard 1=10.3.7.1 --guard 2=10.2.2.1 --guard 3=10.3.3.1",
+            &format!(
+                "rm -r new; interlock setup --dir new --restore --backup restored-* --like settings \
+             --guard 1={SPARE} --guard 2={} --guard 3={}",
+                GUARDS[1], GUARDS[2]
+            ),
         );
         refuses(
             &self.machines,
@@ -193,17 +205,28 @@ impl Fleet {
         if let Some(cut) = cut {
             refuses(&self.machines, &format!("FAIL_ON='{cut}' {attested}"), &["no key signs yet"]);
         }
-        refuses(&self.machines, &attested, &["newer than the restored state: key-99"]);
+        // The lost signer had the Tezos key too, so a height that is too low must not end its quarantine.
+        let baker = self.keys.iter_mut().find(|key| key.name() == "key-3").unwrap();
+        let stated = format!("{attested} --added-signer key-3=s3 --chain-height {}", baker.chain_id());
+        let waits = ["restored state: key-99", "key key-3 waits: its signers", "key key-2 waits: you gave"];
+        refuses(&self.machines, &format!("{stated}={} --skip-key key-2", baker.height - 10), &waits);
+        refuses(&self.machines, &format!("{stated}={}", baker.height), &waits[..1]);
+        baker.height += MARGIN;
         self.keys[1].height += MARGIN;
         self.signs_again("a lost signer", started);
 
-        newer.height += MARGIN;
-        run(&self.machines, "you", &format!("{} --covers-old-cluster", newer.add_command()));
-        let repeated = run(&self.machines, "you", &format!("{attested} --freeze key-99"));
+        run(&self.machines, "you", &newer.add_command());
+        let repeated =
+            run(&self.machines, "you", &format!("{attested} --freeze key-99 --chain-height chain-99=199"));
+        newer.height = 199 + MARGIN;
+        assert_eq!(json(&self.machines, "key show key-99")["reach_height"], newer.height);
         assert!(repeated.contains("To enroll and restart: signer-s2\n"), "{repeated}");
         assert_eq!(json(&self.machines, "key show key-99")["state"], "frozen");
         run(&self.machines, "you", "interlock key unfreeze key-99 --reason checked");
         self.runtime.block_on(newer.sign(1));
+
+        [SPARE, GUARDS[1], GUARDS[2]].into_iter().for_each(|guard| self.machines.kill(guard));
+        refuses(&self.machines, &attested, &["Start its guard nodes"]);
     }
 
     /// The witnesses of two keys get a node of their chain. Only the key of the lost signer needs it.

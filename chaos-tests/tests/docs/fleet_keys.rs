@@ -31,7 +31,7 @@ const KINDS_PERIOD: u8 = 20;
 const STEPS_PER_DAY: u64 = 9;
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
-const PING_INTERVAL: Duration = Duration::from_secs(1);
+const PING_INTERVAL: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -133,7 +133,9 @@ impl Key {
                 hex::encode(self.secret())
             ),
         };
-        format!("interlock key add --yes --name {} {options} {}", self.name(), self.signer_options())
+        // A split key jumps further than this only if its other signers see the same heights.
+        let jump = if self.kind == Kind::Split { "--max-jump 200000" } else { "" };
+        format!("interlock key add --yes --name {} {options} {jump} {}", self.name(), self.signer_options())
     }
 
     /// Adds the key to the settings of its signers, and starts its validator nodes.
@@ -193,7 +195,7 @@ impl Key {
                     add(
                         "signer.toml",
                         &format!(
-                            "[ethereum]\nnetwork = 'mainnet'\nlisten = '{listen}'\nkey_configurations = 'keys'\n"
+                            "[ethereum]\nnetwork = 'mainnet'\ngloas_epoch = 9000000\nlisten = '{listen}'\nkey_configurations = 'keys'\n"
                         ),
                     );
                     super::fleet::run(
@@ -316,9 +318,7 @@ impl ValidatorNode {
         let identity = SigningKey::from_bytes(&[1; 32]);
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
-            None => {
-                timeout(2 * PING_INTERVAL, self.listener.accept(&identity, ANSWER_MAX)).await.ok()?.ok()?
-            }
+            None => timeout(PING_INTERVAL, self.listener.accept(&identity, ANSWER_MAX)).await.ok()?.ok()?,
         };
         connection.send(request).await.ok()?;
         let answer = connection.recv().await.ok()?;

@@ -365,15 +365,15 @@ impl Shared {
         if !starts {
             return ended(true);
         }
-        let mut spec = ProcessSpec::new(
-            host,
-            self.path("bin").join("interlock"),
-            self.path("logs").join(format!("{host}-{role}")),
-        )
-        .argument(role)
-        .argument("start")
-        .argument("--config")
-        .argument(self.root(host).join(format!("etc/interlock/{role}.toml")));
+        // Many signers must not take the processors from the guard nodes.
+        let niceness = if role == "signer" && host.starts_with("127.") { "-n10" } else { "-n0" };
+        let mut spec = ProcessSpec::new(host, "nice", self.path("logs").join(format!("{host}-{role}")))
+            .argument(niceness)
+            .argument(self.path("bin").join("interlock"))
+            .argument(role)
+            .argument("start")
+            .argument("--config")
+            .argument(self.root(host).join(format!("etc/interlock/{role}.toml")));
         if role == "signer" {
             spec = spec.argument("--signature-tap").argument(self.root(host).join(TAP));
         }

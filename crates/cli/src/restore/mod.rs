@@ -11,7 +11,7 @@ mod sources;
 pub(crate) mod survey;
 
 pub(crate) use origin::Origin;
-pub(crate) use scripted::SavedState;
+pub(crate) use scripted::{SavedState, chain_positions};
 pub(crate) use sources::FloorFlags;
 
 use crate::confirm::ConfirmArgs;

@@ -93,8 +93,8 @@ fn sign_again(cluster: ClusterId, survey: &Survey, is_packaged: bool) -> Vec<Ste
     let more = survey.unknown.len().checked_sub(KEYS_SHOWN).filter(|more| *more > 0);
     let mut steps = vec![step(
         "On your own machine, add each key that was added after this state was saved, with all signers that it had. If one of \
-         them is lost, give `interlock key add --covers-old-cluster` the present position of the chain. The key \
-         begins quarantined, like the others.",
+         them is lost, give `interlock key add --covers-old-cluster` the newest height of the chain PLUS 24 \
+         (Ethereum: 3 epochs after the present one). The key begins quarantined, like the others.",
         unknown.take(KEYS_SHOWN).chain(more.map(|more| format!("# and {more} more"))).collect(),
     )];
     if !signers.is_empty() {

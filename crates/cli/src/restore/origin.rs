@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 pub(crate) struct Origin {
-    state: State,
+    pub(super) state: State,
     pub(super) roster: Roster,
     pub(super) view: OriginView,
     /// When the state was written. `None`: unknown.

@@ -5,15 +5,21 @@ use super::{FloorFlags, Origin, render};
 use crate::error::{CliError, codes};
 use crate::output;
 use futures::future::join_all;
-use interlock_core::{ChainIdentity, ClusterId, State};
-use interlock_node::{NodeConfig, RestorePurpose, Roster};
+use interlock_core::cometbft::CometbftClaim;
+use interlock_core::generic::GenericClaim;
+use interlock_core::tezos::TezosClaim;
+use interlock_core::{
+    Action, ChainIdentity, Claim, ClusterId, Command, KeyRecord, LogPosition, Reason, SignerId, State,
+    Verdict, Watermark,
+};
+use interlock_node::{FloorSource, NodeConfig, RestorePurpose, Roster};
 use interlock_signer::comet_rpc::CometNode;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::path::Path;
 
 /// A backup, or the data of a surviving guard node.
 pub(crate) struct SavedState {
-    pub(crate) state: State,
     origin: Origin,
     name: String,
     version: Version,
@@ -42,8 +48,7 @@ enum ChoiceError {
 
 impl SavedState {
     pub(crate) fn backup(file: &Path) -> Result<Self, CliError> {
-        let backup = crate::backup::open(file)?.backup;
-        Ok(Self::new(backup.state, Origin::backup(file)?, file.display().to_string(), None))
+        Ok(Self::new(Origin::backup(file)?, file.display().to_string(), None))
     }
 
     pub(crate) async fn survivor(copy: &Path, name: String) -> Result<Self, CliError> {
@@ -51,19 +56,18 @@ impl SavedState {
         let Some(last) = survivor.last else {
             return Err(CliError::new(&codes::RECOVERY_FAILED, "it never joined its cluster"));
         };
-        let state = survivor.state.clone();
-        Ok(Self::new(state, Origin::survivor(survivor, copy)?, name, Some(last.leader_id.term)))
+        Ok(Self::new(Origin::survivor(survivor, copy)?, name, Some(last.leader_id.term)))
     }
 
-    fn new(state: State, origin: Origin, name: String, term: Option<u64>) -> Self {
+    fn new(origin: Origin, name: String, term: Option<u64>) -> Self {
         let version = Version {
-            cluster: state.cluster(),
-            ancestors: state.book().ancestors(),
+            cluster: origin.state.cluster(),
+            ancestors: origin.state.book().ancestors(),
             is_doubted: origin.view.doubt.is_some(),
             term,
             log_index: origin.view.log_index,
         };
-        Self { state, origin, name, version }
+        Self { origin, name, version }
     }
 
     pub(crate) fn newest(mut all: Vec<Self>) -> Result<Self, CliError> {
@@ -71,6 +75,40 @@ impl SavedState {
         let index =
             newest(&versions).map_err(|error| CliError::new(&codes::RECOVERY_FAILED, error.to_string()))?;
         Ok(all.swap_remove(index))
+    }
+
+    pub(crate) fn state(&self) -> &State {
+        &self.origin.state
+    }
+
+    /// Repeats a registration that is newer than this state.
+    pub(crate) fn register(
+        &mut self,
+        name: &str,
+        added: &BTreeSet<SignerId>,
+        reason: &str,
+    ) -> Result<(), CliError> {
+        let refused = |problem: &dyn Display| {
+            CliError::new(
+                &codes::RECOVERY_FAILED,
+                format!("cannot register the signers of {name}: {problem}"),
+            )
+        };
+        let state = &mut self.origin.state;
+        let found = state.keys().find(|(_, record)| record.name.as_str() == name);
+        let ((key, record), last) =
+            found.zip(state.applied()).ok_or_else(|| refused(&"the key is unknown"))?;
+        let action = Action::SetSigners {
+            expected_version: record.version,
+            signers: record.signers.iter().chain(added).cloned().collect(),
+            reason: Reason::parse(reason).map_err(|error| refused(&error))?,
+        };
+
+        let command = Command { cluster: state.cluster(), key, action };
+        match state.apply(LogPosition { item: last.item + 1, ..last }, &command) {
+            Verdict::Denied(denial) => Err(refused(&denial)),
+            _ => Ok(()),
+        }
     }
 
     pub(crate) fn roster(&self) -> &Roster {
@@ -84,17 +122,9 @@ impl SavedState {
         flags: &mut FloorFlags,
         rpcs: &BTreeSet<(&str, &str)>,
     ) -> Result<(), CliError> {
-        let evidence = flags.gather(&self.state, self.origin.view.saved_at_unix_seconds).await?;
-        let uncovered = uncovered(&Survey::of(&self.state, &evidence)?);
-        let mut chains = BTreeSet::new();
-        for (_, record) in self.state.keys().filter(|(_, record)| uncovered.contains(record.name.as_str())) {
-            flags.clock |= matches!(*record.chain, ChainIdentity::Ethereum { .. });
-            chains.insert(record.chain.name().into_owned());
-        }
-
-        let needed = rpcs.iter().filter(|(chain_id, _)| chains.contains(*chain_id));
-        let usable = join_all(needed.map(|(chain_id, url)| usable_rpc(chain_id, url))).await;
-        flags.comet_rpc.extend(usable.into_iter().flatten());
+        let evidence = flags.gather(self.state(), self.origin.view.saved_at_unix_seconds).await?;
+        let uncovered = uncovered(&Survey::of(self.state(), &evidence)?);
+        add_sources(self.state(), &uncovered, flags, rpcs).await;
         Ok(())
     }
 
@@ -125,6 +155,72 @@ impl SavedState {
         let (evidence, survey) = self.origin.survey(config, flags).await?;
         survey.require_covered()?;
         Ok(self.origin.create(RestorePurpose::Recovery, config, &evidence, reason)?.cluster)
+    }
+}
+
+/// Adds the clock and the nodes that can state the chains of these keys.
+async fn add_sources(
+    state: &State,
+    keys: &BTreeSet<String>,
+    flags: &mut FloorFlags,
+    rpcs: &BTreeSet<(&str, &str)>,
+) {
+    let mut chains = BTreeSet::new();
+    for (_, record) in state.keys().filter(|(_, record)| keys.contains(record.name.as_str())) {
+        flags.clock |= matches!(*record.chain, ChainIdentity::Ethereum { .. });
+        chains.insert(record.chain.name().into_owned());
+    }
+
+    let needed = rpcs.iter().filter(|(chain_id, _)| chains.contains(*chain_id));
+    let usable = join_all(needed.map(|(chain_id, url)| usable_rpc(chain_id, url))).await;
+    flags.comet_rpc.extend(usable.into_iter().flatten());
+}
+
+/// The positions to import into these keys of a cluster that runs, by name. They have the checks and the margin of a
+/// restore. A key has none unless a statement about its chain covers it.
+pub(crate) async fn chain_positions(
+    state: &State,
+    keys: &BTreeSet<String>,
+    mut flags: FloorFlags,
+    rpcs: &BTreeSet<(&str, &str)>,
+) -> Result<BTreeMap<String, Claim>, CliError> {
+    add_sources(state, keys, &mut flags, rpcs).await;
+    let evidence = flags.gather(state, None).await?;
+    let outlook = interlock_node::outlook(state, &evidence.sources)?;
+
+    let mut positions = BTreeMap::new();
+    for floor in &outlook.keys {
+        let Some(record) = outlook.after.key(floor.key).filter(|it| keys.contains(it.name.as_str())) else {
+            continue;
+        };
+        for (index, covers) in &floor.heard {
+            if !matches!(evidence.sources[*index], FloorSource::Head { .. } | FloorSource::Epoch { .. }) {
+                continue;
+            }
+            match covers {
+                Ok(()) => drop(positions.insert(record.name.to_string(), floor_of(record))),
+                Err(doubt) => output::note(&format!(
+                    "key {}: not used: {}: {doubt}",
+                    record.name, evidence.from[*index]
+                )),
+            }
+        }
+    }
+    Ok(positions)
+}
+
+/// Everything up to the position of this record.
+fn floor_of(record: &KeyRecord) -> Claim {
+    let height = record.reach_height();
+    match &record.watermark {
+        Watermark::Cometbft(_) => Claim::Cometbft(CometbftClaim::floor(height)),
+        Watermark::Ethereum(newest) => Claim::Ethereum(newest.claim()),
+        Watermark::Tezos(_) => {
+            Claim::Tezos(TezosClaim { floor_level: height.try_into().ok(), ..TezosClaim::default() })
+        }
+        Watermark::Generic(_) => {
+            Claim::Generic(GenericClaim { floor_height: Some(height), newest: None, pending: None })
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 # Restores the guard cluster. Run it on your own machine, beside operator.toml. If it fails, run it again.
 # `interlock restore-step` makes each decision, and writes lists of jobs. This script only does these jobs.
-# shellcheck shell=sh disable=SC2013,SC2016,SC2086,SC2154
+# shellcheck shell=sh disable=SC2013,SC2016,SC2034,SC2086,SC2154
 case " $* " in *' --help '* | *' -h '*) exec interlock restore-step --help ;; esac
 [ -f interlock.deb ] || fail "copy the package of Interlock to this directory, as interlock.deb"
 step() { interlock restore-step --dir="$here" --step "$@"; }

@@ -5,6 +5,7 @@ use crate::operator::wrong_option;
 use crate::restore::FloorFlags;
 use crate::setup::args::{SetupArgs, SignerArg};
 use clap::{Args, ValueEnum};
+use interlock_core::SignerId;
 use interlock_proto::{Identity, Role};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -30,6 +31,9 @@ pub(crate) struct StepArgs {
     /// Freeze this key before its quarantine ends: it was frozen, retired, raised or moved away after the backup
     #[arg(long = "freeze", value_name = "NAME")]
     pub(super) frozen_keys: Vec<String>,
+    /// A lost signer got this key after the backup. The script registers it, so the key needs the height of its chain
+    #[arg(long = "added-signer", value_name = "KEY=SIGNER", value_parser = added_signer)]
+    pub(super) added_signers: Vec<(String, SignerId)>,
     /// Your copies of keys, shares and tokens for new machines: DIR/NAME/FILE for one signer, or DIR/FILE for all
     #[arg(long, value_name = "DIR")]
     pub(super) secrets: Option<PathBuf>,
@@ -44,6 +48,11 @@ pub(super) enum Step {
     Plan,
     Wait,
     Lift,
+}
+
+fn added_signer(text: &str) -> Result<(String, SignerId), String> {
+    let (key, signer) = text.split_once('=').ok_or("give KEY=SIGNER")?;
+    Ok((key.to_owned(), SignerId::parse(signer).map_err(|error| error.to_string())?))
 }
 
 /// The signers that `setup` names, each with its host.

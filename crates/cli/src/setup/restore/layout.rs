@@ -85,8 +85,7 @@ impl Layout {
             .filter(|it| fleet.listed.get(&format!("signer-{}", it.name)) != it.host.as_ref())
             .map(|it| (it.name.clone(), it.host().to_owned()));
         let cluster = NewCluster { id, moved: moved.collect(), ..NewCluster::default() };
-        let unstarted =
-            context.new_cluster().ok().filter(|it| context.in_cluster(&it.guards[0].owner).exists());
+        let unstarted = context.new_cluster().ok().filter(|it| context.is_unstarted(it));
 
         let mut layout =
             Self { cluster, directories: BTreeMap::new(), unstarted: unstarted.unwrap_or_default() };

@@ -1,61 +1,162 @@
 //! Lifts the quarantines after the enrollment, and says what each key that waits still needs.
 //!
-//! The guard cluster decides whether a key may sign. This only tells it which signers are lost.
+//! The guard cluster decides whether a key may sign. This only tells it which signers are lost, and where chains are.
 
-use super::fleet::{Fleet, Gap, Service, Unit};
+use super::fleet::{Fleet, Gap, Service};
 use super::plan::{ATTESTATION_FILE, names};
-use super::{Context, StepArgs};
+use super::{Context, StepArgs, added};
 use crate::error::CliError;
 use crate::operator::connect;
 use crate::output;
 use crate::pki::read_file;
-use crate::setup::like::text;
+use crate::restore::{FloorFlags, chain_positions};
 use crate::setup::write;
-use interlock_client::{KeyState, OperatorClient};
-use interlock_core::Protocol;
+use interlock_client::{KeyState, OperatorClient, OperatorError};
 use interlock_core::text::word;
+use interlock_core::{ClusterId, Protocol};
+use interlock_node::Backup;
 use interlock_proto::v1;
 use std::collections::BTreeSet;
 
 /// Ethereum keys can be thousands.
 const REFUSALS_SHOWN: usize = 100;
+/// R39 `HistoryStated`.
+const QUARANTINE_RULE: u32 = 39;
 
-pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, args: &StepArgs) -> Result<(), CliError> {
+pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, args: StepArgs) -> Result<(), CliError> {
     let attestation = read_file(&context.in_run(ATTESTATION_FILE))?;
     let cluster = crate::signing_history::parse_cluster_id("the cluster ID", &context.new_cluster()?.id)?;
     let client = connect(&context.operator)?;
     freeze(&client, &args.frozen_keys).await?;
 
-    let keys = client.list_keys().await?.keys;
-    let valid = context.valid_owners();
-    let mut quarantined: Vec<_> =
-        keys.iter().filter(|key| matches!(KeyState::from(*key), KeyState::Quarantined { .. })).collect();
-    let count = quarantined.len();
-    quarantined.retain(|key| !has_unknown_signer(fleet, key, &valid));
-    let requests = quarantined.iter().map(|key| v1::LiftQuarantineRequest {
-        key_id: key.key_id.clone(),
-        expected_version: key.version,
-        attestation: attestation.clone(),
-        never_in_old_cluster: false,
-        lost_signers: lost_signers(fleet, key),
-        cluster_id: Some(cluster.0.to_vec()),
-    });
-    let changes = client.lift_quarantines(requests.collect()).await?;
-
+    let lift =
+        Lift { client: &client, fleet, cluster, attestation, skipped: args.floors.skipped_keys.clone() };
+    let mut refused = lift.all().await?;
+    let lacking: Vec<_> = refused
+        .iter()
+        .filter(|(key, refusal)| lift.lacks_history(key, refusal))
+        .map(|(key, _)| key)
+        .collect();
     let mut waiting = Vec::new();
-    for (key, change) in quarantined.iter().zip(changes) {
-        if let Err(refusal) = change {
-            waiting.push(format!("key {} waits: {refusal}\n    {}\n", key.name, import_advice(key)));
+    if !lacking.is_empty() {
+        // The other keys must start even if a chain does not answer.
+        if let Err(error) = lift.state_chains(&lacking, args.floors).await {
+            waiting.push(format!("a chain was not stated: {error}\n"));
         }
-    }
-    output::note(&format!("lifted {} of {count} quarantine(s)", quarantined.len() - waiting.len()));
-    if waiting.len() > REFUSALS_SHOWN {
-        waiting.truncate(REFUSALS_SHOWN);
-        waiting.push("more keys wait: see `interlock key list`\n".to_owned());
+        refused = lift.all().await?;
     }
 
-    waiting.extend(left_out(fleet, &keys, &valid));
+    for (key, refusal) in refused.iter().take(REFUSALS_SHOWN) {
+        waiting.push(format!("key {} waits: {}\n", key.name, lift.advice(key, refusal)));
+    }
+    let keys = client.list_keys().await?.keys;
+    for key in keys.iter().filter(|key| is_quarantined(key) && lift.skipped.contains(&key.name)) {
+        waiting.push(format!(
+            "key {} waits: you gave --skip-key. Leave that out, or retire the key\n",
+            key.name
+        ));
+    }
+    output::note(&format!(
+        "{} of {} key(s) stay quarantined",
+        keys.iter().filter(|key| is_quarantined(key)).count(),
+        keys.len()
+    ));
+
+    waiting.extend(left_out(fleet, &keys, &context.valid_owners()));
     Ok(write(&context.in_run("waiting"), &waiting.concat())?)
+}
+
+fn is_quarantined(key: &v1::Key) -> bool {
+    matches!(KeyState::from(key), KeyState::Quarantined { .. })
+}
+
+struct Lift<'a> {
+    client: &'a OperatorClient,
+    fleet: &'a Fleet,
+    cluster: ClusterId,
+    attestation: String,
+    /// The operator keeps these keys quarantined.
+    skipped: Vec<String>,
+}
+
+impl Lift<'_> {
+    /// Returns the keys that the cluster has refused.
+    async fn all(&self) -> Result<Vec<(v1::Key, OperatorError)>, CliError> {
+        let mut keys = self.client.list_keys().await?.keys;
+        keys.retain(|key| is_quarantined(key) && !self.skipped.contains(&key.name));
+        let requests = keys.iter().map(|key| v1::LiftQuarantineRequest {
+            key_id: key.key_id.clone(),
+            expected_version: key.version,
+            attestation: self.attestation.clone(),
+            never_in_old_cluster: false,
+            lost_signers: lost_signers(self.fleet, key),
+            cluster_id: Some(self.cluster.0.to_vec()),
+        });
+        let changes = self.client.lift_quarantines(requests.collect()).await?;
+        Ok(keys.into_iter().zip(changes).filter_map(|(key, change)| Some((key, change.err()?))).collect())
+    }
+
+    /// No report and no confirmation can end this quarantine.
+    fn lacks_history(&self, key: &v1::Key, refusal: &OperatorError) -> bool {
+        matches!(refusal, OperatorError::Denied { rule: QUARANTINE_RULE, .. })
+            && key.unconfirmed_jump.is_none()
+            && lost_signers(self.fleet, key) == key.awaited_signers
+    }
+
+    async fn state_chains(&self, keys: &[&v1::Key], mut flags: FloorFlags) -> Result<(), CliError> {
+        let bytes = self.client.download_state().await?.into_bytes().await?;
+        let state = Backup::decode(&bytes).map_err(CliError::answer)?.state;
+        let jump_confirmed = flags.confirm_jump;
+        // They can disprove a statement.
+        flags.watermarks.extend(self.fleet.state_directories(false));
+        let names = keys.iter().map(|key| key.name.clone()).collect();
+        let positions = chain_positions(&state, &names, flags, &self.fleet.rpcs()).await?;
+
+        let imports = keys.iter().filter_map(|key| {
+            Some(v1::ImportClaimRequest {
+                key_id: key.key_id.clone(),
+                expected_version: key.version,
+                claim: Some(interlock_proto::claim_to_wire(positions.get(&key.name)?)),
+                jump_confirmed,
+                reason: "the position of its chain after the loss, with the margin of a restore".to_owned(),
+            })
+        });
+        for change in self.client.import_claims(imports.collect()).await? {
+            change?;
+        }
+        Ok(())
+    }
+
+    fn advice(&self, key: &v1::Key, refusal: &OperatorError) -> String {
+        if key.unconfirmed_jump.is_some() {
+            let command = |option| {
+                format!(
+                    "interlock key lift-quarantine {option} --cluster-id {} --attestation={} -- {}",
+                    self.cluster,
+                    word(&self.attestation),
+                    word(&key.name)
+                )
+            };
+            return format!(
+                "{refusal}\n    If it is correct: {}\n    If not: {}\n    Either can end with another refusal. Then repeat this script.",
+                command("--confirm-jump"),
+                command("--discard-jump")
+            );
+        }
+        if !self.lacks_history(key, refusal) {
+            return refusal.to_string();
+        }
+
+        let chain = word(&key.chain_id);
+        let options = if key.protocol == Protocol::Ethereum.name() {
+            format!("--chain-epoch {chain}=EPOCH --network-config config.yaml")
+        } else if key.protocol == Protocol::Cometbft.name() {
+            format!("--comet-rpc http://HOST:PORT, or --chain-height={chain}=HEIGHT")
+        } else {
+            format!("--chain-height={chain}=HEIGHT")
+        };
+        format!("its signers do not show how far it signed. Repeat this command with {options}")
+    }
 }
 
 async fn freeze(client: &OperatorClient, names: &[String]) -> Result<(), CliError> {
@@ -82,70 +183,22 @@ pub(super) fn lost_signers(fleet: &Fleet, key: &v1::Key) -> Vec<String> {
     key.awaited_signers.iter().filter(is_lost).cloned().collect()
 }
 
-/// The cluster does not wait for a signer that got the key after the saved state. Only its settings show that it may
-/// have signed.
-pub(super) fn has_unknown_signer(fleet: &Fleet, key: &v1::Key, valid: &BTreeSet<String>) -> bool {
-    fleet.current().filter(|signer| valid.contains(&signer.owner)).any(|signer| {
-        signer.keys.iter().any(|section| text(section, "name") == key.name)
-            && !key.signers.iter().any(|it| it == signer.name())
-            && !has_watermark(signer, key)
-    })
-}
-
-fn import_advice(key: &v1::Key) -> String {
-    let position = if key.protocol == Protocol::Ethereum.name() {
-        "--at-slot SLOT --at-epochs SOURCE/TARGET"
-    } else if key.protocol == Protocol::Tezos.name() {
-        "--at-level LEVEL"
-    } else {
-        "--at-height HEIGHT"
-    };
-    format!(
-        "If its history is missing, state a position above the present one of its chain: interlock key import {position} \
-         --reason \"looked up after the loss\" -- {}",
-        word(&key.name)
-    )
-}
-
 /// The next step for each key and each signer that the machines have, and that the cluster cannot use yet.
 fn left_out(fleet: &Fleet, keys: &[v1::Key], valid: &BTreeSet<String>) -> Vec<String> {
-    let ids: BTreeSet<_> = keys.iter().map(|key| key.key_id.as_slice()).collect();
     let mut steps = Vec::new();
-    let mut unknown = BTreeSet::new();
-    for service in fleet.current().filter(|service| valid.contains(&service.owner)) {
-        let signer = service.name();
-        let agent_key = (service.unit == Unit::Agent).then(|| text(&service.config, "key"));
-        for name in service.keys.iter().map(|key| text(key, "name")).chain(agent_key) {
-            match keys.iter().find(|key| key.name == name) {
-                None => drop(unknown.insert(word(name))),
-                Some(key) if key.signers.iter().any(|it| it == signer) || KeyState::from(key) == KeyState::Retired => {}
-                Some(_) => steps.push(format!(
-                    "signer {signer} waits: it is not registered for {name}. If it never had that key, remove it from its settings. Otherwise run: \
-                     interlock key signers --add={} --reason \"added after the backup\" -- {}\n",
-                    word(signer),
-                    word(name)
-                )),
-            }
-        }
-
-        match &service.watermarks {
-            // These keys have no sections.
-            Ok(watermarks) if service.config.contains_key("ethereum") => {
-                let newer = watermarks.iter().filter(|it| !ids.contains(it.key.0.as_slice()));
-                unknown.extend(newer.map(|it| it.key.to_string()));
-            }
-            Ok(_) | Err(Gap::NoState) => {}
-            Err(gap) => steps.push(format!(
-                "signer {signer} waits: {gap}. If this lasts, move the directory away on {}\n",
-                service.host
-            )),
+    for Service { owner, host, watermarks, .. } in fleet.current().filter(|it| valid.contains(&it.owner)) {
+        if let Err(gap) = watermarks
+            && *gap != Gap::NoState
+        {
+            steps.push(format!("{owner} waits: {gap}. If this lasts, move the directory away on {host}\n"));
         }
     }
 
+    let unknown = added::keys(fleet, keys, valid);
     if !unknown.is_empty() {
         steps.push(format!(
             "these keys wait, because they are newer than the restored state: {}\n    Repeat their `interlock key add`, with all signers \
-             that they had. If one is lost, give the present position of the chain, and --covers-old-cluster\n",
+             that they had, also lost ones, and without any option about an old cluster\n",
             names(&unknown)
         ));
     }

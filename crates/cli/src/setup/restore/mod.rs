@@ -4,6 +4,7 @@
 //! Invariants: each run reads the machines again, and takes its own attestation. A run continues an earlier one only
 //! if the cluster of that run answers.
 
+mod added;
 mod args;
 mod attestation;
 mod fleet;
@@ -74,8 +75,18 @@ enum RestoreError {
     Settings { owner: String, problem: String },
     #[error("{owner} needs {path}: add --secrets DIR, with your copy as DIR/{copy}")]
     SecretMissing { owner: String, path: String, copy: String },
-    #[error("--freeze: the restored state has no key {0:?}")]
+    #[error("the restored state has no key {0:?}: correct --freeze, --skip-key or --added-signer")]
     UnknownKey(String),
+    #[error(
+        "the quarantine of {0} has ended without its added signer, so it can sign twice. Run `interlock key freeze` now. Then import \
+         the newest height of its chain PLUS 24, and register the signer with `interlock key signers`"
+    )]
+    LiftedAlready(String),
+    #[error(
+        "this script has started cluster {0}, which does not answer now ({1}). Start its guard nodes with `systemctl start \
+         interlock-node`. Only if that cluster is lost too, run `interlock setup --restore` again, with a new --dir"
+    )]
+    StartedAlready(String, Box<CliError>),
     #[error(transparent)]
     NotPlain(#[from] NotPlain),
 }
@@ -138,6 +149,11 @@ impl<'a> Context<'a> {
 
     fn new_cluster(&self) -> Result<NewCluster, CliError> {
         read_json(&self.in_cluster(CLUSTER_FILE))
+    }
+
+    /// Its first guard node is not installed, so the script has enrolled no signer there.
+    fn is_unstarted(&self, cluster: &NewCluster) -> bool {
+        self.in_cluster(&cluster.guards[0].owner).exists()
     }
 
     async fn require_answer(&self, cluster: &NewCluster) -> Result<(), CliError> {
@@ -215,7 +231,7 @@ pub(crate) async fn step(args: StepArgs) -> Result<(), CliError> {
         Step::Stop => stop(&context, &fleet, &args).await,
         Step::Plan => Box::pin(plan::run(&context, &fleet, args)).await,
         Step::Wait => wait(&context).await,
-        Step::Lift => lift::run(&context, &fleet, &args).await,
+        Step::Lift => Box::pin(lift::run(&context, &fleet, args)).await,
     }
 }
 
@@ -224,7 +240,14 @@ async fn stop(context: &Context<'_>, fleet: &Fleet, args: &StepArgs) -> Result<(
     let mut earlier = None;
     let mut continues = false;
     if !args.rehearse && context.in_cluster(CLUSTER_FILE).exists() {
-        continues = context.require_answer(earlier.insert(context.new_cluster()?)).await.is_ok();
+        let cluster = earlier.insert(context.new_cluster()?);
+        match context.require_answer(cluster).await {
+            Ok(()) => continues = true,
+            Err(_) if context.is_unstarted(cluster) => {}
+            Err(error) => {
+                return Err(RestoreError::StartedAlready(cluster.id.clone(), Box::new(error)).into());
+            }
+        }
     }
 
     let stops = !args.rehearse && !continues;

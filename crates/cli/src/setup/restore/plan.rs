@@ -3,7 +3,7 @@
 use super::fleet::{Fleet, Gap, Service, Unit};
 use super::layout::{Install, Layout, NewCluster};
 use super::services::{self, Action};
-use super::{CLUSTER_FILE, CONTINUES_FILE, Context, RestoreError, StepArgs, attestation};
+use super::{CLUSTER_FILE, CONTINUES_FILE, Context, RestoreError, StepArgs, added, attestation};
 use crate::error::CliError;
 use crate::operator::{connect, operator_config};
 use crate::output;
@@ -20,6 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// In `run`: what the operator has attested.
 pub(super) const ATTESTATION_FILE: &str = "attestation";
+const ADDED_REASON: &str = "added after the restored state was saved";
 const NAMES_SHOWN: usize = 10;
 
 pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs) -> Result<(), CliError> {
@@ -27,9 +28,11 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs
         return resume(context, fleet, &args).await;
     }
 
-    let saved = newest_state(context, fleet).await?;
+    let mut saved = newest_state(context, fleet).await?;
+    let added = added::signers(&args, fleet, &present(context, &saved)?.keys, &context.valid_owners())?;
+    added.iter().try_for_each(|(key, signers)| saved.register(key, signers, ADDED_REASON))?;
+
     let mut now = present(context, &saved)?;
-    require_keys(&args.frozen_keys, &now.keys)?;
     let members = now.members.iter().map(|member| format!("node-{}", member.id));
     let gaps = fleet.gaps(owners(context, &now.keys).chain(members), !args.rehearse)?;
     let layout = Layout::new(context, fleet, &mut now, args.secrets.as_deref())?;
@@ -38,7 +41,15 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs
     args.floors.watermarks.extend(fleet.state_directories(!args.rehearse));
     saved.add_statements(&mut args.floors, &fleet.rpcs()).await?;
     let waiting = saved.show(&config, &args.floors).await?;
-    output::data(&(render(context, &layout, &waiting) + &attestation::render(fleet, &gaps, &now.keys)))?;
+    let newer = added::keys(fleet, &now.keys, &context.valid_owners());
+    if !newer.is_empty() {
+        output::data(&format!("These keys are newer than this state, and will wait: {}\n", names(&newer)))?;
+    }
+    output::data(
+        &(render(context, &layout, &waiting)
+            + &added::render(&added)
+            + &attestation::render(fleet, &gaps, &now.keys)),
+    )?;
     args.floors.skipped_keys.extend(waiting);
     if args.rehearse {
         saved.rehearse(&config, &args.floors).await?;
@@ -60,8 +71,29 @@ pub(super) async fn run(context: &Context<'_>, fleet: &Fleet, mut args: StepArgs
 /// Does what an earlier run has left. Services that run in the new cluster are not disturbed.
 async fn resume(context: &Context<'_>, fleet: &Fleet, args: &StepArgs) -> Result<(), CliError> {
     let cluster = context.new_cluster()?;
-    let keys = connect(&context.operator)?.list_keys().await?.keys;
-    require_keys(&args.frozen_keys, &keys)?;
+    let client = connect(&context.operator)?;
+    let mut keys = client.list_keys().await?.keys;
+    let mut added = added::signers(args, fleet, &keys, &context.valid_owners())?;
+    for key in &mut keys {
+        let Some(signers) = added.get(&key.name) else { continue };
+        if matches!(KeyState::from(&*key), KeyState::Quarantined { .. }) {
+            key.signers.extend(signers.iter().map(ToString::to_string));
+        } else if args
+            .added_signers
+            .iter()
+            .any(|(name, signer)| *name == key.name && signers.contains(signer))
+        {
+            return Err(RestoreError::LiftedAlready(key.name.clone()).into());
+        } else {
+            output::note(&format!(
+                "WARNING: the settings of {} list {}, whose quarantine has ended without them. If they have signed with it, freeze it now",
+                signers.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+                key.name
+            ));
+            added.remove(&key.name);
+        }
+    }
+
     let is_new_guard = |owner: &String| cluster.guards.iter().any(|guard| guard.owner == *owner);
     let gaps = fleet.gaps(owners(context, &keys).filter(|owner| !is_new_guard(owner)), false)?;
 
@@ -77,15 +109,26 @@ async fn resume(context: &Context<'_>, fleet: &Fleet, args: &StepArgs) -> Result
         names(quarantined.map(|key| &key.name)),
         names(restarted.iter().map(|(service, _)| &service.owner)),
         names(stopped.iter().map(|(service, _)| &service.owner)),
-        attestation::render(fleet, &gaps, &keys)
+        added::render(&added) + &attestation::render(fleet, &gaps, &keys)
     ))?;
-    if !args.floors.is_empty() {
+    if args.floors.claims.is_some() {
         output::note(
-            "this run does not use options that state a position: the cluster now takes one only from `interlock key import`",
+            "--claims covers a key only in the run that creates the cluster: state the chain instead",
         );
     }
 
     let attestation = attestation::take(args, &gaps)?;
+    for key in keys.iter().filter(|key| added.contains_key(&key.name)) {
+        let v1::Key { key_id, version: expected_version, signers, .. } = key.clone();
+        client
+            .set_signers(v1::SetSignersRequest {
+                key_id,
+                expected_version,
+                signers,
+                reason: ADDED_REASON.into(),
+            })
+            .await?;
+    }
     context.write_jobs("stop", changed.iter().map(|(service, _)| service.stop_job()))?;
     write_jobs(context, fleet, &cluster, &keys, &attestation)
 }
@@ -124,9 +167,9 @@ async fn newest_state(context: &Context<'_>, fleet: &Fleet) -> Result<SavedState
 fn present<'a>(context: &'a Context<'_>, saved: &SavedState) -> Result<Present<'a>, CliError> {
     Ok(Present {
         args: context.setup,
-        cluster: Some(saved.state.cluster()),
+        cluster: Some(saved.state().cluster()),
         members: saved.roster().members.clone().unwrap_or_default(),
-        keys: saved.state.keys().map(|(id, record)| interlock_proto::key_to_wire(id, record)).collect(),
+        keys: saved.state().keys().map(|(id, record)| interlock_proto::key_to_wire(id, record)).collect(),
         running: BTreeSet::new(),
         issued: context.issued.clone(),
         wanted: context.setup.one.keys_file.as_deref().map(crate::apply::file::read).transpose()?,
@@ -137,13 +180,6 @@ fn present<'a>(context: &'a Context<'_>, saved: &SavedState) -> Result<Present<'
             ("backup", None),
         ],
     })
-}
-
-fn require_keys(names: &[String], keys: &[v1::Key]) -> Result<(), RestoreError> {
-    match names.iter().find(|name| !keys.iter().any(|key| key.name == **name)) {
-        Some(name) => Err(RestoreError::UnknownKey(name.clone())),
-        None => Ok(()),
-    }
 }
 
 /// Who may sign or approve. The CA also knows the machines that are newer than the saved state.

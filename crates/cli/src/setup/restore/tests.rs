@@ -128,16 +128,21 @@ fn a_signer_starts_only_with_a_key_a_certificate_and_a_readable_state() {
 }
 
 #[test]
-fn a_key_waits_for_a_signer_that_got_it_later_and_has_lost_its_state() {
+fn a_signer_that_got_a_key_later_is_registered() {
     let mut fleet = fleet(&[("a", "signer-gamma", "stopped")]);
     let valid = ["signer-gamma".to_owned()].into();
     fleet.services[0].keys.push("name = 'val'".parse().unwrap());
-    assert!(!lift::has_unknown_signer(&fleet, &key(), &valid));
+    let line = "interlock restore-step --dir d --step plan --added-signer val=delta --added-signer val=beta";
+    let Command::RestoreStep(args) = Cli::parse_from(line.split(' ')).command else { panic!() };
+    let plan = added::render(&added::signers(&args, &fleet, &[key()], &valid).unwrap());
+    assert_eq!(plan, "To register: signer delta for key val\nTo register: signer gamma for key val\n");
+    added::signers(&args, &fleet, &[], &valid).unwrap_err();
 
     fleet.services[0].watermarks = Err(Gap::NoState);
-    assert!(lift::has_unknown_signer(&fleet, &key(), &valid));
+    let text = attestation::render(&fleet, &fleet.gaps([], true).unwrap(), &[key()]);
     assert!(
-        attestation::render(&fleet, &fleet.gaps([], true).unwrap(), &[key()]).contains("no key for gamma")
+        text.contains("KEY=gamma") && text.contains("snapshot") && !text.contains("cannot start"),
+        "{text}"
     );
 }
 
