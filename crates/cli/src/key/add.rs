@@ -154,8 +154,9 @@ fn quarantine_advice(name: &str, stated: OldClusterFlags) -> String {
     }
     format!(
         "{name} is quarantined, because this guard cluster was restored and does not know all keys of the old one. If \
-            {name} never was there, run `interlock key lift-quarantine {name} --never-in-old-cluster`. Otherwise, enroll \
-            its signers, and run `interlock key lift-quarantine {name} --attestation TEXT`, which says what else it needs"
+            {name} never was there, run `interlock key lift-quarantine {name} --never-in-old-cluster`. Otherwise, \
+            enroll its signers, and run `interlock key lift-quarantine {name} --attestation TEXT`. It says what is \
+            missing"
     )
 }
 
